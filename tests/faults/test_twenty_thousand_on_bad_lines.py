@@ -102,8 +102,8 @@ class BadLines(Chaos):
 
     def _say(self, *statements: str) -> None:
         with psycopg.connect(self.postgres.dsn, autocommit=True) as conn:
-            for statement in statements:
-                conn.execute(statement)
+            for said in statements:
+                conn.execute(said)
 
 
 @pytest.mark.timeout(600)
