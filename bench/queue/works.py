@@ -96,6 +96,7 @@ class Works:
         async with (
             self._snapshot(database, held=under_snapshot),
             self._workers(adapter, database, count=workers) as (folder, processes),
+            self._onlooker(database, module.PENDING) as onlooker,
         ):
             await self._bystanders.wait()
             written, commits = await self._written(), await self._commits(database)
@@ -108,7 +109,7 @@ class Works:
                 gone = 0
             used = _used_s(processes)
             await self._until_started(folder, jobs, processes)
-            ended, asked = await self._until_finished(module.PENDING, database)
+            ended, asked = await self._until_finished(module.PENDING, onlooker)
             others = self._bystanders.share(since)
             used = _used_s(processes) - used
             written = await self._written() - written
@@ -243,28 +244,39 @@ class Works:
     async def _until_started(self, folder: Path, jobs: int, processes: list[Process]) -> tuple[float, int]:
         """Waits until so many jobs have started. Returns: when the first did, and how many have."""
         give_up_at = time.monotonic() + DRAIN_S_MAX
+        meters = _meters(folder)
         while True:
-            count, first = _started(folder)
+            count, first = meter.started(meters)
             if count >= jobs:
                 return first, count
             _check(folder, processes, give_up_at=give_up_at)
             await asyncio.sleep(LOOK_S)
 
-    async def _until_finished(self, pending: str, database: str) -> tuple[float, int]:
-        """Waits until no due job is open. Returns: when that was known, and how often it was asked."""
-        give_up_at = time.monotonic() + DRAIN_S_MAX
+    @asynccontextmanager
+    async def _onlooker(self, database: str, pending: str) -> AsyncIterator[asyncpg.Connection]:
+        """The connection that asks for the end; it has asked before, or its start would be a part of each drain."""
         settings = {"enable_seqscan": "off", "enable_bitmapscan": "off"}
         connection = await asyncpg.connect(self._server.dsn(database), server_settings=settings)
         try:
-            asked = 1
-            while await connection.fetchval(pending):
-                if time.monotonic() > give_up_at:
-                    raise NotMeasured("started jobs are not finished")
-                await asyncio.sleep(LOOK_S)
-                asked += 1
-            return time.monotonic(), asked
+            await connection.fetchval(pending)
+            yield connection
         finally:
             await connection.close()
+
+    async def _until_finished(self, pending: str, onlooker: asyncpg.Connection) -> tuple[float, int]:
+        """Waits until no due job is open.
+
+        Returns: when the question was asked that found none, and how often it was asked. An answer is true of the
+            moment of its question, however long it walks over what the jobs left behind.
+        """
+        give_up_at = time.monotonic() + DRAIN_S_MAX
+        asked_at, asked = time.monotonic(), 1
+        while await onlooker.fetchval(pending):
+            if time.monotonic() > give_up_at:
+                raise NotMeasured("started jobs are not finished")
+            await asyncio.sleep(LOOK_S)
+            asked_at, asked = time.monotonic(), asked + 1
+        return asked_at, asked
 
 
 async def _host(adapter: str, role: str, dsn: str, *args: object, stdout: Any, stderr: Any) -> Process:
@@ -288,12 +300,12 @@ def _ready(folder: Path) -> int:
     return len(list(folder.glob("ready.*")))
 
 
-def _started(folder: Path) -> tuple[int, float]:
-    return meter.started(folder.glob("meter.*"))
+def _meters(folder: Path) -> list[Path]:
+    return list(folder.glob("meter.*"))
 
 
 def _waits(folder: Path) -> list[float]:
-    return [wait for path in folder.glob("meter.*") for wait in meter.waits(path)]
+    return [wait for path in _meters(folder) for wait in meter.waits(path)]
 
 
 def _used_s(processes: list[Process]) -> float:
@@ -302,8 +314,7 @@ def _used_s(processes: list[Process]) -> float:
 
 
 def _check(folder: Path, processes: list[Process], *, give_up_at: float) -> None:
-    said = (folder / "log").read_text(errors="replace")[-1500:]
-    if any(process.returncode is not None for process in processes):
-        raise NotMeasured(f"a worker ended by itself: {said}")
-    if time.monotonic() > give_up_at:
-        raise NotMeasured(f"the workers take too long: {said}")
+    ended = any(process.returncode is not None for process in processes)
+    if ended or time.monotonic() > give_up_at:
+        said = (folder / "log").read_text(errors="replace")[-1500:]
+        raise NotMeasured(f"{'a worker ended by itself' if ended else 'the workers take too long'}: {said}")

@@ -15,7 +15,7 @@ LIMIT = 2000
 """Jobs at once on one server: two full claims, so that one is handled while the next is on its way."""
 
 PENDING = """
-    SELECT EXISTS (SELECT FROM rota.open_jobs WHERE state = 'leased')
+    SELECT (SELECT max(lease_until) FROM rota.open_jobs WHERE state = 'leased') IS NOT NULL
         OR EXISTS (SELECT FROM rota.open_jobs WHERE state = 'queued' AND place = 'worker' AND kind = 'noop'
                    AND priority = 0 AND run_after <= now())"""
 DONE = "SELECT count(*) FROM rota.ended_jobs WHERE state = 'done'"

@@ -1,4 +1,4 @@
-"""Rota with each end a commit of its own, with twelve connections to write them: of its pool, two are for the rest."""
+"""Rota with each end a commit of its own, and as many connections as graphile-worker has."""
 
 from bench.queue.adapters import rota
 from bench.queue.adapters.rota import DONE, PENDING, bulks, close, enqueue_one, open, setup
@@ -6,7 +6,7 @@ from bench.queue.meter import Meter
 
 __all__ = ["DONE", "PENDING", "bulks", "close", "enqueue_one", "open", "setup", "worker"]
 
-POOL = 14
+POOL = 25
 
 
 async def worker(dsn: str, meter: Meter) -> None:

@@ -157,7 +157,11 @@ async def connect(target: Target) -> Connection:
     """
     try:
         conn = await asyncpg.connect(target.dsn, timeout=CONNECT_TIMEOUT_S, **_options(target))
-        await _lift_limits(conn, target)
+        try:
+            await _lift_limits(conn, target)
+        except BaseException:
+            conn.terminate()
+            raise
         return conn
     except ValueError as error:
         raise _unreadable(error) from None

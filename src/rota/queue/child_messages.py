@@ -9,7 +9,6 @@ same installation, so there are no versions.
 import struct
 from collections.abc import Iterator
 from dataclasses import asdict
-from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
@@ -62,8 +61,8 @@ class Run(Struct, frozen=True, tag=True):
     priority: int
     tries: int
     max_tries: int
-    run_after: datetime
-    created_at: datetime
+    run_after_unix: float
+    created_at_unix: float
     dedupe_scope: str | None
     progress: str | None
     trace: str | None
@@ -77,7 +76,7 @@ class Run(Struct, frozen=True, tag=True):
         """The job, as a worker has it."""
         return ClaimedJob(
             Lease(JobId(self.id), self.epoch), self.kind, self.tenant, self.payload, self.priority, self.tries,
-            self.max_tries, self.run_after, self.created_at,
+            self.max_tries, self.run_after_unix, self.created_at_unix,
             None if self.dedupe_scope is None else Scope(self.dedupe_scope), self.progress, self.trace,
         )  # fmt: skip
 
@@ -156,7 +155,7 @@ def run_message(job: ClaimedJob, target: Target, *, deadline: float, schema: str
     """The order to run a job."""
     return Run(
         target, job.kind, job.id, job.lease.epoch, job.tenant, job.payload, job.priority, job.tries, job.max_tries,
-        job.run_after, job.created_at, job.dedupe_scope, job.progress, job.trace, deadline, schema, holder,
+        job.run_after_unix, job.created_at_unix, job.dedupe_scope, job.progress, job.trace, deadline, schema, holder,
     )  # fmt: skip
 
 

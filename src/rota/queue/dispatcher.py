@@ -7,6 +7,7 @@ Spec: job queue, "How a server takes a job", "Limits".
 """
 
 import traceback
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePath
@@ -32,6 +33,9 @@ CLAIM_MAX: Final = 1000
 
 START_SHARE: Final = 0.5
 """A job begins only while so much of its lease is left."""
+
+_DONE: Final = Outcome.DONE
+"""For every job: to ask an enum for a member takes as long as to make a `Finish`."""
 
 STALLED: Final = "The job made no progress for the lease time ({lease_s:g} s); its worker stopped it"
 NOT_COMMITTED: Final = "The transaction of ctx.finish_with was not committed"
@@ -66,11 +70,6 @@ class Slots:
     _asked: int = 0
     paused: Paused | None = NOTHING_PAUSED
     """What nobody may claim for now; None while that is not known."""
-    _crowded: dict[str, int] = field(init=False)
-    """With more running jobs than this a kind is not roomy, whatever else holds."""
-
-    def __post_init__(self) -> None:
-        self._crowded = {name: kind.limit - (min(kind.limit, CLAIM_MAX) + 1) // 2 for name, kind in self.kinds.items()}
 
     def asks(self, among: Collection[str] | None = None) -> list[Ask]:
         """What to claim now: each kind with a free slot, in all about CLAIM_MAX jobs.
@@ -161,22 +160,19 @@ class Slots:
 
     def roomy(self, kind: str) -> bool:
         """Whether at least half of a whole claim of this kind has room: smaller claims cost more for each job."""
-        # It is asked at the end of every job.
-        if self.running.get(kind, 0) > self._crowded[kind]:
-            return False
         settings = self.kinds[kind]
         free = self._free(kind) if settings.cpu_bound else self._free_but_for_cpus(kind)
         return 2 * free >= min(settings.limit, CLAIM_MAX)
 
     def took(self, claimed: Iterable[ClaimedJob]) -> None:
         """Notes jobs that start."""
-        for job in claimed:
-            self.running[job.kind] = self.running.get(job.kind, 0) + 1
+        for kind, count in Counter([job.kind for job in claimed]).items():
+            self.running[kind] = self.running.get(kind, 0) + count
 
-    def left(self, kind: str) -> None:
-        """Notes that a job of this kind has ended or was given back."""
-        assert self.running.get(kind, 0) > 0, f"a slot of {kind} is freed that was not taken"
-        self.running[kind] -= 1
+    def left(self, kind: str, count: int = 1) -> None:
+        """Notes that so many jobs of this kind have ended or were given back."""
+        assert self.running.get(kind, 0) >= count, f"a slot of {kind} is freed that was not taken"
+        self.running[kind] -= count
 
     @property
     def count(self) -> int:
@@ -196,7 +192,7 @@ def settle(job: ClaimedJob, *, kind: Kind, returned: Any, random: Random) -> Fin
     Returns: what to write.
     """
     if returned is None:
-        return Finish(job.lease, Outcome.DONE)
+        return Finish(job.lease, _DONE)
     keyed = job.dedupe_scope is Scope.QUEUED
     match returned:
         case outcomes.Retry(after_s, error):
@@ -344,10 +340,9 @@ def completed(
         progress: its last progress, if that is not stored yet.
         follow_ups: the jobs that are added with a success.
     """
-    if progress is None and not follow_ups and not kind.ends_alone and not kind.runs_pass:
-        # Almost every end is like this.
-        return write
-    write = of_pass(with_follow_ups(with_progress(write, progress), follow_ups), kind)
+    if progress is not None or follow_ups or kind.runs_pass:
+        # Hardly any end is like this.
+        write = of_pass(with_follow_ups(with_progress(write, progress), follow_ups), kind)
     return structs.replace(write, alone=True) if kind.ends_alone else write
 
 

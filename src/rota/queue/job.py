@@ -9,7 +9,7 @@ Spec: job queue, "The table" and "How a server takes a job".
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Final
 from uuid import UUID
@@ -204,7 +204,11 @@ class Ask(Struct, frozen=True, gc=False):
 
 
 class ClaimedJob(Struct, frozen=True, gc=False):
-    """A job as its holder gets it. `payload` and `progress` are JSON text."""
+    """A job as its holder gets it. `payload` and `progress` are JSON text.
+
+    Its times are kept as seconds since 1970: few handlers ask for them, and two datetimes cost a worker more than all
+    other columns together.
+    """
 
     lease: Lease
     kind: str
@@ -213,8 +217,8 @@ class ClaimedJob(Struct, frozen=True, gc=False):
     priority: int
     tries: int
     max_tries: int
-    run_after: datetime
-    created_at: datetime
+    run_after_unix: float
+    created_at_unix: float
     dedupe_scope: Scope | None
     progress: str | None
     trace: str | None
@@ -225,9 +229,19 @@ class ClaimedJob(Struct, frozen=True, gc=False):
         return self.lease.job_id
 
     @property
-    def order(self) -> tuple[int, datetime, JobId]:
+    def run_after(self) -> datetime:
+        """Since when it was due, in UTC."""
+        return datetime.fromtimestamp(self.run_after_unix, UTC)
+
+    @property
+    def created_at(self) -> datetime:
+        """When it was added, in UTC."""
+        return datetime.fromtimestamp(self.created_at_unix, UTC)
+
+    @property
+    def order(self) -> tuple[int, float, JobId]:
         """Sorts as the queue does: priority, oldest run_after, oldest job."""
-        return (-self.priority, self.run_after, self.lease.job_id)
+        return (-self.priority, self.run_after_unix, self.lease.job_id)
 
 
 class Outcome(StrEnum):

@@ -112,7 +112,7 @@ class Marks:
                 continue
             # All above the lowest level that was reached is taken, and all of that too unless there was no room left.
             lowest = taken[-1].priority if full else ask.lowest
-            for priority in {*line.levels, *(job.priority for job in taken)}:
+            for priority in {*line.levels, *{job.priority for job in taken}}:
                 if lowest is None or priority > lowest or (priority == lowest and not full):
                     line.levels[priority] = sent_at
             if full:

@@ -260,8 +260,8 @@ class Memory:
         now = self.clock()
         job = ClaimedJob(
             Lease(JobId(UUID(int=len(self.ran) + 1)), tries), new.kind, new.tenant, new.payload, priority, tries,
-            new.max_tries or handler.kind.max_tries, now, now, None, None if progress is None else encode(progress),
-            new.trace,
+            new.max_tries or handler.kind.max_tries, now.timestamp(), now.timestamp(), None,
+            None if progress is None else encode(progress), new.trace,
         )  # fmt: skip
         seat = self._seat(handler, cancel_asked=lambda: stop_asked, moved=lambda _progress: True)
         seat.yield_asked = yield_asked

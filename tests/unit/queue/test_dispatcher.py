@@ -56,10 +56,19 @@ def claimed(
     priority: int = 0,
 ) -> ClaimedJob:  # fmt: skip
     return ClaimedJob(
-        lease=LEASE if number == 1 else Lease(JobId(UUID(int=number)), 4), kind=kind, tenant=None, payload="{}",
-        priority=priority, tries=tries, max_tries=max_tries,
-        run_after=START, created_at=START, dedupe_scope=scope, progress=None, trace=None,
-    )  # fmt: skip
+        lease=LEASE if number == 1 else Lease(JobId(UUID(int=number)), 4),
+        kind=kind,
+        tenant=None,
+        payload="{}",
+        priority=priority,
+        tries=tries,
+        max_tries=max_tries,
+        run_after_unix=START.timestamp(),
+        created_at_unix=START.timestamp(),
+        dedupe_scope=scope,
+        progress=None,
+        trace=None,
+    )
 
 
 def settled(returned: Any, *, kind: Kind = KIND, **job: Any) -> Finish | Release:

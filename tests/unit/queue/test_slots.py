@@ -20,9 +20,19 @@ START = datetime(2026, 1, 1, tzinfo=UTC)
 
 def job(kind: str, priority: int = 0) -> ClaimedJob:
     return ClaimedJob(
-        lease=Lease(JobId(UUID(int=1)), 1), kind=kind, tenant=None, payload="{}", priority=priority, tries=1,
-        max_tries=3, run_after=START, created_at=START, dedupe_scope=None, progress=None, trace=None,
-    )  # fmt: skip
+        lease=Lease(JobId(UUID(int=1)), 1),
+        kind=kind,
+        tenant=None,
+        payload="{}",
+        priority=priority,
+        tries=1,
+        max_tries=3,
+        run_after_unix=START.timestamp(),
+        created_at_unix=START.timestamp(),
+        dedupe_scope=None,
+        progress=None,
+        trace=None,
+    )
 
 
 def bound(name: str, *, cpus: int, urgent: int | None = None) -> Kind:

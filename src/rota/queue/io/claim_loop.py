@@ -147,11 +147,11 @@ class ClaimLoop:
                 known = [lease.job_id for lease in self._leases.book]
             await self._store.disown(self._holder, known=known, before=before)
             self._failed = False
-        got: Counter[str] = Counter()
+        got = 0
         for group in ([ask for ask in asks if not ask.limits], [ask for ask in asks if ask.limits]):
             if group:
-                got += Counter(job.kind for job in await self._take(group))
-        full = got.total() >= sum(ask.free for ask in asks)
+                got += len(await self._take(group))
+        full = got >= sum(ask.free for ask in asks)
         self._note_business(full=full)
         if not full and await self._say_waiting():
             # Somebody may have added a job before the wish to be woken stood: look once more.
@@ -179,7 +179,7 @@ class ClaimLoop:
             if self._stopping.is_set():
                 # What ran before may still come to its own end.
                 self._crew.give_back(job for job in claimed if job not in again)
-        got = Counter(job.kind for job in claimed)
+        got = Counter([job.kind for job in claimed])
         for ask in asks:
             self._slots.answered(ask, got[ask.kind])
             # Where only urgent jobs were asked for, others may be due.

@@ -6,7 +6,7 @@ because the lease was lost meanwhile. One write that the database will not take 
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import nullcontext
 from random import Random
 from typing import Any, Final, TypeGuard
@@ -106,11 +106,12 @@ class Completer:
         """Whether ends have not been written for a while: the leases of new jobs could run out behind them."""
         return self._began is not None and lease_clock() - self._began > LATE_S
 
-    def add(self, write: Write) -> None:
-        """Takes an end to write; returns at once."""
-        self._pending.append(write)
-        self._idle.clear()
-        self._news.set()
+    def add(self, writes: Sequence[Write]) -> None:
+        """Takes ends to write; returns at once."""
+        if writes:
+            self._pending += writes
+            self._idle.clear()
+            self._news.set()
 
     async def run(self) -> None:
         """Writes until cancelled."""
@@ -123,15 +124,15 @@ class Completer:
                 plain: list[Write] = []
                 following: list[Write] = []
                 for write in batch:
-                    if write.alone and is_single(write):
+                    if not (write.alone or write.keyed or (isinstance(write, Finish) and write.follow_ups)):
+                        plain.append(write)
+                    elif write.alone and is_single(write):
                         self._singles.append(write)
                     elif write.alone or waits(write):
                         # One that may have to wait for somebody's open transaction does so apart from the others.
                         self._apart(self._write_all([write]))
-                    elif isinstance(write, Finish) and write.follow_ups:
-                        following.append(write)
                     else:
-                        plain.append(write)
+                        following.append(write)
                 while self._singles_writers < min(self._singles_writers_max, len(self._singles)):
                     self._singles_writers += 1
                     self._apart(self._write_singles())
@@ -270,7 +271,7 @@ class Completer:
 
     async def _write_once(self, batch: list[Write], *, unsure: bool) -> None:
         finishes = [write for write in batch if isinstance(write, Finish)]
-        releases = [write for write in batch if isinstance(write, Release)]
+        releases = [write for write in batch if type(write) is Release]
         states = await self._store.finish(finishes) if finishes else {}
         if releases:
             states |= await self._store.release(releases)

@@ -107,7 +107,8 @@ class Context:
 
     __slots__ = ("_host", "job", "payload")
 
-    def __init__(self, job: ClaimedJob, payload: Any, *, host: "Host") -> None:
+    def __init__(self, job: ClaimedJob, payload: Any, host: "Host") -> None:
+        # No keyword: to call a class with one takes a dictionary, and this is made for every job.
         self.job = job
         self.payload = payload
         self._host = host

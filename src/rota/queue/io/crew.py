@@ -42,6 +42,9 @@ from rota.sessions import Sessions
 
 TURN_S: Final = 0.005
 """How long jobs that never wait may keep the event loop before others get a turn."""
+ROUNDS_BETWEEN_TURNS: Final = 3
+"""Rounds of the event loop from an answer of the database, or an end, to the next statement. With one round between two
+turns, the database would have nothing to do for three of these."""
 LOOP_BLOCKED_S: Final = 0.2
 """An event loop that has not answered for so long, when a lease is about to end, is taken for blocked."""
 THREADS_MAX: Final = 1000
@@ -300,7 +303,8 @@ class Crew:
                 # The order was for that job; the task goes on with the next.
                 task.uncancel()
             if ended > turn_ends:
-                await asyncio.sleep(0)
+                for _ in range(ROUNDS_BETWEEN_TURNS):
+                    await asyncio.sleep(0)
                 began = lease_clock()
                 turn_ends = began + TURN_S
 

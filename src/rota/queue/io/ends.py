@@ -6,9 +6,10 @@ allow; what follows from an end is written in its transaction. A lease is compar
 
 import asyncio
 import contextlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from datetime import datetime
+from operator import attrgetter
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
@@ -22,7 +23,7 @@ from rota.lease import Lease
 from rota.queue import periodic
 from rota.queue.history import TRIES_KEPT, TryEnd
 from rota.queue.io.adding import Adding
-from rota.queue.io.rows import STATES, one_end, swept_of, unless
+from rota.queue.io.rows import STATES, are_bare_successes, many_ends, one_end, swept_of, unless
 from rota.queue.job import CANCEL_GRACE_S, Finish, Outcome, Release, State, Swept
 
 SWEEP_MAX: Final = 1000
@@ -45,6 +46,8 @@ SWEEP_WAITS_MAX: Final = 3
 
 NONE_SWEPT: Final = JobId(UUID(int=0))
 """Before all jobs: a sweep begins with the first."""
+
+_id_of: Final[Callable[[Finish | Release], JobId]] = attrgetter("lease.job_id")
 
 
 class Return(NamedTuple):
@@ -69,6 +72,10 @@ class Ends(Adding):
     async def finish(self, finishes: Iterable[Finish], *, now: datetime | None = None) -> dict[JobId, State]:
         """Writes how tries ended; the ids that were written, with their state. One that is missing was refused."""
         ordered = sorted(finishes, key=_id_of)
+        if ordered and are_bare_successes(ordered):
+            states = dict.fromkeys(map(_id_of, ordered), State.DONE)
+            (answer,) = await self._fetch("succeed.sql", list(states), self.holder, now)
+            return await self._unless_refused(states, answer, now=now)
         ends = [one for one in ordered if not one.follow_ups and one.follows is None and one.outcome not in GOING_ON]
         written: dict[JobId, State] = {}
         if ends:
@@ -95,19 +102,7 @@ class Ends(Adding):
     async def _finish(
         self, ends: Sequence[Finish], *, now: datetime | None, conn: Connection | None = None
     ) -> list[Any]:
-        return await self._fetch(
-            "finish.sql",
-            [finish.lease.job_id for finish in ends],
-            [finish.lease.epoch for finish in ends],
-            unless([finish.outcome for finish in ends], Outcome.DONE),
-            unless([finish.error for finish in ends], None),
-            unless([finish.result for finish in ends], None),
-            unless([finish.progress for finish in ends], None),
-            now,
-            unless([finish.how for finish in ends], None),
-            self.holder,
-            conn=conn,
-        )
+        return await self._fetch("finish.sql", *many_ends(ends, holder=self.holder, now=now), conn=conn)
 
     async def _follow(self, finishes: Sequence[Finish], *, now: datetime | None) -> dict[JobId, State]:
         """Ends with the jobs that follow from them, in one transaction: all of it or nothing."""
@@ -173,23 +168,19 @@ class Ends(Adding):
                 rows = await self._fetch("finish_one.sql", *one_end(finish, holder=self.holder, now=now), conn=conn)
                 written |= await self._closing(rows, now=now)
             return written
-        row = (
-            await self._fetch(
-                "finish_each.sql",
-                [finish.lease.job_id for finish in finishes],
-                [finish.lease.epoch for finish in finishes],
-                [finish.outcome for finish in finishes],
-                [finish.error for finish in finishes],
-                [finish.result for finish in finishes],
-                [finish.progress for finish in finishes],
-                [finish.how for finish in finishes],
-                now,
-                conn=conn,
-            )
-        )[0]
+        (answer,) = await self._fetch("finish_each.sql", *many_ends(finishes, holder=self.holder, now=now), conn=conn)
         states = {finish.lease.job_id: STATES[finish.outcome] for finish in finishes}
-        await self._close(row["batches"], now=now)
-        return {JobId(job_id): states[job_id] for job_id in row["written"]}
+        return await self._unless_refused(states, answer, now=now)
+
+    async def _unless_refused(
+        self, states: dict[JobId, State], answer: Sequence[Any], *, now: datetime | None
+    ) -> dict[JobId, State]:
+        """What was written of these, from a row of (refused ids, batches); batches that may have ended are closed."""
+        refused, batches = answer
+        for job_id in refused or ():
+            states.pop(job_id, None)
+        await self._close(batches or (), now=now)
+        return states
 
     async def _closing(self, rows: Sequence[Any], *, now: datetime | None) -> dict[JobId, State]:
         """What was written, from rows of (id, state, batch); batches that may have ended with it are closed."""
@@ -357,7 +348,3 @@ def _returned(finish: Finish) -> Return:
     """The end of a try after which the job goes on."""
     again = finish.outcome is Outcome.AGAIN
     return Return(finish.lease, True, finish.wait_s, finish.error, finish.progress, finish.keyed, again, finish.how)
-
-
-def _id_of(write: Finish | Release) -> JobId:
-    return write.lease.job_id

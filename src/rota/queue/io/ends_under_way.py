@@ -4,6 +4,7 @@ Effects only: what becomes of a job is decided in `rota.queue.dispatcher`, and t
 here until its answer has come, so that the heart can write it once more should the event loop stand still.
 """
 
+import asyncio
 from collections import Counter
 from collections.abc import Mapping
 from typing import Final
@@ -69,29 +70,42 @@ class EndsUnderWay:
         self._ending: dict[Lease, tuple[str, Write]] = {}
         """With the kind of the job. By lease: a job that went back may end once more before the first answer is here.
         The heart reads it."""
+        self._fresh: list[tuple[str, Write | None]] = []
+        """What has ended in this turn of the event loop. The heart reads it too."""
         self._after_ends: set[str] = set()
         """Kinds with limits beyond one server of which jobs have ended that may not be written yet."""
 
     def begins(self, kind: str, write: Write | None) -> None:
         """Takes a job that has ended: its kind, and what to write; None where its lease is gone."""
-        self._slots.left(kind)
-        if write is not None:
-            self._ending[write.lease] = (kind, write)
-            self._completer.add(write)
-            if isinstance(write, Release) and write.wait_s is None:
-                self._claims.returned([kind])
-        settings = self._handlers[kind].kind
-        if settings.limits.ends_make_room:
-            self._after_ends.add(kind)
-        self._claiming.freed(kind, cpu=settings.cpu_bound)
+        if not self._fresh:
+            asyncio.get_running_loop().call_soon(self.hand_over)
+        self._fresh.append((kind, write))
+
+    def hand_over(self) -> None:
+        """Does once for all ends of a turn what follows from each; nothing could be claimed or written sooner."""
+        fresh = self._fresh
+        ending = {write.lease: (kind, write) for kind, write in fresh if write is not None}
+        # In this order: the heart finds an end in one place or the other.
+        self._ending.update(ending)
+        self._fresh = []
+        self._completer.add([write for _, write in ending.values()])
+        self._claims.returned({kind for kind, write in fresh if type(write) is Release and write.wait_s is None})
+        kinds = [kind for kind, _ in fresh]
+        for kind in set(kinds):
+            self._slots.left(kind, kinds.count(kind))
+            settings = self._handlers[kind].kind
+            if settings.limits.ends_make_room:
+                self._after_ends.add(kind)
+            self._claiming.freed(kind, cpu=settings.cpu_bound)
 
     def arrived(self, written: list[tuple[Write, State | None]]) -> None:
         """Takes the new states of ends; None where the database refused one: the lease was lost."""
+        failed = State.FAILED
         for write, state in written:
             if write.how is not None:
                 self.counts[write.how] += 1
             kind, _ = self._ending.pop(write.lease, UNKNOWN)
-            if state is State.FAILED and isinstance(write, Finish):
+            if state is failed and isinstance(write, Finish):
                 if self._metering is not None:
                     self._metering.meters.failed(kind)
                 log.warning("job failed", job_id=str(write.lease.job_id), kind=kind, error=write.error)
@@ -119,7 +133,7 @@ class EndsUnderWay:
     def with_these(self, last: Last) -> Last:
         """The last words of a process with the ends that are under way. A statement that has taken one of these up may
         not have been sent, where the event loop is blocked; if it was, another write changes nothing."""
-        ends = [write for _, write in list(self._ending.values())]
+        ends = [write for _, write in self._all().values()]
         ended = {write.lease for write in ends}
         return Last(
             [
@@ -135,4 +149,8 @@ class EndsUnderWay:
 
     def kind_of(self, job_id: JobId) -> str:
         """The kind of a job whose end is under way; empty if there is none."""
-        return next((kind for lease, (kind, _) in list(self._ending.items()) if lease.job_id == job_id), "")
+        return next((kind for lease, (kind, _) in self._all().items() if lease.job_id == job_id), "")
+
+    def _all(self) -> dict[Lease, tuple[str, Write]]:
+        fresh = {write.lease: (kind, write) for kind, write in list(self._fresh) if write is not None}
+        return fresh | dict(list(self._ending.items()))

@@ -10,9 +10,9 @@ import asyncio
 import contextlib
 import os
 import threading
+import time
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
@@ -50,7 +50,7 @@ class Metering:
         self.meters = Meters()
         self.exec_tally: Callable[[], ExecTally | None] = _none
         self._file = file
-        self._ahead = timedelta()
+        self._ahead_s = 0.0
         self._waits: dict[str, list[float]] = defaultdict(list)
         self._runs: dict[str, list[float]] = defaultdict(list)
         self._lags: deque[float] = deque(maxlen=LAG_BEATS)
@@ -67,10 +67,10 @@ class Metering:
         """Notes a claim: how long it took, and what each of its jobs had waited."""
         self.meters.claim.observe((took_s,))
         if jobs:
-            now = datetime.now(UTC) + self._ahead
+            now = time.time() + self._ahead_s
             waits = self._waits
             for job in jobs:
-                waits[job.kind].append((now - job.run_after).total_seconds())
+                waits[job.kind].append(now - job.run_after_unix)
 
     def ran(self, kind: str, seconds: float) -> None:
         """Notes how long a handler took."""
@@ -102,7 +102,7 @@ class Metering:
             if lease_clock() >= ask_at:
                 ask_at = lease_clock() + CLOCK_EVERY_S
                 with contextlib.suppress(RotaError, OSError):
-                    self._ahead = timedelta(seconds=await ahead_s())
+                    self._ahead_s = await ahead_s()
 
     def snapshot(self) -> Meters:
         """The meters, up to date."""

@@ -5,11 +5,12 @@ The order of parameters is that of each statement's header. Nothing is sent here
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
+from operator import attrgetter
 from typing import Any, Final
 
 from rota.ids import BatchId, Holder, JobId
 from rota.lease import Lease
-from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Scope, State, Swept
+from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept
 from rota.queue.marks import Mark
 
 STATES: Final = {state.value: state for state in State}
@@ -59,6 +60,27 @@ def one_end(
     )  # fmt: skip
 
 
+def many_ends(ends: Sequence[Finish], *, holder: Holder | None, now: datetime | None = None) -> tuple[Any, ...]:
+    """The parameters of finish.sql and of finish_each.sql."""
+    return (
+        [finish.lease.job_id for finish in ends],
+        [finish.lease.epoch for finish in ends],
+        unless([finish.outcome for finish in ends], Outcome.DONE),
+        unless([finish.error for finish in ends], None),
+        unless([finish.result for finish in ends], None),
+        unless([finish.progress for finish in ends], None),
+        now,
+        unless([finish.how for finish in ends], None),
+        holder,
+    )
+
+
+def are_bare_successes(ends: Iterable[Finish]) -> bool:
+    """Whether their ids say all, so that succeed.sql can write them: done under the first lease, and no more."""
+    done = Outcome.DONE
+    return all(end.lease.epoch == 1 and end == Finish(end.lease, done) for end in ends)
+
+
 def one_batch(batch_id: BatchId, *, jobs: int, then: NewJob | None, now: datetime | None = None) -> tuple[Any, ...]:
     """The parameters of begin_batch.sql."""
     head = (str(batch_id), jobs)
@@ -84,32 +106,19 @@ def columns_of(marks: Sequence[Mark]) -> tuple[list[Any], ...]:
 
 
 def in_order(rows: Iterable[Sequence[Any]]) -> list[ClaimedJob]:
-    """Rows of claim.sql as jobs, in the queue's order: a statement that updates gives them in any."""
-    claimed = [claimed_of(row) for row in rows]
-    claimed.sort(key=lambda job: job.order)
+    """Rows of claim.sql or claim_turns.sql as jobs, by `ClaimedJob.order`: what updates gives its rows in any."""
+    # This runs for every job: columns by position, and two sorts whose keys cost no call of Python.
+    claimed = [
+        ClaimedJob(
+            Lease(job_id, epoch), kind, tenant, payload, priority, tries, max_tries, due, created,
+            None if scope is None else Scope(scope), progress, trace,
+        )
+        for job_id, kind, tenant, payload, priority, epoch, tries, max_tries, due, created, scope, progress, trace
+        in rows
+    ]  # fmt: skip
+    claimed.sort(key=attrgetter("run_after_unix", "lease.job_id"))
+    claimed.sort(key=attrgetter("priority"), reverse=True)
     return claimed
-
-
-def claimed_of(row: Sequence[Any]) -> ClaimedJob:
-    """A row of claim.sql or claim_turns.sql, by position."""
-    # By position, in the order of claim.sql: this runs for every job.
-    job_id, kind, tenant, payload, priority, epoch, tries, max_tries, run_after, created_at, scope, progress, trace = (
-        row
-    )
-    return ClaimedJob(
-        Lease(job_id, epoch),
-        kind,
-        tenant,
-        payload,
-        priority,
-        tries,
-        max_tries,
-        run_after,
-        created_at,
-        None if scope is None else Scope(scope),
-        progress,
-        trace,
-    )
 
 
 def swept_of(row: Mapping[str, Any]) -> Swept:

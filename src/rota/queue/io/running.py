@@ -320,7 +320,7 @@ class Running:
 
         Raises: whatever the handler raises; Stopped if its lease ended before it did.
         """
-        context = Context(self.job, payload, host=self)
+        context = Context(self.job, payload, self)
         if self.handler.is_async:
             coroutine = variables.run(self.handler.call, context, payload)
             return _stepped(coroutine, self.held, variables, waits, self._worker)

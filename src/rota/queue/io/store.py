@@ -77,6 +77,7 @@ class Store(Ends):
             async with self.database.acquire() as conn:
                 await self._fetch("claim.sql", [], [], [], [], [], *columns_of(()), holder, None, conn=conn)
                 await self._finish([], now=None, conn=conn)
+                await self._fetch("succeed.sql", [], holder, None, conn=conn)
         except Exception as error:
             raise translated(error, self.database.target) from error
 

@@ -206,11 +206,12 @@ class Worker:
         await self._database.start()
         heart = self._heart()
         try:
+            # First, so that the warden's process starts while the database is waited for, not beside the first jobs.
+            heart.start()
             await self._warm()
             if self._options.ends_process:
                 # A process of its own may do without looking through the program's modules at every collection.
                 collecting.settle()
-            heart.start()
             await self._work()
         finally:
             try:
@@ -280,9 +281,12 @@ class Worker:
                 await self._registry.leave()
 
     async def _warm(self) -> None:
+        # Ends that are commits of their own keep the whole pool busy.
+        alone = any(handler.kind.ends_alone and handler.kind.limit for handler in self._handlers.values())
+        connections = self._options.job_pool_size if alone else BUSY_CONNECTIONS
         try:
             async with asyncio.timeout(WARM_S):
-                await self._store.warm(self.holder, connections=BUSY_CONNECTIONS)
+                await self._store.warm(self.holder, connections=connections)
         except Exception as error:
             # The loops meet the same trouble; they say so, and try again.
             log.info("the worker starts with cold connections", error=str(error) or type(error).__name__)
@@ -378,6 +382,7 @@ class Worker:
             # A program that goes on keeps its leases until the threads have ended; the heart sees to it.
             await idle
         idle.cancel()
+        self._ending.hand_over()
         await self._completer.flush(timeout_s=FLUSH_S)
         left = self._crew.unstoppable()
         if left:
@@ -387,6 +392,5 @@ class Worker:
             end.daemon = True
             end.start()
             self._leases.gone_by(lease_clock() + FENCE_WAIT_S * LAST_WORDS + GONE_S)
-            for job in left:
-                self._completer.add(dispatcher.give_back(job, wait_s=FENCE_WAIT_S))
+            self._completer.add([dispatcher.give_back(job, wait_s=FENCE_WAIT_S) for job in left])
             await self._completer.flush(timeout_s=FENCE_WAIT_S)

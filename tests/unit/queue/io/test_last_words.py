@@ -28,9 +28,19 @@ NOW = datetime(2026, 3, 1, tzinfo=UTC)
 
 def claimed(number: int, epoch: int = 1) -> ClaimedJob:
     return ClaimedJob(
-        Lease(JobId(UUID(int=number)), epoch), "film", None, "{}", 0, 1, 3, run_after=NOW, created_at=NOW,
-        dedupe_scope=None, progress=None, trace=None,
-    )  # fmt: skip
+        Lease(JobId(UUID(int=number)), epoch),
+        "film",
+        None,
+        "{}",
+        0,
+        1,
+        3,
+        run_after_unix=NOW.timestamp(),
+        created_at_unix=NOW.timestamp(),
+        dedupe_scope=None,
+        progress=None,
+        trace=None,
+    )
 
 
 async def test_an_end_that_a_statement_has_taken_up_is_written_once_more(monkeypatch: pytest.MonkeyPatch) -> None:

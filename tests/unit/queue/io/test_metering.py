@@ -19,9 +19,19 @@ from rota.queue.meters import Meters
 def claimed(kind: str, *, due_ago_s: float) -> ClaimedJob:
     due = datetime.now(UTC) - timedelta(seconds=due_ago_s)
     return ClaimedJob(
-        Lease(JobId(UUID(int=1)), 1), kind, None, "{}", 0, 1, 3, run_after=due, created_at=due, dedupe_scope=None,
-        progress=None, trace=None,
-    )  # fmt: skip
+        Lease(JobId(UUID(int=1)), 1),
+        kind,
+        None,
+        "{}",
+        0,
+        1,
+        3,
+        run_after_unix=due.timestamp(),
+        created_at_unix=due.timestamp(),
+        dedupe_scope=None,
+        progress=None,
+        trace=None,
+    )
 
 
 def written(file: Path) -> Meters:

@@ -8,7 +8,7 @@
 --   $8 run_afters timestamptz[] and $9 ids uuid[] of the jobs that they are behind, or else $10 ages float8[] (seconds
 --   since when nothing due was left); $11 holder text, $12 now timestamptz or null for the database's clock.
 -- A person may have set a time that Python does not know, such as 'infinity': the nearest that it does is given.
--- Rows: the claimed jobs, in no order; the caller sorts.
+-- Rows: the claimed jobs with their times as Unix times, in no order; the caller sorts.
 -- Locks: the claimed rows, FOR UPDATE SKIP LOCKED; a row that another claim holds is passed over.
 -- Index: open_jobs_next to find, open_jobs_pkey to update (an array of ids whatever the statistics say).
 WITH asked AS MATERIALIZED (
@@ -72,5 +72,6 @@ WHERE asked.kind = j.kind
     ) AS next
   ))
 RETURNING j.id, j.kind, j.tenant, j.payload, j.priority, j.lease_epoch, j.tries, j.max_tries,
-          least(greatest(j.run_after, '0001-01-02 00:00+00'), '9999-12-30 00:00+00'),
-          least(greatest(j.created_at, '0001-01-02 00:00+00'), '9999-12-30 00:00+00'), j.dedupe_scope, j.progress, j.trace
+          date_part('epoch', least(greatest(j.run_after, '0001-01-02 00:00+00'), '9999-12-30 00:00+00')),
+          date_part('epoch', least(greatest(j.created_at, '0001-01-02 00:00+00'), '9999-12-30 00:00+00')),
+          j.dedupe_scope, j.progress, j.trace
