@@ -73,6 +73,8 @@ class Reader:
 
     async def read(self) -> memoryview:
         """The next piece, good until the one after it is asked for; empty at the end."""
+        # A command that writes faster than it is read would keep the event loop, and with it its own time limit.
+        await asyncio.sleep(0)
         while True:
             try:
                 return self._buffer[: os.readv(self._descriptor, [self._buffer])]

@@ -1,7 +1,8 @@
 """One TCP connection of a pipe, with one request on it: bytes go by without being copied.
 
 What is read lies in one buffer that is used again; what is sent is sent from where it lies. Whoever is slow is waited
-for.
+for. Whoever is fast is not: a socket that is always ready never makes its caller wait, so each piece gives the rest of
+the event loop a turn.
 """
 
 import asyncio
@@ -100,6 +101,7 @@ class PipeLine:
             yield piece
         buffer = memoryview(bytearray(READ_BYTES))
         while not body.ended:
+            await asyncio.sleep(0)
             count = await self._loop.sock_recv_into(self._socket, buffer)
             if not count:
                 raise Ended
@@ -126,6 +128,7 @@ class PipeLine:
             if sent < len(part):
                 await self._loop.sock_sendall(self._socket, part[sent:])
             sent = max(0, sent - len(part))
+        await asyncio.sleep(0)
 
     async def send_end(self) -> None:
         """Says that this was the last chunk."""
@@ -136,8 +139,8 @@ class PipeLine:
         self._socket.shutdown(socket.SHUT_WR)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(linger_s):
-                while await self._loop.sock_recv(self._socket, READ_BYTES):
-                    pass
+                while await self._loop.sock_recv(self._socket, READ_BYTES):  # noqa: ASYNC110 - no wait: a turn
+                    await asyncio.sleep(0)
         self._socket.close()
 
     def close(self) -> None:
