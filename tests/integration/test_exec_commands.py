@@ -81,6 +81,16 @@ async def test_a_command_has_its_own_folder_and_only_declared_variables(tmp_path
     assert list(tmp_path.iterdir()) == []
 
 
+async def test_a_signal_that_the_exec_server_ignores_is_heard_by_its_commands(tmp_path: Path) -> None:
+    before = signal.signal(signal.SIGUSR1, signal.SIG_IGN)
+    try:
+        async with bench(tmp_path) as b:
+            told = await b.run("sh", ["kill -USR1 $$; echo deaf"])
+    finally:
+        signal.signal(signal.SIGUSR1, before)
+    assert not told.ok and not told.stdout_prefix
+
+
 async def test_nothing_is_given_to_a_shell(tmp_path: Path) -> None:
     config = '[services.echo]\ncommand = ["/bin/echo", "{what}"]\nargs = { what = "argument" }\n'
     async with bench(tmp_path, config) as b:

@@ -33,8 +33,9 @@ KEPT_BYTES: Final = 64 * 1024
 LOOK_MS: Final = 50
 """How often the remains of a command are looked at until they are gone."""
 CHILD: Final = frozenset({signal.SIGCHLD})
-IGNORED: Final = [signal.SIGPIPE, signal.SIGXFSZ]
-"""What Python ignores, and a command is not used to."""
+SIGNALS: Final = tuple(map(int, signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}))
+"""A command begins with the defaults of all: Python ignores some, and so may whoever started the exec server. Of each
+that is not named, the C library would ask the system first."""
 
 
 class _ServerGone(Exception):
@@ -195,7 +196,7 @@ class _Keeper:
             # descriptors are close-on-exec unless told otherwise.
             with _bounded(run.data_bytes_max) as bound:
                 pid = os.posix_spawnp(
-                    run.argv[0], run.argv, run.env, file_actions=actions, setsid=True, setsigdef=IGNORED,
+                    run.argv[0], run.argv, run.env, file_actions=actions, setsid=True, setsigdef=SIGNALS,
                     setsigmask=self._mask,
                 )  # fmt: skip
                 bound(pid)
