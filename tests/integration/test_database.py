@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from rota.errors import DatabaseAway, SettingsError
-from rota.io import migrate
+from rota.io import migrate, postgres
 from rota.io.embedded import EmbeddedPostgres
 from rota.io.postgres import Database, Pooler, Target
 from rota.queue.io.health import read_health
@@ -28,6 +28,23 @@ async def test_the_connection_at_hand_is_used_again(dsn: str) -> None:
     await database.start()
     assert len({await pid(database) for _ in range(10)}) == 1
     await database.stop()
+
+
+async def test_a_connection_that_is_cancelled_in_the_making_is_closed(
+    dsn: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    opened: asyncio.Future[postgres.Connection] = asyncio.Future()
+
+    async def unanswered(conn: postgres.Connection, target: Target) -> None:
+        opened.set_result(conn)
+        await asyncio.Future()
+
+    monkeypatch.setattr(postgres, "_lift_limits", unanswered)
+    connecting = asyncio.create_task(postgres.connect(Target(dsn)))
+    conn = await opened
+    connecting.cancel()
+    await asyncio.wait({connecting})
+    assert conn.is_closed()
 
 
 async def test_who_has_to_wait_gets_the_next_connection(dsn: str) -> None:

@@ -466,8 +466,7 @@ class Database:
         # Here no setting of the session keeps a stricter level of the role away.
         async with conn.transaction(isolation="read_committed"):
             await conn.execute(_set_local(_SESSION, conn))
-            rows = await conn.fetch(text, *args)
-            return rows
+            return list(await conn.fetch(text, *args))
 
 
 def _set_local(settings: Mapping[str, str], conn: Connection) -> str:

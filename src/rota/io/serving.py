@@ -104,10 +104,11 @@ class Serving:
 
         Raises: SettingsError if the address or the certificate cannot be used.
         """
+        options: dict[str, Any] = {"ws": QuietWebSocket, **self._options}
         config = uvicorn.Config(
             app, http=BoundedHeads, loop="none", lifespan="off", log_config=None, access_log=False, server_header=False,
             proxy_headers=False, backlog=BACKLOG, timeout_graceful_shutdown=1, ssl_certfile=self._place.tls_cert,
-            ssl_keyfile=self._place.tls_key, **({"ws": QuietWebSocket} | self._options),
+            ssl_keyfile=self._place.tls_key, **options,
         )  # fmt: skip
         try:
             config.load()
