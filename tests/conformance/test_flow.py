@@ -121,6 +121,18 @@ async def test_one_end_alone_is_as_the_end_of_many(queue: Queue, outcome: Outcom
     assert await queue.end_alone(lease, outcome=outcome) == {}
 
 
+async def test_bare_successes_are_as_any_other_and_one_that_is_refused_takes_nothing_from_them(queue: Queue) -> None:
+    lost = await queue.take(await queue.add())
+    await queue.end(lost, Outcome.FAILED)
+    bare, other = [await queue.take(await queue.add(tenant="t", priority=2)) for _ in range(2)]
+    assert await queue.finish(Finish(lost, Outcome.DONE), Finish(bare, Outcome.DONE)) == {bare.job_id: State.DONE}
+    await queue.end(other, result="1")
+    blank = {name: None for name in ("id", "created_at", "run_after", "started_at", "heartbeat_at", "finished_at")}
+    first, second = [structs_of(await queue.row(lease.job_id)) | blank for lease in (bare, other)]
+    assert first == second | {"result": None}
+    assert await queue.tries(bare.job_id) == []
+
+
 def structs_of(row: object) -> dict[str, object]:
     return {name: getattr(row, name) for name in row.__slots__}  # type: ignore[attr-defined]
 

@@ -19,6 +19,10 @@ from tests.postgres_servers import Server
 BATCHES = (1, 50, 1000)
 FUTURE = 200_000
 ID = "'00000000-0000-7000-8000-%012d'"
+LEASE_ALL = (
+    "UPDATE rota.open_jobs SET state = 'leased', lease_epoch = 1, leased_by = 'h', tries = 1, started_at = now(), "
+    "lease_until = now() + interval '1 hour'"
+)
 
 ARGUMENTS = {
     "claim": "ARRAY['k', 'l'], ARRAY[{n}, 1], ARRAY[300.0, 300.0], ARRAY[3, 3], ARRAY[NULL, 1], {marks}, 'h', NULL",
@@ -212,10 +216,7 @@ async def test_plans_from_a_table_of_the_future_or_of_leases(conn: Connection) -
         # Each claimed row is a page or so to find and lock, and to write in the table and its indexes.
         assert await pages(conn, call("claim", mode, 1)) < 50
         assert await pages(conn, call("claim", mode, 100)) < 100 * 25
-    await conn.execute(
-        "UPDATE rota.open_jobs SET state = 'leased', lease_epoch = 1, leased_by = 'h', tries = 1, "
-        "started_at = now(), lease_until = now() + interval '1 hour'"
-    )
+    await conn.execute(LEASE_ALL)
     await conn.execute("VACUUM rota.open_jobs")  # what the test has left behind is not what a plan costs
     for analysed in (False, True):
         if analysed:
@@ -227,6 +228,31 @@ async def test_plans_from_a_table_of_the_future_or_of_leases(conn: Connection) -
                 assert await pages(conn, call(name, mode, 10)) < 10 * 40, name
             assert await pages(conn, call("poll", mode, 1)) < 60
             assert await pages(conn, call("sweep", mode, 100)) < 40
+
+
+async def test_bare_successes_reach_their_rows_by_key_where_statistics_know_of_no_lease(conn: Connection) -> None:
+    """EXPLAIN does not show the plan inside a function, but it counts its pages."""
+    ids = ", ".join(ID % number for number in (1, 25_000, 50_000))
+    succeed = f"SELECT refused FROM rota.succeed(ARRAY[{ids}]::uuid[], 'h', NULL)"
+    assert len(await conn.fetchval(succeed)) == 3, "its plan is made, and kept, while the table is empty"
+    await fill(conn, 50_000)
+    await conn.execute(LEASE_ALL)
+    async with undone(conn):
+        assert await conn.fetchval(succeed) is None
+    assert await pages(conn, succeed) < 3 * 40
+
+
+async def test_bare_successes_lock_in_the_order_of_ids(conn: Connection) -> None:
+    """Or they would meet a cancel in a deadlock. Here the heap has another order, and a bitmap looks cheapest."""
+    await conn.execute(
+        "INSERT INTO rota.open_jobs (id, kind, payload) "
+        "SELECT ('00000000-0000-7000-8000-' || lpad(n::text, 12, '0'))::uuid, 'k', '{}' "
+        "FROM generate_series(1, 500) AS n ORDER BY md5(n::text)"
+    )
+    await conn.execute(f"{LEASE_ALL}; ANALYZE rota.open_jobs")
+    await conn.execute("SELECT rota.succeed(ARRAY(SELECT id FROM rota.open_jobs), 'h', NULL)")
+    written = [row["id"] for row in await conn.fetch("SELECT id FROM rota.ended_jobs ORDER BY ctid")]
+    assert len(written) == 500 and written == sorted(written)
 
 
 async def test_what_a_job_is_asked_costs_no_call(conn: Connection) -> None:

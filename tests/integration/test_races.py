@@ -34,6 +34,7 @@ FIRST = {
     "cancel.sql": ("WHERE o.id = given.id FOR UPDATE", f"WHERE o.id = given.id AND {GATE} FOR UPDATE"),
     "disown.sql": ("WHERE o.state = 'leased'", f"WHERE {GATE} AND o.state = 'leased'"),
     "finish.sql": ("result, progress, how)\n)", f"result, progress, how)\n    WHERE {GATE}\n)"),
+    "succeed.sql": ("($1, $2, $3)", f"((SELECT $1::uuid[] WHERE {GATE}), $2, $3)"),
     "retry.sql": ("WHERE e.id = $1 FOR UPDATE", f"WHERE e.id = $1 AND {GATE} FOR UPDATE"),
 }
 """Where these statements can be held; the others look at the clock before they look at a row."""
@@ -126,6 +127,10 @@ def _retry(store: Store, lease: Lease) -> Awaitable[dict[JobId, State]]:
 
 
 def _done(store: Store, lease: Lease) -> Awaitable[dict[JobId, State]]:
+    return store.finish([Finish(lease, Outcome.DONE, result="1")])
+
+
+def _succeed(store: Store, lease: Lease) -> Awaitable[dict[JobId, State]]:
     return store.finish([Finish(lease, Outcome.DONE)])
 
 
@@ -168,7 +173,7 @@ async def test_a_cancel_during_a_claim_wins(race: Race) -> None:
 # A sweep that comes in between
 
 
-@pytest.mark.parametrize("end", [_retry, _done, _release])
+@pytest.mark.parametrize("end", [_retry, _done, _succeed, _release])
 @pytest.mark.parametrize("max_tries", [1, 3])
 async def test_an_end_after_the_sweep_is_refused(race: Race, end: End, max_tries: int) -> None:
     lease = await race.leased(ago_s=2 * LEASE_S, max_tries=max_tries)
@@ -178,9 +183,10 @@ async def test_an_end_after_the_sweep_is_refused(race: Race, end: End, max_tries
     assert (row.last_error or "").startswith("The lease ran out")
 
 
-async def test_an_end_after_the_next_claim_is_refused(race: Race) -> None:
+@pytest.mark.parametrize("end", [_done, _succeed])
+async def test_an_end_after_the_next_claim_is_refused(race: Race, end: End) -> None:
     lease = await race.leased(ago_s=2 * LEASE_S)
-    assert await race.meanwhile(_done(race.held, lease), race.store.sweep(), race.claim(race.store)) == {}
+    assert await race.meanwhile(end(race.held, lease), race.store.sweep(), race.claim(race.store)) == {}
     assert (await race.row()).lease_epoch == 2
 
 

@@ -40,10 +40,11 @@ DROP PROCEDURE :"schema".finish_each;
 -- Each end is on disk before the next begins. What was written before a failure stays. Call it outside a transaction.
 -- Every statement and expression is set up anew after a commit, so the usual end meets one of each.
 -- Parameters: those of finish.sql.
--- Answers: as succeed.
+-- Answers: refused: the places, from 1, of those that were not written (a job may stand there under two epochs);
+--   batches: those that the others belong to. Null stands for none.
 CREATE PROCEDURE :"schema".finish_each(
     ids uuid[], epochs bigint[], outcomes text[], errors text[], results jsonb[], moved jsonb[], over_at timestamptz,
-    hows text[], held_by text, INOUT refused uuid[] DEFAULT NULL, INOUT batches uuid[] DEFAULT NULL
+    hows text[], held_by text, INOUT refused integer[] DEFAULT NULL, INOUT batches uuid[] DEFAULT NULL
 ) LANGUAGE plpgsql AS $$
 DECLARE
     usual boolean;
@@ -75,7 +76,7 @@ BEGIN
                 SELECT array_remove(batches || e.batch_id, NULL) INTO batches
                 FROM :"schema".ended_jobs AS e WHERE e.id = ids[n];
             ELSE
-                refused := refused || ids[n];
+                refused := refused || n;
             END IF;
         END IF;
         COMMIT;

@@ -73,15 +73,21 @@ class Ends(Adding):
         """Writes how tries ended; the ids that were written, with their state. One that is missing was refused."""
         ordered = sorted(finishes, key=_id_of)
         if ordered and are_bare_successes(ordered):
-            states = dict.fromkeys(map(_id_of, ordered), State.DONE)
-            (answer,) = await self._fetch("succeed.sql", list(states), self.holder, now)
-            return await self._unless_refused(states, answer, now=now)
+            return await self._succeed(ordered, now=now)
         ends = [one for one in ordered if not one.follow_ups and one.follows is None and one.outcome not in GOING_ON]
         written: dict[JobId, State] = {}
         if ends:
             written = await self._closing(await self._finish(ends, now=now), now=now)
         if len(ends) < len(ordered):
             written |= await self._finish_others(ordered, now=now)
+        return written
+
+    async def _succeed(self, ends: Sequence[Finish], *, now: datetime | None) -> dict[JobId, State]:
+        written = dict.fromkeys(map(_id_of, ends), State.DONE)
+        (answer,) = await self._fetch("succeed.sql", list(written), self.holder, now)
+        for job_id in answer["refused"] or ():
+            del written[job_id]
+        await self._close(answer["batches"], now=now)
         return written
 
     async def _finish_others(self, ordered: Sequence[Finish], *, now: datetime | None) -> dict[JobId, State]:
@@ -169,25 +175,16 @@ class Ends(Adding):
                 written |= await self._closing(rows, now=now)
             return written
         (answer,) = await self._fetch("finish_each.sql", *many_ends(finishes, holder=self.holder, now=now), conn=conn)
-        states = {finish.lease.job_id: STATES[finish.outcome] for finish in finishes}
-        return await self._unless_refused(states, answer, now=now)
-
-    async def _unless_refused(
-        self, states: dict[JobId, State], answer: Sequence[Any], *, now: datetime | None
-    ) -> dict[JobId, State]:
-        """What was written of these, from a row of (refused ids, batches); batches that may have ended are closed."""
-        refused, batches = answer
-        for job_id in refused or ():
-            states.pop(job_id, None)
-        await self._close(batches or (), now=now)
-        return states
+        await self._close(answer["batches"], now=now)
+        refused = answer["refused"] or ()
+        return {end.lease.job_id: STATES[end.outcome] for place, end in enumerate(finishes, 1) if place not in refused}
 
     async def _closing(self, rows: Sequence[Any], *, now: datetime | None) -> dict[JobId, State]:
         """What was written, from rows of (id, state, batch); batches that may have ended with it are closed."""
         await self._close([row[2] for row in rows if row[2] is not None], now=now)
         return {row[0]: STATES[row[1]] for row in rows}
 
-    async def _close(self, batches: Sequence[Any], *, now: datetime | None) -> None:
+    async def _close(self, batches: Sequence[Any] | None, *, now: datetime | None) -> None:
         if batches:
             # The jobs have ended whatever happens here, and every worker looks after batches now and then.
             with contextlib.suppress(DatabaseAway):

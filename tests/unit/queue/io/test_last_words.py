@@ -112,9 +112,11 @@ async def test_a_job_that_ends_again_before_its_first_end_is_answered_is_written
     worker._slots.took([first, second])
     went_back, done = dispatcher.give_back(first), Finish(second.lease, Outcome.DONE)
     worker._ending.begins("film", went_back)
+    worker._ending.hand_over()
     worker._ending.begins("film", done)
     worker._ending.arrived([(went_back, State.QUEUED)])
     assert worker._ending.with_these(Last([], [], threading.Thread())).finishes == [done]
     assert worker._ending.kind_of(second.lease.job_id) == "film"
+    worker._ending.hand_over()
     worker._ending.arrived([(done, State.DONE)])
     assert worker._ending.kind_of(second.lease.job_id) == ""
