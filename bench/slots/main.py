@@ -56,13 +56,13 @@ LINES: Final = (
     ),
     Line(
         "turns", "grants that B's one waits for beside A's many", "fair.rota", unit="grants",
-        bar=Bar("grants before B's one (below)", 3.0, of_ratio=False, below=True),
+        bar=Bar("grants before B's one (below)", 2.0, of_ratio=False, below=True),
     ),
     Line("turns", "the same : HyperQueue", "fair.rota", "fair.hyperqueue", unit="grants"),
     Line("turns", "the same : Dask", "fair.rota", "fair.dask", unit="grants"),
     Line(
         "turns", "grants that an urgent one waits for", "urgent.rota", unit="grants",
-        bar=Bar("grants before an urgent one (below)", 3.0, of_ratio=False, below=True),
+        bar=Bar("grants before an urgent one (below)", 1.0, of_ratio=False, below=True),
     ),
     Line("turns", "the same : HyperQueue", "urgent.rota", "urgent.hyperqueue", unit="grants"),
     Line("turns", "the same : Dask", "urgent.rota", "urgent.dask", unit="grants"),
@@ -113,17 +113,17 @@ def plan(bystanders: Bystanders, given: argparse.Namespace, folder: Path) -> dic
             lambda: works.curl(bystanders, size, folder),
         ],
     }
-    chosen = {name: steps[name] for name in WORKS if name in given.works}
     if given.peers:
-        # A peer is measured in all that it has in one go: its cluster takes seconds to start.
-        chosen["peers"] = [
-            partial(
-                peers.measure, bystanders, peer, count=given.commands, line=200 if given.quick else 10_000,
-                idle_s=0.5 if given.quick else 20.0,
-            )
-            for peer in peers.PEERS
-        ]  # fmt: skip
-    return chosen
+        of_peers = {
+            "commands": {},
+            "turns": {"line": 200 if given.quick else 10_000},
+            "idle": {"idle_s": 0.5 if given.quick else 20.0},
+        }
+        # Each right beside Rota's, because the machine is another a minute later.
+        for work, sizes in of_peers.items():
+            measure = partial(peers.measure, bystanders, count=given.commands, **sizes)
+            steps[work][:0] = [partial(measure, peer) for peer in peers.PEERS]
+    return {name: steps[name] for name in WORKS if name in given.works}
 
 
 async def measure_all(given: argparse.Namespace, folder: Path) -> Rounds:

@@ -26,8 +26,8 @@ def install() -> None:
     environments.install(_place(), HERE / "peers.txt", "HyperQueue and Dask")
 
 
-async def measure(bystanders: Bystanders, peer: str, *, count: int, line: int, idle_s: float) -> list[Sample]:
-    """Everything that a peer is measured in, in a process of its own.
+async def measure(bystanders: Bystanders, peer: str, *, count: int, line: int = 0, idle_s: float = 0) -> list[Sample]:
+    """A peer's turns if there is a line, else its idle CPU if there is time for that, else its rate.
 
     Args:
         bystanders: who else uses the machine.

@@ -6,9 +6,10 @@ The slots run `/bin/true` below a real `rota execserver`.
 import asyncio
 import resource
 import sys
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import Any
 
 import psutil
 from websockets.asyncio.client import ClientConnection, connect
@@ -16,7 +17,7 @@ from websockets.asyncio.client import ClientConnection, connect
 from bench.machine import Bystanders
 from bench.report import NotMeasured, Sample
 from bench.slots.works import TRUE
-from rota.slots.messages import Done, Job, Offer, Query, Queued, Want, Work, encode, from_server
+from rota.slots.messages import Error, Job, Offer, Query, Queued, Want, Work, encode, from_server
 
 
 @asynccontextmanager
@@ -54,45 +55,36 @@ async def measure(bystanders: Bystanders, line: int, folder: Path) -> list[Sampl
 async def _waits(address: str, line: int, priority: int) -> float:
     url = f"ws://{address}/broker"
     async with connect(url, proxy=None, max_size=None) as a, connect(url, proxy=None) as b:
-        standing, granted = asyncio.Event(), 0
+        for number in range(line):
+            await a.send(encode(Want(f"a{number}", "true")), text=True)
+        # A keeps its offer until B's want stands: grants that were on their way before are none that B waits for.
+        said = [await _next(a, Offer, Queued) for _ in range(line)]
+        offer = next(message for message in said if isinstance(message, Offer))
+        await b.send(encode(Want("b", "true", priority)), text=True)
+        await _next(b, Queued)
+        granted = 0
 
-        async def serve() -> None:
+        async def serve(offer: Offer) -> None:
             nonlocal granted
-            queued = 0
             while True:
-                match from_server(await a.recv()):
-                    case Offer(job_id):
-                        granted += 1
-                        await a.send(encode(Job(job_id, Work())), text=True)
-                    case Queued():
-                        queued += 1
-                    case _:
-                        pass
-                if queued + granted >= line:
-                    standing.set()
+                await a.send(encode(Job(offer.job_id, Work())), text=True)
+                offer = await _next(a, Offer)
+                granted += 1
 
-        serving = asyncio.create_task(serve())
+        serving = asyncio.create_task(serve(offer))
         try:
-            for number in range(line):
-                await a.send(encode(Want(f"a{number}", "true")), text=True)
-            await standing.wait()
-            return await _one(b, priority, lambda: granted)
+            await _next(b, Offer)
+            return float(granted)
         finally:
             serving.cancel()
             await asyncio.wait({serving})
 
 
-async def _one(b: ClientConnection, priority: int, granted: Callable[[], int]) -> float:
-    before = granted()
-    await b.send(encode(Want("b", "true", priority)), text=True)
-    while not isinstance(message := from_server(await b.recv()), Offer):
-        if isinstance(message, Done):
-            raise NotMeasured("a command ended that was never dealt a slot")
-    waited = granted() - before
-    await b.send(encode(Job("b", Work())), text=True)
-    while not isinstance(from_server(await b.recv()), Done):
-        pass
-    return float(waited)
+async def _next(client: ClientConnection, *sorts: type) -> Any:
+    while not isinstance(message := from_server(await client.recv()), sorts):
+        if isinstance(message, Error):
+            raise NotMeasured(f"{message.code}: {message.message}")
+    return message
 
 
 async def idle(bystanders: Bystanders, seconds: float, folder: Path) -> list[Sample]:

@@ -60,7 +60,7 @@ def test_the_slots_bench_measures_turns_and_silence(tmp_path: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
     said = json.loads(found.read_text())
     # Whoever is next in turn has the next grant; a grant may be on its way already.
-    assert said["medians"]["fair.rota"] <= 2
+    assert said["medians"]["fair.rota"] <= 1
     assert said["medians"]["urgent.rota"] <= 2
     assert said["medians"]["frames.rota"] == 0
     assert "HyperQueue" not in done.stdout

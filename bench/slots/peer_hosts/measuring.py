@@ -18,7 +18,7 @@ class Peer(Protocol):
 
 
 def measure(peer: Peer, told: dict[str, Any]) -> None:
-    """Writes the figures of a peer as one line of JSON.
+    """Writes the figures of a peer that are asked for as one line of JSON.
 
     `rate`: commands a second. `fair` and `urgent`: how many commands of the other client a single one waits for, by its
     time; the second with a higher priority. `idle`: milliseconds of CPU in a second without anything to do.
@@ -27,18 +27,25 @@ def measure(peer: Peer, told: dict[str, Any]) -> None:
     begun = time.perf_counter()
     peer.submit(0, told["count"])()
     rate = told["count"] / (time.perf_counter() - begun)
-    waits = []
-    for urgent in (False, True):
-        others = peer.submit(0, told["line"])
-        time.sleep(0.2)  # some of them run
-        begun = time.perf_counter()
-        peer.submit(1, 1, urgent=urgent)()
-        waits.append(rate * (time.perf_counter() - begun))
-        others()
-    before = _cpu_s()
-    time.sleep(told["idle_s"])
-    idle = (_cpu_s() - before) / told["idle_s"] * 1000
-    print(json.dumps({"rate": rate, "fair": waits[0], "urgent": waits[1], "idle": idle}), flush=True)
+    if told["line"]:
+        found = {name: rate * _waits_s(peer, told["line"], urgent=name == "urgent") for name in ("fair", "urgent")}
+    elif told["idle_s"]:
+        before = _cpu_s()
+        time.sleep(told["idle_s"])
+        found = {"idle": (_cpu_s() - before) / told["idle_s"] * 1000}
+    else:
+        found = {"rate": rate}
+    print(json.dumps(found), flush=True)
+
+
+def _waits_s(peer: Peer, line: int, *, urgent: bool) -> float:
+    others = peer.submit(0, line)
+    time.sleep(0.2)  # some of them run
+    begun = time.perf_counter()
+    peer.submit(1, 1, urgent=urgent)()
+    waited_s = time.perf_counter() - begun
+    others()
+    return waited_s
 
 
 def told() -> dict[str, Any]:
