@@ -72,6 +72,10 @@ class Held(Struct, gc=False):
     guard_s: float
     """How long before the deadline a process is ended in which nobody can look: then there is time to give back what
     else ran in it."""
+    stall_notice_s: float
+    """How long before the deadline its job is told to stop if it has not moved."""
+    moved_notice_s: float
+    """The same if it has: until then its renewal may be written."""
     progressed: bool = False
     """Whether the job moved since the last renewal was sent."""
     progress: Any | None = None
@@ -103,11 +107,13 @@ class Held(Struct, gc=False):
 
 
 @lru_cache(maxsize=64)
-def _ends_of(lease_s: float, heartbeat_s: float, margin_s: float) -> tuple[float, float]:
-    """`Held.rest_s` and `Held.guard_s`: the same for all jobs of a kind, and asked for each."""
-    rest_s = min(margin_s, lease_s / 4) / 2
+def _ends_of(lease_s: float, heartbeat_s: float, margin_s: float) -> tuple[float, float, float, float]:
+    """`Held.rest_s`, `guard_s` and both notices: the same for all jobs of a kind, and asked for each."""
+    margin_s, beat_s = min(margin_s, lease_s / 4), min(heartbeat_s, lease_s / 2)
+    rest_s = margin_s / 2
     # Well after a job that moved is told to stop: from then on somebody looks all the time, if anybody can.
-    return rest_s, max(rest_s / 8, min(GIVE_BACK_S, min(heartbeat_s, lease_s / 2) / 4))
+    guard_s = max(rest_s / 8, min(GIVE_BACK_S, beat_s / 4))
+    return rest_s, guard_s, max(beat_s, margin_s), max(beat_s / 2, margin_s)
 
 
 @dataclass(slots=True)
@@ -139,8 +145,8 @@ class LeaseBook:
             that was behind and took over, gives an epoch a second time.
         """
         deadline = 0.0 if self.abandoned else sent_at + lease_s
-        rest_s, guard_s = _ends_of(lease_s, heartbeat_s, self.margin_s)
-        held = Held(lease, lease_s, heartbeat_s, deadline, sent_at + heartbeat_s, rest_s, guard_s)
+        rest_s, guard_s, stall_s, moved_s = _ends_of(lease_s, heartbeat_s, self.margin_s)
+        held = Held(lease, lease_s, heartbeat_s, deadline, sent_at + heartbeat_s, rest_s, guard_s, stall_s, moved_s)
         known = self._held.setdefault(lease.job_id, held)
         if known is not held:
             if known.lease == lease:
@@ -324,15 +330,11 @@ class LeaseBook:
             return min(held.next_beat, self._stop_at(held))
         return self._stop_at(held)
 
-    def _margin(self, held: Held) -> float:
-        return min(self.margin_s, held.lease_s / 4)
-
     def _stop_at(self, held: Held) -> float:
         if held.ends_at < inf:
             # It was told when it was cancelled; this is the end of its grace.
-            return held.deadline - self._margin(held)
-        notice = min(held.heartbeat_s, held.lease_s / 2) / (2 if held.moved else 1)
-        return held.deadline - max(notice, self._margin(held))
+            return held.deadline - 2 * held.rest_s
+        return held.deadline - (held.moved_notice_s if held.moved else held.stall_notice_s)
 
     def __iter__(self) -> Iterator[Lease]:
         return (held.lease for held in self._held.values())

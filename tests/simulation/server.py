@@ -8,6 +8,7 @@ answered, and a process that ends itself when a job can be stopped in no other w
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -134,27 +135,22 @@ class Server:
 
     def _on_heart(self, delay_s: float, event: Callable[[], None]) -> None:
         """An event of the heart's thread: only the end or a stop of the process keeps it."""
-
-        def happen() -> None:
-            if not self.alive:
-                return
-            if self.world.now_s < self.paused_until:
-                self.world.after(self.paused_until - self.world.now_s, happen)
-            else:
-                event()
-
-        self.world.after(delay_s, happen)
+        self.world.after(delay_s, partial(self._happen, event, False))
 
     def _on_loop(self, delay_s: float, event: Callable[[], None]) -> None:
         """An event of the event loop, which a handler may block."""
+        self.world.after(delay_s, partial(self._happen, event, True))
 
-        def happen() -> None:
-            if self.world.now_s < self._blocked_until:
-                self._on_heart(self._blocked_until - self.world.now_s, happen)
-            else:
-                event()
-
-        self._on_heart(delay_s, happen)
+    def _happen(self, event: Callable[[], None], needs_loop: bool) -> None:
+        if not self.alive:
+            return
+        now_s = self.world.now_s
+        if now_s < self.paused_until:
+            self.world.after(self.paused_until - now_s, partial(self._happen, event, needs_loop))
+        elif needs_loop and now_s < self._blocked_until:
+            self._on_loop(self._blocked_until - now_s, event)
+        else:
+            event()
 
     # Claiming and looking
 

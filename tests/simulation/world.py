@@ -87,15 +87,18 @@ class World:
     def after(self, delay_s: float, event: Callable[[], None]) -> None:
         """Plans an event."""
         self._planned += 1
-        heapq.heappush(self._events, (self.now_s + max(0.0, delay_s), self._planned, event))
+        heapq.heappush(self._events, (self.now_s + delay_s if delay_s > 0 else self.now_s, self._planned, event))
 
     def run(self, until_s: float, *, done: Callable[[], bool] = lambda: False) -> None:
-        """Lets time pass until then, or until it is done."""
-        while self._events and self._events[0][0] <= until_s:
-            self.now_s, _, event = heapq.heappop(self._events)
+        """Lets time pass until then, or until it is done; that is asked once a second."""
+        events, ask_at_s = self._events, self.now_s
+        while events and events[0][0] <= until_s:
+            self.now_s, _, event = heapq.heappop(events)
             event()
-            if done():
-                return
+            if self.now_s >= ask_at_s:
+                if done():
+                    return
+                ask_at_s = self.now_s + 1.0
         self.now_s = until_s
 
     def statement(self, name: str, *args: Any, **options: Any) -> Any:
