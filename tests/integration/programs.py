@@ -17,6 +17,8 @@ from urllib.parse import quote
 
 import psutil
 
+from tests.integration import loaded
+
 WAIT_S = 120.0
 """Generous: only a failing test waits that long."""
 ROTA = (sys.executable, "-P", "-m", "rota.cli.main")
@@ -139,6 +141,13 @@ def run(
         timeout=timeout_s,
     )  # fmt: skip
     return Done(done.returncode, done.stdout.decode(), done.stderr.decode())
+
+
+def run_rota(args: Sequence[str], *, folder: Path, environ: Mapping[str, str]) -> Done:
+    """Runs the `rota` command to its end; a short one that is told only Rota's own settings is loaded already."""
+    if args and args[0] in loaded.SHORT and all(name.startswith("ROTA_") for name in environ):
+        return Done(*loaded.call(args, folder=folder, environ=clean_environment(environ), timeout_s=WAIT_S))
+    return run([*ROTA, *args], folder=folder, environ=environ)
 
 
 def lives(pid: int) -> bool:

@@ -17,7 +17,7 @@ from tests.integration.programs import (
     ROTA,
     Done,
     nothing_runs,
-    run,
+    run_rota,
     running,
 )
 
@@ -50,7 +50,7 @@ class Rota:
 
     def __call__(self, *args: str, environ: Mapping[str, str] | None = None) -> Done:
         """Runs it to its end."""
-        return run([*ROTA, *args], folder=self.folder, environ={"ROTA_DSN": self.dsn, **(environ or {})})
+        return run_rota(args, folder=self.folder, environ={"ROTA_DSN": self.dsn, **(environ or {})})
 
     def each(self, *calls: tuple[str, ...]) -> list[Done]:
         """Runs several at once."""

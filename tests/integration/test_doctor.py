@@ -9,7 +9,7 @@ import pytest
 from rota.io.postgres import Database, Target
 from rota.queue.health import Health
 from rota.queue.io.health import read_health
-from tests.integration.programs import ROTA, Done, run
+from tests.integration.programs import Done, run_rota
 from tests.postgres_servers import Psql
 
 
@@ -22,7 +22,7 @@ async def health_of(dsn: str) -> Health:
 
 
 def doctor(folder: Path, dsn: str, *args: str) -> Done:
-    return run([*ROTA, "doctor", *args], folder=folder, environ={"ROTA_DSN": dsn})
+    return run_rota(["doctor", *args], folder=folder, environ={"ROTA_DSN": dsn})
 
 
 async def test_a_fresh_database_is_well(any_migrated_dsn: str) -> None:

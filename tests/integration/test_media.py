@@ -36,7 +36,10 @@ FIVE = ["probe", "contact_sheet", "loudness", "transcode", "waveform"]
 
 @pytest.fixture(scope="module")
 def tools() -> Tools:
-    return find_tools(os.environ.get("ROTA_FFMPEG"))
+    """Those of the media extra, as on a fresh machine; the demo's own tests take the system's, where there are any."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PATH", "")
+        return find_tools(os.environ.get("ROTA_FFMPEG"))
 
 
 @pytest.fixture(scope="module")

@@ -15,7 +15,7 @@ from rota.queue.io.store import Store
 from rota.queue.io.watch import Watch
 from rota.queue.job import Ask, JobFilter, NewJob, State
 from rota.queue.limits import Limits
-from tests.integration.programs import ROTA, run
+from tests.integration.programs import run_rota
 from tests.integration.test_worker import Bench, bench, working
 
 __all__ = ["bench"]
@@ -72,7 +72,7 @@ async def test_the_commands_show_it(tmp_path: Path, migrated_dsn: str) -> None:
         await set_run_after(database, job_id, value)
         for command in (["list"], ["show", str(job_id)], ["why", str(job_id)]):
             for options in ([], ["--json"]):
-                done = run([*ROTA, "jobs", *command, *options], folder=tmp_path, environ={"ROTA_DSN": migrated_dsn})
+                done = run_rota(["jobs", *command, *options], folder=tmp_path, environ={"ROTA_DSN": migrated_dsn})
                 assert done.status == 0 and not done.err, (value, command, done)
                 assert not options or json.loads(done.out)
     await database.stop()

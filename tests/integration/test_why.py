@@ -18,7 +18,7 @@ from rota.queue.io.watch import Watch
 from rota.queue.job import Ask, Finish, NewJob, Outcome, forever_key, open_key, queued_key
 from rota.queue.pause import PauseScope
 from rota.queue.server import Server
-from tests.integration.programs import ROTA, Done, run, running
+from tests.integration.programs import ROTA, Done, run_rota, running
 
 FLEET = {"film": {"fleet": 2, "tenant": 1, "fair": True}}
 
@@ -183,7 +183,7 @@ async def one_shop(migrated_dsn: str) -> AsyncIterator[Shop]:
 
 
 def rota(shop: Shop, folder: Path, *args: str) -> Done:
-    return run([*ROTA, "jobs", "why", *args], folder=folder, environ={"ROTA_DSN": shop.dsn})
+    return run_rota(["jobs", "why", *args], folder=folder, environ={"ROTA_DSN": shop.dsn})
 
 
 async def test_what_would_drive_a_terminal_is_made_visible(one_shop: Shop, tmp_path: Path) -> None:

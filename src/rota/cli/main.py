@@ -11,6 +11,7 @@ import typer
 
 from rota.cli.later import Entry, LaterGroup
 from rota.errors import DatabaseAway, RotaError, SettingsError
+from rota.io import collecting
 from rota.io.terminal import discard, fail, write
 from rota.version import __version__
 
@@ -89,6 +90,7 @@ def _root(
 
 def main() -> None:
     """Entry point of the `rota` script."""
+    collecting.begin()
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             # A terminal that cannot show a character is no reason to end.

@@ -8,6 +8,12 @@ OBJECTS: Final = 50_000
 GENERATIONS: Final = (20, 20)
 
 
+def begin() -> None:
+    """For the beginning of a program's start, which loads modules and makes no garbage: a tenth of its time."""
+    gc.freeze()
+    gc.set_threshold(OBJECTS, *GENERATIONS)
+
+
 def settle(objects: int = OBJECTS) -> None:
     """What is there now stays: it is not looked through at every collection. For the end of a program's start.
 
