@@ -167,10 +167,14 @@ class Declarations:
                 setattr(function, KIND_NAME, kind)
             if payload is not Any:
                 setattr(function, PAYLOAD_TYPE, payload)
-            self.__dict__.pop("handlers", None)
+            self._declared(function)
             return function
 
         return register
+
+    def _declared(self, function: Callable[..., Any]) -> None:
+        """Notes one more handler; an adapter may do more."""
+        self.__dict__.pop("handlers", None)
 
     def every(
         self,

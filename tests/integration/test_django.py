@@ -6,6 +6,8 @@ import re
 import signal
 import subprocess
 import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -35,6 +37,19 @@ def run(dsn: str, *args: str) -> str:
     return done.stdout
 
 
+@contextmanager
+def working(dsn: str, psql, log: Path, *options: str) -> Iterator[Callable[[], object]]:
+    """A worker by manage.py. Gives what waits until no job is open."""
+    with log.open("w") as file:
+        argv = [sys.executable, "manage.py", "rota_worker", *options]
+        worker = subprocess.Popen(argv, cwd=SITE, env=environment(dsn), stdout=file, stderr=file)
+    try:
+        yield lambda: until(lambda: psql(dsn, "SELECT count(*) FROM rota.open_jobs") == "0", what=log.read_text)
+    finally:
+        worker.send_signal(signal.SIGTERM)
+        assert worker.wait(30) == 0, log.read_text()
+
+
 def test_migrate_makes_rotas_schema_and_leaves_nothing_to_make(dsn: str, psql) -> None:
     run(dsn, "manage.py", "migrate", "-v", "0")
     applied = psql(dsn, "SELECT number FROM rota.migrations ORDER BY number").split()
@@ -62,18 +77,8 @@ def test_views_add_work_that_the_worker_does_and_the_admin_shows(dsn: str, psql,
     run(dsn, "manage.py", "migrate", "-v", "0")
     told = json.loads(run(dsn, "visit.py", "upload"))
     assert (told["jobs"], told["videos"]) == (2, 2)
-    with (tmp_path / "log").open("w") as log:
-        worker = subprocess.Popen(
-            [sys.executable, "manage.py", "rota_worker"], cwd=SITE, env=environment(dsn), stdout=log, stderr=log
-        )
-    try:
-        until(
-            lambda: psql(dsn, "SELECT count(*) FROM rota.open_jobs").strip() == "0",
-            what=(tmp_path / "log").read_text,
-        )
-    finally:
-        worker.send_signal(signal.SIGTERM)
-        assert worker.wait(30) == 0, (tmp_path / "log").read_text()
+    with working(dsn, psql, tmp_path / "log", "--role", "all") as drained:
+        drained()
     assert psql(dsn, "SELECT thumbnail FROM shop_video WHERE path = 'a.mp4'").strip() == "a.jpg"
     seen = json.loads(run(dsn, "visit.py", "look"))
     assert "no frame" in seen["list"] and "no frame" in seen["detail"]
@@ -82,6 +87,32 @@ def test_views_add_work_that_the_worker_does_and_the_admin_shows(dsn: str, psql,
     assert seen["foreign post"] == 403, "a page of another site could retry a job (S94)"
     assert "1 of 1 jobs are back in the queue" in seen["told"] and seen["after operator"] == "queued"
     assert seen["after cancel"] == "cancelled"
+
+
+def test_a_connection_that_the_server_ended_fails_no_later_job(dsn: str, psql, tmp_path: Path) -> None:
+    run(dsn, "manage.py", "migrate", "-v", "0")
+    end_djangos = (
+        "SELECT count(pg_terminate_backend(pid, 10000)) FROM pg_stat_activity "
+        "WHERE datname = current_database() AND query LIKE '%shop_video%' AND pid <> pg_backend_pid()"
+    )
+    with working(dsn, psql, tmp_path / "log") as drained:
+        for _ in range(2):
+            psql(dsn, "SELECT rota.enqueue('count', '{}'), rota.enqueue('count_apart', '{}')")
+            drained()
+            assert psql(dsn, "SELECT kind, last_error FROM rota.jobs WHERE state <> 'done'") == ""
+            assert psql(dsn, end_djangos) == "2"
+
+
+@pytest.mark.parametrize("host", ["db.example", "::1", "/run/postgres ql"])
+def test_the_worker_connects_as_django_does(host: str) -> None:
+    from rota.contrib.django.program import dsn_of
+
+    said = {
+        "host": host, "port": "6543", "user": "a@b", "password": "p/?@ +", "dbname": "shop", "sslmode": "verify-full",
+        "sslrootcert": "/etc/our ca.pem", "sslcert": "me.pem", "sslkey": "me.key", "passfile": ".pass",
+        "target_session_attrs": "read-write",
+    }  # fmt: skip
+    assert conninfo_to_dict(dsn_of({**said, "cursor_factory": object(), "client_encoding": "UTF8"})) == said
 
 
 def test_what_a_job_holds_is_text_in_the_admin(dsn: str, psql) -> None:

@@ -1,5 +1,9 @@
 """The shop's background work."""
 
+import django
+
+django.setup()
+
 import rota
 from rota.contrib.django import make_app
 from shop.models import Video
@@ -16,3 +20,15 @@ def thumbnail(ctx: rota.Context, payload: dict) -> str:
     video.thumbnail = video.path.replace(".mp4", ".jpg")
     video.save()
     return video.thumbnail
+
+
+@app.job(max_tries=1, limit=1)
+def count() -> int:
+    """Asks the database, in a thread."""
+    return Video.objects.count()
+
+
+@app.job(max_tries=1, limit=1, isolation="process")
+def count_apart() -> int:
+    """The same in a child process."""
+    return Video.objects.count()

@@ -37,6 +37,8 @@ TEMPLATES = [
         },
     }
 ]
-DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "CONN_MAX_AGE": 60, **_database}}
+DATABASES = {
+    "default": {"ENGINE": "django.db.backends.postgresql", "CONN_MAX_AGE": 60, "CONN_HEALTH_CHECKS": True, **_database}
+}
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 ROTA_APP = "shop.jobs:app"

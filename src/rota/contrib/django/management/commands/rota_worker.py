@@ -13,12 +13,13 @@ from rota.errors import RotaError
 class Command(BaseCommand):
     """Becomes `rota worker` for the program that ROTA_APP names."""
 
-    help = "Runs this project's jobs until a signal stops it. Options are those of `rota worker`."
+    help = "Runs this project's jobs until a signal stops it."
     requires_system_checks: ClassVar[list[str]] = []
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """The one option that people change."""
+        """The options that people change."""
         parser.add_argument("--processes", type=int, default=1, help="worker processes (1)")
+        parser.add_argument("--role", action="append", default=[], help="take only the work of this role")
 
     def handle(self, *_args: Any, **options: Any) -> None:
         """Replaces this process, so that signals reach the worker itself.
@@ -30,4 +31,5 @@ class Command(BaseCommand):
         except RotaError as error:
             raise CommandError(str(error)) from error
         argv = [sys.executable, "-m", "rota.cli.main", "worker", "rota.contrib.django.worker:app"]
+        argv += [f"--role={role}" for role in options["role"]]
         os.execv(sys.executable, [*argv, "--processes", str(options["processes"])])  # noqa: S606 - no shell is wanted
