@@ -5,6 +5,7 @@ The database checks again (`rota.job_ok`), because jobs also come by SQL.
 
 from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import Any, Final
 
 from rota.errors import BatchNotFound, EnqueueError, JobNotFound
@@ -49,9 +50,7 @@ def describe(
     Raises: PayloadError with the field's path; EnqueueError.
     """
     if not known:
-        if not kind or len(kind) > 200:
-            raise EnqueueError(f"{kind[:50]!r} is no kind: give a name of 1 to 200 characters.")
-        check_text("kind", kind)
+        _check_kind(kind)
     _check_names(tenant, dedupe)
     check_priority(priority)
     if dedupe is not None and dedupe.wait_s is not None:
@@ -120,6 +119,13 @@ def check_times(run_after: Any, delay_s: Any) -> None:
             raise EnqueueError(f"run_after={run_after} is no good: give a time of the years 2 to 9998.")
     if delay_s is not None and not is_number(delay_s, 0, DELAY_S_MAX):
         raise EnqueueError(f"delay_s={delay_s!r} is no good: give seconds from 0 to {DELAY_S_MAX:,}.")
+
+
+@lru_cache(maxsize=256)
+def _check_kind(kind: str) -> None:
+    if not kind or len(kind) > 200:
+        raise EnqueueError(f"{kind[:50]!r} is no kind: give a name of 1 to 200 characters.")
+    check_text("kind", kind)
 
 
 def _check_names(tenant: Any, dedupe: Any) -> None:

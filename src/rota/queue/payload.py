@@ -52,21 +52,23 @@ def encode(value: Any, *, what: str = "payload", bytes_max: int = PAYLOAD_BYTES_
     Raises: PayloadError with the field's path.
     """
     try:
-        text = _encode(value)
+        data = _encode(value)
     except (UnicodeEncodeError, TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError) as error:
         path, reason = _find_fault(value, "$", 0) or ("$", str(error))
         raise PayloadError(f"The {what} cannot be stored: {path} {reason}.", path=path) from None
+    # Searched as text: `in` takes eight times as long on short bytes.
+    text = data.decode()
     # msgspec writes NaN as null and U+0000 as an escape: the slow look is taken only where one of them may be.
-    if b"null" in text or b"\\u0000" in text:
+    if "null" in text or "\\u0000" in text:
         fault = _find_fault(msgspec.to_builtins(value, str_keys=True, enc_hook=_from_model), "$", 0)
         if fault is not None:
             raise PayloadError(f"The {what} cannot be stored: {fault[0]} {fault[1]}.", path=fault[0])
-    if len(text) > bytes_max:
+    if len(data) > bytes_max:
         raise PayloadError(
-            f"The {what} has {len(text):,} bytes of JSON; at most {bytes_max:,} are allowed. "
+            f"The {what} has {len(data):,} bytes of JSON; at most {bytes_max:,} are allowed. "
             "Store the bytes elsewhere and put their address here."
         )
-    return text.decode()
+    return text
 
 
 def check_text(name: str, text: str | None) -> None:

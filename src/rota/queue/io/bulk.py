@@ -11,7 +11,7 @@ caller's for jsonb cannot touch them. Times are left to the table's defaults, th
 import os
 import struct
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -80,14 +80,21 @@ async def copy_on(conn: Any, jobs: Sequence[NewJob], *, schema: str) -> list[Enq
     if plan is None:
         rows = await fetch_on(conn, _sql("enqueue_many.sql", schema), many_jobs(jobs), schema=schema)
         return [Enqueued(JobId(row["id"]), row["created"]) for row in rows]
-    ids = _new_ids(len(jobs), unix_us=time.time_ns() // 1000)
+    added: list[Enqueued] = []
+
+    def ids() -> Iterator[bytes]:
+        # Ids and answers are made with their rows, while the server stores those before.
+        for new in _new_ids(len(jobs), unix_us=time.time_ns() // 1000):
+            added.append(Enqueued(JobId(UUID(new)), True))
+            yield new
+
     try:
         async with _transaction(conn):
             await conn.copy_to_table(
                 "open_jobs",
                 schema_name=schema,
                 columns=["id", "kind", "payload", *plan.columns],
-                source=_stream(jobs, ids, plan.columns),
+                source=_stream(jobs, ids(), plan.columns),
                 format="binary",
             )
             await conn.fetch(numbered(_sql("wake.sql", schema)), list(plan.first_due), list(plan.first_due.values()))
@@ -96,7 +103,7 @@ async def copy_on(conn: Any, jobs: Sequence[NewJob], *, schema: str) -> list[Enq
         if said is None:
             raise
         raise said from error
-    return [Enqueued(JobId(UUID(new)), True) for new in ids]
+    return added
 
 
 def _sql(name: str, schema: str) -> str:
@@ -128,7 +135,7 @@ def _plan(jobs: Sequence[NewJob]) -> _Plan | None:
         if job.dedupe is not None or job.delay_s is not None or len(job.payload) > COPY_PAYLOAD_CHARS_MAX:
             return None
         kinds.add(job.kind)
-        if job.priority is not None:
+        if job.priority:
             priorities.add(job.priority)
         if job.max_tries is not None:
             tries.add(job.max_tries)
@@ -158,20 +165,20 @@ def _plan(jobs: Sequence[NewJob]) -> _Plan | None:
     return _Plan(tuple(sorted(columns)), first_due)
 
 
-async def _stream(jobs: Sequence[NewJob], ids: Sequence[bytes], columns: Sequence[str]) -> AsyncIterator[bytes]:
+async def _stream(jobs: Sequence[NewJob], ids: Iterable[bytes], columns: Sequence[str]) -> AsyncIterator[bytes]:
     """What COPY reads, as asyncpg wants it; it is written as fast as the socket takes it."""
     for chunk in _chunks(jobs, ids, columns):
         yield chunk
 
 
-def _new_ids(count: int, *, unix_us: int) -> list[bytes]:
+def _new_ids(count: int, *, unix_us: int) -> Iterator[bytes]:
     """As `rota.ids.uuid_v7s`, as bytes, and in a fifth of its time."""
     tail = (0x8000_0000_0000_0000 | int.from_bytes(os.urandom(8), "big") >> 2).to_bytes(8, "big")
     ends = [(0x7000 | us * 4096 // 1000).to_bytes(2, "big") + tail for us in range(1000)]
-    return [(us // 1000).to_bytes(6, "big") + ends[us % 1000] for us in range(unix_us, unix_us + count)]
+    return ((us // 1000).to_bytes(6, "big") + ends[us % 1000] for us in range(unix_us, unix_us + count))
 
 
-def _chunks(jobs: Sequence[NewJob], ids: Sequence[bytes], columns: Sequence[str]) -> Iterator[bytes]:
+def _chunks(jobs: Sequence[NewJob], ids: Iterable[bytes], columns: Sequence[str]) -> Iterator[bytes]:
     """The rows in COPY's binary form: for each a count of fields, then each field's size and bytes."""
     start = struct.pack(">hi", 3 + len(columns), 16)
     kinds = {kind: _text(kind) for kind in {job.kind for job in jobs}}

@@ -23,7 +23,8 @@ class TestPlan:
             return set(plan.columns)
 
         assert columns(NewJob("a"), NewJob("b")) == set()
-        assert columns(NewJob("a"), NewJob("b", priority=0)) == {"priority"}
+        assert columns(NewJob("a"), NewJob("b", priority=0)) == set(), "that is the default of the column"
+        assert columns(NewJob("a"), NewJob("b", priority=-1)) == {"priority"}
         assert columns(NewJob("a", tenant=""), NewJob("b", trace="x")) == {"tenant", "trace"}
         assert columns(NewJob("a", max_tries=1), NewJob("b", max_tries=1000)) == {"max_tries"}
         assert columns(NewJob("a", run_after=NOON)) == {"run_after"}
@@ -74,7 +75,7 @@ class TestIds:
         assert {new[16] for new in ours} <= set("89ab")
 
     def test_they_sort_and_differ_from_another_batch(self) -> None:
-        ids = bulk._new_ids(3000, unix_us=1)
+        ids = list(bulk._new_ids(3000, unix_us=1))
         assert all(one < other for one, other in pairwise(ids))
         assert not set(ids) & set(bulk._new_ids(3000, unix_us=1))
 
