@@ -37,6 +37,10 @@ class Caller(ABC):
         self.dsn = dsn
 
     @abstractmethod
+    def autocommit(self) -> None:
+        """From now on each statement is committed by itself."""
+
+    @abstractmethod
     def begin(self) -> None:
         """Begins a transaction in the library's own words."""
 
@@ -122,6 +126,9 @@ class Asyncpg(AsyncCaller):
         super().__init__(dsn)
         self.conn = self.run(asyncpg.connect(dsn))
 
+    def autocommit(self) -> None:
+        """asyncpg knows no other way."""
+
     def begin(self) -> None:
         self.transaction = self.conn.transaction()
         self.run(self.transaction.start())
@@ -170,6 +177,9 @@ class PsycopgAsync(AsyncCaller):
         super().__init__(dsn)
         self.conn = self.connection = self.run(connection_class.connect(dsn))
 
+    def autocommit(self) -> None:
+        self.run(self.connection.set_autocommit(True))
+
     def begin(self) -> None:
         """psycopg begins by itself."""
 
@@ -211,6 +221,9 @@ class Psycopg(SyncCaller):
         super().__init__(dsn)
         self.conn = self.connection = connection_class.connect(dsn)
 
+    def autocommit(self) -> None:
+        self.connection.autocommit = True
+
     def begin(self) -> None:
         """psycopg begins by itself."""
 
@@ -247,6 +260,9 @@ class Psycopg2(SyncCaller):
         super().__init__(dsn)
         connect = pytest.importorskip("psycopg2").connect
         self.conn = self.connection = connect(dsn, connection_factory=connection_class)
+
+    def autocommit(self) -> None:
+        self.connection.autocommit = True
 
     def begin(self) -> None:
         """psycopg2 begins by itself."""
@@ -294,6 +310,11 @@ class SqlalchemyAsync(AsyncCaller):
 
     async def started(self, awaited: Any) -> Any:
         return await awaited
+
+    def autocommit(self) -> None:
+        self.run(self.conn.close())
+        self.engine = self.engine.execution_options(isolation_level="AUTOCOMMIT")
+        self.conn = self.open()
 
     def begin(self) -> None:
         """SQLAlchemy begins by itself."""
@@ -358,6 +379,11 @@ class Sqlalchemy(SyncCaller):
 
     def open(self) -> Any:
         return self.engine.connect()
+
+    def autocommit(self) -> None:
+        self.conn.close()
+        self.engine = self.engine.execution_options(isolation_level="AUTOCOMMIT")
+        self.conn = self.open()
 
     def begin(self) -> None:
         """SQLAlchemy begins by itself."""
@@ -442,6 +468,9 @@ class Django(SyncCaller):
         self.own = connections[self.alias]
         self.conn = connection if self.alias == "default" else self.own
 
+    def autocommit(self) -> None:
+        self.own.set_autocommit(True)
+
     def begin(self) -> None:
         self.atomic = self.transaction.atomic(using=self.alias)
         self.atomic.__enter__()
@@ -480,6 +509,9 @@ class DjangoOther(Django):
 
 class DjangoCursor(Django):
     """`connection.cursor()`."""
+
+    def autocommit(self) -> None:
+        self.conn = self.own.cursor()
 
     def begin(self) -> None:
         super().begin()

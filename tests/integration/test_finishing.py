@@ -15,10 +15,11 @@ from rota.queue.io import batches
 from rota.queue.io.finishing import FinishWith
 from rota.queue.io.store import Store
 from rota.queue.job import Ask, Finish, NewJob
-from tests.integration.callers_libraries import CALLERS, Caller
+from tests.integration.callers_libraries import CALLERS, Caller, Django, Psycopg2, Sqlalchemy, SqlalchemyAsync
 from tests.postgres_servers import Server
 
 HOLDER = Holder("here:1:aa")
+ALCHEMISTS = [one for one in CALLERS if issubclass(one, Sqlalchemy | SqlalchemyAsync)]
 
 
 class Ending:
@@ -166,17 +167,103 @@ def test_the_caller_s_own_transaction_decides(caller: Caller) -> None:
     assert seen(caller.dsn, "SELECT state FROM rota.ended_jobs") == ["done"]
 
 
-def test_a_batch_comes_whole_or_not_at_all(caller: Caller) -> None:
-    def add(*kinds: str) -> None:
-        jobs, then = [NewJob(kind) for kind in kinds], NewJob("then")
-        if caller.is_async:
-            run: Any = caller.run  # type: ignore[attr-defined]
-            run(batches.add_on(caller.conn, jobs, then=then, schema="rota"))
-        else:
-            batches.add_on_sync(caller.conn, jobs, then=then, schema="rota")
+def add_batch(caller: Any, *kinds: str, then: str = "{}") -> None:
+    """Adds one job of each kind, and a follow-up with that payload."""
+    jobs, follow_up = [NewJob(kind) for kind in kinds], NewJob("then", then)
+    if caller.is_async:
+        caller.run(batches.add_on(caller.conn, jobs, then=follow_up, schema="rota"))
+    else:
+        batches.add_on_sync(caller.conn, jobs, then=follow_up, schema="rota")
 
-    with pytest.raises(rota.EnqueueError):
-        add("good", "")
-    add("one", "two")
-    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs ORDER BY id") == ["one", "two"]
+
+def write_now(caller: Any, end: FinishWith) -> None:
+    """Runs the form without a block."""
+
+    async def awaited() -> None:
+        await end
+
+    if caller.is_async:
+        caller.run(awaited())
+    else:
+        end.write()
+
+
+def test_a_batch_that_comes_first_in_a_transaction_goes_with_it(caller: Caller) -> None:
+    """Most libraries begin with the first statement, and until then look as if they had no transaction."""
+    for kind, end in (("taken back", caller.rollback), ("kept", caller.commit)):
+        caller.begin()
+        add_batch(caller, kind, kind)
+        end()
+    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["kept", "kept"]
     assert seen(caller.dsn, "SELECT jobs FROM rota.batches") == [2]
+
+
+def test_a_success_that_comes_first_in_a_transaction_goes_with_it(caller: Caller) -> None:
+    lease = lease_on(caller.dsn)
+    caller.begin()
+    write_now(caller, FinishWith(caller.conn, lease=lease, ending=Ending(NewJob("next")), result=None))
+    caller.rollback()
+    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["work"]
+
+
+@pytest.mark.parametrize("caller", [Psycopg2], indirect=True)
+@pytest.mark.parametrize("autocommit", [False, True])
+def test_a_block_of_psycopg2_is_the_caller_s_transaction_before_its_first_statement(caller: Any, autocommit) -> None:
+    lease, ending = lease_on(caller.dsn), Ending()
+    caller.conn.autocommit = autocommit
+    with caller.conn:
+        add_batch(caller, "taken back")
+        caller.rollback()
+    with caller.conn:
+        block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), lambda: insert(caller, "a"))
+        assert seen(caller.dsn, "SELECT what FROM data") == []
+    assert ending.said == [False]
+    assert seen(caller.dsn, "SELECT state FROM rota.jobs") == ["done"]
+
+
+@pytest.mark.parametrize("caller", [Django], indirect=True)
+def test_django_without_autocommit_leaves_the_commit_to_the_caller(caller: Any) -> None:
+    lease, ending = lease_on(caller.dsn), Ending()
+    caller.conn.set_autocommit(False)
+    block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), lambda: None)
+    assert (ending.said, seen(caller.dsn, "SELECT state FROM rota.jobs")) == ([False], ["leased"])
+
+
+@pytest.mark.parametrize("caller", [one for one in CALLERS if one not in ALCHEMISTS], indirect=True)
+class TestWhereEachStatementCommits:
+    def test_a_batch_comes_whole_or_not_at_all(self, caller: Caller) -> None:
+        caller.autocommit()
+        with pytest.raises(rota.EnqueueError):
+            add_batch(caller, "good", "")
+        with pytest.raises(Exception, match="json"):
+            add_batch(caller, "good", then="{")
+        add_batch(caller, "one", "two")
+        assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs ORDER BY id") == ["one", "two"]
+        assert seen(caller.dsn, "SELECT jobs FROM rota.batches") == [2]
+
+    def test_a_block_is_one_transaction(self, caller: Caller) -> None:
+        caller.autocommit()
+        test_a_refused_success_takes_the_data_with_it(caller)
+
+    def test_no_success_is_kept_without_its_follow_ups(self, caller: Caller) -> None:
+        lease = lease_on(caller.dsn)
+        caller.autocommit()
+        with pytest.raises(rota.EnqueueError):
+            write_now(caller, FinishWith(caller.conn, lease=lease, ending=Ending(NewJob("")), result=None))
+        assert seen(caller.dsn, "SELECT state FROM rota.jobs") == ["leased"]
+        write_now(caller, FinishWith(caller.conn, lease=lease, ending=Ending(NewJob("next")), result=None))
+        assert seen(caller.dsn, "SELECT state FROM rota.jobs ORDER BY state") == ["done", "queued"]
+
+
+@pytest.mark.parametrize("caller", ALCHEMISTS, indirect=True)
+def test_sqlalchemy_in_autocommit_is_refused_before_anything_is_written(caller: Caller) -> None:
+    caller.autocommit()
+    end = FinishWith(caller.conn, lease=lease_on(caller.dsn), ending=Ending(NewJob("next")), result=None)
+    for write in (
+        lambda: block(caller, end, lambda: insert(caller, "a")),
+        lambda: write_now(caller, end),
+        lambda: add_batch(caller, "one"),
+    ):
+        with pytest.raises(rota.EnqueueError, match="AUTOCOMMIT"):
+            write()
+    assert seen(caller.dsn, "SELECT what FROM data UNION ALL SELECT state FROM rota.jobs") == ["leased"]

@@ -12,7 +12,6 @@ import os
 import struct
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from operator import attrgetter
@@ -25,6 +24,7 @@ from rota.io.postgres import statement
 from rota.queue.io.callers import fetch_on, in_words, is_asyncpg
 from rota.queue.io.placeholders import numbered
 from rota.queue.io.rows import many_jobs
+from rota.queue.io.transactions import together
 from rota.queue.job import Enqueued, NewJob
 
 COPY_JOBS_MIN: Final = 50
@@ -89,7 +89,7 @@ async def copy_on(conn: Any, jobs: Sequence[NewJob], *, schema: str) -> list[Enq
             yield new
 
     try:
-        async with _transaction(conn):
+        async with together(conn):
             await conn.copy_to_table(
                 "open_jobs",
                 schema_name=schema,
@@ -113,15 +113,6 @@ def _sql(name: str, schema: str) -> str:
 def _takes_our_bytes(conn: Any) -> bool:
     # The server reads binary text in the connection's encoding, which somebody may have set.
     return is_asyncpg(conn) and conn.get_settings().client_encoding.lower().replace("-", "") == "utf8"
-
-
-def _transaction(conn: Any) -> AbstractAsyncContextManager[Any]:
-    # The caller's own transaction makes COPY and wake one already; asyncpg's transaction() would refuse one that was
-    # begun by hand.
-    if conn.is_in_transaction():
-        return nullcontext()
-    own: AbstractAsyncContextManager[Any] = conn.transaction()
-    return own
 
 
 def _plan(jobs: Sequence[NewJob]) -> _Plan | None:

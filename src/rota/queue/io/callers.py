@@ -76,6 +76,16 @@ def fetch_on_sync(conn: Any, text: str, args: Sequence[Any], *, schema: str) -> 
         raise said from error
 
 
+def is_async(conn: Any) -> bool:
+    """Whether `fetch_on` takes this connection."""
+    return known_name(conn) in _ASYNC
+
+
+def is_sync(conn: Any) -> bool:
+    """Whether `fetch_on_sync` takes this connection."""
+    return known_name(conn) in _SYNC
+
+
 def is_asyncpg(conn: Any) -> bool:
     """Whether this is one connection of asyncpg, its pool's proxy included."""
     return _ASYNC.get(known_name(conn)) is _on_asyncpg

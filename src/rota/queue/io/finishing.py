@@ -5,7 +5,8 @@ cancel the job: LeaseLost then ends the block, and with it the handler's transac
 lease is not renewed, because the row belongs to the handler's transaction until that ends.
 """
 
-from collections.abc import Generator, Sequence
+from collections.abc import AsyncIterator, Generator, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from types import TracebackType
 from typing import Any, Protocol, Self
 from uuid import UUID
@@ -16,7 +17,7 @@ from rota.io.postgres import statement
 from rota.lease import Lease
 from rota.queue.io.callers import Row, fetch_on, fetch_on_sync
 from rota.queue.io.rows import many_jobs, one_end
-from rota.queue.io.transactions import transaction_on, transaction_on_sync
+from rota.queue.io.transactions import together, together_sync
 from rota.queue.job import Finish, NewJob, Outcome
 from rota.queue.payload import encode
 
@@ -62,42 +63,44 @@ class FinishWith:
         result: the job's result; it may be set within the block.
     """
 
-    __slots__ = ("_conn", "_ending", "_lease", "_own", "result")
+    __slots__ = ("_block", "_conn", "_ending", "_lease", "result")
 
     def __init__(self, conn: Any, *, lease: Lease, ending: Ending, result: Any) -> None:
         self.result = result
         self._conn = conn
         self._lease = lease
         self._ending = ending
-        self._own: Any = None
-        """The transaction that was opened for the block."""
+        self._block: Any = None
 
     # In a coroutine
 
     def __await__(self) -> Generator[Any, Any, None]:
-        return self._write().__await__()
+        return self._write_now().__await__()
 
     async def __aenter__(self) -> Self:
-        self._own = transaction_on(self._conn)
-        if self._own is not None:
-            await self._own.__aenter__()
+        self._block = self._written_after(block=True)
+        await self._block.__aenter__()
         return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        if error is None:
-            try:
-                await self._write()
-            except BaseException as failed:
-                await self._leave(type(failed), failed, failed.__traceback__)
-                raise
-        await self._leave(kind, error, trace)
-        self._note_commit(error)
+        await self._block.__aexit__(kind, error, trace)
 
-    async def _leave(self, *thrown: Any) -> None:
-        if self._own is not None:
-            await self._own.__aexit__(*thrown)
+    async def _write_now(self) -> None:
+        async with self._written_after(block=False):
+            pass
+
+    @asynccontextmanager
+    async def _written_after(self, *, block: bool) -> AsyncIterator[None]:
+        committed = False
+        async with together(self._conn, block=block) as own:
+            yield
+            await self._write()
+            # Only here: psycopg's transaction swallows its Rollback.
+            committed = own
+        if committed:
+            self._ending.ended(batch_id=None, sure=True)
 
     async def _write(self) -> None:
         schema, finish = self._begin(), self._finish()
@@ -118,6 +121,30 @@ class FinishWith:
 
         Raises: LeaseLost if the job may not end so; EnqueueError, SchemaError or the library's own errors.
         """
+        with self._written_after_sync(block=False):
+            pass
+
+    def __enter__(self) -> Self:
+        self._block = self._written_after_sync(block=True)
+        self._block.__enter__()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._block.__exit__(kind, error, trace)
+
+    @contextmanager
+    def _written_after_sync(self, *, block: bool) -> Iterator[None]:
+        committed = False
+        with together_sync(self._conn, block=block) as own:
+            yield
+            self._write_sync()
+            committed = own
+        if committed:
+            self._ending.ended(batch_id=None, sure=True)
+
+    def _write_sync(self) -> None:
         schema, finish = self._begin(), self._finish()
         if self._ending.takes(finish):
             return
@@ -128,26 +155,6 @@ class FinishWith:
             text = _sql("enqueue_many.sql", schema)
             fetch_on_sync(self._conn, text, many_jobs(self._ending.follow_ups), schema=schema)
         self._ending.ended(batch_id=batch_id, sure=False)
-
-    def __enter__(self) -> Self:
-        self._own = transaction_on_sync(self._conn)
-        if self._own is not None:
-            self._own.__enter__()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        if error is None:
-            try:
-                self.write()
-            except BaseException as failed:
-                if self._own is not None:
-                    self._own.__exit__(type(failed), failed, failed.__traceback__)
-                raise
-        if self._own is not None:
-            self._own.__exit__(kind, error, trace)
-        self._note_commit(error)
 
     # Parts
 
@@ -165,10 +172,6 @@ class FinishWith:
             raise self._lost()
         batch_id = rows[0]["batch_id"]
         return None if batch_id is None else BatchId(UUID(str(batch_id)))
-
-    def _note_commit(self, error: BaseException | None) -> None:
-        if error is None and self._own is not None:
-            self._ending.ended(batch_id=None, sure=True)
 
     def _lost(self) -> LeaseLost:
         return LeaseLost(
