@@ -8,12 +8,14 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
 from rota.io import migrate
+from rota.io.postgres import Target, connect
 from tests.faults.processes import until
 
 pytest.importorskip("django")
@@ -29,9 +31,10 @@ def environment(dsn: str) -> dict[str, str]:
     return {**clean, "SHOP_DATABASE": json.dumps(database), "DJANGO_SETTINGS_MODULE": "shop.settings"}
 
 
-def run(dsn: str, *args: str) -> str:
+def run(dsn: str, *args: str, **variables: str) -> str:
+    env = environment(dsn) | variables
     done = subprocess.run(
-        [sys.executable, *args], cwd=SITE, env=environment(dsn), capture_output=True, text=True, timeout=60, check=False
+        [sys.executable, *args], cwd=SITE, env=env, capture_output=True, text=True, timeout=60, check=False
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
@@ -39,10 +42,10 @@ def run(dsn: str, *args: str) -> str:
 
 @contextmanager
 def working(dsn: str, psql, log: Path, *options: str) -> Iterator[Callable[[], object]]:
-    """A worker by manage.py. Gives what waits until no job is open."""
+    """A worker by manage.py, from another folder. Gives what waits until no job is open."""
     with log.open("w") as file:
-        argv = [sys.executable, "manage.py", "rota_worker", *options]
-        worker = subprocess.Popen(argv, cwd=SITE, env=environment(dsn), stdout=file, stderr=file)
+        argv = [sys.executable, str(SITE / "manage.py"), "rota_worker", *options]
+        worker = subprocess.Popen(argv, cwd=log.parent, env=environment(dsn), stdout=file, stderr=file)
     try:
         yield lambda: until(lambda: psql(dsn, "SELECT count(*) FROM rota.open_jobs") == "0", what=log.read_text)
     finally:
@@ -97,10 +100,10 @@ def test_a_connection_that_the_server_ended_fails_no_later_job(dsn: str, psql, t
     )
     with working(dsn, psql, tmp_path / "log") as drained:
         for _ in range(2):
-            psql(dsn, "SELECT rota.enqueue('count', '{}'), rota.enqueue('count_apart', '{}')")
+            psql(dsn, "SELECT rota.enqueue(k, '{}') FROM unnest(ARRAY['count', 'count_apart', 'count_awaiting']) AS k")
             drained()
             assert psql(dsn, "SELECT kind, last_error FROM rota.jobs WHERE state <> 'done'") == ""
-            assert psql(dsn, end_djangos) == "2"
+            assert psql(dsn, end_djangos) == "3"
 
 
 @pytest.mark.parametrize("host", ["db.example", "::1", "/run/postgres ql"])
@@ -113,6 +116,48 @@ def test_the_worker_connects_as_django_does(host: str) -> None:
         "target_session_attrs": "read-write",
     }  # fmt: skip
     assert conninfo_to_dict(dsn_of({**said, "cursor_factory": object(), "client_encoding": "UTF8"})) == said
+
+
+async def test_a_service_names_the_database(dsn: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    from rota.contrib.django.program import dsn_of
+
+    parts = conninfo_to_dict(dsn)
+    (tmp_path / "services").write_text("[shop]\n" + "".join(f"{name}={value}\n" for name, value in parts.items()))
+    monkeypatch.setenv("PGSERVICEFILE", str(tmp_path / "services"))
+    conn = await connect(Target(dsn_of({"service": "shop"})))
+    try:
+        assert await conn.fetchval("SELECT current_database()") == parts["dbname"]
+    finally:
+        await conn.close()
+
+
+async def test_the_worker_assumes_the_role_that_django_does(dsn: str) -> None:
+    database = json.loads(environment(dsn)["SHOP_DATABASE"]) | {"OPTIONS": {"assume_role": "pg_monitor"}}
+    said = run(dsn, "-c", "from shop.jobs import app; print(app.target.dsn)", SHOP_DATABASE=json.dumps(database))
+    conn = await connect(Target(said.strip()))
+    try:
+        assert await conn.fetchval("SELECT current_user") == "pg_monitor"
+    finally:
+        await conn.close()
+
+
+def test_jobs_in_a_database_and_a_schema_of_their_own(dsn: str, psql, tmp_path: Path) -> None:
+    apart = partial(run, dsn, SHOP_APART=str(tmp_path / "shop.db"))
+    apart("manage.py", "migrate", "-v", "0")
+    apart("manage.py", "migrate", "rota", "--database", "jobs", "-v", "0")
+    assert "No changes" in apart("manage.py", "makemigrations", "--check", "--dry-run")
+    psql(dsn, "SELECT work.enqueue('elsewhere', '{}')")
+    seen = json.loads(apart("visit.py", "pages"))
+    assert ">elsewhere<" in seen["list"] and "1 jobs are cancelled" in seen["told"]
+
+
+def test_the_schema_is_that_of_the_settings_whoever_gives_the_address(dsn: str, tmp_path: Path) -> None:
+    asked = partial(
+        run, dsn, "-c", "from shop.jobs import app; print(app.target.schema)", SHOP_APART=str(tmp_path / "shop.db")
+    )
+    assert asked(ROTA_DSN=dsn) == "work\n"
+    with pytest.raises(AssertionError, match="Set ROTA_SCHEMA = 'other' in the Django settings"):
+        asked(ROTA_SCHEMA="other")
 
 
 def test_what_a_job_holds_is_text_in_the_admin(dsn: str, psql) -> None:

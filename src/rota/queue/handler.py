@@ -26,7 +26,7 @@ from rota.queue.kind import Kind
 PAYLOAD_TYPE = "__rota_payload__"
 """The attribute of a function that keeps a payload type given to the decorator, so that a child process finds it."""
 AROUND = "__rota_around__"
-"""Likewise, that of a plain function with a decorator for each of its calls as a handler; an adapter sets it."""
+"""Likewise, that with a decorator for its calls as a handler, `around(call, is_async=…)`; an adapter sets it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,8 +105,8 @@ def make_handler(function: Callable[..., Any], *, kind: Kind) -> Handler:
     kind.check()
     # It is called for every job, so the usual one is called as it is.
     call = function if taken == 2 else functools.partial(_call_with_less, function, taken)
-    if not is_async and hasattr(function, AROUND):
-        call = getattr(function, AROUND)(call)
+    if hasattr(function, AROUND):
+        call = getattr(function, AROUND)(call, is_async=is_async)
     return Handler(replace(kind, payload_type=payload_type), function, call, is_async, decode)
 
 

@@ -24,6 +24,14 @@ class Stored(models.JSONField):
         return name, "django.db.models.JSONField", args, options
 
 
+class InRotasDatabase(models.Manager):
+    """Asks the database that ROTA_DATABASE names, so that no project needs a router for it."""
+
+    def get_queryset(self) -> Any:
+        """All jobs."""
+        return super().get_queryset().using(self._db or conf.alias())
+
+
 class Job(models.Model):
     """One job, open or ended."""
 
@@ -45,6 +53,8 @@ class Job(models.Model):
     payload = Stored()
     progress = Stored(null=True)
     result = Stored(null=True)
+
+    objects = InRotasDatabase()
 
     class Meta:
         """Rota's migrations make the view; Django makes nothing."""

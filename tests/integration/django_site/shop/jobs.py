@@ -32,3 +32,9 @@ def count() -> int:
 def count_apart() -> int:
     """The same in a child process."""
     return Video.objects.count()
+
+
+@app.job(max_tries=1, limit=1)
+async def count_awaiting() -> int:
+    """The same in a coroutine."""
+    return await Video.objects.acount()

@@ -42,3 +42,11 @@ DATABASES = {
 }
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 ROTA_APP = "shop.jobs:app"
+if "SHOP_APART" in os.environ:
+    # The shop's own data is in that file, and the jobs have a database and a schema of their own.
+    DATABASES = {
+        "default": {"ENGINE": "django.db.backends.sqlite3", "NAME": os.environ["SHOP_APART"]},
+        "jobs": DATABASES["default"],
+    }
+    ROTA_DATABASE = "jobs"
+    ROTA_SCHEMA = "work"

@@ -2,6 +2,7 @@
 
 import os
 import sys
+from pathlib import Path
 from typing import Any, ClassVar
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
@@ -32,4 +33,8 @@ class Command(BaseCommand):
             raise CommandError(str(error)) from error
         argv = [sys.executable, "-m", "rota.cli.main", "worker", "rota.contrib.django.worker:app"]
         argv += [f"--role={role}" for role in options["role"]]
+        # The folder of manage.py, --pythonpath and what manage.py adds; what is Python's own is found again.
+        libraries = [Path(root, lib) for root in (sys.prefix, sys.base_prefix) for lib in ("lib", sys.platlibdir)]
+        own = [path for path in sys.path if not any(map(Path(path).is_relative_to, libraries))]
+        os.environ["PYTHONPATH"] = os.pathsep.join(own)
         os.execv(sys.executable, [*argv, "--processes", str(options["processes"])])  # noqa: S606 - no shell is wanted
