@@ -1,12 +1,14 @@
 """Traces from an enqueue to its runs: in a coroutine, in a thread and in a child process, over retries, and without."""
 
 import json
+import re
+import signal
 import subprocess
 import sys
 from pathlib import Path
 from typing import Any
 
-from tests.integration.programs import clean_environment
+from tests.integration.programs import clean_environment, running, until
 
 PROGRAM = """
 import asyncio
@@ -132,3 +134,45 @@ def test_a_program_that_does_not_trace_never_loads_opentelemetry() -> None:
         [sys.executable, "-c", look], env=clean_environment(), capture_output=True, text=True, timeout=60, check=False
     )
     assert done.returncode == 0, done.stderr
+
+
+DEPLOYED = """
+import sys
+import time
+
+from opentelemetry import trace
+from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.sdk.trace.export import BatchSpanProcessor, SpanExporter
+
+import rota
+
+
+class NeverAnswers(SpanExporter):
+    def export(self, spans):
+        sys.stderr.write("".join(f"exported {span.name}\\n" for span in spans))
+        time.sleep(3600)
+
+
+provider = TracerProvider()
+provider.add_span_processor(BatchSpanProcessor(NeverAnswers(), schedule_delay_millis=3_600_000))
+trace.set_tracer_provider(provider)
+app = rota.App()
+
+
+@app.job(isolation="process")
+def child(ctx):
+    with trace.get_tracer("shop").start_as_current_span("step"):
+        print("printed in the child")
+"""
+
+
+def test_a_stop_loses_nothing_that_was_kept_back_and_waits_for_no_collector(tmp_path, migrated_dsn, psql) -> None:
+    """Neither a worker nor its children end in a way that runs the hooks with which Python and the SDK flush."""
+    (tmp_path / "shop.py").write_text(DEPLOYED)
+    psql(migrated_dsn, "SELECT rota.enqueue('child', '{}')")
+    argv = [sys.executable, "-m", "rota.cli.main", "worker", "shop:app", "--alone"]
+    with running(argv, folder=tmp_path, environ={"ROTA_DSN": migrated_dsn, "PYTHONUNBUFFERED": ""}) as worker:
+        until(lambda: psql(migrated_dsn, "SELECT state FROM rota.jobs") == "done", "the job is done")
+        worker.signal(signal.SIGTERM)
+        assert worker.status() == 0
+    assert (worker.out, re.findall("exported (.*)", worker.err)) == ("printed in the child\n", ["step", "child run"])

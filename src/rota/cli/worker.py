@@ -14,7 +14,7 @@ import typer
 from rota.app import App
 from rota.cli.options import Dsn, Schema, load_app, read_settings
 from rota.cli.scrapes import metering_of, meters_folder, meters_of, scraped
-from rota.io import forks, log
+from rota.io import flushing, forks, log
 from rota.io.processes import READY_OPTION, Command, ProcessTree
 from rota.queue.io.metering import Metering
 from rota.queue.io.warden import PROGRAM
@@ -79,10 +79,7 @@ async def _to_the_end(working: Awaitable[int]) -> int:
 
 def _end(status: int) -> NoReturn:
     """Ends this process: a thread that does not stop must not keep it, as its jobs may start elsewhere in a moment."""
-    for stream in (sys.stdout, sys.stderr):
-        # A handler may have closed them, or taken them away.
-        with contextlib.suppress(AttributeError, OSError, ValueError):
-            stream.flush()
+    flushing.flush()
     os._exit(status)
 
 

@@ -8,6 +8,7 @@ A program that never imported OpenTelemetry pays one look into a dict for it.
 """
 
 import sys
+import threading
 from contextvars import Context as Variables
 from types import ModuleType
 from typing import Any, Final
@@ -16,6 +17,10 @@ TRACEPARENT: Final = "traceparent"
 """The name that W3C Trace Context gives the header, and propagators the key."""
 ERROR_MAX: Final = 500
 """Characters of an error that a span keeps."""
+EXPORT_S: Final = 0.5
+"""How long a collector is waited for."""
+EXPORTER: Final = "rota-spans"
+"""The name of the thread that asks it."""
 
 
 def current() -> str | None:
@@ -33,6 +38,18 @@ def stand_in(traceparent: str | None, variables: Variables) -> None:
     context = sys.modules.get("opentelemetry.context")
     if context is not None and traceparent is not None:
         variables.run(context.attach, _propagator().extract({TRACEPARENT: traceparent}))
+
+
+def export() -> None:
+    """Has the program's SDK send the spans that it keeps back, unless the last such call is still under way."""
+    trace = sys.modules.get("opentelemetry.trace")
+    flush = None if trace is None else getattr(trace.get_tracer_provider(), "force_flush", None)
+    if flush is None or any(thread.name == EXPORTER for thread in threading.enumerate()):
+        return
+    # In a thread: the SDK does not keep the time limit that it takes.
+    exporting = threading.Thread(target=flush, name=EXPORTER, daemon=True)
+    exporting.start()
+    exporting.join(EXPORT_S)
 
 
 def tracer() -> "Tracer | None":

@@ -24,7 +24,7 @@ from msgspec import structs
 from rota.commands import Call, Commands, Completed
 from rota.errors import ExecRefused, LeaseLost, NotNow, PayloadError, SettingsError
 from rota.ids import BatchId, Holder
-from rota.io import forks, log, tracing
+from rota.io import flushing, forks, log, tracing
 from rota.io.clock import lease_clock
 from rota.io.death_timer import DeathTimer
 from rota.io.kill import kill_own_tree
@@ -225,6 +225,8 @@ def main(fd: int, parent: int) -> None:
         host.begin(order)
         guard.set(order.deadline)
         ended = host.with_all(_run(order, host))
+        # Once its worker knows of the end, this process may be killed at any time.
+        flushing.flush()
         guard.set(None)
         host.end()
         host.send_last(ended)

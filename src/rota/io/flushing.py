@@ -1,0 +1,15 @@
+"""For processes that end without the hooks of `atexit`, or are killed: what these would have written out."""
+
+import contextlib
+import sys
+
+from rota.io import tracing
+
+
+def flush() -> None:
+    """Writes out what was printed, and the spans that wait for their batch."""
+    for stream in (sys.stdout, sys.stderr):
+        # A handler may have closed them, or taken them away.
+        with contextlib.suppress(AttributeError, OSError, ValueError):
+            stream.flush()
+    tracing.export()
