@@ -79,3 +79,18 @@ async def test_the_doctor_notices_the_pooler_and_whether_rota_was_told(pooled: s
     assert [check.level for check in examine(health) if check.about == "pooler"] == ["ok"]
     untold = [check for check in examine(replace(health, pooler="none")) if check.about == "pooler"]
     assert untold[0].level == "problem" and "ROTA_POOLER=transaction" in (untold[0].advice or "")
+
+
+@pytest.mark.parametrize("pooler", ["none", "transaction"])
+@pytest.mark.parametrize("count", [2, 1000], ids=["by a statement", "by COPY"])
+async def test_adding_many_has_rotas_limits_and_errors(pooled: str, migrated_dsn: str, psql, pooler, count) -> None:
+    psql(
+        migrated_dsn,
+        "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS "
+        "$$ BEGIN RAISE disk_full USING MESSAGE = 'full, with ' || current_setting('lock_timeout'); END $$;"
+        "CREATE TRIGGER refuse BEFORE INSERT ON rota.open_jobs EXECUTE FUNCTION refuse()",
+    )
+    async with rota.App(settings=Settings(dsn=migrated_dsn if pooler == "none" else pooled, pooler=pooler)) as app:
+        for add in (app.enqueue_many, app.enqueue_batch):
+            with pytest.raises(rota.DatabaseAway, match="full, with 5s"):
+                await add([app.new("any")] * count)

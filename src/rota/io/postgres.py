@@ -21,7 +21,7 @@ from typing import Any, Final, Literal
 
 import asyncpg
 
-from rota.errors import DatabaseAway, DatabaseError, SchemaError, SettingsError
+from rota.errors import DatabaseAway, DatabaseError, RotaError, SchemaError, SettingsError
 
 STATEMENT_TIMEOUT_MS: Final = 30_000
 """Each of Rota's statements takes milliseconds; one that takes so long holds up what should know that it failed."""
@@ -380,15 +380,20 @@ class Database:
     async def acquire(self) -> AsyncIterator[Connection]:
         """Lends a connection of the pool; one whose server turned read-only, or that broke, is thrown away.
 
-        Raises: as `start`, if there is none to lend; what happens on the connection is the caller's to translate.
+        Raises: as `fetch`, also for what happens on the connection.
         """
-        pool, conn = await self._lend()
         try:
-            yield conn
-        except BaseException as error:
-            await self._dismiss(pool, conn, error)
+            pool, conn = await self._lend()
+            try:
+                yield conn
+            except BaseException as error:
+                await self._dismiss(pool, conn, error)
+                raise
+            await self._take_back(pool, conn)
+        except RotaError:
             raise
-        await self._take_back(pool, conn)
+        except Exception as error:
+            raise translated(error, self.target) from error
 
     async def _lend(self) -> tuple[Any, Connection]:
         if self._pool is None:
@@ -451,13 +456,10 @@ class Database:
         settings = {} if self.target.pooler == "none" else _SESSION
         if lock_timeout_ms != LOCK_TIMEOUT_MS:
             settings = {**settings, "lock_timeout": str(lock_timeout_ms)}
-        try:
-            async with self.acquire() as conn, conn.transaction(isolation="read_committed"):
-                if settings:
-                    await conn.execute(_set_local(settings, conn))
-                yield conn
-        except Exception as error:
-            raise translated(error, self.target) from error
+        async with self.acquire() as conn, conn.transaction(isolation="read_committed"):
+            if settings:
+                await conn.execute(_set_local(settings, conn))
+            yield conn
 
     async def _fetch_on(self, conn: Connection, text: str, args: Sequence[Any]) -> list[Any]:
         if self.target.pooler == "none" or conn.is_in_transaction():

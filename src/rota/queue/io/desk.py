@@ -178,14 +178,16 @@ class DatabaseDesk:
     async def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """Adds jobs by COPY or by one statement."""
         if conn is None:
-            async with (await self._database()).acquire() as own:
+            database = await self._database()
+            # Behind a pooler only a transaction has Rota's limits; elsewhere it would cost a few jobs two round trips.
+            async with database.acquire() if database.target.pooler == "none" else database.transaction() as own:
                 return await self.enqueue_many(jobs, conn=own)
         return await bulk.copy_on(conn, jobs, schema=self._schema())
 
     async def enqueue_batch(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
         """Adds jobs as one batch; one of which no job was new has ended at once."""
         if conn is None:
-            async with (await self._database()).acquire() as own:
+            async with (await self._database()).transaction() as own:
                 added = await self.enqueue_batch(jobs, then=then, conn=own)
             if not any(answer.created for answer in added.jobs):
                 await (await self.asked()).close_batches([added.id])
