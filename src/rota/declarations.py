@@ -321,11 +321,10 @@ class Declarations:
     ) -> NewJob:
         """Describes a job to add, checked but not sent; for `enqueue_many`. See `enqueue` for the arguments."""
         name = self._name_of(kind)
-        known = name in self._functions
-        if max_tries is None and known:
+        if max_tries is None and name in self._functions:
             max_tries = self._functions[name][1]["max_tries"]
         return describe(
-            name, payload, known=known, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after,
+            name, payload, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after,
             delay_s=delay_s, max_tries=max_tries, parent=parent,
             trace=tracing.current(),
         )  # fmt: skip

@@ -9,7 +9,10 @@ GENERATIONS: Final = (20, 20)
 
 
 def begin() -> None:
-    """For the beginning of a program's start, which loads modules and makes no garbage: a tenth of its time."""
+    """For the beginning of a program's start, which loads modules and makes no garbage: a tenth of its time.
+
+    Collections stay as rare for the rest of the process.
+    """
     gc.freeze()
     gc.set_threshold(OBJECTS, *GENERATIONS)
 

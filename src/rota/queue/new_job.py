@@ -30,7 +30,6 @@ def describe(
     kind: str,
     payload: Any = None,
     *,
-    known: bool = False,
     priority: int = 0,
     tenant: str | None = None,
     dedupe: Dedupe | None = None,
@@ -44,13 +43,11 @@ def describe(
     """Makes a checked NewJob; see `App.enqueue` for the arguments.
 
     Args:
-        known: the kind is the program's own, and was checked when it was made.
         trace: the traceparent of the span that the enqueue stands in.
 
     Raises: PayloadError with the field's path; EnqueueError.
     """
-    if not known:
-        _check_kind(kind)
+    _check_kind(kind)
     _check_names(tenant, dedupe)
     check_priority(priority)
     if dedupe is not None and dedupe.wait_s is not None:

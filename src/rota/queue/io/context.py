@@ -171,7 +171,7 @@ class Context:
         """
         name = kind_of(kind)
         job = describe(
-            name, payload, known=name == self.job.kind, priority=priority, tenant=tenant, dedupe=dedupe,
+            name, payload, priority=priority, tenant=tenant, dedupe=dedupe,
             run_after=run_after, delay_s=delay_s, max_tries=max_tries, parent=self.job.id if child else None,
             trace=tracing.current(),
         )  # fmt: skip

@@ -90,9 +90,8 @@ class EndsUnderWay:
         self._fresh = []
         self._completer.add([write for _, write in ending.values()])
         self._claims.returned({kind for kind, write in fresh if type(write) is Release and write.wait_s is None})
-        kinds = [kind for kind, _ in fresh]
-        for kind in set(kinds):
-            self._slots.left(kind, kinds.count(kind))
+        for kind, count in Counter([kind for kind, _ in fresh]).items():
+            self._slots.left(kind, count)
             settings = self._handlers[kind].kind
             if settings.limits.ends_make_room:
                 self._after_ends.add(kind)

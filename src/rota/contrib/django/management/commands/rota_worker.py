@@ -36,5 +36,5 @@ class Command(BaseCommand):
         # The folder of manage.py, --pythonpath and what manage.py adds; what is Python's own is found again.
         libraries = [Path(root, lib) for root in (sys.prefix, sys.base_prefix) for lib in ("lib", sys.platlibdir)]
         own = [path for path in sys.path if not any(map(Path(path).is_relative_to, libraries))]
-        os.environ["PYTHONPATH"] = os.pathsep.join(own)
+        os.putenv("PYTHONPATH", os.pathsep.join(own))
         os.execv(sys.executable, [*argv, "--processes", str(options["processes"])])  # noqa: S606 - no shell is wanted
