@@ -340,7 +340,7 @@ class SideBySide(RuleBasedStateMachine):
     def prune(self, data: st.DataObject) -> None:
         kind, others = data.draw(st.sampled_from([(None, ()), (None, ("a",)), ("a", ())]))
         rule = Rule(kind, data.draw(st.booleans()), data.draw(st.sampled_from([120.0, 10.0, 0.0])), others)
-        self.both("prune", rule)
+        self.both("prune", rule, look_at=data.draw(st.sampled_from([100, 2, 0])))
 
     def page(self, data: st.DataObject) -> None:
         wanted, limit = data.draw(filters), data.draw(st.integers(1, 5))

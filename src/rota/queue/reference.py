@@ -23,7 +23,7 @@ from rota.queue.history import LOG_LINES_MAX, KeptLine, LogLine, Stopped, Try
 from rota.queue.job import ENDED, Answer, Dedupe, FailedJob, JobFilter, JobRow, Retried, Scope, State
 from rota.queue.reference_leases import ReferenceLeases
 from rota.queue.reference_rows import EPOCH, after
-from rota.queue.retention import Keep, Pruned, Rule
+from rota.queue.retention import LOOK_AT, Keep, Pruned, Rule
 from rota.queue.standing import UNCLAIMED_MAX
 
 
@@ -98,10 +98,19 @@ class Reference(ReferenceLeases):
         return self._history.keep(rules)
 
     def prune(
-        self, rule: Rule, *, since: datetime | None = None, limit: int = 1000, now: datetime | None = None
+        self,
+        rule: Rule,
+        *,
+        since: datetime | None = None,
+        limit: int = 1000,
+        look_at: int = LOOK_AT,
+        now: datetime | None = None,
     ) -> Pruned:
         """Removes at most `limit` ended jobs that have stayed as long as this rule says."""
         before = after(self._at(now), -rule.keep_s)
+        ends = (row.finished_at for row in self._ended.values() if row.finished_at is not None)
+        unseen = sorted(end for end in ends if (since or EPOCH) < end < before)[look_at:]
+        before = unseen[0] if unseen else before
         old = [
             row
             for row in self._ended.values()
@@ -113,7 +122,7 @@ class Reference(ReferenceLeases):
         for row in old:
             del self._ended[row.id]
             self._history.removed(row.id)
-        return Pruned(len(old), before)
+        return Pruned(len(old), before, more=bool(unseen))
 
     def tries(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[Try]:
         """The tries that are kept of these jobs, by job and epoch."""

@@ -8,8 +8,12 @@ Spec: job queue, "A server removes a job 7 days after it ended".
 
 from collections.abc import Iterable
 from datetime import datetime
+from typing import Final
 
 from msgspec import Struct
+
+LOOK_AT: Final = 20_000
+"""Ended jobs that one statement looks at, about: a kind that stays briefly lies among all the history of the others."""
 
 
 class Keep(Struct, frozen=True):
@@ -30,10 +34,14 @@ class Rule(Struct, frozen=True):
 
 
 class Pruned(Struct, frozen=True):
-    """How many jobs were removed. What ended before `before` is gone, if none were left over."""
+    """How many jobs were removed. What ended before `before` is gone, if none were left over.
+
+    `more`: jobs that ended from then on are old enough too, and were not looked at.
+    """
 
     removed: int
     before: datetime
+    more: bool
 
 
 def rules(keeps: Iterable[Keep], *, keep_s: float, keep_failed_s: float) -> list[Rule]:

@@ -63,12 +63,17 @@ class Pruner:
         keeps = await self._store.keep(self._keeps)
         all_removed = 0
         for rule in rules(keeps, keep_s=self._keep_s, keep_failed_s=self._keep_failed_s):
-            removed = BATCH
-            while removed >= BATCH:
-                pruned = await self._store.prune(rule, since=self._gone_before.get(rule), limit=BATCH)
-                removed = pruned.removed
-                all_removed += removed
-            self._gone_before[rule] = pruned.before - timedelta(seconds=LATE_S)
+            all_removed += await self._work_off(rule)
         while await self._store.prune_batches(keep_s=self._keep_s, limit=BATCH) >= BATCH:
             pass
         return all_removed
+
+    async def _work_off(self, rule: Rule) -> int:
+        removed, since, more = 0, self._gone_before.get(rule), True
+        while more:
+            pruned = await self._store.prune(rule, since=since, limit=BATCH)
+            removed += pruned.removed
+            if pruned.removed < BATCH:
+                since, more = pruned.before, pruned.more
+                self._gone_before[rule] = since - timedelta(seconds=LATE_S)
+        return removed

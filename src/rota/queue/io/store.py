@@ -14,7 +14,7 @@ from datetime import datetime
 
 from rota.errors import JobNotFound
 from rota.ids import Holder, JobId
-from rota.io.postgres import Connection, translated
+from rota.io.postgres import Connection
 from rota.lease import Lease, Renewal
 from rota.queue.history import LOG_LINES_MAX, LOG_RUNS_KEPT, KeptLine, LogLine, Stopped, Try, TryEnd
 from rota.queue.io.ends import Ends
@@ -34,7 +34,7 @@ from rota.queue.job import (
 )
 from rota.queue.marks import Mark
 from rota.queue.payload import encode
-from rota.queue.retention import Keep, Pruned, Rule
+from rota.queue.retention import LOOK_AT, Keep, Pruned, Rule
 from rota.queue.server import CLOCK_AHEAD_S
 from rota.queue.standing import UNCLAIMED_MAX
 
@@ -73,13 +73,10 @@ class Store(Ends):
         await asyncio.gather(*(self._warm_one(holder) for _ in range(connections)))
 
     async def _warm_one(self, holder: Holder) -> None:
-        try:
-            async with self.database.acquire() as conn:
-                await self._fetch("claim.sql", [], [], [], [], [], *columns_of(()), holder, None, conn=conn)
-                await self._finish([], now=None, conn=conn)
-                await self._fetch("succeed.sql", [], holder, None, conn=conn)
-        except Exception as error:
-            raise translated(error, self.database.target) from error
+        async with self.database.acquire() as conn:
+            await self._fetch("claim.sql", [], [], [], [], [], *columns_of(()), holder, None, conn=conn)
+            await self._finish([], now=None, conn=conn)
+            await self._fetch("succeed.sql", [], holder, None, conn=conn)
 
     async def claim_turns(
         self, asks: Sequence[Ask], *, holder: Holder, now: datetime | None = None
@@ -211,7 +208,13 @@ class Store(Ends):
         return [Keep(row["kind"], row["keep_s"], row["keep_failed_s"]) for row in rows]
 
     async def prune(
-        self, rule: Rule, *, since: datetime | None = None, limit: int = 1000, now: datetime | None = None
+        self,
+        rule: Rule,
+        *,
+        since: datetime | None = None,
+        limit: int = 1000,
+        look_at: int = LOOK_AT,
+        now: datetime | None = None,
     ) -> Pruned:
         """Removes at most `limit` ended jobs that have stayed as long as this rule says.
 
@@ -219,14 +222,15 @@ class Store(Ends):
             rule: which jobs, and how long they stay.
             since: jobs that ended before are gone already.
             limit: how many at most.
+            look_at: how many ended jobs of any rule to look at, about.
             now: for tests.
 
         Returns: how many were removed, and `before`: what ended before is gone if they were fewer than `limit`.
         """
-        row = (
-            await self._fetch("prune.sql", rule.kind, list(rule.others), rule.failed, rule.keep_s, since, limit, now)
-        )[0]
-        return Pruned(row["removed"], row["before"])
+        (row,) = await self._fetch(
+            "prune.sql", rule.kind, list(rule.others), rule.failed, rule.keep_s, since, limit, now, look_at
+        )
+        return Pruned(**row)
 
     async def tries(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[Try]:
         """The tries that are kept of these jobs, by job and epoch; a job that simply succeeded has none."""

@@ -3,7 +3,7 @@
 --   $3 now timestamptz or null.
 -- Rows: kind, state, count.
 -- Locks: none.
--- Index: ended_jobs_finished (rows lie in the order in which they ended).
+-- Index: ended_jobs_age.
 SELECT e.kind, e.state, count(*) AS count
 FROM :"schema".ended_jobs AS e
 WHERE e.finished_at > coalesce($3::timestamptz, now()) - make_interval(secs => $1)

@@ -9,7 +9,7 @@
 --   integer (the highest priority of these),
 --   ended bigint and ended_s float8 (the pace of the last hour), holder_seen_s float8.
 -- Locks: none.
--- Index: the primary keys, open_jobs_next, open_jobs_lease, open_jobs_turn, ended_jobs_finished.
+-- Index: the primary keys, open_jobs_next, open_jobs_lease, open_jobs_turn, ended_jobs_age.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($5::timestamptz, now()) AS now
 ), job AS MATERIALIZED (
