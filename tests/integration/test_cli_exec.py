@@ -97,6 +97,18 @@ async def test_unknown_options_are_the_services_own(server: StandIn) -> None:
     assert await run(server, "exec", "say", "--height", "720", "x") == (0, b"--height 720 x", "")
 
 
+async def test_a_last_argument_that_no_file_could_be_named_is_an_argument(server: StandIn) -> None:
+    assert await run(server, "exec", "say", "word " * 100) == (0, b"word " * 100, "")
+
+
+@pytest.mark.parametrize("name", ["out", "o" * 255], ids=["short", "the longest name"])
+async def test_an_output_that_was_private_stays_so(server: StandIn, tmp_path: Path, name: str) -> None:
+    target = tmp_path / name
+    target.touch(0o600)
+    assert await run(server, "exec", "say", "secret", "-o", str(target)) == (0, b"", "")
+    assert (target.read_text(), target.stat().st_mode & 0o777) == ("secret", 0o600)
+
+
 async def test_the_commands_status_is_the_status_and_no_file_appears_i9(server: StandIn, tmp_path: Path) -> None:
     target = tmp_path / "out"
     status, out, err = await run(server, "exec", "fail", "-o", str(target))

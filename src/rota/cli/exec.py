@@ -79,7 +79,7 @@ def exec_command(  # noqa: PLR0917 - the options of a command
     settings = read_settings(exec_addresses=exec_addresses)
     log.setup_as(settings.log_format, "error")
     words = list(args or ())
-    if source is None and words and Path(words[-1]).is_file():
+    if source is None and words and _names_a_file(words[-1]):
         source = words.pop()
     above = _more_urgent(settings)
     call = Call(
@@ -92,6 +92,14 @@ def exec_command(  # noqa: PLR0917 - the options of a command
             stream.flush()
     # A thread that reads the input may wait for ever.
     os._exit(status)
+
+
+def _names_a_file(word: str) -> bool:
+    try:
+        return Path(word).is_file()
+    except OSError:
+        # A text too long for a name, or a path of the exec server's that is closed to us here.
+        return False
 
 
 def _variables(given: list[str]) -> dict[str, str]:
@@ -226,7 +234,7 @@ async def _copy(run: Run, target: Path | None) -> None:
 @contextlib.contextmanager
 def _beside(target: Path) -> Iterator[IO[bytes]]:
     """A file in the same folder, gone at the end unless it was given its name."""
-    with NamedTemporaryFile(dir=target.parent, prefix=f".{target.name}.", delete=False) as made:
+    with NamedTemporaryFile(dir=target.parent, prefix=".rota-", delete=False) as made:
         try:
             yield made
         finally:
@@ -235,10 +243,10 @@ def _beside(target: Path) -> Iterator[IO[bytes]]:
 
 def _keep(file: IO[bytes], target: Path) -> None:
     file.flush()
-    # Temporary files are private; this one is now what any program would have made.
+    # Temporary files are private; this one is now what any program would have made, or kept.
     mask = os.umask(0)
     os.umask(mask)
-    os.fchmod(file.fileno(), 0o666 & ~mask)
+    os.fchmod(file.fileno(), target.stat().st_mode & 0o777 if target.exists() else 0o666 & ~mask)
     Path(file.name).replace(target)
 
 
