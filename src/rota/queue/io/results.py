@@ -96,10 +96,17 @@ class Results:
                     pause_s = PAUSE_MIN_S
                 await self._ask_once()
                 if self._waiters:
-                    await asyncio.sleep(pause_s)
+                    await self._pause(pause_s)
                     pause_s = min(PAUSE_MAX_S, pause_s * PAUSE_GROWTH)
         except Exception as error:
             self._fail(error)
+
+    async def _pause(self, pause_s: float) -> None:
+        """Somebody new ends it, but not its least part: a crowd that comes one by one still shares its questions."""
+        await asyncio.sleep(PAUSE_MIN_S)
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(pause_s - PAUSE_MIN_S):
+                await self._news.wait()
 
     async def _ask_once(self) -> None:
         wanted = list(self._waiters)

@@ -99,3 +99,15 @@ async def test_the_end_of_a_program_ends_its_waits() -> None:
     await results.stop()
     with pytest.raises(rota.DatabaseAway, match="The program is stopping"):
         await wait
+
+
+async def test_who_comes_new_does_not_share_the_long_pause_of_another(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, value in {"PAUSE_MIN_S": 0.001, "PAUSE_GROWTH": 1e9, "PAUSE_MAX_S": 3600}.items():
+        monkeypatch.setattr(results_module, name, value)
+    asked = Asked()
+    results = Results(asked)
+    long = asyncio.create_task(results.wait(ONE, timeout_s=None))
+    await until_asked(asked, 2)
+    asked.stands = {ONE: Answer(State.DONE, "1", None), TWO: Answer(State.DONE, "2", None)}
+    assert await results.wait(TWO, timeout_s=10) == 2
+    assert await long == 1
