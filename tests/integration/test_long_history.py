@@ -3,12 +3,14 @@
 import asyncio
 import json
 from collections.abc import AsyncIterator, Iterator
+from contextlib import nullcontext
 from datetime import timedelta
 from random import Random
 
 import psycopg
 import pytest
 
+from rota.io import migrate
 from rota.io.postgres import Database, Target, statement
 from rota.queue.io.pruner import Pruner
 from rota.queue.io.store import Store
@@ -91,3 +93,21 @@ async def test_a_kind_that_stays_briefly_is_found_in_all_pieces(migrated_dsn: st
             await database.stop()
         left = conn.execute("SELECT kind, count(*) FROM rota.ended_jobs GROUP BY kind").fetchall()
     assert left == [("usual", JOBS - JOBS // 4)]
+
+
+@pytest.mark.parametrize("whole", [True, False], ids=["whole", "broken off"])
+async def test_an_index_that_was_built_beforehand_is_kept_if_it_is_whole(dsn: str, whole: bool) -> None:
+    index = "SELECT indexrelid, indisvalid FROM pg_index WHERE indexrelid = 'rota.ended_jobs_age'::regclass"
+    with psycopg.connect(dsn, autocommit=True) as conn, psycopg.connect(dsn) as writer:
+        for number in range(1, 13):
+            conn.execute(";".join(migrate.step_sql("rota", number)))
+        if not whole:
+            writer.execute("DELETE FROM rota.ended_jobs")
+            conn.execute("SET lock_timeout = '50ms'")
+        with nullcontext() if whole else pytest.raises(psycopg.errors.LockNotAvailable):
+            conn.execute("CREATE INDEX CONCURRENTLY ended_jobs_age ON rota.ended_jobs (finished_at)")
+        writer.rollback()
+        ((before, _),) = conn.execute(index).fetchall()
+        await migrate.up(Target(dsn))
+        ((after, valid),) = conn.execute(index).fetchall()
+    assert valid and (after == before) is whole
