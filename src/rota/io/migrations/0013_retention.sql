@@ -14,3 +14,9 @@ BEGIN
     END IF;
 END $$;
 CREATE INDEX IF NOT EXISTS ended_jobs_age ON :"schema".ended_jobs (finished_at);
+
+-- The same check with one constant, which each statement reads anew: for an end that is a commit of its own, this saves
+-- what the index costs. NOT VALID spares a reading of all rows, which have passed it.
+ALTER TABLE :"schema".ended_jobs
+    DROP CONSTRAINT ended_jobs_state,
+    ADD CONSTRAINT ended_jobs_state CHECK (state = ANY ('{done,failed,cancelled,expired}')) NOT VALID;
