@@ -23,10 +23,10 @@ SITE = Path(__file__).parent / "django_site"
 STEPS = Path(migrate.__file__).parents[1] / "contrib" / "django" / "migrations"
 
 
-def environment(dsn: str) -> dict[str, str]:
+def environment(dsn: str, **more: object) -> dict[str, str]:
     parts = conninfo_to_dict(dsn)
     words = {"NAME": "dbname", "USER": "user", "PASSWORD": "password", "HOST": "host", "PORT": "port"}
-    database = {word: parts.get(part) or "" for word, part in words.items()}
+    database = {word: parts.get(part) or "" for word, part in words.items()} | more
     clean = {name: value for name, value in os.environ.items() if not name.startswith("ROTA_")}
     return {**clean, "SHOP_DATABASE": json.dumps(database), "DJANGO_SETTINGS_MODULE": "shop.settings"}
 
@@ -41,11 +41,11 @@ def run(dsn: str, *args: str, **variables: str) -> str:
 
 
 @contextmanager
-def working(dsn: str, psql, log: Path, *options: str) -> Iterator[Callable[[], object]]:
+def working(dsn: str, psql, log: Path, *options: str, **database: object) -> Iterator[Callable[[], object]]:
     """A worker by manage.py, from another folder. Gives what waits until no job is open."""
     with log.open("w") as file:
         argv = [sys.executable, str(SITE / "manage.py"), "rota_worker", *options]
-        worker = subprocess.Popen(argv, cwd=log.parent, env=environment(dsn), stdout=file, stderr=file)
+        worker = subprocess.Popen(argv, cwd=log.parent, env=environment(dsn, **database), stdout=file, stderr=file)
     try:
         yield lambda: until(lambda: psql(dsn, "SELECT count(*) FROM rota.open_jobs") == "0", what=log.read_text)
     finally:
@@ -92,18 +92,22 @@ def test_views_add_work_that_the_worker_does_and_the_admin_shows(dsn: str, psql,
     assert seen["after cancel"] == "cancelled"
 
 
-def test_a_connection_that_the_server_ended_fails_no_later_job(dsn: str, psql, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("checks", "failed"), [(True, "0"), (False, "3")], ids=["health checks", "none"])
+def test_a_connection_that_the_server_ended_is_replaced(dsn: str, psql, tmp_path: Path, checks, failed) -> None:
+    """Without health checks the first job on each connection fails, and no later one."""
     run(dsn, "manage.py", "migrate", "-v", "0")
+    add = "SELECT rota.enqueue(k, '{}') FROM unnest(ARRAY['count', 'count_apart', 'count_awaiting']) AS k"
     end_djangos = (
         "SELECT count(pg_terminate_backend(pid, 10000)) FROM pg_stat_activity "
         "WHERE datname = current_database() AND query LIKE '%shop_video%' AND pid <> pg_backend_pid()"
     )
-    with working(dsn, psql, tmp_path / "log") as drained:
-        for _ in range(2):
-            psql(dsn, "SELECT rota.enqueue(k, '{}') FROM unnest(ARRAY['count', 'count_apart', 'count_awaiting']) AS k")
-            drained()
-            assert psql(dsn, "SELECT kind, last_error FROM rota.jobs WHERE state <> 'done'") == ""
-            assert psql(dsn, end_djangos) == "3"
+    with working(dsn, psql, tmp_path / "log", CONN_HEALTH_CHECKS=checks) as drained:
+        psql(dsn, add)
+        drained()
+        assert psql(dsn, end_djangos) == "3"
+        psql(dsn, f"{add}; {add}")
+        drained()
+    assert psql(dsn, "SELECT count(*) FROM rota.jobs WHERE state <> 'done'") == failed
 
 
 @pytest.mark.parametrize("host", ["db.example", "::1", "/run/postgres ql"])

@@ -3,19 +3,31 @@
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
+from uuid import uuid4
 
 import psycopg
 import pytest
+from sqlalchemy.ext.asyncio import AsyncSession
+from sqlalchemy.orm import Session
 
 import rota
-from rota.ids import BatchId, Holder
+from rota.ids import BatchId, Holder, JobId
 from rota.io.postgres import Database, Target
 from rota.lease import Lease
 from rota.queue.io import batches
 from rota.queue.io.finishing import FinishWith
 from rota.queue.io.store import Store
 from rota.queue.job import Ask, Finish, NewJob
-from tests.integration.callers_libraries import CALLERS, Caller, Django, Psycopg2, Sqlalchemy, SqlalchemyAsync
+from tests.integration.callers_libraries import (
+    CALLERS,
+    Caller,
+    Django,
+    Psycopg,
+    Psycopg2,
+    PsycopgAsync,
+    Sqlalchemy,
+    SqlalchemyAsync,
+)
 from tests.postgres_servers import Server
 
 HOLDER = Holder("here:1:aa")
@@ -219,6 +231,26 @@ def test_a_block_of_psycopg2_is_the_caller_s_transaction_before_its_first_statem
         assert seen(caller.dsn, "SELECT what FROM data") == []
     assert ending.said == [False]
     assert seen(caller.dsn, "SELECT state FROM rota.jobs") == ["done"]
+
+
+async def test_a_queue_in_memory_asks_nothing_of_the_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+    ending, lease, kept = Ending(), Lease(JobId(uuid4()), 1), []
+    monkeypatch.setattr(ending, "takes", lambda finish: kept.append(finish.result) is None)
+    FinishWith(Session(), lease=lease, ending=ending, result=1).write()
+    await FinishWith(AsyncSession(), lease=lease, ending=ending, result=2)
+    assert kept == ["1", "2"]
+
+
+@pytest.mark.parametrize("caller", [Psycopg, PsycopgAsync], indirect=True)
+def test_psycopgs_rollback_is_no_success(caller: Caller) -> None:
+    lease, ending = lease_on(caller.dsn), Ending()
+
+    def work() -> None:
+        raise psycopg.Rollback
+
+    with pytest.raises(psycopg.Rollback):
+        block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), work)
+    assert ending.said == []
 
 
 @pytest.mark.parametrize("caller", [Django], indirect=True)

@@ -111,3 +111,8 @@ async def test_an_index_that_was_built_beforehand_is_kept_if_it_is_whole(dsn: st
         await migrate.up(Target(dsn))
         ((after, valid),) = conn.execute(index).fetchall()
     assert valid and (after == before) is whole
+
+
+def test_no_job_ends_in_a_state_that_is_none(aged_dsn: str) -> None:
+    with pytest.raises(psycopg.errors.CheckViolation), psycopg.connect(aged_dsn) as conn:
+        conn.execute("UPDATE rota.ended_jobs SET state = 'queued'")

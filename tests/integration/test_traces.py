@@ -138,7 +138,7 @@ def test_a_program_that_does_not_trace_never_loads_opentelemetry() -> None:
 
 DEPLOYED = """
 import sys
-import time
+import threading
 
 from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
@@ -150,7 +150,7 @@ import rota
 class NeverAnswers(SpanExporter):
     def export(self, spans):
         sys.stderr.write("".join(f"exported {span.name}\\n" for span in spans))
-        time.sleep(3600)
+        threading.Event().wait()
 
 
 provider = TracerProvider()
@@ -159,20 +159,23 @@ trace.set_tracer_provider(provider)
 app = rota.App()
 
 
-@app.job(isolation="process")
+@app.job(isolation="process", limit=1)
 def child(ctx):
     with trace.get_tracer("shop").start_as_current_span("step"):
         print("printed in the child")
+    return sum(thread.name == "rota-spans" for thread in threading.enumerate())
 """
 
 
 def test_a_stop_loses_nothing_that_was_kept_back_and_waits_for_no_collector(tmp_path, migrated_dsn, psql) -> None:
     """Neither a worker nor its children end in a way that runs the hooks with which Python and the SDK flush."""
     (tmp_path / "shop.py").write_text(DEPLOYED)
-    psql(migrated_dsn, "SELECT rota.enqueue('child', '{}')")
+    psql(migrated_dsn, "SELECT rota.enqueue('child', '{}') FROM generate_series(1, 3)")
     argv = [sys.executable, "-m", "rota.cli.main", "worker", "shop:app", "--alone"]
     with running(argv, folder=tmp_path, environ={"ROTA_DSN": migrated_dsn, "PYTHONUNBUFFERED": ""}) as worker:
-        until(lambda: psql(migrated_dsn, "SELECT state FROM rota.jobs") == "done", "the job is done")
+        until(lambda: psql(migrated_dsn, "SELECT count(*) FROM rota.open_jobs") == "0", "the jobs are done")
         worker.signal(signal.SIGTERM)
         assert worker.status() == 0
-    assert (worker.out, re.findall("exported (.*)", worker.err)) == ("printed in the child\n", ["step", "child run"])
+    assert worker.out == "printed in the child\n" * 3
+    assert re.findall("exported (.*)", worker.err) == ["step", *["child run"] * 3]
+    assert psql(migrated_dsn, "SELECT max(result::integer) FROM rota.jobs") == "1", "threads that export pile up"

@@ -19,7 +19,7 @@ from rota.cli.worker import run as run_loop
 from rota.commands import Call, Place, Run, Stdin
 from rota.durations import span
 from rota.errors import NoSlot, RotaError, SettingsError
-from rota.io import log, terminal
+from rota.io import flushing, log, terminal
 from rota.io.visible import visible
 from rota.settings import Settings
 from rota.slots.io.client import SlotClient
@@ -87,9 +87,7 @@ def exec_command(  # noqa: PLR0917 - the options of a command
         wait_s=wait_s, check=False, unclaimed=lambda: above(call),
     )  # fmt: skip
     status = run_loop(_exec(client_of(settings), call, _target(target)))
-    for stream in (sys.stdout, sys.stderr):
-        with contextlib.suppress(OSError):  # a full disk does not change how the command ended
-            stream.flush()
+    flushing.flush()
     # A thread that reads the input may wait for ever.
     os._exit(status)
 

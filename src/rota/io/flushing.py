@@ -9,7 +9,7 @@ from rota.io import tracing
 def flush() -> None:
     """Writes out what was printed, and the spans that wait for their batch."""
     for stream in (sys.stdout, sys.stderr):
-        # A handler may have closed them, or taken them away.
+        # The disk may be full, and a handler may have closed them or taken them away.
         with contextlib.suppress(AttributeError, OSError, ValueError):
             stream.flush()
     tracing.export()

@@ -195,7 +195,8 @@ class Context:
             conn: a connection as for `app.enqueue`, in a database that has Rota's schema.
             result: the job's result.
 
-        Raises (where it is written): LeaseLost if the lease is over or somebody cancelled the job; PayloadError.
+        Raises (where it is written): LeaseLost if the lease is over or somebody cancelled the job; PayloadError;
+            EnqueueError for a connection that can have no transaction.
         """
         return FinishWith(conn, lease=self.job.lease, ending=self._host, result=result)
 

@@ -75,10 +75,10 @@ class FinishWith:
     # In a coroutine
 
     def __await__(self) -> Generator[Any, Any, None]:
-        return self._write_now().__await__()
+        return self._write().__await__()
 
     async def __aenter__(self) -> Self:
-        self._block = self._written_after(block=True)
+        self._block = self._written_after()
         await self._block.__aenter__()
         return self
 
@@ -87,14 +87,10 @@ class FinishWith:
     ) -> None:
         await self._block.__aexit__(kind, error, trace)
 
-    async def _write_now(self) -> None:
-        async with self._written_after(block=False):
-            pass
-
     @asynccontextmanager
-    async def _written_after(self, *, block: bool) -> AsyncIterator[None]:
+    async def _written_after(self) -> AsyncIterator[None]:
         committed = False
-        async with together(self._conn, block=block) as own:
+        async with together(self._conn, block=True) as own:
             yield
             await self._write()
             # Only here: psycopg's transaction swallows its Rollback.
@@ -107,12 +103,13 @@ class FinishWith:
         if self._ending.takes(finish):
             return
         end = one_end(finish, unless_cancelled=True, holder=self._ending.holder)
-        rows = await fetch_on(self._conn, _sql("finish_one.sql", schema), end, schema=schema)
-        batch_id = self._taken(rows)
-        if self._ending.follow_ups:
-            text = _sql("enqueue_many.sql", schema)
-            await fetch_on(self._conn, text, many_jobs(self._ending.follow_ups), schema=schema)
-        self._ending.ended(batch_id=batch_id, sure=False)
+        async with together(self._conn) as committed:
+            rows = await fetch_on(self._conn, _sql("finish_one.sql", schema), end, schema=schema)
+            batch_id = self._taken(rows)
+            if self._ending.follow_ups:
+                text = _sql("enqueue_many.sql", schema)
+                await fetch_on(self._conn, text, many_jobs(self._ending.follow_ups), schema=schema)
+        self._ending.ended(batch_id=batch_id, sure=committed)
 
     # In a thread or a child process
 
@@ -121,11 +118,20 @@ class FinishWith:
 
         Raises: LeaseLost if the job may not end so; EnqueueError, SchemaError or the library's own errors.
         """
-        with self._written_after_sync(block=False):
-            pass
+        schema, finish = self._begin(), self._finish()
+        if self._ending.takes(finish):
+            return
+        end = one_end(finish, unless_cancelled=True, holder=self._ending.holder)
+        with together_sync(self._conn) as committed:
+            rows = fetch_on_sync(self._conn, _sql("finish_one.sql", schema), end, schema=schema)
+            batch_id = self._taken(rows)
+            if self._ending.follow_ups:
+                text = _sql("enqueue_many.sql", schema)
+                fetch_on_sync(self._conn, text, many_jobs(self._ending.follow_ups), schema=schema)
+        self._ending.ended(batch_id=batch_id, sure=committed)
 
     def __enter__(self) -> Self:
-        self._block = self._written_after_sync(block=True)
+        self._block = self._written_after_sync()
         self._block.__enter__()
         return self
 
@@ -135,26 +141,14 @@ class FinishWith:
         self._block.__exit__(kind, error, trace)
 
     @contextmanager
-    def _written_after_sync(self, *, block: bool) -> Iterator[None]:
+    def _written_after_sync(self) -> Iterator[None]:
         committed = False
-        with together_sync(self._conn, block=block) as own:
+        with together_sync(self._conn, block=True) as own:
             yield
-            self._write_sync()
+            self.write()
             committed = own
         if committed:
             self._ending.ended(batch_id=None, sure=True)
-
-    def _write_sync(self) -> None:
-        schema, finish = self._begin(), self._finish()
-        if self._ending.takes(finish):
-            return
-        end = one_end(finish, unless_cancelled=True, holder=self._ending.holder)
-        rows = fetch_on_sync(self._conn, _sql("finish_one.sql", schema), end, schema=schema)
-        batch_id = self._taken(rows)
-        if self._ending.follow_ups:
-            text = _sql("enqueue_many.sql", schema)
-            fetch_on_sync(self._conn, text, many_jobs(self._ending.follow_ups), schema=schema)
-        self._ending.ended(batch_id=batch_id, sure=False)
 
     # Parts
 
