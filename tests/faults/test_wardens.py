@@ -153,7 +153,6 @@ def test_a_thread_that_holds_the_interpreter_at_a_stop_does_not_outlast_it(jobs:
     jobs.until_step(job, START)
     first.signal(signal.SIGTERM)
     until(lambda: jobs[job].state == "queued", what="it is given back")
-    jobs.let_go("hold")
     second = team.start()
     jobs.until_step(job, START, count=2)
     assert first.wait() == -signal.SIGKILL

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from itertools import repeat
 from mmap import mmap
 from pathlib import Path
+from types import SimpleNamespace
 
 import rota
 from rota.io import clock, postgres
@@ -246,11 +247,10 @@ def apart_hog(ctx: rota.Context) -> None:
 
 @app.job(limit=2, lease_s=30, heartbeat_s=1, max_tries=2, retry=SOON)
 def late_hog(ctx: rota.Context) -> None:
-    """The same, once the file `hold` is there."""
+    """The same at the very end of its process, when that writes out what was printed."""
+    sys.stdout = SimpleNamespace(flush=lambda: hold(ctx))
     recorder.note(START, ctx.job)
-    while not (folder / "hold").exists():
-        time.sleep(STEP_S)
-    hold(ctx)
+    threading.Event().wait()
 
 
 @app.job(limit=2, lease_s=CALM_S, heartbeat_s=CALM_S / 2.5, max_tries=2, retry=SOON)

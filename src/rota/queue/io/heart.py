@@ -16,6 +16,7 @@ import sys
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from math import inf
 from random import Random
 from typing import Final
 
@@ -131,7 +132,7 @@ class Heart:
             self._thread.start()
 
     async def stop_beating(self) -> None:
-        """Ends the thread and the warden; safe before start and twice."""
+        """Ends the thread, and the warden unless this process has to be gone soon; safe before start and twice."""
         self._ending.set()
         thread, self._thread = self._thread, None
         # Not in a thread that waits for this one: handlers may keep all of those that an event loop has.
@@ -140,9 +141,11 @@ class Heart:
             while thread is not None and thread.is_alive() and lease_clock() < gives_up_at:  # noqa: ASYNC110 - a thread
                 await asyncio.sleep(STOP_LOOK_S)
         finally:
-            # Nobody tells them any more by when somebody looks: both would end this process.
-            self._warden.close()
-            self._timer.close()
+            # Nobody tells them any more by when somebody looks: both would end this process. So they shall, where it
+            # has given back jobs that go on in it: one of those may take the interpreter before its end (I2).
+            if self._leases.book.gone_by == inf:
+                self._warden.close()
+                self._timer.close()
 
     def _run(self) -> None:
         try:
