@@ -296,6 +296,9 @@ async def test_keys_twice_in_one_call_are_one_job(app: rota.App) -> None:
         ({"priority": -(2**31)}, "priority=-2147483648 is no good"),
         ({"priority": 1.5}, "priority=1.5 is no good"),
         ({"priority": True}, "priority=True is no good"),
+        ({"priority": False}, "priority=False is no good"),
+        ({"priority": None}, "priority=None is no good"),
+        ({"priority": 0.0}, "priority=0.0 is no good"),
         ({"priority": "high"}, "priority='high' is no good"),
         ({"run_after": datetime(2030, 1, 1)}, "run_after has no time zone: give one, such as datetime.now(UTC)"),  # noqa: DTZ001
         ({"run_after": datetime(2030, 1, 1, tzinfo=UTC), "delay_s": 1}, "Give run_after or delay_s, not both."),

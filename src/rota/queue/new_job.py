@@ -37,7 +37,6 @@ def describe(
     delay_s: float | None = None,
     max_tries: int | None = None,
     parent: JobId | None = None,
-    batch_id: BatchId | None = None,
     trace: str | None = None,
 ) -> NewJob:
     """Makes a checked NewJob; see `App.enqueue` for the arguments.
@@ -48,31 +47,24 @@ def describe(
     Raises: PayloadError with the field's path; EnqueueError.
     """
     _check_kind(kind)
-    _check_names(tenant, dedupe)
-    check_priority(priority)
-    if dedupe is not None and dedupe.wait_s is not None:
-        if run_after is not None or delay_s is not None:
-            raise EnqueueError("A debounce key says how long the job waits: leave out run_after and delay_s.")
-        delay_s = dedupe.wait_s
-    check_times(run_after, delay_s)
+    # What is left at its default costs no call: the database waits while the jobs of a bulk are described.
+    if tenant is not None:
+        _check_tenant(tenant)
+    if type(priority) is not int or priority:
+        check_priority(priority)
+    if dedupe is not None:
+        _check_dedupe(dedupe)
+        if dedupe.wait_s is not None:
+            if run_after is not None or delay_s is not None:
+                raise EnqueueError("A debounce key says how long the job waits: leave out run_after and delay_s.")
+            delay_s = dedupe.wait_s
+    if run_after is not None or delay_s is not None:
+        check_times(run_after, delay_s)
     if max_tries is not None and not is_number(max_tries, 1, 1000, whole=True):
         raise EnqueueError(f"max_tries={max_tries!r} is no good: give a whole number, 1 to 1,000.")
-    parent_id = None if parent is None else as_uuid(parent)
-    if parent_id is None and parent is not None:
-        raise EnqueueError(f"parent={parent!r} is no id of a job: give that of what enqueue returned.")
-    return NewJob(
-        kind=kind,
-        payload="{}" if payload is None else encode(payload),
-        priority=priority,
-        tenant=tenant,
-        dedupe=dedupe,
-        run_after=run_after,
-        delay_s=delay_s,
-        max_tries=max_tries,
-        parent_id=None if parent_id is None else JobId(parent_id),
-        batch_id=batch_id,
-        trace=trace,
-    )
+    parent_id = None if parent is None else _parent_id(parent)
+    text = "{}" if payload is None else encode(payload)
+    return NewJob(kind, text, priority, tenant, dedupe, run_after, delay_s, max_tries, trace, parent_id)
 
 
 def kind_of(kind: str | Callable[..., Any]) -> str:
@@ -125,15 +117,22 @@ def _check_kind(kind: str) -> None:
     check_text("kind", kind)
 
 
-def _check_names(tenant: Any, dedupe: Any) -> None:
-    if tenant is not None:
-        if not isinstance(tenant, str):
-            raise EnqueueError(f"tenant={tenant!r} is no good: give text.")
-        if len(tenant) > TENANT_MAX:
-            raise EnqueueError(f"A tenant's name has at most {TENANT_MAX} characters, and {tenant[:30]!r}… has more.")
-        check_text("tenant", tenant)
-    if dedupe is None:
-        return
+def _parent_id(parent: Any) -> JobId:
+    found = as_uuid(parent)
+    if found is None:
+        raise EnqueueError(f"parent={parent!r} is no id of a job: give that of what enqueue returned.")
+    return JobId(found)
+
+
+def _check_tenant(tenant: Any) -> None:
+    if not isinstance(tenant, str):
+        raise EnqueueError(f"tenant={tenant!r} is no good: give text.")
+    if len(tenant) > TENANT_MAX:
+        raise EnqueueError(f"A tenant's name has at most {TENANT_MAX} characters, and {tenant[:30]!r}… has more.")
+    check_text("tenant", tenant)
+
+
+def _check_dedupe(dedupe: Any) -> None:
     if not isinstance(dedupe, Dedupe):
         raise EnqueueError(f"dedupe={dedupe!r} is no good: give rota.open_key(…) or one of its siblings.")
     check_text("dedupe key", dedupe.key)

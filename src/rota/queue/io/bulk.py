@@ -34,8 +34,8 @@ COPY_PAYLOAD_CHARS_MAX: Final = 1024 * 1024
 """Characters of JSON that surely stay below `job_ok`'s 32 MiB of jsonb: up to 4 bytes each, and jsonb takes up to 8
 bytes for one (in `[[[` or `1,1,1`)."""
 
-CHUNK_BYTES: Final = 256 * 1024
-"""Bytes of rows in one message: PostgreSQL stores them while the next ones are written (smaller ones were slower)."""
+CHUNK_BYTES: Final = 32 * 1024
+"""Bytes of rows in one message. Several fit into a socket's buffer, so the server never waits for the next one."""
 
 _SIGNATURE: Final = b"PGCOPY\n\xff\r\n\0" + bytes(8)
 _END: Final = b"\xff\xff"
