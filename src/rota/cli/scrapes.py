@@ -48,14 +48,14 @@ async def scraped(app: App, meters: Callable[[], Meters] | None) -> AsyncIterato
     # A web server takes a moment to import, and most commands need none.
     from rota.io.metrics import MetricsServer  # noqa: PLC0415
 
-    async def standing() -> Standing:
+    async def standing(ended: bool) -> Standing:
         database = await app.database()
         orphans = await Store(database).orphan_kinds()
-        return Standing(await Watch(database).counts(ended=True), [orphan.kind for orphan in orphans])
+        return Standing(await Watch(database).counts(ended=ended), [orphan.kind for orphan in orphans])
 
-    settings = app.settings
+    settings, metrics = app.settings, QueueMetrics(meters, standing)
     server = MetricsServer(
-        QueueMetrics(meters, standing).families,
+        metrics.families,
         prefix=settings.metrics_prefix, host=settings.metrics_host, port=settings.metrics_port or 0,
         token=settings.metrics_token,
     )  # fmt: skip
@@ -65,6 +65,7 @@ async def scraped(app: App, meters: Callable[[], Meters] | None) -> AsyncIterato
         yield
     finally:
         await server.stop()
+        await metrics.stop()
         await app.stop()
 
 

@@ -118,9 +118,11 @@ class Metering:
         """Writes the meters to the file, whole or not at all. `last`: the heart does, and nobody else does after it:
         what the event loop is about to write at that moment is older."""
         self._ends = self._ends or last
+        # Also without a file: where nobody scrapes, the heap would grow with each job.
+        meters = self.snapshot()
         if self._file is None:
             return
-        text = msgspec.json.encode(self.snapshot())
+        text = msgspec.json.encode(meters)
         # The heart may write at the same moment.
         new = self._file.with_suffix(f".{threading.get_ident()}")
         try:

@@ -1,8 +1,8 @@
 """The queue's metrics: what the database counts and what worker processes counted, as families for Prometheus.
 
 The database is asked at a scrape, and the answer is kept for 15 seconds, and for twenty times as long as the question
-took: however often somebody scrapes and however long the history is, counting takes at most a twentieth of a
-connection's time. While the database is away its families are left out, because old numbers would look like new ones.
+took. Where the history takes so long to count, the open jobs are counted alone meanwhile: alerts hang on those.
+While the database is away its families are left out, because old numbers would look like new ones.
 
 Spec: job queue, "What to watch".
 """
@@ -10,16 +10,18 @@ Spec: job queue, "What to watch".
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import accumulate
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
-from rota.errors import RotaError
+from rota.io.cancelling import cancelled
 from rota.io.clock import lease_clock
 from rota.io.families import Family, FamilyType, Sample
 from rota.io.log import get_logger
+from rota.queue.job import ENDED
 from rota.queue.meters import Meters, add_up
 from rota.queue.watching import JobCount
 from rota.tallies import ExecTally, Histogram
@@ -28,6 +30,8 @@ KEEP_S: Final = 15.0
 """Seed 003: one grouped query, whose result a server keeps for 15 seconds."""
 SHARE: Final = 20
 """A question that took a second is asked again after so many seconds at the soonest."""
+WAIT_S: Final = 8.0
+"""How long a scrape waits for the database at most; Prometheus gives up after 10 seconds."""
 
 log = get_logger("rota.metrics")
 
@@ -78,28 +82,92 @@ class MeterFolder:
         return add_up([self._ended, *met])
 
 
+class _Question:
+    """A question to the database that all scrapes share. It goes on when they can wait no longer.
+
+    Args:
+        ask: asks it.
+        about: what a warning calls the jobs that it counts.
+        wait_s: how long a scrape waits for it.
+        insists: after a failure it is asked again soon, however long that failure took.
+        clock: seconds of a clock that never steps.
+
+    Attributes:
+        answer: the last; None after a failure.
+    """
+
+    def __init__(
+        self,
+        ask: Callable[[], Awaitable[Standing]],
+        *,
+        about: str,
+        wait_s: float,
+        insists: bool,
+        clock: Callable[[], float],
+    ) -> None:
+        self.answer: Standing | None = None
+        self._ask = ask
+        self._about = about
+        self._wait_s = wait_s
+        self._insists = insists
+        self._clock = clock
+        self._task: asyncio.Task[None] | None = None
+        self._due = self._fresh_until = -float("inf")
+
+    @property
+    def fresh(self) -> bool:
+        """Whether the answer is no older than one that came in time may be."""
+        return self._clock() < self._fresh_until
+
+    async def answered(self) -> Standing | None:
+        """Asks if it is time. Returns: the answer; None if the question failed or is still under way."""
+        if self._task is None and self._clock() >= self._due:
+            self._task = asyncio.create_task(self._run())
+        if self._task is not None:
+            await asyncio.wait([self._task], timeout=self._wait_s)
+        return self.answer if self._task is None else None
+
+    async def stop(self) -> None:
+        """Gives it up, if it is under way."""
+        if self._task is not None:
+            await cancelled([self._task])
+
+    async def _run(self) -> None:
+        began = self._clock()
+        try:
+            self.answer = await self._ask()
+        except Exception as error:
+            # Whatever it is: nobody may be waiting to be told, and the workers' own numbers are still good.
+            log.warning("the database cannot be counted", jobs=self._about, error=str(error))
+            self.answer = None
+        took_s = self._clock() - began
+        rest_s = KEEP_S if self.answer is None and self._insists else max(KEEP_S, SHARE * took_s)
+        self._due = began + took_s + rest_s
+        self._fresh_until = began + min(took_s, self._wait_s) + KEEP_S
+        self._task = None
+
+
 class QueueMetrics:
     """Answers scrapes.
 
     Args:
         meters: gives the numbers that the worker processes counted.
-        standing: asks the database.
+        standing: asks the database; it is told whether ended jobs are counted too.
+        wait_s: how long a scrape waits for that at most, a quarter of it for the count with ended jobs.
         clock: seconds of a clock that never steps.
     """
 
     def __init__(
         self,
         meters: Callable[[], Meters],
-        standing: Callable[[], Awaitable[Standing]],
+        standing: Callable[[bool], Awaitable[Standing]],
         *,
+        wait_s: float = WAIT_S,
         clock: Callable[[], float] = lease_clock,
     ) -> None:
         self._meters = meters
-        self._ask = standing
-        self._clock = clock
-        self._asking = asyncio.Lock()
-        self._standing: Standing | None = None
-        self._fresh_until = -float("inf")
+        self._all = _Question(partial(standing, True), about="all", wait_s=wait_s / 4, insists=False, clock=clock)
+        self._open = _Question(partial(standing, False), about="open", wait_s=wait_s * 3 / 4, insists=True, clock=clock)
 
     async def families(self) -> list[Family]:
         """All families, for one scrape."""
@@ -109,19 +177,20 @@ class QueueMetrics:
         up = _one("database_up", "gauge", "Whether the database answered the last question.", standing is not None)
         return [*shown, *counted, up]
 
+    async def stop(self) -> None:
+        """Gives up the questions that are under way."""
+        await self._all.stop()
+        await self._open.stop()
+
     async def _kept(self) -> Standing | None:
-        # One asks; whoever comes meanwhile waits for the same answer.
-        async with self._asking:
-            began = self._clock()
-            if began >= self._fresh_until:
-                try:
-                    self._standing = await self._ask()
-                except (RotaError, OSError) as error:
-                    log.warning("the database cannot be counted", error=str(error))
-                    self._standing = None
-                ended = self._clock()
-                self._fresh_until = ended + max(KEEP_S, SHARE * (ended - began))
-            return self._standing
+        whole = await self._all.answered()
+        if whole is not None and self._all.fresh:
+            return whole
+        now = await self._open.answered()
+        before = self._all.answer
+        if now is None or before is None:
+            return now
+        return Standing([*now.counts, *(one for one in before.counts if one.state in ENDED)], now.orphans)
 
 
 def of_standing(standing: Standing) -> list[Family]:

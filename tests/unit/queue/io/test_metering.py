@@ -101,3 +101,10 @@ def test_a_folder_that_is_gone_stops_nothing(tmp_path: Path) -> None:
     metering = Metering(tmp_path / "gone" / "7.json")
     metering.write()
     assert metering.snapshot().fenced == 0
+
+
+def test_times_do_not_heap_up_where_nobody_scrapes() -> None:
+    metering = Metering()
+    metering.ran("film", 2.5)
+    metering.write()
+    assert metering.meters.run["film"].total == 2.5

@@ -7,7 +7,7 @@ import msgspec
 
 from rota.errors import DatabaseAway
 from rota.io.families import Family
-from rota.queue.io.metrics import KEEP_S, MeterFolder, QueueMetrics, Standing
+from rota.queue.io.metrics import KEEP_S, WAIT_S, MeterFolder, QueueMetrics, Standing
 from rota.queue.job import State
 from rota.queue.meters import Meters
 from rota.queue.watching import JobCount
@@ -16,26 +16,40 @@ from rota.queue.watching import JobCount
 class Asked:
     """A database that counts how often it is asked, on a clock that the test moves."""
 
-    def __init__(self, *, takes_s: float = 0.0) -> None:
+    def __init__(self, *, takes_s: float = 0.0, history_s: float = 0.0) -> None:
         self.now = 100.0
         self.times = 0
+        self.histories = 0
         self.away = False
+        self.answers, self.counts_history = asyncio.Event(), asyncio.Event()
+        self.answers.set()
+        self.counts_history.set()
         self._takes_s = takes_s
+        self._history_s = history_s
 
-    async def __call__(self) -> Standing:
+    async def __call__(self, ended: bool) -> Standing:
         self.times += 1
         await asyncio.sleep(0)
+        await self.answers.wait()
         self.now += self._takes_s
+        if ended:
+            self.histories += 1
+            await self.counts_history.wait()
+            self.now += min(self._history_s, 30)
+            if self._history_s > 30:
+                raise DatabaseAway("canceling statement due to statement timeout")
         if self.away:
             raise DatabaseAway("The database does not answer.")
         counts = [
             JobCount("film", State.QUEUED, self.times, due=1, oldest_due_s=4.5),
             JobCount("film", State.LEASED, 2, overdue=1),
         ]
+        if ended and self._history_s:
+            counts.append(JobCount("film", State.DONE, 1000 * self.histories))
         return Standing(counts, ["lost"])
 
-    def metrics(self, meters: Meters | None = None) -> QueueMetrics:
-        return QueueMetrics(lambda: meters or Meters(), self, clock=lambda: self.now)
+    def metrics(self, meters: Meters | None = None, *, wait_s: float = WAIT_S) -> QueueMetrics:
+        return QueueMetrics(lambda: meters or Meters(), self, wait_s=wait_s, clock=lambda: self.now)
 
 
 def values(families: list[Family], name: str) -> dict[tuple[str, ...], float]:
@@ -55,16 +69,67 @@ async def test_two_hundred_scrapes_a_second_ask_the_database_once_in_15_s_S98() 
     assert asked.times == 2
 
 
-async def test_a_question_that_takes_long_is_asked_less_often() -> None:
+async def test_a_long_history_is_counted_less_often_and_the_open_jobs_as_ever() -> None:
+    asked = Asked(history_s=3.0)
+    metrics = asked.metrics()
+    seen = []
+    for after_s in (0, 10, 10, 10, 29, 2):
+        asked.now += after_s
+        jobs = values(await metrics.families(), "jobs")
+        seen.append((jobs["film", "queued"], jobs["film", "done"]))
+    assert seen == [(1, 1000), (1, 1000), (2, 1000), (2, 1000), (3, 1000), (4, 2000)]
+
+
+async def test_open_jobs_that_take_long_to_count_are_counted_less_often_too() -> None:
     asked = Asked(takes_s=3.0)
     metrics = asked.metrics()
+    for after_s in (0, 20, 30):
+        asked.now += after_s
+        await metrics.families()
+    assert (asked.times, asked.histories) == (2, 1)
+
+
+async def test_a_history_that_cannot_be_counted_is_no_database_that_is_away() -> None:
+    asked = Asked(history_s=100.0)
+    metrics = asked.metrics()
+    for queued in (2, 3, 4):
+        shown = await metrics.families()
+        assert values(shown, "jobs") == {("film", "queued"): queued, ("film", "leased"): 2}
+        assert values(shown, "database_up") == {(): 1}
+        asked.now += 100
+    assert asked.histories == 1
+
+
+async def test_a_scrape_leaves_the_count_of_a_history_to_go_on() -> None:
+    asked = Asked(history_s=20.0)
+    metrics = asked.metrics(wait_s=2.0)
+    asked.counts_history.clear()
+    assert values(await metrics.families(), "jobs") == {("film", "queued"): 2, ("film", "leased"): 2}
+    asked.counts_history.set()
+    jobs = values(await metrics.families(), "jobs")
+    assert (jobs["film", "queued"], jobs["film", "done"]) == (3, 1000), "its open jobs are 20 seconds old"
+
+
+async def test_a_database_that_hangs_holds_neither_a_scrape_nor_the_stop() -> None:
+    asked, before = Asked(history_s=100.0), asyncio.all_tasks()
+    metrics = asked.metrics(Meters(fenced=1), wait_s=0.05)
     await metrics.families()
-    asked.now += 59
-    await metrics.families()
-    assert asked.times == 1
-    asked.now += 2
-    await metrics.families()
-    assert asked.times == 2
+    asked.now += 1000
+    asked.answers.clear()
+    shown = await metrics.families()
+    assert [values(shown, name) for name in ("database_up", "jobs", "fenced_total")] == [{(): 0}, {}, {(): 1}]
+    await metrics.stop()
+    assert asyncio.all_tasks() == before
+
+
+async def test_a_database_that_took_long_to_fail_is_seen_soon_after_it_is_back() -> None:
+    asked = Asked(takes_s=40.0)
+    metrics = asked.metrics()
+    asked.away = True
+    assert values(await metrics.families(), "database_up") == {(): 0}
+    asked.away = False
+    asked.now += KEEP_S
+    assert values(await metrics.families(), "database_up") == {(): 1}
 
 
 async def test_what_the_database_says_becomes_families() -> None:
