@@ -127,6 +127,32 @@ async def test_ctrl_c_cancels_the_command(server: StandIn, number: signal.Signal
     await server.until(lambda: not server.running)
 
 
+@pytest.mark.parametrize(
+    ("hangup", "numbers", "statuses"),
+    [
+        (signal.SIG_DFL, [signal.SIGHUP], {129}),
+        (signal.SIG_IGN, [signal.SIGHUP, signal.SIGTERM], {143}),
+        (signal.SIG_DFL, [signal.SIGINT, signal.SIGTERM], {130, 143}),
+    ],
+    ids=["terminal closed", "nohup", "second signal"],
+)
+async def test_signals_leave_no_part_of_a_file(
+    server: StandIn, tmp_path: Path, hangup: signal.Handlers, numbers: list[signal.Signals], statuses: set[int]
+) -> None:
+    before = signal.signal(signal.SIGHUP, hangup)
+    try:
+        process = await start(server, "exec", "hang", "-o", str(tmp_path / "out"))
+    finally:
+        signal.signal(signal.SIGHUP, before)
+    await server.until(lambda: server.running)
+    assert len(list(tmp_path.iterdir())) == 1
+    for number in numbers:
+        process.send_signal(number)
+    await asyncio.wait_for(process.communicate(), WAIT_S)
+    assert process.returncode in statuses
+    assert list(tmp_path.iterdir()) == []
+
+
 async def test_a_client_that_is_killed_leaves_no_want_and_no_connection(server: StandIn) -> None:
     """The seed: it crashes with parked wants; its socket closes, and its entries go."""
     server.offering = False

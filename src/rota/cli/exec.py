@@ -168,6 +168,8 @@ class _Stop:
     def __init__(self, run: Run) -> None:
         self._run = run
         self.status: int | None = None
+        self.unfinished: Path | None = None
+        """The output's file, before it has its name."""
 
     def now(self, status: int) -> None:
         """Stops it."""
@@ -178,6 +180,8 @@ class _Stop:
     def on_signal(self, number: int) -> None:
         """Stops it at the first signal. At a second one, nobody waits for the exec server's word any more."""
         if self.status is not None:
+            if self.unfinished is not None:
+                self.unfinished.unlink(missing_ok=True)
             os._exit(self.status)
         self.now(BY_SIGNAL + number)
 
@@ -190,9 +194,11 @@ async def _exec(client: SlotClient, call: Call, target: Path | None) -> int:
             stop = _Stop(run)
             for number in (signal.SIGINT, signal.SIGTERM):
                 loop.add_signal_handler(number, stop.on_signal, number)
+            if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as it is under nohup
+                loop.add_signal_handler(signal.SIGHUP, stop.on_signal, signal.SIGHUP)
             watching = asyncio.create_task(_show_wait(client, call.service, run))
             try:
-                await _copy(run, target)
+                await _copy(run, target, stop)
             except BrokenPipeError:
                 terminal.discard()
                 stop.now(READER_LEFT)
@@ -208,7 +214,7 @@ async def _exec(client: SlotClient, call: Call, target: Path | None) -> int:
         await client.stop()
 
 
-async def _copy(run: Run, target: Path | None) -> None:
+async def _copy(run: Run, target: Path | None, stop: _Stop) -> None:
     """Output to where it goes. A file appears when the command went well, and not before (I9).
 
     Raises: BrokenPipeError if whoever reads it has enough.
@@ -223,6 +229,7 @@ async def _copy(run: Run, target: Path | None) -> None:
                 await asyncio.to_thread(_write, stream, chunk)
         return
     with _beside(target) as file:
+        stop.unfinished = Path(file.name)
         async for chunk in run.stdout:
             await asyncio.to_thread(file.write, chunk)
         if run.receipt.ok:
