@@ -1,6 +1,7 @@
 """`python -m bench NAME [OPTIONS]`, which is what `./dev bench NAME` runs. Each NAME is a package of this folder."""
 
 import importlib
+import signal
 import sys
 
 NAMES = ("queue", "slots", "runners")
@@ -19,4 +20,6 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    # As at Ctrl-C, so that servers and their folders are removed.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     raise SystemExit(main())

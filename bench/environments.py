@@ -2,8 +2,10 @@
 
 import asyncio
 import json
+import os
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -25,17 +27,20 @@ async def answer(place: Path, program: Path, *args: str, what: str, within_s: fl
 
     Raises: NotMeasured if it fails, or takes longer.
     """
-    process = await asyncio.create_subprocess_exec(
-        place / "bin" / "python", program, *args, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE
-    )
-    try:
-        out, err = await asyncio.wait_for(process.communicate(), within_s)
-    except TimeoutError:
-        raise NotMeasured(f"{what} took longer than {within_s:g} s") from None
-    finally:
-        if process.returncode is None:
-            process.kill()
-            await process.wait()
+    # Peers leave folders among the temp files.
+    with tempfile.TemporaryDirectory(prefix="rota-peer-") as folder:
+        process = await asyncio.create_subprocess_exec(
+            place / "bin" / "python", program, *args, env={**os.environ, "TMPDIR": folder},
+            stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
+        )  # fmt: skip
+        try:
+            out, err = await asyncio.wait_for(process.communicate(), within_s)
+        except TimeoutError:
+            raise NotMeasured(f"{what} took longer than {within_s:g} s") from None
+        finally:
+            if process.returncode is None:
+                process.kill()
+                await process.wait()
     if process.returncode:
         raise NotMeasured(f"{what}: {err.decode(errors='replace').strip()[-300:]}")
     return json.loads(out.splitlines()[-1])

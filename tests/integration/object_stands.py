@@ -118,7 +118,8 @@ class S3Server:
             )
         )
         (folder / "data").mkdir()
-        ports = iter(_free_ports(16))
+        self._ports = _free_ports(16)
+        ports = iter(self._ports)
         port = next(ports)
         names = (
             "admin.port", "admin.port.grpc", "filer.port", "filer.port.grpc", "master.port", "master.port.grpc",
@@ -132,7 +133,8 @@ class S3Server:
         with (folder / "log").open("wb") as log:
             self._process = subprocess.Popen(
                 [
-                    program, "mini", "-dir", folder / "data", "-ip", "127.0.0.1", "-ip.bind", "127.0.0.1",
+                    program, "-logtostderr", "mini", "-dir", folder / "data",
+                    "-ip", "127.0.0.1", "-ip.bind", "127.0.0.1",
                     "-s3.config", config, "-s3.port", str(port), "-webdav=false", "-admin.ui=false", "-s3.iam=false",
                     *(word for name in names for word in (f"-{name}", str(next(ports)))),
                 ],
@@ -154,6 +156,10 @@ class S3Server:
         """Ends it at once: its files are thrown away."""
         self._process.kill()
         self._process.wait()
+        # It has no option for the place of most of its sockets.
+        for port in self._ports:
+            for left in Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):
+                left.unlink(missing_ok=True)
 
 
 def _free_ports(count: int) -> list[int]:
