@@ -127,30 +127,34 @@ async def test_ctrl_c_cancels_the_command(server: StandIn, number: signal.Signal
     await server.until(lambda: not server.running)
 
 
-@pytest.mark.parametrize(
-    ("hangup", "numbers", "statuses"),
-    [
-        (signal.SIG_DFL, [signal.SIGHUP], {129}),
-        (signal.SIG_IGN, [signal.SIGHUP, signal.SIGTERM], {143}),
-        (signal.SIG_DFL, [signal.SIGINT, signal.SIGTERM], {130, 143}),
-    ],
-    ids=["terminal closed", "nohup", "second signal"],
-)
-async def test_signals_leave_no_part_of_a_file(
-    server: StandIn, tmp_path: Path, hangup: signal.Handlers, numbers: list[signal.Signals], statuses: set[int]
-) -> None:
+async def copying(server: StandIn, target: Path, *, hangup: signal.Handlers) -> Process:
+    """A command that runs and waits for its input, started with this way of taking SIGHUP."""
     before = signal.signal(signal.SIGHUP, hangup)
     try:
-        process = await start(server, "exec", "hang", "-o", str(tmp_path / "out"))
+        process = await start(server, "exec", "cat", "-o", str(target), stdin=PIPE)
     finally:
         signal.signal(signal.SIGHUP, before)
     await server.until(lambda: server.running)
+    return process
+
+
+@pytest.mark.parametrize("numbers", [[signal.SIGHUP], [signal.SIGINT, signal.SIGTERM]], ids=["hangup", "two"])
+async def test_signals_leave_no_part_of_a_file(server: StandIn, tmp_path: Path, numbers: list[signal.Signals]) -> None:
+    process = await copying(server, tmp_path / "out", hangup=signal.SIG_DFL)
     assert len(list(tmp_path.iterdir())) == 1
     for number in numbers:
         process.send_signal(number)
-    await asyncio.wait_for(process.communicate(), WAIT_S)
-    assert process.returncode in statuses
+    status = await asyncio.wait_for(process.wait(), WAIT_S)
+    await process.communicate()
+    assert status - 128 in numbers
     assert list(tmp_path.iterdir()) == []
+
+
+async def test_under_nohup_it_outlives_its_terminal(server: StandIn, tmp_path: Path) -> None:
+    process = await copying(server, tmp_path / "out", hangup=signal.SIG_IGN)
+    process.send_signal(signal.SIGHUP)
+    await asyncio.wait_for(process.communicate(b"all"), WAIT_S)
+    assert (process.returncode, (tmp_path / "out").read_bytes()) == (0, b"all")
 
 
 async def test_a_client_that_is_killed_leaves_no_want_and_no_connection(server: StandIn) -> None:
