@@ -15,6 +15,7 @@ from typing import Final
 from bench.machine import Bystanders
 from bench.report import NotMeasured, Sample
 from bench.slots.wire import Wire, open_wire
+from rota.demo.balancers import free_port
 from rota.slots.config import read_exec_config
 from rota.slots.io.commands import Commands
 from rota.slots.io.pipes import Pipes
@@ -183,7 +184,7 @@ def _nginx(folder: Path, count: int) -> Iterator[int]:
         raise NotMeasured("nginx or curl is not installed")
     (folder / "files").mkdir(exist_ok=True)
     os.truncate(os.open(folder / "files" / "file", os.O_CREAT | os.O_WRONLY), count)
-    origin, proxy = _free_port(), _free_port()
+    origin, proxy = free_port(), free_port()
     user = "user root;" if os.geteuid() == 0 else ""  # its workers read the folder of this process
     (folder / "nginx.conf").write_text(NGINX.format(folder=folder, user=user, host=HOST, origin=origin, proxy=proxy))
     process = subprocess.Popen([program, "-c", folder / "nginx.conf"])
@@ -194,12 +195,6 @@ def _nginx(folder: Path, count: int) -> Iterator[int]:
     finally:
         process.terminate()
         process.wait()
-
-
-def _free_port() -> int:
-    with socket.create_server((HOST, 0)) as made:
-        port: int = made.getsockname()[1]
-        return port
 
 
 def _wait_for(port: int, process: "subprocess.Popen[bytes]") -> None:

@@ -3,6 +3,7 @@
 import asyncio
 import io
 import shutil
+import socket
 import ssl
 import subprocess
 from collections.abc import AsyncIterator
@@ -19,7 +20,7 @@ from starlette.routing import Mount, Route
 from websockets.asyncio.client import connect
 
 from rota.commands import Call
-from rota.demo.balancers import NAMES, Balancer, Front, Name, find, free_port, haproxy_text, nginx_text
+from rota.demo.balancers import NAMES, Balancer, BalancerError, Front, Name, find, free_port, haproxy_text, nginx_text
 from rota.io.commands import run_whole
 from rota.objects.io.folder import FolderStore
 from rota.objects.io.folder_server import FolderServer
@@ -108,6 +109,14 @@ async def test_demand_reaches_all_exec_servers_and_those_added_later_s35(name: N
         await reaches(lambda: [running(pod) for pod in pods] == [1, 1, 1])
         await reaches(lambda: [clients(pod) for pod in pods] == [1, 1, 1])
         assert [instance.instance_id for instance in client.instances()] == ["pod-0", "pod-1", "pod-2"]
+
+
+def test_a_free_port_is_not_given_again_before_its_server_has_come(monkeypatch: pytest.MonkeyPatch) -> None:
+    port = free_port()
+    monkeypatch.setattr("rota.demo.balancers.PORTS", (port, port))
+    with pytest.raises(BalancerError, match="No port"):
+        free_port()
+    socket.create_server(("127.0.0.1", port)).close()
 
 
 async def ended(calls: "list[asyncio.Task[Any]]") -> None:

@@ -133,7 +133,10 @@ def find(name: Name) -> str | None:
 
 
 def free_port() -> int:
-    """A port of loopback that nothing listens on, for a program that cannot be told to choose one itself."""
+    """A port of loopback that nothing listens on, for a program that cannot be told to choose one itself.
+
+    For about a minute it is not given again, in any process. The program binds it with SO_REUSEADDR, as servers do.
+    """
     random = Random()  # noqa: S311 - any will do
     for _ in range(1000):
         port = random.randint(*PORTS)
@@ -142,6 +145,11 @@ def free_port() -> int:
                 probe.bind(("127.0.0.1", port))
             except OSError:
                 continue
+            # The side that closes a connection first stays in TIME_WAIT, which refuses the next probe and no server.
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe.listen()
+            with socket.create_connection(("127.0.0.1", port)):
+                probe.accept()[0].close()
             return port
     raise BalancerError(f"No port from {PORTS[0]} to {PORTS[1]} is free on loopback.")
 

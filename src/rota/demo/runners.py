@@ -10,7 +10,6 @@ import os
 import secrets
 import shutil
 import signal
-import socket
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -21,6 +20,7 @@ from typing import Any, Final
 from rich.console import Console
 
 from rota.app import App
+from rota.demo.balancers import free_port
 from rota.demo.runner_handlers import KIND, Cut, make_app
 from rota.demo.samples import make_samples
 from rota.durations import measured
@@ -112,7 +112,7 @@ async def run(*, folder: Path, console: Console, ffmpeg: str | None, kill: bool)
     folder.mkdir(parents=True, exist_ok=True)
     (film,) = await make_samples(folder.parent / "samples", count=1, tools=tools)
     with EmbeddedPostgres(folder / "postgres") as server:
-        url = f"http://127.0.0.1:{_free_port()}"
+        url = f"http://127.0.0.1:{free_port()}"
         settings = Settings(
             dsn=server.dsn, gateway_url=url, gateway_token=secrets.token_hex(16), gateway_wait_s=TIMEOUT_S,
             objects=f"folder:{folder / 'objects'}", objects_url=f"{url}/objects",
@@ -281,10 +281,3 @@ async def _until(condition: Callable[[], Awaitable[bool]], *, timeout_s: float) 
             if await condition():
                 return
             await asyncio.sleep(LOOK_S)
-
-
-def _free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port: int = probe.getsockname()[1]
-        return port
