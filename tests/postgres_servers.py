@@ -66,7 +66,7 @@ class Server:
     def database(self, *, template: str = "template0") -> Iterator[str]:
         """Makes a database, gives its address, and drops it at the end with whatever still uses it."""
         name = f"test_{next(self.numbers)}"
-        self.psql(f"CREATE DATABASE {name} TEMPLATE {template}")
+        self.psql(f"CREATE DATABASE {name} TEMPLATE {template} STRATEGY FILE_COPY")
         try:
             yield self.dsn_of(name)
         finally:
