@@ -16,6 +16,7 @@ import uvicorn
 from starlette.applications import Starlette
 from starlette.routing import Mount
 
+from rota.demo.balancers import free_port
 from rota.objects.io.folder import FolderStore
 from rota.objects.io.folder_server import FolderServer
 from rota.objects.io.s3 import S3Settings
@@ -118,7 +119,7 @@ class S3Server:
             )
         )
         (folder / "data").mkdir()
-        self._ports = _free_ports(16)
+        self._ports = [free_port() for _ in range(16)]
         ports = iter(self._ports)
         port = next(ports)
         names = (
@@ -160,13 +161,3 @@ class S3Server:
         for port in self._ports:
             for left in Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):
                 left.unlink(missing_ok=True)
-
-
-def _free_ports(count: int) -> list[int]:
-    """Ports below those that the system gives to clients: the admin server adds 10,000 to its own."""
-    with contextlib.ExitStack() as stack:
-        held = []
-        while len(held) < count:
-            listening = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
-            held.append(listening.getsockname()[1])
-        return held

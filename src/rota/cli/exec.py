@@ -20,6 +20,7 @@ from rota.commands import Call, Place, Run, Stdin
 from rota.durations import span
 from rota.errors import NoSlot, RotaError, SettingsError
 from rota.io import flushing, log, terminal
+from rota.io.processes import stop_signals
 from rota.io.visible import visible
 from rota.settings import Settings
 from rota.slots.io.client import SlotClient
@@ -192,10 +193,8 @@ async def _exec(client: SlotClient, call: Call, target: Path | None) -> int:
     try:
         async with client.exec(call) as run:
             stop = _Stop(run)
-            for number in (signal.SIGINT, signal.SIGTERM):
+            for number in stop_signals():
                 loop.add_signal_handler(number, stop.on_signal, number)
-            if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as it is under nohup
-                loop.add_signal_handler(signal.SIGHUP, stop.on_signal, signal.SIGHUP)
             watching = asyncio.create_task(_show_wait(client, call.service, run))
             try:
                 await _copy(run, target, stop)

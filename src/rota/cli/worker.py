@@ -15,7 +15,7 @@ from rota.app import App
 from rota.cli.options import Dsn, Schema, load_app, read_settings
 from rota.cli.scrapes import metering_of, meters_folder, meters_of, scraped
 from rota.io import flushing, forks, log
-from rota.io.processes import READY_OPTION, Command, ProcessTree
+from rota.io.processes import READY_OPTION, Command, ProcessTree, stop_signals
 from rota.queue.io.metering import Metering
 from rota.queue.io.warden import PROGRAM
 from rota.queue.io.worker import Worker
@@ -145,8 +145,7 @@ def on_signals(stop: Callable[[], None]) -> None:
             stop()
         heard.add(number)
 
-    hangup = [] if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN else [signal.SIGHUP]
-    for number in (signal.SIGTERM, signal.SIGINT, *hangup):
+    for number in stop_signals():
         loop.add_signal_handler(number, on_signal, number)
 
 

@@ -289,3 +289,9 @@ def _die_with_parent(parent: int) -> Callable[[], None] | None:
             os._exit(1)
 
     return prepare
+
+
+def stop_signals() -> list[signal.Signals]:
+    """The signals that ask this process to stop: SIGTERM, SIGINT, and SIGHUP unless it is ignored, as below `nohup`."""
+    hangup = [] if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN else [signal.SIGHUP]
+    return [signal.SIGTERM, signal.SIGINT, *hangup]

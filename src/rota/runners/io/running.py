@@ -15,6 +15,7 @@ from typing import Final, TypeVar
 
 from rota.errors import SettingsError
 from rota.io.memory import memory_bytes
+from rota.io.processes import stop_signals
 from rota.io.scratch import Scratch
 from rota.runners.agent import Agent
 from rota.runners.agent_events import Tell
@@ -211,6 +212,5 @@ def _on_signals(drain: Callable[..., None], shown: Shown) -> None:
         drain("stopped here", deadline_s=None if patient else 0.0)
 
     loop = asyncio.get_running_loop()
-    hangup = () if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN else (signal.SIGHUP,)
-    for number in (signal.SIGTERM, signal.SIGINT, *hangup):
+    for number in stop_signals():
         loop.add_signal_handler(number, stop, number)
