@@ -135,7 +135,7 @@ class S3Server:
             self._process = subprocess.Popen(
                 [
                     program, "-logtostderr", "mini", "-dir", folder / "data",
-                    "-ip", "127.0.0.1", "-ip.bind", "127.0.0.1",
+                    "-ip", "127.0.0.1", "-ip.bind", "127.0.0.1", "-master.telemetry=false",
                     "-s3.config", config, "-s3.port", str(port), "-webdav=false", "-admin.ui=false", "-s3.iam=false",
                     *(word for name in names for word in (f"-{name}", str(next(ports)))),
                 ],
