@@ -145,8 +145,8 @@ class Found(NamedTuple):
 
 @functools.cache
 def found_tools() -> tuple[Found, ...]:
-    """The ffmpegs to run on, the oldest first: Debian's, the media extra's, that of `imageio-ffmpeg`, the one on PATH
-    and those of the folders in ROTA_DEV_FFMPEG.
+    """The ffmpegs to run on, the oldest first: Debian's, the media extra's, the one on PATH, and those of the
+    folders in ROTA_DEV_FFMPEG or, without any, that of `imageio-ffmpeg`.
 
     Debian's 5.1 and a new one behave differently in many ways that matter here; CI has both.
     """
@@ -158,7 +158,7 @@ def found_tools() -> tuple[Found, ...]:
             found = find_tools()
             tools[found.ffmpeg] = found.ffprobe
     probes = [ffprobe for ffprobe in tools.values() if ffprobe.exists()]
-    spec = importlib.util.find_spec("imageio_ffmpeg")
+    spec = None if folders else importlib.util.find_spec("imageio_ffmpeg")
     for folder in map(Path, (spec.submodule_search_locations or ()) if spec and probes else ()):
         # It has no ffprobe: another's reads what it made.
         tools |= {ffmpeg: probes[-1] for ffmpeg in (folder / "binaries").glob("ffmpeg-*")}
