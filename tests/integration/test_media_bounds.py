@@ -59,7 +59,7 @@ class Stand:
 
 @contextlib.asynccontextmanager
 async def stand_of(found: Found, folder: Path, **told: Any) -> AsyncIterator[Stand]:
-    walls = await asyncio.to_thread(find_walls, found.ffmpeg)
+    walls = await asyncio.to_thread(find_walls, found.ffmpeg, found.ffprobe)
     tools = ToolRunner(Tools(ffmpeg=found.ffmpeg, ffprobe=found.ffprobe, source="settings"), walls, **told)
     folder.mkdir(exist_ok=True)
     stand = Stand(folder, tools)

@@ -82,7 +82,7 @@ class Stand:
 
 @pytest.fixture
 async def stand(tmp_path: Path, tools: Tools) -> AsyncIterator[Stand]:
-    runner = ToolRunner(tools, await asyncio.to_thread(find_walls, tools.ffmpeg))
+    runner = ToolRunner(tools, await asyncio.to_thread(find_walls, tools.ffmpeg, tools.ffprobe))
     transfers = Transfers(TransferSettings(stall_s=20))
     (tmp_path / "session").mkdir()
     async with folder_store(tmp_path / "store") as store:
@@ -140,7 +140,7 @@ async def test_ffmpeg_does_its_work_behind_each_set_of_walls(
         found = find_walls(tools.ffmpeg, bubblewrap="/absent")
         isolation = Isolation(found.python, found.launcher)
     else:
-        isolation = find_walls(tools.ffmpeg, bubblewrap=None if wall == Wall.BUBBLEWRAP else "/absent")
+        isolation = find_walls(tools.ffmpeg, tools.ffprobe, bubblewrap=None if wall == Wall.BUBBLEWRAP else "/absent")
         if wall not in isolation.walls:
             unavailable("walls", f"{wall} does not stand on this machine")
     stand.tools = behind = ToolRunner(tools, isolation)

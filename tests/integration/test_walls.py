@@ -3,6 +3,7 @@
 import asyncio
 import os
 import select
+import shutil
 import socket
 import subprocess
 import sys
@@ -10,9 +11,12 @@ from pathlib import Path
 
 import pytest
 
+from rota.runners.io.probing import probe
 from rota.runners.io.walls import LAUNCHER, find_walls
 from rota.runners.isolation import Isolation, Limits, Wall
+from rota.settings import Settings
 from tests.postgres_servers import unavailable
+from tests.runners.sessions import Found, found_tools
 
 PYTHON = os.path.realpath(sys.executable)
 ROOMY = Limits(cpu_s=60, file_bytes=1 << 30, memory_bytes=8 << 30)
@@ -98,6 +102,48 @@ def test_all_smaller_walls_together(folder: Path, secret: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listening:
         seen = tried(isolation, folder, secret, listening.getsockname()[1])
     assert {name for name, found in seen.items() if found == "yes"} == {"own"}
+
+
+LIBRARY = "#include <fcntl.h>\nint opens(char *path, int how) { return open(path, how) >= 0; }"
+READER = """#include <fcntl.h>
+#include <stdio.h>
+int opens(char *, int);
+int main(int count, char **paths) {
+    while (*++paths) puts(opens(*paths, O_WRONLY) ? "writes" : opens(*paths, O_RDONLY) ? "reads" : "no");
+}"""
+
+
+@pytest.mark.parametrize("wall", [Wall.BUBBLEWRAP, Wall.LANDLOCK], ids=str)
+def test_a_program_reads_its_own_libraries_and_nothing_beside_them(wall: Wall, folder: Path, tmp_path: Path) -> None:
+    bubblewrap = None if wall is Wall.BUBBLEWRAP else "/absent"
+    if not shutil.which("gcc") or wall not in find_walls("/usr/bin/perl", bubblewrap=bubblewrap).walls:
+        unavailable("walls", f"there is no gcc, or {wall} does not stand on this machine")
+    prefix, link = tmp_path / "my tools", tmp_path / "link"
+    secrets = [prefix / "secret", prefix / "bin/secret", prefix / "lib/secret"]
+    for secret in secrets:
+        secret.parent.mkdir()
+        secret.touch()
+    for source, options in (
+        (LIBRARY, "-shared -fPIC -o lib/libown.so"),
+        (READER, "-Llib -lown -Wl,-rpath,$ORIGIN/../lib -o bin/reader"),
+    ):
+        subprocess.run(["gcc", "-xc", "-", *options.split()], input=source, text=True, cwd=prefix, check=True)
+    link.symlink_to(prefix / "bin/reader")
+    isolation = find_walls(link, bubblewrap=bubblewrap)
+    assert wall in isolation.walls
+    paths = [str(path) for path in (prefix / "lib/libown.so", *secrets)]
+    command = isolation.command(str(link), paths, folder=str(folder), limits=ROOMY)
+    assert subprocess.check_output(command, cwd=folder, text=True, timeout=60).split() == ["reads", "no", "no", "no"]
+
+
+@pytest.mark.parametrize(
+    "found", [found for found in found_tools() if found.ffmpeg.name == "ffmpeg"], ids=lambda found: found.name
+)
+def test_each_installed_ffmpeg_and_its_ffprobe_have_all_walls_of_the_machine(found: Found, folder: Path) -> None:
+    ability = probe(Settings(ffmpeg=str(found.ffmpeg)))
+    assert ability.isolation.walls == find_walls("/usr/bin/perl").walls
+    command = ability.isolation.command(str(ability.tools.ffprobe), ["-version"], folder=str(folder), limits=ROOMY)
+    assert subprocess.check_output(command, cwd=folder, timeout=60).startswith(b"ffprobe version")
 
 
 def test_a_wall_that_cannot_be_put_up_ends_the_command(folder: Path, tmp_path: Path) -> None:

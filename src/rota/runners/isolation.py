@@ -9,9 +9,12 @@ Spec: runners, "Media session ops and argv validation".
 """
 
 import json
+import posixpath
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
+from pathlib import PurePosixPath
 from typing import Final
 
 
@@ -36,6 +39,9 @@ SYSTEM_FOLDERS: Final = (
 )
 """Libraries and fonts: what a program of the system reads of it."""
 _LOADERS: Final = ("/lib64/ld-linux-x86-64.so.2", "/lib/ld-linux-aarch64.so.1", "/lib/ld-linux-armhf.so.3")
+_FONTS: Final = ("etc/fonts", "fonts", "share/fonts", "share/fontconfig")
+"""Where a fontconfig that came with a program looks, below the prefix of both."""
+_LISTED: Final = re.compile(r"^\t(?:(.+) => )?(/.+) \(0x[0-9a-f]+\)$", re.MULTILINE)
 _DEVICES: Final = ("/dev/null", "/dev/zero", "/dev/urandom")
 ENVIRONMENT: Final[Mapping[str, str]] = {"LC_ALL": "C"}
 """All that ffmpeg sees of the environment: nothing names a proxy, a report, a library or a home."""
@@ -54,6 +60,33 @@ class Limits:
 
 
 @dataclass(frozen=True, slots=True)
+class Installation:
+    """Where a program lies, and what it needs beyond SYSTEM_FOLDERS, as one of conda or below /opt does.
+
+    Attributes:
+        path: of its file, without symbolic links: it may look for its libraries from there.
+        reads: its libraries, each by itself since anything may lie beside them, and the folders of its fonts.
+        loaders: its dynamic loader, if it has its own.
+    """
+
+    path: str
+    reads: Sequence[str] = ()
+    loaders: Sequence[str] = ()
+
+
+def installation_of(path: str, listing: str) -> Installation:
+    """What the program at `path` needs, by what its loader lists in the form of ldd(1); other lines mean nothing."""
+    own = [
+        (name, file)
+        for name, file in _LISTED.findall(listing)
+        if not any(posixpath.normpath(file).startswith(f"{folder}/") for folder in SYSTEM_FOLDERS)
+    ]
+    libraries = [file for name, file in own if name]
+    fonts = [str(PurePosixPath(path).parent.parent / folder) for folder in _FONTS] if libraries else []
+    return Installation(path, (*libraries, *fonts), tuple(file for name, file in own if not name))
+
+
+@dataclass(frozen=True, slots=True)
 class Isolation:
     """The walls of one machine.
 
@@ -62,12 +95,14 @@ class Isolation:
         bubblewrap: the program, if it is one of them.
         python: the interpreter that runs `launcher`.
         launcher: the program that sets limits and the smaller walls.
+        installations: of the programs that were tried, by the paths that `command` is given.
     """
 
     python: str
     launcher: str
     walls: Sequence[Wall] = field(default=())
     bubblewrap: str | None = None
+    installations: Mapping[str, Installation] = field(default_factory=dict)
 
     def command(self, program: str, argv: Sequence[str], *, folder: str, limits: Limits) -> list[str]:
         """The command that runs a program behind the walls.
@@ -78,6 +113,7 @@ class Isolation:
             folder: the session's.
             limits: of the process.
         """
+        installed = self.installations.get(program, Installation(program))
         asked: dict[str, object] = {
             "env": dict(ENVIRONMENT),
             "limits": {
@@ -87,27 +123,27 @@ class Isolation:
         }  # fmt: skip
         if Wall.BUBBLEWRAP in self.walls and self.bubblewrap is not None:
             asked["seccomp"] = "inside" if Wall.SECCOMP in self.walls else None
-            command = [*self._bubblewrapped(self.bubblewrap, program, folder), *argv]
+            command = [*self._bubblewrapped(self.bubblewrap, installed, folder), *argv]
         else:
             asked["netns"] = Wall.NETWORK_NAMESPACE in self.walls
             asked["seccomp"] = Wall.SECCOMP in self.walls
             if Wall.LANDLOCK in self.walls:
                 asked["landlock"] = {
-                    "read": [*SYSTEM_FOLDERS, "/sys/devices/system/cpu", *_DEVICES],
-                    "execute": [program, *_LOADERS],
+                    "read": [*SYSTEM_FOLDERS, "/sys/devices/system/cpu", *_DEVICES, *installed.reads],
+                    "execute": [program, *_LOADERS, *installed.loaders],
                     "write": [folder, "/dev/null"],
                 }
             command = [program, *argv]
         return [self.python, "-I", "-S", self.launcher, json.dumps(asked), *command]
 
     @staticmethod
-    def _bubblewrapped(bubblewrap: str, program: str, folder: str) -> list[str]:
-        shared = [word for path in SYSTEM_FOLDERS for word in ("--ro-bind-try", path, path)]
-        tool = "/tool/program"
+    def _bubblewrapped(bubblewrap: str, installed: Installation, folder: str) -> list[str]:
+        paths = (*SYSTEM_FOLDERS, installed.path, *installed.reads, *installed.loaders)
+        shared = [word for path in paths for word in ("--ro-bind-try", path, posixpath.normpath(path))]
         return [
             bubblewrap, "--unshare-user", "--unshare-all", "--die-with-parent", "--new-session", "--cap-drop", "ALL",
-            *shared, "--ro-bind", program, tool, "--proc", "/proc", "--dev", "/dev", "--bind", folder, INSIDE,
+            "--proc", "/proc", "--dev", "/dev", *shared, "--bind", folder, INSIDE,
             "--remount-ro", "/", "--chdir", INSIDE, "--clearenv",
             *(word for name, value in ENVIRONMENT.items() for word in ("--setenv", name, value)),
-            "--", tool,
+            "--", installed.path,
         ]  # fmt: skip

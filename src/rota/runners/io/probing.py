@@ -61,7 +61,7 @@ def probe(settings: Settings) -> Ability:
     try:
         tools = find_tools(settings.ffmpeg)
         version = _version_of(tools)
-        isolation = find_walls(tools.ffmpeg)
+        isolation = find_walls(tools.ffmpeg, tools.ffprobe)
     except MediaError as error:
         tools, lacks = None, str(error)
     name, arch = system()
