@@ -162,7 +162,7 @@ app = rota.App()
 @app.job(isolation="process", limit=1)
 def child(ctx):
     with trace.get_tracer("shop").start_as_current_span("step"):
-        print("printed in the child")
+        print("printed in the child", end=";")
     return sum(thread.name == "rota-spans" for thread in threading.enumerate())
 """
 
@@ -176,6 +176,6 @@ def test_a_stop_loses_nothing_that_was_kept_back_and_waits_for_no_collector(tmp_
         until(lambda: psql(migrated_dsn, "SELECT count(*) FROM rota.open_jobs") == "0", "the jobs are done")
         worker.signal(signal.SIGTERM)
         assert worker.status() == 0
-    assert worker.out == "printed in the child\n" * 3
+    assert worker.out == "printed in the child;" * 3
     assert re.findall("exported (.*)", worker.err) == ["step", *["child run"] * 3]
     assert psql(migrated_dsn, "SELECT max(result::integer) FROM rota.jobs") == "1", "threads that export pile up"

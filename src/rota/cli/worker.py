@@ -52,6 +52,7 @@ def worker(  # noqa: PLR0917 - the options of a command
     Each worker is a process of its own that is started again when it ends by itself: it does so, before a lease of its
     can run out, when a thread or a blocked event loop cannot be stopped in any other way.
     """
+    flushing.by_lines()
     if supervised:
         # What the parent runs on, also where the program names another database; a command line would show passwords.
         told = read_settings()

@@ -1,9 +1,16 @@
 """For processes that end without the hooks of `atexit`, or are killed: what these would have written out."""
 
 import contextlib
+import io
 import sys
 
 from rota.io import tracing
+
+
+def by_lines() -> None:
+    """Has each printed line written at once, also to a file or a pipe: a process that is killed cannot `flush`."""
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True)
 
 
 def flush() -> None:

@@ -214,6 +214,7 @@ def main(fd: int, parent: int) -> None:
             return
     # The worker alone decides when this process stops, whoever signals its group.
     forks.take_no_notice()
+    flushing.by_lines()
     wire = socket.socket(fileno=fd)
     stopping, orders, guard = threading.Event(), _Orders(), _Guard()
     host = Host(wire, stopping, guard)
