@@ -29,9 +29,11 @@ from tests.postgres_servers import (
     server_binaries,
 )
 
-# A shell starts programs in the background with SIGINT ignored, and what they start inherits that: the programs under
-# test, which have to hear it.
+# A shell starts programs in the background with SIGINT ignored, nohup with SIGHUP ignored, and what they start inherits
+# that: the programs under test, which have to hear both. Nothing inherits a handler.
 signal.signal(signal.SIGINT, signal.default_int_handler)
+if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
+    signal.signal(signal.SIGHUP, lambda *_: None)
 
 
 HERE = Path(__file__).parent
