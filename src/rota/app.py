@@ -11,11 +11,12 @@ await app.enqueue(thumbnail, Thumbnail("a.mp4"), conn=conn)
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import replace
 from datetime import datetime
-from typing import Any, Self, Unpack
+from functools import wraps
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
 from uuid import uuid4
 
 from rota import settings as settings_module
@@ -25,6 +26,7 @@ from rota.errors import EnqueueError, SettingsError
 from rota.ids import BatchId, JobId
 from rota.io.commands import run_whole
 from rota.io.embedded import EmbeddedPostgres
+from rota.io.per_loop import PerLoop
 from rota.io.person import here
 from rota.io.postgres import Database, Target
 from rota.queue.io.batches import Batch
@@ -42,17 +44,21 @@ from rota.queue.watching import Viewer
 from rota.sessions import Session, SessionAsk, SessionOptions, Sessions, org_of
 from rota.sessions import Target as RunnerTarget
 from rota.settings import Settings, path_of
+from rota.tallies import ExecTally
 
 EMBEDDED = "embedded:"
 Then = NewJob | tuple[KindOrHandler, Any]
 """What follows a batch: a job of `app.new`, or a kind and a payload."""
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
 class App(Declarations):
     """A program's handlers and its queue.
 
     Nothing is opened until it is needed; `start` and `stop` may be called twice and in any order, and the app is an
-    async context manager that does both.
+    async context manager that does both. Any thread, event loop or forked process may use it: each loop has connections
+    of its own, which are closed when it ends.
 
     Args:
         dsn: the database; else ROTA_DSN or rota.toml. `embedded:FOLDER` runs a PostgreSQL of its own from a folder.
@@ -62,11 +68,12 @@ class App(Declarations):
 
     def __init__(self, *, dsn: str | None = None, schema: str | None = None, settings: Settings | None = None) -> None:
         super().__init__({"dsn": dsn, "schema": schema}, settings)
-        self._database: Database | None = None
+        self._database = PerLoop(lambda: Database(self.target, size=self.settings.pool_size))
         self._embedded: EmbeddedPostgres | None = None
+        self._own_exec_servers = PerLoop(self._new_exec_servers)
         self._exec_servers: ExecServers | None = None
+        self._own_sessions = PerLoop(self._new_sessions)
         self._sessions: Sessions | None = None
-        self._starting = asyncio.Lock()
         self._own_desk = DatabaseDesk(self.database, target=lambda: self.target, schema=lambda: self.settings.schema)
         self._desk: Desk = self._own_desk
         self.sync = SyncApp(self)
@@ -87,20 +94,15 @@ class App(Declarations):
         return Target(dsn, schema=self.settings.schema, pooler=self.settings.pooler)
 
     async def database(self) -> Database:
-        """The program's own pool, opened when first asked for.
+        """The program's own pool for the running event loop, opened when first asked for.
 
         Raises: DatabaseAway, DatabaseError, SettingsError.
         """
         if self._desk is not self._own_desk:
             raise SettingsError("The queue of this app is not in a database now: it was replaced with app.use_queue.")
-        if self._database is not None:
-            return self._database
-        async with self._starting:
-            if self._database is None:
-                database = Database(self.target, size=self.settings.pool_size)
-                await database.start()
-                self._database = database
-            return self._database
+        database = self._database.get()
+        await database.start()
+        return database
 
     async def store(self) -> Store:
         """The queue itself, for tools."""
@@ -114,15 +116,13 @@ class App(Declarations):
         await self._desk.start()
 
     async def stop(self) -> None:
-        """Closes what was opened."""
-        await self._own_desk.stop()
-        if self._exec_servers is not None:
-            await self._exec_servers.stop()
-        if self._sessions is not None:
-            await self._sessions.stop()
-        database, self._database = self._database, None
-        if database is not None:
-            await database.stop()
+        """Closes what was opened in the running event loop, and an embedded database."""
+        for opened in (
+            self._own_desk, self._exec_servers, self._own_exec_servers, self._sessions, self._own_sessions,
+            self._database,
+        ):  # fmt: skip
+            if opened is not None:
+                await opened.stop()
         embedded, self._embedded = self._embedded, None
         if embedded is not None:
             embedded.stop()
@@ -337,21 +337,22 @@ class App(Declarations):
 
     @property
     def exec_servers(self) -> ExecServers:
-        """The exec servers of this program. It connects to them when one is first needed.
+        """The exec servers of this program, for the running event loop. It connects to them when one is first needed.
 
         Raises: SettingsError if none is set.
         """
-        if self._exec_servers is None:
-            from rota.slots.io.from_settings import client_of  # noqa: PLC0415 - its HTTP and websockets cost a start
+        return self._own_exec_servers.get() if self._exec_servers is None else self._exec_servers
 
-            self._exec_servers = client_of(self.settings)
-        return self._exec_servers
+    def _new_exec_servers(self) -> ExecServers:
+        from rota.slots.io.from_settings import client_of  # noqa: PLC0415 - its HTTP and websockets cost a start
+
+        return client_of(self.settings)
 
     def use_exec_servers(self, servers: ExecServers | None) -> ExecServers | None:
-        """Has commands run by something else than the exec servers of the settings, as tests do. With None those are
-        connected to anew when one is next needed.
+        """Has commands run by something else than the exec servers of the settings, as tests do; None takes that
+        back.
 
-        Returns: what was used before; None if nothing was yet.
+        Returns: what was given before; None if nothing was.
         """
         before, self._exec_servers = self._exec_servers, servers
         return before
@@ -362,31 +363,32 @@ class App(Declarations):
         """Runs a declared command in a slot of an exec server, outside of any job; see `Context.exec`."""
         return self.exec_servers.exec(Call(service, args, stdin, **options))
 
-    def run(
+    async def run(
         self, service: str, args: Args = (), *, input: Stdin | None = None, **options: Unpack[Options]
-    ) -> Awaitable[Completed]:
+    ) -> Completed:
         """Runs a command whole, for small work: `(await app.run("ocr", input=page)).output`; see `Context.run`."""
-        return run_whole(self.exec_servers, Call(service, args, input, **options))
+        return await run_whole(self.exec_servers, Call(service, args, input, **options))
 
     # Sessions on runners
 
     @property
     def sessions(self) -> Sessions:
-        """The runners of this program, through its gateway. It connects when one is first needed.
+        """The runners of this program, through its gateway, for the running event loop. It connects when first needed.
 
         Raises: GatewayAbsent if none is set; SettingsError for a setting that cannot be used.
         """
-        if self._sessions is None:
-            from rota.runners.io.engine_settings import engine_of  # noqa: PLC0415 - as those of the exec servers
+        return self._own_sessions.get() if self._sessions is None else self._sessions
 
-            self._sessions = engine_of(self.settings)
-        return self._sessions
+    def _new_sessions(self) -> Sessions:
+        from rota.runners.io.engine_settings import engine_of  # noqa: PLC0415 - as those of the exec servers
+
+        return engine_of(self.settings)
 
     def use_sessions(self, sessions: Sessions | None) -> Sessions | None:
-        """Has sessions opened by something else than the gateway of the settings, as tests do. With None that one is
-        connected to anew when it is next needed.
+        """Has sessions opened by something else than the gateway of the settings, as tests do; None takes that
+        back.
 
-        Returns: what was used before; None if nothing was yet.
+        Returns: what was given before; None if nothing was.
         """
         before, self._sessions = self._sessions, sessions
         return before
@@ -477,9 +479,6 @@ class App(Declarations):
         if self._desk is not self._own_desk:
             raise SettingsError("The queue of this app is in memory now: run its jobs with `await queue.drain()`.")
         settings = self.settings
-        if metering is not None:
-            # Handlers may use exec servers without saying so by their kinds.
-            metering.exec_tally = lambda: None if self._exec_servers is None else self._exec_servers.tally()
         worker = Worker(
             self.taken(),
             target=replace(self.target, application="rota worker"),
@@ -499,37 +498,70 @@ class App(Declarations):
             commands=lambda: self.exec_servers,
             sessions=lambda: self.sessions,
         )
+        if metering is not None:
+            # Handlers may use exec servers without saying so by their kinds.
+            metering.exec_tally = lambda: self._exec_tally(worker.loop)
         self._bind_to_exec_servers(worker)
         return worker
+
+    def _exec_tally(self, loop: asyncio.AbstractEventLoop | None) -> ExecTally | None:
+        servers = self._exec_servers or (None if loop is None else self._own_exec_servers.of(loop))
+        return None if servers is None else servers.tally()
 
     def _bind_to_exec_servers(self, worker: Worker) -> None:
         """Kinds that need exec servers are claimed by the worker's share of what those have."""
         services = {name: handler.kind.exec for name, handler in self.handlers.items() if handler.kind.exec}
         if not services:
             return
-        servers = self.exec_servers
+        if self._exec_servers is None:
+            # Bad settings show now; the worker's loop, which may not run yet, makes its own.
+            self._new_exec_servers()
         for name in services:
 
             def allowance(kind: str = name) -> int:
+                servers = self.exec_servers
+                servers.watch(worker.look_again)
                 return worker.running.get(kind, 0) + servers.room(kind, services=services, running=worker.running)
 
             worker.allow(name, allowance)
-        servers.watch(worker.look_again)
-        worker.stands(lambda: servers.standing(services))
+        worker.stands(lambda: self.exec_servers.standing(services))
+
+
+def _without_await(
+    word: Callable[Concatenate[App, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate["SyncApp", P], T]:
+    @wraps(word, assigned=("__name__", "__doc__"))
+    def waited(sync: "SyncApp", /, *args: P.args, **options: P.kwargs) -> T:
+        return sync._app._desk.wait_for(lambda: word(sync._app, *args, **options))
+
+    return waited
 
 
 class SyncApp:
-    """`app.sync`: the same words for programs without asyncio. `conn` is a psycopg, SQLAlchemy or Django connection."""
+    """`app.sync`: the same words for programs without asyncio.
+
+    `conn` is a psycopg, SQLAlchemy or Django connection. What has none runs on connections of Rota's own, which all
+    threads share and which are closed a moment after the last call.
+    """
 
     def __init__(self, app: App) -> None:
         self._app = app
+
+    batch_status = _without_await(App.batch_status)
+    cancel = _without_await(App.cancel)
+    move = _without_await(App.move)
+    position = _without_await(App.position)
+    admin_jobs = _without_await(App.admin_jobs)
+    pause = _without_await(App.pause)
+    resume = _without_await(App.resume)
+    pauses = _without_await(App.pauses)
 
     def enqueue(
         self,
         kind: KindOrHandler,
         payload: Any = None,
         *,
-        conn: Any,
+        conn: Any = None,
         priority: int = 0,
         tenant: str | None = None,
         dedupe: Dedupe | None = None,
@@ -538,24 +570,24 @@ class SyncApp:
         max_tries: int | None = None,
         parent: JobId | None = None,
     ) -> Enqueued:
-        """Adds one job in the transaction of `conn`; see `App.enqueue`."""
+        """Adds one job, in the transaction of `conn` or in one of its own; see `App.enqueue`."""
         job = self._app.new(
             kind, payload, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after, delay_s=delay_s,
             max_tries=max_tries, parent=parent,
         )  # fmt: skip
         return self._app._desk.enqueue_sync(job, conn=conn)
 
-    def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
-        """Adds many jobs, all or none, in the transaction of `conn`; see `App.enqueue_many`."""
+    def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any = None) -> list[Enqueued]:
+        """Adds many jobs, all or none; see `App.enqueue_many`."""
         return self._app._desk.enqueue_many_sync(checked(jobs), conn=conn) if jobs else []
 
-    def enqueue_batch(self, jobs: Sequence[NewJob], *, then: Then | None = None, conn: Any) -> EnqueuedBatch:
-        """Adds many jobs as one batch, in the transaction of `conn`; see `App.enqueue_batch`."""
+    def enqueue_batch(self, jobs: Sequence[NewJob], *, then: Then | None = None, conn: Any = None) -> EnqueuedBatch:
+        """Adds many jobs as one batch; see `App.enqueue_batch`."""
         follow_up = None if then is None else self._app._follow_up(then)
         return self._app._desk.enqueue_batch_sync(checked(jobs), then=follow_up, conn=conn)
 
     def result(self, job: JobId | Enqueued, *, timeout_s: float | None = None) -> Any:
-        """Waits until a job has ended, and gives its result; see `App.result`. It opens a connection of its own.
+        """Waits until a job has ended, and gives its result; see `App.result`.
 
         Raises: as `App.result`; RotaError where an event loop runs in this thread, which this would block.
         """

@@ -293,7 +293,7 @@ class ExecServers(Commands, Protocol):
         ...
 
     def watch(self, changed: Callable[[], None]) -> None:
-        """Calls `changed` when `room` may answer otherwise."""
+        """Calls `changed` when `room` may answer otherwise; safe to repeat."""
         ...
 
     def standing(self, services: Mapping[str, Sequence[str]]) -> Standing:

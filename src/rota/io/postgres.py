@@ -317,6 +317,10 @@ class Database:
 
         Raises: DatabaseAway, DatabaseError, SettingsError.
         """
+        if self._pool is None:
+            await self._open()
+
+    async def _open(self) -> None:
         async with self._starting:
             if self._pool is not None:
                 return
@@ -397,7 +401,7 @@ class Database:
 
     async def _lend(self) -> tuple[Any, Connection]:
         if self._pool is None:
-            await self.start()
+            await self._open()
         pool = self._pool
         if pool is None:
             raise DatabaseAway("The program is stopping.")

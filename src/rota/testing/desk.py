@@ -3,9 +3,9 @@
 A connection that is given is not touched, and its transaction decides nothing: a job is there as soon as it is added.
 """
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import datetime
-from typing import Any
+from typing import Any, TypeVar
 from uuid import UUID
 
 from msgspec import structs
@@ -13,11 +13,14 @@ from msgspec import structs
 from rota.commands import Place
 from rota.errors import ResultTimeout
 from rota.ids import BatchId, JobId
+from rota.io import blocking
 from rota.queue.io.desk import Asked
 from rota.queue.io.results import result_of
 from rota.queue.job import ENDED, BatchStatus, Enqueued, EnqueuedBatch, NewJob, State
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.reference import Reference
+
+T = TypeVar("T")
 
 
 class MemoryDesk:
@@ -43,6 +46,10 @@ class MemoryDesk:
     async def asked(self) -> Asked:
         """It answers itself."""
         return self
+
+    def wait_for(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        """Does it while its caller waits."""
+        return blocking.wait_for(work())
 
     async def position(self, job_id: JobId) -> Place | None:
         """Nothing waits for a slot in memory: calls are answered at once."""

@@ -4,7 +4,7 @@ It may be used from the handler's coroutine or from its thread. It holds no rule
 do.
 """
 
-from collections.abc import Awaitable, Callable, Generator
+from collections.abc import Callable, Generator
 from contextlib import AbstractAsyncContextManager
 from datetime import datetime
 from typing import Any, Final, Protocol, TypeVar, Unpack
@@ -257,11 +257,11 @@ class Context:
         """
         return self._host.commands().exec(self._call(service, args, stdin, options))
 
-    def run(
+    async def run(
         self, service: str, args: Args = (), *, input: Stdin | None = None, **options: Unpack[Options]
-    ) -> Awaitable[Completed]:
+    ) -> Completed:
         """Runs a command whole, for small work: `(await ctx.run("ocr", input=page)).output`. As `exec` otherwise."""
-        return run_whole(self._host.commands(), self._call(service, args, input, options))
+        return await run_whole(self._host.commands(), self._call(service, args, input, options))
 
     def run_sync(
         self, service: str, args: Args = (), *, input: Stdin | None = None, **options: Unpack[Options]

@@ -6,22 +6,25 @@ desk holds no rules: jobs come to it described and checked.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import datetime
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
 from rota.commands import Place
 from rota.errors import RotaError
 from rota.ids import BatchId, JobId
-from rota.io import migrate
+from rota.io import blocking, migrate
+from rota.io.per_loop import PerLoop
 from rota.io.postgres import Database, Target, statement
 from rota.queue.io import batches, bulk, callers
 from rota.queue.io.results import Results
 from rota.queue.io.rows import many_jobs, one_job
 from rota.queue.io.store import Store
 from rota.queue.io.watch import Watch
-from rota.queue.job import BatchStatus, Enqueued, EnqueuedBatch, NewJob, State
+from rota.queue.job import Answer, BatchStatus, Enqueued, EnqueuedBatch, NewJob, State
 from rota.queue.pause import Pause, PauseScope
+
+T = TypeVar("T")
 
 
 class Asked(Protocol):
@@ -65,6 +68,10 @@ class Desk(Protocol):
 
     def asked(self) -> Awaitable[Asked]:
         """Who answers for what is there."""
+        ...
+
+    def wait_for(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        """Does what speaks to this queue, for a program without asyncio."""
         ...
 
     def position(self, job_id: JobId) -> Awaitable[Place | None]:
@@ -119,7 +126,7 @@ class DatabaseDesk:
         self._database = database
         self._target = target
         self._schema = schema
-        self._results: Results | None = None
+        self._results = PerLoop(lambda: Results(self._answers))
 
     async def start(self) -> None:
         """Opens the database and checks that its schema is this program's."""
@@ -128,13 +135,17 @@ class DatabaseDesk:
 
     async def stop(self) -> None:
         """Tells who waits for results that the program stops."""
-        results, self._results = self._results, None
-        if results is not None:
-            await results.stop()
+        await self._results.stop()
 
     async def asked(self) -> Store:
         """The store of the app's own pool."""
         return Store(await self._database())
+
+    def wait_for(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        """Does it on the event loop that all synchronous callers share."""
+        # An embedded database ends with the thread that starts it, so that is the caller's.
+        self._target()
+        return blocking.wait_for(work())
 
     async def position(self, job_id: JobId) -> Place | None:
         """Where a job stands: what the workers said of the want-books, and what the database knows."""
@@ -144,29 +155,23 @@ class DatabaseDesk:
 
     async def result(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """Waits for a job's end, with one question at a time for all that are waited for."""
-        if self._results is None:
-            self._results = Results((await self.asked()).results)
-        return await self._results.wait(job_id, timeout_s=timeout_s)
+        # A database that was never reached is said at once; one that goes away meanwhile is waited for.
+        await self._database()
+        return await self._results.get().wait(job_id, timeout_s=timeout_s)
+
+    async def _answers(self, ids: Iterable[JobId]) -> dict[JobId, Answer]:
+        return await (await self.asked()).results(ids)
 
     def result_sync(self, job_id: JobId, *, timeout_s: float | None) -> Any:
-        """The same on a connection of its own.
+        """The same for a program without asyncio.
 
         Raises: RotaError where an event loop runs in this thread.
         """
         try:
             asyncio.get_running_loop()
         except RuntimeError:
-            return asyncio.run(self._result_alone(job_id, timeout_s))
+            return self.wait_for(lambda: self.result(job_id, timeout_s=timeout_s))
         raise RotaError("An event loop runs in this thread: use `await app.result(…)`, which does not block it.")
-
-    async def _result_alone(self, job_id: JobId, timeout_s: float | None) -> Any:
-        database = Database(self._target(), size=1)
-        results = Results(Store(database).results)
-        try:
-            return await results.wait(job_id, timeout_s=timeout_s)
-        finally:
-            await results.stop()
-            await database.stop()
 
     async def enqueue(self, job: NewJob, *, conn: Any) -> Enqueued:
         """Adds one job, in the caller's transaction or in one of its own."""
@@ -195,16 +200,22 @@ class DatabaseDesk:
         return await batches.add_on(conn, jobs, then=then, schema=self._schema())
 
     def enqueue_sync(self, job: NewJob, *, conn: Any) -> Enqueued:
-        """Adds one job in the transaction of a synchronous connection."""
+        """Adds one job in the transaction of a synchronous connection or in one of its own."""
+        if conn is None:
+            return self.wait_for(lambda: self.enqueue(job, conn=None))
         return _answer(callers.fetch_on_sync(conn, self._sql("enqueue.sql"), one_job(job), schema=self._schema())[0])
 
     def enqueue_many_sync(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """The same for many."""
+        if conn is None:
+            return self.wait_for(lambda: self.enqueue_many(jobs, conn=None))
         text, schema = self._sql("enqueue_many.sql"), self._schema()
         return [_answer(row) for row in callers.fetch_on_sync(conn, text, many_jobs(jobs), schema=schema)]
 
     def enqueue_batch_sync(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
         """The same for a batch."""
+        if conn is None:
+            return self.wait_for(lambda: self.enqueue_batch(jobs, then=then, conn=None))
         return batches.add_on_sync(conn, jobs, then=then, schema=self._schema())
 
     def _sql(self, name: str) -> str:

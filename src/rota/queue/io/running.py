@@ -226,7 +226,7 @@ class Running:
         """Runs a command whole in the worker's loop, from the handler's thread."""
         if not self.in_thread or self._loop is None:
             raise SettingsError(ONLY_IN_A_THREAD)
-        future = asyncio.run_coroutine_threadsafe(run_whole(self.commands(), call), self._loop)
+        future = asyncio.run_coroutine_threadsafe(self._run_whole(call), self._loop)
         while True:
             try:
                 return future.result(timeout=LOOK_S)
@@ -236,6 +236,10 @@ class Running:
             if self.told_to_stop():
                 future.cancel()
                 raise LeaseLost(f"Job {self.job.id} must stop: its lease is over, or somebody cancelled it.")
+
+    async def _run_whole(self, call: Call) -> Completed:
+        # Asked for in the loop: each has exec servers of its own.
+        return await run_whole(self.commands(), call)
 
     def follow(self, job: NewJob) -> None:
         """Keeps a job that is to be added with the success."""
@@ -281,7 +285,7 @@ class Running:
     async def _call_for_child(self, asked: Asks, child: Child) -> None:
         call = call_of(asked, name=str(self.job.id), moved=lambda: _ignore(self.progressed(None)))
         try:
-            answer = answered(asked.number, await run_whole(self.commands(), call))
+            answer = answered(asked.number, await self._run_whole(call))
         except Exception as error:
             answer = failed(asked.number, error)
         if self.child is child:

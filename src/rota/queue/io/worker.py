@@ -118,6 +118,7 @@ class Worker:
     Attributes:
         holder: the name under which this worker leases jobs.
         ready: set once the worker has looked for work.
+        loop: the event loop that it runs on; None before it does.
         ends: how many tries ended how that did not end by themselves: stopped, killed, snoozed, yielded.
         stops: says when lost runs really stopped; `overlap_seconds_total` has to stay 0.
     """
@@ -165,7 +166,7 @@ class Worker:
             singles_writers=max(1, self._options.job_pool_size - 2),
         )  # fmt: skip
         self._standing: Callable[[], Standing] | None = None
-        self._loop: asyncio.AbstractEventLoop | None = None
+        self.loop: asyncio.AbstractEventLoop | None = None
         self._stopping = asyncio.Event()
         self._hurry = asyncio.Event()
         self.ready = asyncio.Event()
@@ -201,7 +202,7 @@ class Worker:
 
         Raises: DatabaseError, SettingsError if it cannot start.
         """
-        self._loop = asyncio.get_running_loop()
+        self.loop = asyncio.get_running_loop()
         self._looking.looked_at = lease_clock()
         await self._database.start()
         heart = self._heart()
@@ -350,8 +351,8 @@ class Worker:
 
     def _from_heart(self, call: Callable[..., None], *args: object) -> None:
         with contextlib.suppress(RuntimeError):  # the loop has closed
-            if self._loop is not None:
-                self._loop.call_soon_threadsafe(call, *args)
+            if self.loop is not None:
+                self.loop.call_soon_threadsafe(call, *args)
 
     def _cancelled(self, job_id: JobId) -> None:
         self._crew.note_cancel(job_id)

@@ -120,7 +120,7 @@ class SlotClient:
         self._runs: dict[str, ExecRun] = {}
         self._places: dict[str, _Poll] = {}
         self._pipes: dict[str, Pipes] = {}
-        self._watchers: list[Callable[[], None]] = []
+        self._watchers: dict[Callable[[], None], None] = {}
         self._tally = ExecTally()
         self._wake = asyncio.Event()
         self._tick_at: float | None = None
@@ -245,8 +245,8 @@ class SlotClient:
         return admission.room(kind, services=services, running=running, instances=self.instances(), legacy=polled)
 
     def watch(self, changed: Callable[[], None]) -> None:
-        """Calls `changed` when `room` may answer otherwise."""
-        self._watchers.append(changed)
+        """Calls `changed` when `room` may answer otherwise; safe to repeat."""
+        self._watchers[changed] = None
 
     def standing(self, services: Mapping[str, Sequence[str]]) -> Standing:
         """How things stand, for people; see `rota.commands.ExecServers`."""
@@ -518,7 +518,7 @@ class SlotClient:
             self._tell(demands.Announced(link.number, site.number, None, only=site.address.service))
 
     def _changed(self) -> None:
-        for changed in self._watchers:
+        for changed in list(self._watchers):
             changed()
 
     # Time

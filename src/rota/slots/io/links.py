@@ -128,6 +128,9 @@ class SocketLink:
             log.exception("a connection to an exec server failed", address=self.address.shown)
             how = repr(error)
         except asyncio.CancelledError:
+            if self._outbox.qsize() <= OUTBOX_MAX:
+                # It was closed, or its event loop ends: no exec server has gone, and nothing is to be dialled again.
+                raise
             how = f"it took no frame while {OUTBOX_MAX:,} waited"
         ended, self._ended = self._ended, _ignored
         ended(self, how)
