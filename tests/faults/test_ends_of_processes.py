@@ -95,7 +95,7 @@ def test_a_machine_that_sleeps_runs_no_job_that_it_has_lost(jobs: Jobs, team: Wo
     job = jobs.add(kind, until="go")
     jobs.until_step(job, MOVE)
     own = jobs.steps(job, START)[0].pid
-    children = psutil.Process(sleeper.pid).children()
+    children = psutil.Process(sleeper.pid).children(recursive=True)
     sleep_ns = now_ns()
     for process in (sleeper, *children):
         process.stop() if isinstance(process, WorkerProcess) else process.suspend()

@@ -6,6 +6,7 @@ Handlers record their steps in the folder that FAULTS_RECORDS names, where a tes
 import asyncio
 import multiprocessing
 import os
+import resource
 import signal
 import subprocess
 import sys
@@ -373,3 +374,38 @@ def stops_others_in_a_child(ctx: rota.Context, payload: Call) -> object:
 async def stops_others_in_the_loop(ctx: rota.Context, payload: Call) -> object:
     """The same in a coroutine."""
     return start_and_stop(payload.how)
+
+
+@dataclass(frozen=True)
+class Leaves:
+    """What a handler does once it has started programs."""
+
+    then: str = "waits"
+
+
+def start_programs(ctx: rota.Context, job: Leaves) -> None:
+    """Starts one in its process group, a daemon that leaves group and parent, and a fork that has all its files open.
+    Their process ids are in the file `left`."""
+    daemon = subprocess.run(["sh", "-c", "setsid sleep 600 >/dev/null & echo $!"], stdout=subprocess.PIPE, check=True)
+    forked = multiprocessing.get_context("fork").Process(target=time.sleep, args=(600,))
+    forked.start()
+    with subprocess.Popen(["sleep", "600"]) as program:
+        (folder / "left").write_text(f"{program.pid} {int(daemon.stdout)} {forked.pid}")
+        recorder.note(START, ctx.job)
+        if job.then == "crashes":
+            os.kill(os.getpid(), signal.SIGKILL)
+        elif job.then == "aborts":
+            resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+            os.abort()
+
+
+@app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=1)
+def starts_programs(ctx: rota.Context, job: Leaves) -> None:
+    """In a thread."""
+    start_programs(ctx, job)
+
+
+@app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=1, isolation="process")
+def starts_programs_apart(ctx: rota.Context, job: Leaves) -> None:
+    """The same in a child process."""
+    start_programs(ctx, job)

@@ -1,13 +1,22 @@
 """The idle child processes of a worker: one that is dead, or about to be, gets no job."""
 
 import asyncio
+import json
 import os
 import signal
 from collections.abc import AsyncIterator
+from pathlib import Path
+from uuid import uuid4
 
 import pytest
 
+from rota.io.clock import lease_clock
+from rota.lease import Lease
+from rota.queue.child_messages import Ended, Stop, frame, run_message
 from rota.queue.io.children import Children
+from rota.queue.io.running import target_of
+from rota.queue.job import ClaimedJob
+from tests.integration.isolation_program import obey
 
 WAIT_S = 60.0
 
@@ -50,3 +59,16 @@ async def test_one_that_died_while_it_was_idle_gets_no_other_job(children: Child
         while child.alive:  # nobody waits for it: its end of the wire tells
             await asyncio.sleep(0.01)
     assert await children.take(starting=unheard) is not child
+
+
+async def test_a_stop_that_comes_right_behind_its_job_is_heard(children: Children, tmp_path: Path) -> None:
+    child = await children.take(starting=unheard)
+    payload = json.dumps({"do": "wait-until-stopped", "path": str(tmp_path / "begun")})
+    job = ClaimedJob(Lease(uuid4(), 1), "obey", None, payload, 0, 1, 1, 0.0, 0.0, None, None, None)
+    order = run_message(job, target_of(obey), deadline=lease_clock() + 2 * WAIT_S, schema="rota", holder=None)
+    child._wire.sendall(frame(order) + frame(Stop()))
+    ends = []
+    async with asyncio.timeout(WAIT_S):
+        while not ends:
+            ends = [message for message in await child.messages() if isinstance(message, Ended)]
+    assert (ends[0].told, ends[0].error) == (True, None)

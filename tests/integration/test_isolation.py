@@ -276,7 +276,7 @@ async def test_a_child_that_dies_takes_its_command_along(migrated_dsn: str, tmp_
     async with StandIn({"cat": cat, "hang": hang}) as server, calling(migrated_dsn, server) as (app, store):
         job = await app.enqueue("calls", Order("hang", str(tmp_path / "told")))
         await server.until(lambda: server.running)
-        (child,) = children()
+        _keeper, child = children()
         child.kill()
         assert (await until(store, job, ended)).state == "failed"
         await server.until(lambda: server.count(Cancel) == 1 and not server.running)

@@ -273,9 +273,21 @@ async def test_what_a_crashed_child_had_started_is_killed_and_nothing_else(folde
     assert lives(second) and lives(sound) and own.returncode is None
     tree.stop()
     await ended(run)
-    for pid in (sound, second, own.pid):
-        os.kill(pid, signal.SIGKILL)
+    assert not lives(second) and not lives(sound) and own.returncode is None
+    own.kill()
     await own.wait()
+
+
+async def test_the_children_of_another_tree_are_no_orphans(folder: Path) -> None:
+    runs = {}
+    for name in ("first", "second"):
+        tree = ProcessTree([child(name, "waits")], grace_s=30, restart=False)
+        runs[tree] = asyncio.create_task(tree.run())
+        await ready(folder, name)
+    for tree, run in runs.items():
+        tree.stop()
+        await ended(run)
+    assert words(folder, "second.signals") == ["SIGTERM"]
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="the parent-death signal is Linux's")

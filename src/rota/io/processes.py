@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
 from typing import Final
+from weakref import WeakSet
 
 import psutil
 
@@ -34,6 +35,9 @@ OUTLIVES_LOOK_S: Final = 0.25
 """Between two looks whether it has."""
 
 log = get_logger("rota.processes")
+
+_TREES: Final[WeakSet["ProcessTree"]] = WeakSet()
+"""Those of this process: the children of one are no orphans to another."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +87,7 @@ class ProcessTree:
         """Held while a child is started, so that it is not taken for somebody's orphan."""
         self._others: set[int] = set()
         """Children of this process that were there before: a database, say."""
+        _TREES.add(self)
 
     def pid(self, name: str) -> int | None:
         """The process id of a child that runs now."""
@@ -146,8 +151,7 @@ class ProcessTree:
                 status = await self._wait(child)
                 watching.cancel()
                 await asyncio.wait({watching})
-            if status != 0:
-                await self._kill_orphans(command.name)
+            await self._kill_orphans(command.name)
             if self._stopping.is_set() and status == -signal.SIGTERM:
                 # It was told to stop before it could arrange for that.
                 return 0
@@ -162,9 +166,9 @@ class ProcessTree:
                     return 0
 
     async def _kill_orphans(self, name: str) -> None:
-        """What a child had started goes on when it did not end in good order, while its jobs may start elsewhere."""
+        """What a child had started would go on while its jobs start elsewhere, also those that it has given back."""
         async with self._counting:
-            own = {child.pid for child in self._children.values() if child.returncode is None}
+            own = {pid for tree in _TREES for pid in tree.pids}
             for pid in self._outliving_now() - self._outliving.keys():
                 self._outliving[pid] = asyncio.create_task(self._outlive(pid))
             orphans = kill_orphans(but=own | self._others | self._outliving.keys())

@@ -98,7 +98,9 @@ class Waiting(Struct, frozen=True, tag=True):
 
 
 class Ready(Struct, frozen=True, tag=True):
-    """To the worker: the child has started and wants work."""
+    """To the worker: the child has started and wants work. What the worker has started may be its keeper."""
+
+    pid: int
 
 
 class Moved(Struct, frozen=True, tag=True):

@@ -89,6 +89,6 @@ def test_what_an_error_carries_comes_along() -> None:
 
 
 def test_bytes_that_are_no_messages_are_one_kind_of_error() -> None:
-    for body in (b"\xc1", frame(Ready())[4:].replace(b"Ready", b"Other")):
+    for body in (b"\xc1", frame(Ready(1))[4:].replace(b"Ready", b"Other")):
         with pytest.raises(ValueError, match="does not know"):
             list(Frames().feed(len(body).to_bytes(4, "big") + body))

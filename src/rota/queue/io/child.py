@@ -3,14 +3,12 @@
 It speaks to its worker over a socket, imports handlers by name, and ends when the worker does. It decides nothing: the
 worker does, and kills it when it must. One thing it sees to alone, because its worker may stand still (SIGSTOP, a
 machine that swaps): when the job's lease is over it kills itself with all that it started (I2). Where the handler keeps
-it from doing so, the system does, by a timer.
+it from doing so, the system does, by a timer, and its keeper sees to the rest (`child_keeper`).
 """
 
-import ctypes
 import importlib
 import os
 import runpy
-import signal
 import socket
 import sys
 import threading
@@ -51,6 +49,7 @@ from rota.queue.child_messages import (
 )
 from rota.queue.handler import PAYLOAD_TYPE, Handler, make_handler
 from rota.queue.history import JobLog, LogLine
+from rota.queue.io import child_keeper
 from rota.queue.io.context import NO_SESSIONS_IN_A_CHILD, NOT_IN_A_CHILD, Context, Yielded
 from rota.queue.job import Finish, NewJob
 from rota.queue.kind import Kind
@@ -58,7 +57,6 @@ from rota.queue.outcomes import GiveBack, HandlerOutcome, Yield
 from rota.queue.payload import cut_text, encode
 from rota.sessions import Sessions
 
-PR_SET_PDEATHSIG = 1
 READ_BYTES = 1 << 20
 GUARD_STEP_S = 0.25
 TREE_S = 0.1
@@ -209,9 +207,7 @@ class Host:
 def main(fd: int, parent: int) -> None:
     """Serves until the worker closes the socket."""
     if sys.platform == "linux":
-        ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0)
-        if os.getppid() != parent:
-            return
+        child_keeper.fork(worker=parent, wire=fd)
     # The worker alone decides when this process stops, whoever signals its group.
     forks.take_no_notice()
     flushing.by_lines()
@@ -220,11 +216,8 @@ def main(fd: int, parent: int) -> None:
     host = Host(wire, stopping, guard)
     threading.Thread(target=_read, args=(wire, stopping, host, orders, guard), name="rota-orders", daemon=True).start()
     threading.Thread(target=guard.run, name="rota-guard", daemon=True).start()
-    host.send(Ready())
+    host.send(Ready(os.getpid()))
     while (order := orders.next()) is not None:
-        stopping.clear()
-        host.begin(order)
-        guard.set(order.deadline)
         ended = host.with_all(_run(order, host))
         # Once its worker knows of the end, this process may be killed at any time.
         flushing.flush()
@@ -303,6 +296,10 @@ def _read(wire: socket.socket, stopping: threading.Event, host: Host, orders: _O
                     if message.log_format is not None:
                         log.setup_as(message.log_format, message.log_level)
                 case Run():
+                    # Here, for what is said of this job may come right behind it.
+                    stopping.clear()
+                    host.begin(message)
+                    guard.set(message.deadline)
                     orders.put(message)
                 case Until():
                     guard.move(message.deadline)

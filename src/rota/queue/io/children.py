@@ -1,6 +1,6 @@
 """Warm child processes for jobs of `isolation="process"`: one job each at a time, killed as a whole tree and replaced.
 
-A child is a process group of its own.
+A child is a process group of its own, below a keeper (`child_keeper`).
 """
 
 import asyncio
@@ -30,7 +30,7 @@ class Child:
     """One child process.
 
     Attributes:
-        pid: its process id.
+        pid: its process id; until it is ready, that of its keeper.
     """
 
     def __init__(self, process: asyncio.subprocess.Process, wire: socket.socket) -> None:
@@ -78,6 +78,14 @@ class Child:
             if found:
                 return found
 
+    async def ready(self) -> None:
+        """Waits until it has started. Raises: ChildDied."""
+        while True:
+            for message in await self.messages():
+                if isinstance(message, Ready):
+                    self.pid = message.pid
+                    return
+
     def ask_to_stop(self) -> None:
         """Tells the job to end."""
         self.say(Stop())
@@ -115,7 +123,7 @@ class Child:
         """Kills the child and everything that it started; safe to repeat."""
         self._killed = True
         if self._process.returncode is None:
-            kill_tree(self.pid)
+            kill_tree(self._process.pid)
 
     async def close(self) -> None:
         """Ends the child and waits for it."""
@@ -183,8 +191,7 @@ class Children:
         try:
             child.say(_begin())
             async with asyncio.timeout(START_S_MAX):
-                while not any(isinstance(message, Ready) for message in await child.messages()):
-                    pass
+                await child.ready()
         except TimeoutError:
             await self._discard(child)
             raise ChildDied(f"A child process was not ready within {START_S_MAX:g} s and was killed") from None
