@@ -116,7 +116,8 @@ async def test_a_worker_tells_how_each_try_ended(bench: Bench) -> None:
 
 
 async def test_a_coroutine_that_stalls_is_stopped(bench: Bench) -> None:
-    @bench.app.job(lease_s=1.0, heartbeat_s=0.3, max_tries=1)
+    # Told to stop well before the end: a heart that finds this process late there would end it, with all its tests.
+    @bench.app.job(lease_s=4.0, heartbeat_s=2.0, max_tries=1)
     async def idler() -> None:
         await asyncio.Event().wait()
 

@@ -721,7 +721,8 @@ async def test_the_next_try_sees_how_far_the_last_one_came(bench: Bench) -> None
 
 
 async def test_a_lease_without_progress_ends_the_try(bench: Bench) -> None:
-    @bench.app.job(lease_s=1.0, heartbeat_s=0.3, max_tries=1)
+    # Told to stop well before the end: a heart that finds this process late there would end it, with all its tests.
+    @bench.app.job(lease_s=4.0, heartbeat_s=2.0, max_tries=1)
     async def idle(ctx: rota.Context) -> None:
         try:
             await asyncio.sleep(NEVER_S)
@@ -732,9 +733,9 @@ async def test_a_lease_without_progress_ends_the_try(bench: Bench) -> None:
     async with working(bench.app):
         row = await bench.ends(job.id)
     assert (row.state, row.tries) == (State.FAILED, 1)
-    assert row.last_error == "The job made no progress for the lease time (1 s); its worker stopped it"
+    assert row.last_error == "The job made no progress for the lease time (4 s); its worker stopped it"
     assert row.finished_at is not None and row.started_at is not None
-    assert row.finished_at - row.started_at < timedelta(seconds=1)
+    assert row.finished_at - row.started_at < timedelta(seconds=4)
 
 
 # The life of a worker
