@@ -121,7 +121,7 @@ def test_a_child_process_whose_interpreter_is_held_ends_with_its_lease_while_its
     job = jobs.add("apart_hog", max_tries=2)
     child = jobs.until_step(job, START).pid
     until(lambda: ran_until_s(jobs, job, epoch=1), what="it holds its interpreter")
-    first = next(worker for worker in both if worker.pid == psutil.Process(child).ppid())
+    first = next(worker for worker in both if worker.pid == psutil.Process(child).parent().ppid())
     first.stop()
     jobs.until_step(job, START, count=2)
     assert not alive(child)
