@@ -15,9 +15,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 from urllib.parse import urlsplit, urlunsplit
 
 import psutil
+import psycopg
 import pytest
 
 from rota.io.embedded import EmbeddedPostgres, find_binaries
@@ -41,6 +43,8 @@ class Server:
     binaries: Path
     postgres: EmbeddedPostgres
     prepare: Prepare
+    admin: psycopg.Connection[Any]
+    """Makes and drops databases: a new connection for each would cost as much again."""
     has_template: bool = False
     numbers: Iterator[int] = field(default_factory=itertools.count)
 
@@ -66,11 +70,11 @@ class Server:
     def database(self, *, template: str = "template0") -> Iterator[str]:
         """Makes a database, gives its address, and drops it at the end with whatever still uses it."""
         name = f"test_{next(self.numbers)}"
-        self.psql(f"CREATE DATABASE {name} TEMPLATE {template} STRATEGY FILE_COPY")
+        self.admin.execute(f"CREATE DATABASE {name} TEMPLATE {template} STRATEGY FILE_COPY")
         try:
             yield self.dsn_of(name)
         finally:
-            self.psql(f"DROP DATABASE {name} WITH (FORCE)")
+            self.admin.execute(f"DROP DATABASE {name} WITH (FORCE)")
 
 
 class PostgresServers:
@@ -87,12 +91,15 @@ class PostgresServers:
             binaries = server_binaries(name)
             postgres = EmbeddedPostgres(self._place / name, binaries=binaries, fsync=False)
             postgres.start()
-            self._running[name] = Server(name, binaries, postgres, self._prepare)
+            # Tests make the server read-only for a while.
+            admin = psycopg.connect(postgres.dsn, autocommit=True, options="-c default_transaction_read_only=off")
+            self._running[name] = Server(name, binaries, postgres, self._prepare, admin)
         return self._running[name]
 
     def stop(self) -> None:
         """Stops them all."""
         for server in self._running.values():
+            server.admin.close()
             server.postgres.stop()
         self._running.clear()
 

@@ -6,6 +6,7 @@ would find out after a quarter of an hour, or never.
 
 import json
 import os
+import shutil
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -18,6 +19,7 @@ import pytest
 from rota.slots.io import links, server
 from tests.faults.namespaces import Link, link
 from tests.integration.programs import Program, run, running, until
+from tests.postgres_servers import unavailable
 
 ROOT = Path(__file__).parents[2]
 TOKEN = "of-the-link"
@@ -36,11 +38,7 @@ waitgroup = "all"
 PING_S = 3.0
 NOTICED_S = 90.0
 """Far less than TCP by itself takes, far more than two pings: this machine may be busy."""
-LOOK = """
-import json, sys, urllib.request
-asked = urllib.request.Request("http://10.77.0.2:8750/overview", headers={"Authorization": "Bearer " + sys.argv[1]})
-print(json.dumps(json.load(urllib.request.urlopen(asked, timeout=30))))
-"""
+LOOK = ("curl", "-fsS", "--noproxy", "*", "-m", "30", "--oauth2-bearer", TOKEN, "http://10.77.0.2:8750/overview")
 
 
 @dataclass
@@ -79,7 +77,7 @@ class Site:
 
     def look(self) -> dict[str, Any]:
         """What the exec server says of itself, asked on its own side of the link."""
-        done = run(self.link.argv("server", [sys.executable, "-I", "-c", LOOK, TOKEN]), folder=self.folder)
+        done = run(self.link.argv("server", LOOK), folder=self.folder)
         assert done.status == 0, done.err
         found: dict[str, Any] = json.loads(done.out)
         return found
@@ -112,6 +110,8 @@ class Site:
 
 @pytest.fixture
 def site(tmp_path: Path) -> Iterator[Callable[[], Site]]:
+    if shutil.which("curl") is None:
+        unavailable("curl", "curl is missing")
     with ExitStack() as stack:
         count = 0
 

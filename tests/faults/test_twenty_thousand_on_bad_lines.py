@@ -51,7 +51,9 @@ class BadLines(Chaos):
         way = (
             {"ROTA_DSN": self.line.dsn} if number % 2 == 0 else {"ROTA_DSN": self.pooled, "ROTA_POOLER": "transaction"}
         )
-        return self.workers.start(FAULTS_CLOCK_S=str(clock_s), **way)
+        # Each way has small batches and large ones.
+        limit = (8, 40, 40, 8)[number]
+        return self.workers.start(FAULTS_CLOCK_S=str(clock_s), ROTA_LIMIT_QUICK=str(limit), **way)
 
     def end(self) -> None:
         """Stops the team, which has nothing left to do."""

@@ -4,6 +4,7 @@ Handlers record their steps in the folder that FAULTS_RECORDS names, where a tes
 """
 
 import asyncio
+import ctypes
 import multiprocessing
 import os
 import resource
@@ -15,7 +16,7 @@ import time
 from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass
-from itertools import repeat
+from itertools import chain, repeat
 from mmap import mmap
 from pathlib import Path
 from types import SimpleNamespace
@@ -32,6 +33,8 @@ FENCED_S = 6.0
 """A lease with half a second at its end for last words, on a busy machine."""
 CALM_S = 20.0
 """A lease with time at its end to give back what else ran in its process."""
+CALM_ASLEEP_S = 14
+"""The warden looks who computes in the eighteenth second of it."""
 LONG_S = 60.0
 """A lease that outlasts a test."""
 SLEPT_S = 3 * 3600.0
@@ -92,14 +95,18 @@ class Work:
         return time.monotonic() - began > self.seconds or (self.until is not None and (folder / self.until).exists())
 
 
-def hold(ctx: rota.Context) -> None:
+def hold(ctx: rota.Context, *, asleep_s: int = 0) -> None:
     """Holds the interpreter for ever: a loop in C, which never asks whether another thread wants to run. It leaves a
-    pulse in a file: the time of the system's monotonic clock, again and again."""
+    pulse in a file: the time of the system's monotonic clock, again and again.
+
+    `asleep_s`: for so long it first sleeps with the interpreter in its hand, and leaves the CPU to other tests.
+    """
     path = folder / f"{ctx.id}-{ctx.job.lease.epoch}{PULSE}"
     path.write_bytes(bytes(8))
     # A view writes its eight bytes at once: a struct would clear them first, and leave none if it is killed in between.
     with path.open("r+b") as file, mmap(file.fileno(), 8) as pulse, memoryview(pulse).cast("d") as beat:
-        deque(map(beat.__setitem__, repeat(0), iter(time.monotonic, None)), maxlen=0)
+        beats = map(beat.__setitem__, repeat(0), iter(time.monotonic, None))
+        deque(chain(map(ctypes.PyDLL(None).sleep, [asleep_s]), beats), maxlen=0)
 
 
 @app.job(limit=20, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON)
@@ -258,14 +265,14 @@ def late_hog(ctx: rota.Context) -> None:
 async def calm_hog(ctx: rota.Context) -> None:
     """Holds the interpreter under a longer lease."""
     recorder.note(START, ctx.job)
-    hold(ctx)
+    hold(ctx, asleep_s=CALM_ASLEEP_S)
 
 
 @app.job(limit=2, lease_s=CALM_S, heartbeat_s=CALM_S / 2.5, max_tries=2, retry=SOON)
 def plain_calm_hog(ctx: rota.Context) -> None:
     """The same in a thread."""
     recorder.note(START, ctx.job)
-    hold(ctx)
+    hold(ctx, asleep_s=CALM_ASLEEP_S)
 
 
 @app.job(limit=5, lease_s=CALM_S, heartbeat_s=CALM_S / 2.5, max_tries=5, retry=SOON)

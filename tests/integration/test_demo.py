@@ -167,10 +167,10 @@ def test_the_commands_to_look_further_work(first: Demo) -> None:
 
 def test_a_second_run_makes_no_database_and_without_the_kill_nobody_tries_twice(first: Demo, work: Path) -> None:
     made_at = (first.folder / "postgres/data/PG_VERSION").stat().st_mtime_ns
-    second = demo(work, "--no-kill", CLIP, "tone.wav")
+    second = demo(work, "--no-kill", CLIP)
     assert (second.done.status, second.done.err) == (0, "")
     assert {(row.state, row.tries) for row in second.rows} == {("done", 1)}
-    assert len(second.rows) == 10 and "Killed" not in second.done.out and "taken again" not in second.done.out
+    assert len(second.rows) == 5 and "Killed" not in second.done.out and "taken again" not in second.done.out
     assert (first.folder / "postgres/data/PG_VERSION").stat().st_mtime_ns == made_at, "no database is made again"
     assert {row.job for row in second.rows}.isdisjoint(row.job for row in first.rows)
     second.check_page()

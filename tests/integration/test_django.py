@@ -17,6 +17,7 @@ from psycopg.conninfo import conninfo_to_dict
 from rota.io import migrate
 from rota.io.postgres import Target, connect
 from tests.faults.processes import until
+from tests.postgres_servers import Server
 
 pytest.importorskip("django")
 SITE = Path(__file__).parent / "django_site"
@@ -38,6 +39,20 @@ def run(dsn: str, *args: str, **variables: str) -> str:
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
+
+
+@pytest.fixture(scope="module")
+def shop_template(default_server: Server) -> Iterator[str]:
+    with default_server.database() as dsn:
+        run(dsn, "manage.py", "migrate", "-v", "0")
+        yield str(conninfo_to_dict(dsn)["dbname"])
+
+
+@pytest.fixture
+def shop(default_server: Server, shop_template: str) -> Iterator[str]:
+    """A fresh database as `manage.py migrate` leaves it."""
+    with default_server.database(template=shop_template) as dsn:
+        yield dsn
 
 
 @contextmanager
@@ -76,14 +91,13 @@ def test_each_of_rotas_migrations_has_its_step() -> None:
     assert found == [step.number for step in migrate.migrations("rota")]
 
 
-def test_views_add_work_that_the_worker_does_and_the_admin_shows(dsn: str, psql, tmp_path: Path) -> None:
-    run(dsn, "manage.py", "migrate", "-v", "0")
-    told = json.loads(run(dsn, "visit.py", "upload"))
+def test_views_add_work_that_the_worker_does_and_the_admin_shows(shop: str, psql, tmp_path: Path) -> None:
+    told = json.loads(run(shop, "visit.py", "upload"))
     assert (told["jobs"], told["videos"]) == (2, 2)
-    with working(dsn, psql, tmp_path / "log", "--role", "all") as drained:
+    with working(shop, psql, tmp_path / "log", "--role", "all") as drained:
         drained()
-    assert psql(dsn, "SELECT thumbnail FROM shop_video WHERE path = 'a.mp4'").strip() == "a.jpg"
-    seen = json.loads(run(dsn, "visit.py", "look"))
+    assert psql(shop, "SELECT thumbnail FROM shop_video WHERE path = 'a.mp4'").strip() == "a.jpg"
+    seen = json.loads(run(shop, "visit.py", "look"))
     assert "no frame" in seen["list"] and "no frame" in seen["detail"]
     assert seen["add"] == 403
     assert seen["after reader"] == "failed", "who may only read changed a job"
@@ -93,21 +107,20 @@ def test_views_add_work_that_the_worker_does_and_the_admin_shows(dsn: str, psql,
 
 
 @pytest.mark.parametrize(("checks", "failed"), [(True, "0"), (False, "3")], ids=["health checks", "none"])
-def test_a_connection_that_the_server_ended_is_replaced(dsn: str, psql, tmp_path: Path, checks, failed) -> None:
+def test_a_connection_that_the_server_ended_is_replaced(shop: str, psql, tmp_path: Path, checks, failed) -> None:
     """Without health checks the first job on each connection fails, and no later one."""
-    run(dsn, "manage.py", "migrate", "-v", "0")
     add = "SELECT rota.enqueue(k, '{}') FROM unnest(ARRAY['count', 'count_apart', 'count_awaiting']) AS k"
     end_djangos = (
         "SELECT count(pg_terminate_backend(pid, 10000)) FROM pg_stat_activity "
         "WHERE datname = current_database() AND query LIKE '%shop_video%' AND pid <> pg_backend_pid()"
     )
-    with working(dsn, psql, tmp_path / "log", CONN_HEALTH_CHECKS=checks) as drained:
-        psql(dsn, add)
+    with working(shop, psql, tmp_path / "log", CONN_HEALTH_CHECKS=checks) as drained:
+        psql(shop, add)
         drained()
-        assert psql(dsn, end_djangos) == "3"
-        psql(dsn, f"{add}; {add}")
+        assert psql(shop, end_djangos) == "3"
+        psql(shop, f"{add}; {add}")
         drained()
-    assert psql(dsn, "SELECT count(*) FROM rota.jobs WHERE state <> 'done'") == failed
+    assert psql(shop, "SELECT count(*) FROM rota.jobs WHERE state <> 'done'") == failed
 
 
 @pytest.mark.parametrize("host", ["db.example", "::1", "/run/postgres ql"])
@@ -164,19 +177,18 @@ def test_the_schema_is_that_of_the_settings_whoever_gives_the_address(dsn: str, 
         asked(ROTA_SCHEMA="other")
 
 
-def test_what_a_job_holds_is_text_in_the_admin(dsn: str, psql) -> None:
+def test_what_a_job_holds_is_text_in_the_admin(shop: str, psql) -> None:
     """S93: names, payloads, errors and results come from anybody."""
-    run(dsn, "manage.py", "migrate", "-v", "0")
     evil = "<img src=x onerror=alert(1)>'\"</script>{{7*7}}{% debug %}"
     quoted = evil.replace("'", "''")
     psql(
-        dsn,
+        shop,
         "INSERT INTO rota.ended_jobs (id, run_after, created_at, finished_at, lease_epoch, priority, tries, state,"
         " place, kind, tenant, leased_by, last_error, payload, result, progress)"
         " SELECT gen_random_uuid(), now(), now(), now(), 1, 0, 1, 'failed', 'worker', evil, evil, evil, evil,"
         f" to_jsonb(evil), to_jsonb(evil), to_jsonb(evil) FROM (SELECT '{quoted}'::text AS evil) AS given",
     )
-    seen = json.loads(run(dsn, "visit.py", "pages"))
+    seen = json.loads(run(shop, "visit.py", "pages"))
     assert set(seen) == {"list", "detail", "search", "nothing found", "told"}
     for name, page in seen.items():
         assert "<img src=x" not in page and "</script>{{" not in page and "49{%" not in page, name
@@ -184,13 +196,12 @@ def test_what_a_job_holds_is_text_in_the_admin(dsn: str, psql) -> None:
         assert "&lt;img src=x onerror=alert(1)&gt;" in seen[name], name
 
 
-def test_a_value_that_python_cannot_read_keeps_no_page_from_being_shown(dsn: str, psql) -> None:
-    run(dsn, "manage.py", "migrate", "-v", "0")
+def test_a_value_that_python_cannot_read_keeps_no_page_from_being_shown(shop: str, psql) -> None:
     psql(
-        dsn,
+        shop,
         "INSERT INTO rota.ended_jobs (id, run_after, created_at, finished_at, lease_epoch, priority, tries, state,"
         " place, kind, payload, progress) SELECT gen_random_uuid(), now(), now(), now(), 1, 0, 1, 'failed', 'worker',"
         " 'odd', ('{\"n\": ' || repeat('9', 6000) || '}')::jsonb, (repeat('[', 2000) || repeat(']', 2000))::jsonb",
     )
-    seen = json.loads(run(dsn, "visit.py", "pages"))
+    seen = json.loads(run(shop, "visit.py", "pages"))
     assert ">odd<" in seen["list"] and "9" * 6000 in seen["detail"] and "[" * 2000 in seen["detail"]

@@ -45,8 +45,9 @@ def make_app(settings: Settings) -> App:
             length_s = float(json.loads(probed.stdout)["format"]["duration"])
             pace = ["-re"] if job.slowly else []
             run = session.ffmpeg(
-                [*pace, "-ss", "1", "-i", "in.mp4", "-t", str(CUT_S), "-vf", "scale=640:-2", "-an", "out.mp4"]
-            )
+                [*pace, "-ss", "1", "-i", "in.mp4", "-t", str(CUT_S), "-vf", "scale=640:-2", "-preset", "veryfast",
+                 "-an", "out.mp4"]
+            )  # fmt: skip
             async for step in run:
                 ctx.progress(step.fraction, step.detail)
             published = await session.publish(

@@ -3,7 +3,7 @@
 It reads from the pipe by when the worker's heart looks again, and kills the worker if that has passed and nothing came.
 Then it reads from the slate whose fault that may have been, and has the other jobs given back without a try, by a
 program that does import Rota. What that is told, the warden was told through its standard input.
-It ends when the worker does.
+It ends when the worker does. It has no dataclasses, which would be a third of its start.
 """
 
 import contextlib
@@ -15,12 +15,11 @@ import signal
 import subprocess
 import sys
 import time
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from math import inf
 from pathlib import Path
 from struct import Struct
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 FORM: Final = Struct("d")
 """What the worker says: a time of the clock of leases, which is that of `rota.io.clock`."""
@@ -62,15 +61,13 @@ main(told)
 EVENT: Final = "a handler held the interpreter until its lease was about to end; its process is killed"
 
 
-@dataclass(frozen=True)
-class Process:
+class Process(NamedTuple):
     """How the worker's process is: whether it stands still (SIGSTOP, a debugger), and what it took of the CPU."""
 
     still: bool
     cpu_s: float
 
 
-@dataclass
 class Watch:
     """What the warden knows of its worker. Pure; times are of the clock of leases."""
 
@@ -151,8 +148,7 @@ def main(pipe: int, slate: int, worker: int, log_format: str) -> None:
             return
 
 
-@dataclass(frozen=True)
-class Noted:
+class Noted(NamedTuple):
     """What stands on the slate; ids are hexadecimal digits.
 
     Attributes:
