@@ -8,6 +8,8 @@ Spec: job queue, "The table" (payload).
 """
 
 import dataclasses
+import functools
+import inspect
 import json
 import math
 import re
@@ -100,14 +102,18 @@ def decoder(payload_type: Any) -> Callable[[str], Any]:
     Raises: TypeError if this type cannot be decoded into at all.
     """
     if hasattr(payload_type, "model_validate_json"):
-        return lambda text: _validate_pydantic(payload_type, text)
-    decode = msgspec.json.Decoder(payload_type).decode
+        decode: Callable[[str], Any] = functools.partial(_validate_pydantic, payload_type)
+    else:
+        decode = msgspec.json.Decoder(payload_type, dec_hook=_to_model).decode
 
     def checked(text: str) -> Any:
         try:
             return decode(text)
+        except _Unfit as error:
+            raise _does_not_fit(str(error), below=error.path) from None
         except (msgspec.DecodeError, RecursionError) as error:
-            raise _does_not_fit(str(error)) from None
+            inner = error.__cause__
+            raise _does_not_fit(str(error), below=inner.path if isinstance(inner, _Unfit) else "") from None
 
     return checked
 
@@ -128,23 +134,42 @@ def readable(text: str) -> Any:
     return text
 
 
-def _does_not_fit(reason: str) -> PayloadError:
+def _does_not_fit(reason: str, *, below: str) -> PayloadError:
     match = re.search(r" - at `(.+)`$", reason)
-    path = match.group(1) if match else "$"
+    path = (match.group(1) if match else "$") + below
     said = reason[: match.start()] if match else reason
     return PayloadError(f"The payload does not fit the handler's type: {path}: {said}.", path=path)
 
 
-def _validate_pydantic(model: Any, text: str) -> Any:
+class _Unfit(ValueError):
+    """Why a pydantic model refuses a value, and the steps from the model to its place."""
+
+    def __init__(self, reason: str, *, path: str) -> None:
+        super().__init__(reason)
+        self.path = path
+
+
+def _to_model(wanted: Any, value: Any) -> Any:
+    """What msgspec asks for types that it does not know; it refuses by itself what is none of that type."""
+    return _validate_pydantic(wanted, _encode(value)) if hasattr(wanted, "model_validate_json") else value
+
+
+@functools.cache
+def _by_name(model: Any) -> Mapping[str, bool]:
+    """A model is stored by the names of its fields, and reads its aliases alone unless told: since pydantic 2.11."""
+    return {"by_name": True} if "by_name" in inspect.signature(model.model_validate_json).parameters else {}
+
+
+def _validate_pydantic(model: Any, text: str | bytes) -> Any:
     try:
-        return model.model_validate_json(text)
+        return model.model_validate_json(text, **_by_name(model))
     except ValueError as error:
         details: Callable[[], Sequence[Mapping[str, Any]]] | None = getattr(error, "errors", None)
         if details is None:
             raise
         first = details()[0]
-        path = "$" + "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
-        raise PayloadError(f"The payload does not fit the handler's type: {path}: {first['msg']}.", path=path) from None
+        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
+        raise _Unfit(first["msg"], path=path) from None
 
 
 def _text_fault(text: str) -> str | None:
@@ -170,6 +195,8 @@ def _find_fault(value: Any, path: str, depth: int) -> tuple[str, str] | None:
         return None if fault is None else (path, fault)
     if isinstance(value, float):
         return None if math.isfinite(value) else (path, f"is {value}, which JSON cannot hold")
+    if inspect.iscoroutine(value):
+        return path, "is a coroutine that nobody awaited: add `await`, or make the decorator around the handler async"
     for step, child in _children(value):
         if isinstance(child, str) and step.startswith("{"):
             fault = _text_fault(child)

@@ -358,3 +358,47 @@ def test_the_models_own_rule() -> None:
 def test_a_type_that_json_cannot_become() -> None:
     with pytest.raises(TypeError):
         decoder(object())
+
+
+class Customer(pydantic.BaseModel):
+    customer_id: int = pydantic.Field(alias="customerId")
+    since: datetime = pydantic.Field(validation_alias="Since", serialization_alias="SINCE")
+
+
+@dataclass
+class Visit:
+    who: Customer
+
+
+ADA = Customer(customerId=7, Since=datetime(2026, 1, 2, tzinfo=UTC))
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"), [(Customer, ADA), (list[Customer], [ADA]), (Visit, Visit(ADA)), (Customer | None, ADA)]
+)
+def test_a_model_comes_back_wherever_it_stands_and_whatever_its_aliases(kind: Any, value: Any) -> None:
+    assert decoder(kind)(encode(value)) == value
+
+
+def test_another_language_may_write_a_model_by_its_aliases() -> None:
+    assert decoder(Customer)('{"customerId": 7, "Since": "2026-01-02T00:00:00Z"}') == ADA
+
+
+def test_what_does_not_fit_a_model_inside_is_named_by_its_whole_path() -> None:
+    with pytest.raises(PayloadError, match="valid integer") as caught:
+        decoder(list[Visit])('[{"who": {"customer_id": "x", "since": "2026-01-02T00:00:00Z"}}]')
+    assert caught.value.path == "$[0].who.customer_id"
+
+
+def test_a_class_that_is_no_model_does_not_fit() -> None:
+    with pytest.raises(PayloadError, match=r"\$\[0\]: Expected `Exception`"):
+        decoder(list[Exception])("[{}]")
+
+
+def test_a_coroutine_is_told_as_one_that_nobody_awaited() -> None:
+    async def handler() -> None: ...
+
+    forgotten = handler()
+    with pytest.raises(PayloadError, match=r"\$ is a coroutine that nobody awaited: .*decorator"):
+        encode(forgotten, what="result")
+    forgotten.close()
