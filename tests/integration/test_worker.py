@@ -27,7 +27,7 @@ from rota.queue.io import pruner
 from rota.queue.io import worker as worker_module
 from rota.queue.io.running import FORKED_EXIT
 from rota.queue.io.store import Store
-from rota.queue.job import JobRow, State
+from rota.queue.job import JobFilter, JobRow, State
 from rota.settings import Settings
 from tests.postgres_servers import DEFAULT_SERVER
 
@@ -718,6 +718,24 @@ async def test_the_next_try_sees_how_far_the_last_one_came(bench: Bench) -> None
     async with working(bench.app):
         row = await bench.ends(job.id)
     assert json.loads(row.result or "null") == {"page": 7}
+
+
+@pytest.mark.parametrize("later", [3, float("nan")], ids=["further", "not to be stored"])
+async def test_progress_is_what_was_said_whatever_becomes_of_its_facts(bench: Bench, later: float) -> None:
+    """It is written later, in one statement with that of all other jobs."""
+
+    @bench.app.job(max_tries=1)
+    async def kind(ctx: rota.Context) -> None:
+        pages: list[float] = [1, 2]
+        ctx.progress(pages=pages)
+        pages.append(later)
+        ctx.enqueue("next")
+
+    job = await bench.app.enqueue(kind)
+    async with working(bench.app):
+        row = await bench.ends(job.id)
+    assert (row.state, json.loads(row.progress or "null")) == (State.DONE, {"pages": [1, 2]})
+    assert [one.kind for one in await bench.store.page(JobFilter(), limit=9)] == ["next", "kind"]
 
 
 async def test_a_lease_without_progress_ends_the_try(bench: Bench) -> None:

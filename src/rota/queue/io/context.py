@@ -9,6 +9,8 @@ from contextlib import AbstractAsyncContextManager
 from datetime import datetime
 from typing import Any, Final, Protocol, TypeVar, Unpack
 
+import msgspec
+
 from rota.commands import Args, Call, Commands, Completed, Options, Run, Stdin
 from rota.errors import EnqueueError, LeaseLost
 from rota.ids import JobId
@@ -31,6 +33,8 @@ ONLY_IN_A_THREAD: Final = "ctx.run_sync is for plain functions: `await ctx.run(â
 
 FOLLOW_UPS_MAX: Final = 10_000
 """Jobs that may follow one: they are added in the transaction of its end, which should be short."""
+FACTS_BYTES_MAX: Final = 64 * 1024
+"""Of JSON in one progress: each heartbeat writes it anew."""
 
 
 class Yielded(BaseException):
@@ -223,13 +227,12 @@ class Context:
         """
         progress: dict[str, Any] | None = None
         if fraction is not None or text is not None or facts:
-            progress = dict(facts)
+            # A copy: it is written later, with that of other jobs, and the handler goes on with its lists and objects.
+            progress = msgspec.json.decode(encode(facts, what="progress", bytes_max=FACTS_BYTES_MAX)) if facts else {}
             if fraction is not None:
                 progress["fraction"] = min(1.0, max(0.0, float(fraction)))
             if text is not None:
                 progress["text"] = cut_text(text, bytes_max=2000)
-            if facts:
-                encode(facts, what="progress", bytes_max=64 * 1024)
         if self._host.told_to_stop() or not self._host.progressed(progress):
             raise LeaseLost(f"Job {self.job.id} must stop: its lease is over, or somebody cancelled it.")
         return _NOTED
