@@ -64,6 +64,22 @@ def test_programs_that_cannot_be_run_are_refused(rota: Rota) -> None:
     refused(rota("dev", "shop:other"), "shop:other is no rota.App.", status=2)
 
 
+@pytest.mark.parametrize("options", [["--alone"], []])
+def test_a_child_process_adds_jobs_to_the_database_of_its_worker(rota: Rota, psql: Psql, options: list[str]) -> None:
+    (rota.folder / "apart.py").write_text(
+        "import rota\napp = rota.App()\n@app.job(isolation='process', max_tries=1)\n"
+        "def first(): app.sync.enqueue('second')"
+    )
+    psql(rota.dsn, "SELECT rota.enqueue('first')")
+    with rota.start(
+        "worker", "apart:app", "--dsn", rota.dsn, *options, environ={"ROTA_DSN": "postgresql://[::1]:1"}
+    ) as it:
+        until(lambda: psql(rota.dsn, "SELECT state FROM rota.ended_jobs"), "the first has ended")
+        it.signal(signal.SIGTERM)
+        assert it.status() == 0
+    assert psql(rota.dsn, "SELECT kind, state FROM rota.jobs ORDER BY id") == "first|done\nsecond|queued"
+
+
 def job_of(rota: Rota, job_id: Any) -> Any:
     return at(rota.dsn, lambda store: store.show(JobId(UUID(str(job_id)))))[0]
 

@@ -60,6 +60,8 @@ def worker(  # noqa: PLR0917 - the options of a command
     app = load_app(program, dsn=dsn, schema=schema, role=role or None)
     log.setup(app.settings)
     if alone or supervised:
+        # Child processes import the program anew, and know of no option.
+        os.environ.update(_environ_of(app.settings))
         metering = metering_of(app.settings, folder=meters, alone=alone)
         run(_to_the_end(work(app, supervised=supervised, ready_to=ready_to, metering=metering)))
     else:
@@ -87,10 +89,14 @@ def _end(status: int) -> NoReturn:
 def worker_commands(program: str, *, count: int, settings: Settings, meters: Path | None = None) -> list[Command]:
     """The commands of `count` worker processes of one program, for the database, schema and role of these settings;
     `meters`: the folder for their numbers."""
-    environ = {"ROTA_DSN": settings.dsn or "", "ROTA_SCHEMA": settings.schema, "ROTA_ROLE": ",".join(settings.role)}
+    environ = _environ_of(settings)
     argv = [sys.executable, "-P", "-m", "rota.cli.main", "worker", "--supervised", program]
     argv += [] if meters is None else ["--meters", str(meters)]
     return [Command(f"worker {number}", argv, environ, ready_s=settings.start_s) for number in range(1, count + 1)]
+
+
+def _environ_of(settings: Settings) -> dict[str, str]:
+    return {"ROTA_DSN": settings.dsn or "", "ROTA_SCHEMA": settings.schema, "ROTA_ROLE": ",".join(settings.role)}
 
 
 async def work(
