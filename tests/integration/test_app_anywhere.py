@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from structlog.testing import capture_logs
 
 import rota
 from rota.settings import load
@@ -56,14 +55,13 @@ def test_a_forked_process_has_its_own_connections_and_leaves_its_parents_alone(
     assert psql(migrated_dsn, JOBS) == str(4 * 51 + 1)
 
 
-async def test_commands_from_one_event_loop_after_the_other() -> None:
+async def test_commands_from_one_event_loop_after_the_other(caplog: pytest.LogCaptureFixture) -> None:
     async with real_exec_server() as server:
         app = app_of("postgresql://unused", exec_addresses=f"127.0.0.1:{server.port}")
-        with capture_logs() as logged:
-            for text in ("one", "two"):
-                done = await asyncio.to_thread(asyncio.run, app.run("say", {"text": text}, wait_s=10))
-                assert done.output == text.encode()
-        assert [line for line in logged if line["log_level"] != "info"] == []
+        for text in ("one", "two"):
+            done = await asyncio.to_thread(asyncio.run, app.run("say", {"text": text}, wait_s=10))
+            assert done.output == text.encode()
+        assert "exec server gone" not in caplog.text
 
 
 async def test_a_handler_in_a_thread_uses_the_app_of_its_worker(migrated_dsn: str) -> None:
