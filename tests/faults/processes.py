@@ -6,8 +6,6 @@ Each writes its log (JSON lines) to a file of its own.
 import json
 import os
 import signal
-import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -16,6 +14,9 @@ from pathlib import Path
 from typing import Any
 
 import psutil
+
+from tests.integration import loaded
+from tests.integration.programs import ROTA
 
 ROOT = Path(__file__).parents[2]
 RECORDS = "FAULTS_RECORDS"
@@ -40,7 +41,7 @@ def until(
 class WorkerProcess:
     """One `rota worker`, and what was done to it."""
 
-    popen: subprocess.Popen[bytes]
+    popen: loaded.Process
     log: Path
     stopped: bool = False
 
@@ -139,19 +140,10 @@ class Workers:
             environ: more of its environment.
         """
         log = self.folder / f"worker-{len(self.started) + 1}.log"
-        command = [sys.executable, "-m", "rota.cli.main", "worker", *(options or ("--alone",)), self.program]
+        command = [*ROTA, "worker", *(options or ("--alone",)), self.program]
         plain = {name: os.environ[name] for name in ("PATH", "HOME", "TMPDIR", "PYTHONPATH") if name in os.environ}
-        with log.open("wb") as file:
-            popen = subprocess.Popen(
-                command,
-                cwd=ROOT,
-                env={**plain, "ROTA_LOG_FORMAT": "json", **self.environ, **environ},
-                stdin=subprocess.DEVNULL,
-                stdout=file,
-                stderr=file,
-                start_new_session=True,
-            )
-        made = WorkerProcess(popen, log)
+        told = {**plain, "ROTA_LOG_FORMAT": "json", **self.environ, **environ}
+        made = WorkerProcess(loaded.start(command, folder=ROOT, environ=told, output=log, errors=log), log)
         self.started.append(made)
         return made
 
@@ -160,16 +152,23 @@ class Workers:
         for worker in self.started:
             if worker.lives:
                 worker.kill()
-        while left := [process for process in psutil.process_iter() if self._is_ours(process)]:
+        while left := self.running():
             for process in left:
                 with suppress(psutil.NoSuchProcess):
                     process.kill()
             psutil.wait_procs(left, timeout=WAIT_S)
 
+    def running(self) -> list[psutil.Process]:
+        """Those of them that still do, and whatever they started."""
+        return [process for process in psutil.process_iter() if self._is_ours(process)]
+
     def _is_ours(self, process: psutil.Process) -> bool:
         try:
-            return process.environ().get(RECORDS) == self.environ[RECORDS]
-        except psutil.Error:
+            if process.environ().get(RECORDS) == self.environ[RECORDS]:
+                return True
+            # What was only forked does not show its environment; it still writes to its worker's log.
+            return Path(os.readlink(f"/proc/{process.pid}/fd/2")) in {worker.log for worker in self.started}
+        except (psutil.Error, OSError):
             return False
 
     def tails(self) -> str:

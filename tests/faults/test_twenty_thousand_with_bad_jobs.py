@@ -16,7 +16,6 @@ from random import Random
 from typing import Any
 from uuid import UUID
 
-import psutil
 import psycopg
 import pytest
 from msgspec import structs
@@ -29,7 +28,7 @@ from rota.queue.io.heart import FENCE_EXIT
 from rota.queue.io.warden_process import EVENT
 from tests.faults import test_twenty_thousand as whole
 from tests.faults.conftest import refuse_bugs
-from tests.faults.processes import RECORDS, WorkerProcess, Workers, until, workers
+from tests.faults.processes import WorkerProcess, until, workers
 from tests.faults.records import Run, faults_of, read_steps, runs_of
 from tests.faults.test_twenty_thousand import AUDIT, Chaos, check_table, new_jobs, postgres, run
 
@@ -73,18 +72,6 @@ def was_killed_by_its_warden(worker: WorkerProcess) -> bool:
     return worker.wait() == -signal.SIGKILL and worker.said(EVENT)
 
 
-def left_running(team: Workers) -> list[str]:
-    """What has to do with this test and still runs."""
-    found = []
-    for process in psutil.process_iter():
-        try:
-            if process.environ().get(RECORDS) == team.environ[RECORDS] and process.status() != psutil.STATUS_ZOMBIE:
-                found.append(" ".join(process.cmdline()))
-        except psutil.Error:
-            continue
-    return found
-
-
 @pytest.mark.timeout(600)
 def test_twenty_thousand_jobs_with_bad_ones_each_end_once(postgres: EmbeddedPostgres, tmp_path: Path) -> None:
     random = Random(whole.seed())
@@ -106,7 +93,7 @@ def test_twenty_thousand_jobs_with_bad_ones_each_end_once(postgres: EmbeddedPost
         run(bad, dsn)
         bad.end()
         refuse_bugs(team)
-        until(lambda: not left_running(team), what=lambda: f"nothing is left: {left_running(team)}")
+        until(lambda: not team.running(), what=lambda: f"nothing is left: {team.running()}")
     runs = runs_of(read_steps(tmp_path / "records"))
     assert faults_of(runs, bad.faults) == []
     with psycopg.connect(dsn) as conn:

@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -48,7 +49,7 @@ def clean_environment(more: Mapping[str, str] | None = None) -> dict[str, str]:
 class Program:
     """A program that runs, or ran."""
 
-    popen: subprocess.Popen[bytes]
+    popen: loaded.Process
     output: Path
     errors: Path
 
@@ -101,11 +102,7 @@ def running(
         name: of the files beside the folder that take what it prints.
     """
     output, errors = (folder.with_name(f"{folder.name}-{name}.{end}") for end in ("out", "err"))
-    with output.open("wb") as out, errors.open("wb") as err:
-        popen = subprocess.Popen(
-            argv, cwd=folder, env=clean_environment(environ), stdin=subprocess.DEVNULL, stdout=out, stderr=err,
-            start_new_session=True,
-        )  # fmt: skip
+    popen = loaded.start(argv, folder=folder, environ=clean_environment(environ), output=output, errors=errors)
     try:
         yield Program(popen, output, errors)
     finally:
@@ -144,10 +141,17 @@ def run(
 
 
 def run_rota(args: Sequence[str], *, folder: Path, environ: Mapping[str, str]) -> Done:
-    """Runs the `rota` command to its end; a short one that is told only Rota's own settings is loaded already."""
-    if args and args[0] in loaded.SHORT and all(name.startswith("ROTA_") for name in environ):
-        return Done(*loaded.call(args, folder=folder, environ=clean_environment(environ), timeout_s=WAIT_S))
-    return run([*ROTA, *args], folder=folder, environ=environ)
+    """Runs the `rota` command to its end; one that is told only Rota's own settings is loaded already."""
+    if not all(name.startswith("ROTA_") for name in environ):
+        return run([*ROTA, *args], folder=folder, environ=environ)
+    with tempfile.TemporaryDirectory() as outputs:
+        out, err = Path(outputs, "out"), Path(outputs, "err")
+        popen = loaded.start([*ROTA, *args], folder=folder, environ=clean_environment(environ), output=out, errors=err)
+        try:
+            return Done(popen.wait(WAIT_S), out.read_bytes().decode(), err.read_bytes().decode())
+        finally:
+            popen.kill()
+            popen.wait()
 
 
 def lives(pid: int) -> bool:
