@@ -12,13 +12,13 @@ import gc
 import importlib
 import json
 import os
-import select
 import signal
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 
 ENTRIES = {"rota.cli.main": "main", "tests.faults.rota_program": "run"}
@@ -52,13 +52,11 @@ class Forked:
             return self.returncode
 
     def wait(self, timeout: float | None = None) -> int:
-        if self.poll() is None:
-            with suppress(ProcessLookupError), open(os.pidfd_open(self.pid), "rb", buffering=0) as its_end:
-                waiting = select.poll()
-                waiting.register(its_end)
-                waiting.poll(None if timeout is None else timeout * 1000)
-        if (status := self.poll()) is None:
-            raise subprocess.TimeoutExpired(f"process {self.pid}", timeout or 0)
+        began = time.monotonic()
+        while (status := self.poll()) is None:
+            if timeout is not None and time.monotonic() - began > timeout:
+                raise subprocess.TimeoutExpired(f"process {self.pid}", timeout)
+            time.sleep(0.01)
         return status
 
     def send_signal(self, number: int) -> None:

@@ -330,7 +330,7 @@ def test_there_and_back(value: Any) -> None:
         (int, "[]", "$", "Expected `int`, got `array`"),
         (Order, '{"number": "many"}', "$.number", "Input should be a valid integer"),
         (Order, "{}", "$.number", "Field required"),
-        (Any, "[" * 5000 + "]" * 5000, "$", "maximum recursion depth exceeded"),
+        pytest.param(Any, "[" * 10**6 + "]" * 10**6, "$", "", id="too deep, in the words of each Python"),
     ],
 )
 def test_what_does_not_fit_is_named(payload_type: Any, text: str, path: str, reason: str) -> None:

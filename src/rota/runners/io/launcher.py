@@ -141,10 +141,12 @@ def _seccomp() -> None:
 
 def _handed(data: bytes) -> int:
     """A descriptor that reads this, and stays open in the command."""
-    at = os.memfd_create("filter", 0)
-    os.write(at, data)
-    os.lseek(at, 0, os.SEEK_SET)
-    return at
+    # A pipe holds so little at once; the Python of conda has no memfd_create.
+    reads, writes = os.pipe()
+    os.write(writes, data)
+    os.close(writes)
+    os.set_inheritable(reads, True)
+    return reads
 
 
 def _filter() -> bytes:

@@ -19,7 +19,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from types import FrameType
-from typing import Final
+from typing import Any, Final
 
 from rota.io.kill import adopt_orphans, kill_descendants, signal_descendants
 from rota.io.passing import receive
@@ -139,6 +139,17 @@ def _read(descriptor: int) -> tuple[bytes, bool]:
     return found, False
 
 
+def apart() -> dict[str, Any]:
+    """The option of `os.posix_spawn` that gives a command a session of its own; or a process group, in the nursery's
+    session without a terminal, where Python was built for an old C library, as that of conda is."""
+    try:
+        with contextlib.suppress(OSError):  # a folder is no program: it has come as far as that
+            os.posix_spawn("/", ["/"], {}, setsid=True)
+    except RuntimeError:
+        return {"setpgroup": 0}
+    return {"setsid": True}
+
+
 class _Keeper:
     def __init__(self, wire: socket.socket) -> None:
         self._wire = wire
@@ -149,6 +160,7 @@ class _Keeper:
         self._over: _Kept | None = None
         self._next: _Kept | None = None
         self._own_kib = 0
+        self._apart = apart()
         self._children = Children()
         # Heard of only where it is needed, see `_wait`: a handler costs a short command more than its wait.
         self._mask = signal.pthread_sigmask(signal.SIG_BLOCK, CHILD)
@@ -196,8 +208,8 @@ class _Keeper:
             # descriptors are close-on-exec unless told otherwise.
             with _bounded(run.data_bytes_max) as bound:
                 pid = os.posix_spawnp(
-                    run.argv[0], run.argv, run.env, file_actions=actions, setsid=True, setsigdef=SIGNALS,
-                    setsigmask=self._mask,
+                    run.argv[0], run.argv, run.env, file_actions=actions, setsigdef=SIGNALS, setsigmask=self._mask,
+                    **self._apart,
                 )  # fmt: skip
                 bound(pid)
         except (OSError, ValueError) as error:
