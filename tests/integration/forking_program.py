@@ -5,6 +5,7 @@ It prints how many jobs the parent added afterwards, and whether it still has th
 
 import asyncio
 import os
+import signal
 import sys
 
 import rota
@@ -30,6 +31,7 @@ def main() -> None:
     app.sync.enqueue("mail")
     for _ in range(CHILDREN):
         if not os.fork():
+            signal.alarm(60)
             # Not os._exit: what it has of its parent's is collected, as in a worker of a web server.
             sys.exit(0 if asyncio.run(add()) == EACH and app.sync.enqueue("mail").created else 1)
     assert [os.wait()[1] for _ in range(CHILDREN)] == [0] * CHILDREN

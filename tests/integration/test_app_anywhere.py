@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 import rota
+from rota.demo.balancers import free_port
 from rota.settings import load
 from tests.integration.programs import nothing_runs, run, until
 from tests.integration.real_exec_server import real_exec_server
@@ -15,6 +16,7 @@ from tests.postgres_servers import Psql
 
 WAIT_S = 60.0
 OTHERS = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'rota'"
+LISTENS = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND query LIKE 'LISTEN%'"
 JOBS = "SELECT count(*) FROM rota.jobs"
 
 
@@ -64,27 +66,31 @@ async def test_commands_from_one_event_loop_after_the_other(caplog: pytest.LogCa
         assert "exec server gone" not in caplog.text
 
 
-async def test_a_handler_in_a_thread_uses_the_app_of_its_worker(migrated_dsn: str) -> None:
-    async with real_exec_server() as server:
-        app = app_of(migrated_dsn, exec_addresses=f"127.0.0.1:{server.port}")
+async def test_a_handler_in_a_thread_uses_the_app_of_its_worker(migrated_dsn: str, psql: Psql) -> None:
+    port = free_port()
+    # It does not look again in time: that an exec server has come, the client of its own loop has to tell it.
+    app = app_of(migrated_dsn, exec_addresses=f"127.0.0.1:{port}", poll_s=60)
 
-        @app.job(exec=["say"], max_tries=1)
-        def plain(ctx: rota.Context) -> list[object]:
-            return [
-                asyncio.run(app.enqueue("mail")).created, app.sync.enqueue("mail").created,
-                asyncio.run(ctx.run("say", {"text": "own"}, wait_s=10)).output.decode(),
-                ctx.run_sync("say", {"text": "worker's"}).output.decode(),
-            ]  # fmt: skip
+    @app.job(exec=["say"], max_tries=1)
+    def plain(ctx: rota.Context) -> list[object]:
+        return [
+            asyncio.run(app.enqueue("mail")).created, app.sync.enqueue("mail").created,
+            asyncio.run(ctx.run("say", {"text": "own"}, wait_s=10)).output.decode(),
+            ctx.run_sync("say", {"text": "worker's"}).output.decode(),
+        ]  # fmt: skip
 
-        async with app:
-            # Made where no loop runs, as by a program that then calls asyncio.run(worker.run()).
-            worker = await asyncio.to_thread(app.worker)
-            working = asyncio.create_task(worker.run())
-            try:
-                assert await app.result(await app.enqueue(plain), timeout_s=WAIT_S) == [True, True, "own", "worker's"]
-            finally:
-                worker.stop()
-                await working
+    async with app:
+        # Made where no loop runs, as by a program that then calls asyncio.run(worker.run()).
+        worker = await asyncio.to_thread(app.worker)
+        job = await app.enqueue(plain)
+        working = asyncio.create_task(worker.run())
+        try:
+            await asyncio.to_thread(until, lambda: psql(migrated_dsn, LISTENS) and worker.ready.is_set(), "it sleeps")
+            async with real_exec_server(port=port):
+                assert await app.result(job, timeout_s=45) == [True, True, "own", "worker's"]
+        finally:
+            worker.stop()
+            await working
 
 
 def test_the_same_words_without_await_and_without_a_connection(migrated_dsn: str, psql: Psql) -> None:

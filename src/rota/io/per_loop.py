@@ -74,7 +74,7 @@ class PerLoop(Generic[T]):
 
     def _disown(self) -> None:
         if self._kept:
-            # Never to be collected, not at the exit either: a connection would say goodbye on the parent's socket, and
+            # Never to be collected, not at the exit either: a connection may say goodbye on the parent's socket, and
             # take it out of the selector that both processes share.
             ctypes.pythonapi.Py_IncRef(ctypes.py_object(self._kept))
             self._kept = {}

@@ -1,6 +1,8 @@
 """One thing for each event loop, stopped when that ends."""
 
 import asyncio
+import gc
+import weakref
 
 import pytest
 import uvloop
@@ -51,3 +53,17 @@ def test_that_of_a_loop_that_was_closed_by_hand_is_not_kept() -> None:
     loop.close()
     asyncio.run(got(things))
     assert things.of(loop) is None
+
+
+def test_what_a_forked_process_has_inherited_is_neither_used_nor_stopped_nor_collected() -> None:
+    things = PerLoop(Thing)
+
+    async def forked() -> "weakref.ref[Thing]":
+        parents = things.get()
+        things._disown()
+        assert things.get() is not parents
+        return weakref.ref(parents)
+
+    inherited = asyncio.run(forked())
+    gc.collect()
+    assert inherited() is not None and inherited().stopped_in == []
