@@ -4,16 +4,18 @@ import asyncio
 import json
 import os
 import signal
+import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 from uuid import uuid4
 
+import psutil
 import pytest
 
 from rota.io.clock import lease_clock
 from rota.lease import Lease
 from rota.queue.child_messages import Ended, Stop, frame, run_message
-from rota.queue.io.children import Children
+from rota.queue.io.children import ChildDied, Children
 from rota.queue.io.running import target_of
 from rota.queue.job import ClaimedJob
 from tests.integration.isolation_program import obey
@@ -72,3 +74,13 @@ async def test_a_stop_that_comes_right_behind_its_job_is_heard(children: Childre
         while not ends:
             ends = [message for message in await child.messages() if isinstance(message, Ended)]
     assert (ends[0].told, ends[0].error) == (True, None)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only there it has a keeper")
+async def test_a_keeper_that_does_not_end_keeps_no_job(children: Children, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("rota.queue.io.children.KEEPER_S", 0.05)
+    child = await children.take(starting=unheard)
+    psutil.Process(child.pid).parent().suspend()
+    os.kill(child.pid, signal.SIGKILL)
+    with pytest.raises(ChildDied, match="signal 9"):
+        await asyncio.wait_for(child.messages(), WAIT_S)

@@ -18,6 +18,8 @@ from rota.io.log import get_logger, log_settings
 from rota.queue.child_messages import MOVES_S, START_S_MAX, Begin, Frames, Message, Ready, Stop, frame
 
 READ_BYTES: Final = 1 << 20
+KEEPER_S: Final = 5.0
+"""How long a keeper may take to end after its child: it waits for ever for a program that cannot be killed."""
 
 log = get_logger("rota.worker")
 
@@ -66,7 +68,7 @@ class Child:
             except OSError:
                 data = b""
             if not data:
-                status = await self._process.wait()
+                status = await self._gone()
                 how = f"signal {-status}" if status < 0 else f"exit status {status}"
                 raise ChildDied(f"The child process ended in the middle of the job ({how})")
             try:
@@ -122,8 +124,15 @@ class Child:
     def kill(self) -> None:
         """Kills the child and everything that it started; safe to repeat."""
         self._killed = True
-        if self._process.returncode is None:
-            kill_tree(self._process.pid)
+        if self._process.returncode is not None:
+            return
+        if self.pid == self._process.pid:
+            kill_tree(self.pid)
+            return
+        # Its keeper does the rest, also if it stood still: to read a tree would keep a busy event loop for too long.
+        for pid, number in ((self.pid, signal.SIGKILL), (self._process.pid, signal.SIGCONT)):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
 
     async def close(self) -> None:
         """Ends the child and waits for it."""
@@ -133,7 +142,15 @@ class Child:
             await asyncio.wait([self._writing])
         with contextlib.suppress(OSError):
             self._wire.close()
-        await self._process.wait()
+        await self._gone()
+
+    async def _gone(self) -> int:
+        try:
+            async with asyncio.timeout(KEEPER_S):
+                return await self._process.wait()
+        except TimeoutError:
+            kill_tree(self._process.pid)
+            return await self._process.wait()
 
 
 class Children:
