@@ -257,6 +257,7 @@ def token(server: Server) -> str | None:
         with urllib.request.urlopen(f"{server.address}/token/cat", timeout=60) as answer:
             return str(json.load(answer)["token"])
     except urllib.error.HTTPError as error:
+        error.close()
         assert error.code == 503
         return None
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import inspect
 import threading
 import time
 from collections.abc import AsyncIterator, Callable
@@ -242,7 +243,7 @@ WAYS = [by_asyncpg, by_psycopg, by_sqlalchemy, by_psycopg_sync, by_psycopg2, by_
 @pytest.mark.parametrize("way", WAYS)
 async def test_success_and_data_commit_together(bench: Bench, way: Callable[..., Any], own: bool) -> None:
     dsn = bench.app.settings.require_dsn()
-    if asyncio.iscoroutinefunction(way):
+    if inspect.iscoroutinefunction(way):
 
         @bench.app.job("work")
         async def work(ctx: rota.Context, what: str) -> str:

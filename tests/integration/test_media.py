@@ -443,7 +443,7 @@ async def test_what_is_no_file_is_not_opened(clips: Path, tools: Tools, tmp_path
     for path in (tmp_path, tmp_path / "pipe.mp4", Path("/dev/zero")):
         with pytest.raises(MediaError, match=rf"{path} is not a file"):
             await media.probe(path, tools=tools)
-    with pytest.raises(MediaError, match="cannot be read: embedded null"):
+    with pytest.raises(MediaError, match=r"cannot be read: .*embedded null"):
         await media.probe("a\0b.mp4", tools=tools)
 
 

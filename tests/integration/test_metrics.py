@@ -111,10 +111,12 @@ def test_a_worker_without_a_parent_answers_for_itself(folder: Path, migrated_dsn
         told = {"Authorization": "Bearer of the scraper"}
         until(lambda: scrape(port, **told).get(("rota_job_run_seconds_count", "hello")) == 3, "all runs are counted")
         for wrong in ({}, {"Authorization": "Bearer of another"}, {"Authorization": "Basic of the scraper"}):
-            with pytest.raises(urllib.error.HTTPError, match="401"):
+            with pytest.raises(urllib.error.HTTPError, match="401") as refused:
                 scrape(port, **wrong)
-        with pytest.raises(urllib.error.HTTPError, match="404"):
+            refused.value.close()
+        with pytest.raises(urllib.error.HTTPError, match="404") as refused:
             urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=30)
+        refused.value.close()
         program.signal(signal.SIGTERM)
         assert program.status() == 0
         assert "of the scraper" not in program.err

@@ -7,7 +7,8 @@ import re
 from datetime import UTC, datetime
 from typing import Final
 
-_UTC_TIME: Final = re.compile(r"(\d{4}-\d\d-\d\d)[Tt](\d\d:\d\d:\d\d)(\.\d+)?(?:[Zz]|\+00:00)", re.ASCII)
+_UTC_TIME: Final = re.compile(r"(\d{4}-\d\d-\d\d)[Tt](?!24)(\d\d:\d\d:\d\d)(\.\d+)?(?:[Zz]|\+00:00)", re.ASCII)
+"""RFC 3339 has no hour 24, which Python reads since 3.14."""
 
 
 def stamp(wall: float) -> str:
