@@ -133,6 +133,21 @@ async def test_bare_successes_are_as_any_other_and_one_that_is_refused_takes_not
     assert await queue.tries(bare.job_id) == []
 
 
+async def test_a_bare_success_alone_leaves_the_same_row_and_only_under_its_lease(queue: Queue) -> None:
+    parent = await queue.add(delay_s=3600)
+    await queue.call("enqueue_many", [NewJob("work", tenant="t", priority=2, parent_id=parent)] * 2, now=queue.now)
+    queue.later(1)
+    bare, other = [job.lease for job in await queue.claim(ask(free=2))]
+    given_back = await queue.take(await queue.add())
+    await queue.back(given_back)
+    queue.later(1)
+    assert await queue.end_alone(Lease(bare.job_id, 2)) == {}
+    assert await queue.end_alone(given_back, bare) == {bare.job_id: State.DONE}
+    await queue.end(other, result="1")
+    first, second = [structs_of(await queue.row(lease.job_id)) | {"id": None} for lease in (bare, other)]
+    assert first == second | {"result": None}
+
+
 def structs_of(row: object) -> dict[str, object]:
     return {name: getattr(row, name) for name in row.__slots__}  # type: ignore[attr-defined]
 

@@ -64,6 +64,7 @@ SAID: dict[str, Callable[[Store, Lease], Awaitable[Any]]] = {
     "finish": lambda store, lease: store.finish([end(lease)]),
     "succeed": lambda store, lease: store.finish([Finish(lease, Outcome.DONE)]),
     "finish alone": lambda store, lease: store.finish_each([end(lease)]),
+    "succeed alone": lambda store, lease: store.finish_each([Finish(lease, Outcome.DONE)]),
     "finish with more": lambda store, lease: store.finish([end(lease, follow_ups=(NewJob("next"),))]),
     "retry": lambda store, lease: store.finish([Finish(lease, Outcome.RETRY, wait_s=1.0, error="late")]),
     "release": lambda store, lease: store.release([Release(lease, wait_s=1.0, reason="late")]),

@@ -1,4 +1,4 @@
--- Writes the ends of jobs, each in a commit of its own; see the procedure in 0012_successes.sql. Outside transactions.
+-- Writes the ends of jobs, each in a commit of its own; see 0014_successes_alone.sql. Outside transactions.
 -- Parameters: those of finish.sql: $1 ids, $2 epochs, $3 outcomes, $4 errors, $5 results, $6 progress, $7 now,
 --   $8 how the tries ended, $9 holder.
 -- Rows: one: refused integer[], the places of those whose leases are lost, from 1; batches uuid[]. Null for none.
