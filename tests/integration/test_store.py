@@ -725,6 +725,6 @@ async def test_a_warm_store_has_its_connections_and_their_plans(target: Target) 
             planned = (
                 "SELECT count(*) FROM pg_prepared_statements WHERE statement ~ '^-- (Takes the next|Writes the end)'"
             )
-            assert [await conn.fetchval(planned) for conn in (one, other)] == [2, 2]
+            assert [await conn.fetchval(planned) for conn in (one, other)] == [3, 3]
     finally:
         await database.stop()

@@ -11,6 +11,7 @@ if its schema is missing. `now` is for tests; without it the database's clock de
 import asyncio
 from collections.abc import Iterable, Sequence
 from datetime import datetime
+from uuid import UUID
 
 from rota.errors import JobNotFound
 from rota.ids import Holder, JobId
@@ -18,16 +19,18 @@ from rota.io.postgres import Connection
 from rota.lease import Lease, Renewal
 from rota.queue.history import LOG_LINES_MAX, LOG_RUNS_KEPT, KeptLine, LogLine, Stopped, Try, TryEnd
 from rota.queue.io.ends import Ends
-from rota.queue.io.rows import STATES, columns_of, in_order, row_of
+from rota.queue.io.rows import STATES, columns_of, in_order, many_ends, row_of
 from rota.queue.job import (
     CANCEL_GRACE_S,
     Answer,
     Ask,
     ClaimedJob,
     FailedJob,
+    Finish,
     Full,
     JobFilter,
     JobRow,
+    Outcome,
     Poll,
     Retried,
     State,
@@ -77,6 +80,9 @@ class Store(Ends):
             await self._fetch("claim.sql", [], [], [], [], [], *columns_of(()), holder, None, conn=conn)
             await self._finish([], now=None, conn=conn)
             await self._fetch("succeed.sql", [], holder, None, conn=conn)
+            # Its statements are planned when an end reaches them: that of a job which is not there passes both.
+            nobody = Finish(Lease(JobId(UUID(int=0)), 1), Outcome.DONE)
+            await self._fetch("finish_each.sql", *many_ends([nobody], holder=holder), conn=conn)
 
     async def claim_turns(
         self, asks: Sequence[Ask], *, holder: Holder, now: datetime | None = None
