@@ -1,0 +1,89 @@
+"""Runs the program of a release with an exec server, a gateway, runners and workers, through the `rota` command."""
+
+import json
+import shutil
+from contextlib import ExitStack
+from pathlib import Path
+
+import psycopg
+
+from tests.integration.programs import ROTA, run, run_rota, running, until
+
+RELEASE = Path(__file__).parent / "0.1.0"
+TOKEN = "token-of-the-compatibility-tests"
+
+
+class Deployment(ExitStack):
+    """A working folder and a database. Leaving the block kills the processes that it started."""
+
+    def __init__(self, folder, dsn):
+        super().__init__()
+        folder.mkdir(exist_ok=True)
+        for name in ("shop.py", "exec.toml"):
+            shutil.copy(RELEASE / name, folder)
+        self.folder, self.dsn = folder, dsn
+        self.environ = {
+            "ROTA_DSN": dsn,
+            "ROTA_KEEP_DAYS": "3650",  # retention must not remove the recorded jobs, however old they are
+            "ROTA_KEEP_FAILED_DAYS": "3650",
+            "ROTA_GATEWAY_AUDIT_DAYS": "36500",
+            "ROTA_EXEC_TOKEN": TOKEN,
+            "ROTA_GATEWAY_TOKEN": TOKEN,
+            "ROTA_GATEWAY_KEY": TOKEN,
+            "ROTA_GATEWAY_NAMES": "127.0.0.1",
+            "ROTA_OBJECTS": "folder:objects",
+            "ROTA_RUNNER_STATE": "desktop",
+            "ROTA_RUNNER_NAME": "studio",
+            "ROTA_RUNNER_SCRATCH": "runner-scratch",
+            "ROTA_RUNNER_FLOOR_MIB": "0",
+            "ROTA_LOG_FORMAT": "json",
+        }
+
+    def rota(self, *args):
+        return run_rota(args, folder=self.folder, environ=self.environ)
+
+    def json(self, *args):
+        done = self.rota(*args, "--json")
+        assert done.out, done
+        return json.loads(done.out)
+
+    def shop(self, function):
+        """Calls a function of the program in a new process, and returns what it printed."""
+        done = run([ROTA[0], "shop.py", function], folder=self.folder, environ=self.environ)
+        assert done.status == 0, done.err
+        return done.out.strip()
+
+    def sql(self, query):
+        with psycopg.connect(self.dsn) as conn:
+            return conn.execute(query).fetchall()
+
+    def wait_until(self, condition):
+        until(lambda: self.sql(f"SELECT {condition}")[0][0], condition)
+
+    def start(self, name, *args, **environ):
+        program = running([*ROTA, *args], folder=self.folder, environ=self.environ | environ, name=name)
+        return self.enter_context(program)
+
+    def start_exec_server(self):
+        server = self.start("exec", "execserver", "--port", "0")
+        self.environ["ROTA_EXEC_ADDRESSES"] = _address(server, "exec server at ")
+        return server
+
+    def start_gateway(self, port):
+        url = f"http://127.0.0.1:{port}"
+        self.environ |= {
+            "ROTA_GATEWAY_URL": url,
+            "ROTA_OBJECTS_URL": f"{url}/objects",
+            "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{port}",
+        }
+        gateway = self.start("gateway", "gateway", "--port", str(port))
+        gateway.says("gateway at")
+        return gateway
+
+    def start_pool_runner(self, credential):
+        environ = {"ROTA_RUNNER_CREDENTIAL": credential, "ROTA_RUNNER_STATE": "pool", "ROTA_RUNNER_NAME": "pool-1"}
+        return self.start("pool", "runner", "run", "--pool", **environ)
+
+
+def _address(program, prefix):
+    return program.says(prefix).partition(prefix)[2].split()[0].removesuffix(":")

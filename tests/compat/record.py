@@ -1,0 +1,52 @@
+"""Records the interface and the stored data of this checkout: `python -m tests.compat.record FOLDER`.
+
+Run it once, at the commit of a release. The recorded files are never edited afterwards.
+"""
+
+import getpass
+import re
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from tests.compat import interface, scenario
+from tests.compat.deployment import Deployment
+from tests.postgres_servers import ALL_SERVERS, PostgresServers
+
+STORED = ("desktop/device.json", "exec-state/*", "objects/**/*")
+
+
+def record(target):
+    with tempfile.TemporaryDirectory() as place:
+        servers = PostgresServers(Path(place, "servers"), prepare=lambda dsn: None)
+        try:
+            server = servers.get(ALL_SERVERS[-1])
+            with server.database() as dsn, Deployment(Path(place, "shop"), dsn) as site:
+                facts, credential = scenario.play(site)
+                dump = _dump(server.binaries, dsn)
+        finally:
+            servers.stop()
+        facts |= interface.python_facts() | interface.command_facts()
+        stored = target / "stored"
+        for file in (file for pattern in STORED for file in site.folder.glob(pattern) if file.is_file()):
+            copy = stored / file.relative_to(site.folder)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(file, copy)
+    (stored / "pool-credential").write_text(credential)
+    (target / "database.sql").write_text(dump)
+    (target / "interface.txt").write_text("".join(f"{fact}\n" for fact in sorted(facts)))
+
+
+def _dump(binaries, dsn):
+    """Dumps the database as plain statements, without the names of this machine and its user."""
+    command = [binaries / "pg_dump", "--no-owner", "--no-privileges", "--column-inserts", "--dbname", dsn]
+    dump = subprocess.run(command, check=True, capture_output=True, text=True).stdout
+    dump = re.sub(rf"\b{re.escape(socket.gethostname())}\b", "host", dump.replace(f"{getpass.getuser()}@", "operator@"))
+    return re.sub(r"(?m)^\\(un)?restrict .*\n", "", dump)
+
+
+if __name__ == "__main__":
+    record(Path(sys.argv[1]))

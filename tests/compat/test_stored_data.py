@@ -1,0 +1,99 @@
+"""The data that release 0.1.0 stored opens whole, and its open work can be finished."""
+
+import shutil
+import signal
+
+import psycopg
+import pytest
+
+from rota.demo.balancers import free_port
+from tests.compat.deployment import RELEASE, Deployment
+from tests.compat.scenario import UPLOAD
+
+
+@pytest.fixture
+def site(tmp_path, dsn):
+    """A deployment with the stored data of the release, not upgraded yet."""
+    with psycopg.connect(dsn) as conn:
+        conn.execute((RELEASE / "database.sql").read_bytes())
+    folder = shutil.copytree(RELEASE / "stored", tmp_path / "shop")
+    for path in folder.rglob("*"):
+        path.chmod(0o700 if path.is_dir() else 0o600)  # git does not keep the modes
+    with Deployment(folder, dsn) as deployment:
+        yield deployment
+
+
+def test_an_upgrade_keeps_every_row(site):
+    columns = site.sql(
+        "SELECT table_name, string_agg(quote_ident(column_name), ', ') FROM information_schema.columns "
+        "WHERE table_schema = 'rota' AND table_name <> 'migrations' GROUP BY table_name"
+    )
+
+    def rows():
+        return {table: sorted(site.sql(f"SELECT ({names})::text FROM rota.{table}")) for table, names in columns}
+
+    before = rows()
+    site.json("migrate", "up")
+    assert rows() == before
+    assert site.json("migrate", "status")["missing"] == []
+
+
+def test_jobs_history_passes_pauses_and_devices_are_shown_after_an_upgrade(site):
+    site.json("migrate", "up")
+    jobs = site.json("jobs", "list", "--limit", "100")["jobs"]
+    assert len(jobs) == 26
+    assert {job["state"] for job in jobs} == {"queued", "leased", "done", "failed", "cancelled", "expired"}
+
+    shown = site.json("jobs", "show", "--logs", *(job["id"] for job in jobs))
+    (charge,) = (job for job in shown if job["kind"] == "charge")
+    assert [each["error"] for each in charge["tries_kept"]] == ["ValueError: card declined (shop.py:41)"] * 2
+    invoices = {job["payload"]["number"]: job for job in shown if job["kind"] == "invoice"}
+    assert invoices[1]["result"] == "1: 19.90 on 2026-03-01 für Zoë"
+    assert [(line["event"], line["fields"]) for line in invoices[1]["logs"]] == [("invoice written", {"number": 1})]
+    assert (invoices[2]["parent_id"], invoices[2]["priority"]) == (invoices[1]["id"], 5)
+
+    assert [each["name"] for each in site.json("passes", "list")] == ["cleanup", "report"]
+    pauses = {(each["name"], each["note"]) for each in site.json("pause")}
+    assert pauses == {("echo", "provider is down"), ("late", "asked to wait")}
+    assert [(each["org_id"], each["name"]) for each in site.json("runner", "list")] == [("acme", "editing room")]
+    assert site.json("runner", "enable", "banned")["was_disabled"]
+
+
+def test_open_work_is_finished_with_the_stored_keys_credentials_and_objects(site):
+    site.json("migrate", "up")
+    assert site.shop("add_duplicates") == "0"
+    secret = (site.folder / "objects" / "secret").read_bytes()
+    exec_server = site.start_exec_server()
+    assert site.json("slots")[0]["services"]["wait"]["runs"] == 1
+    site.start_gateway(free_port())
+    site.start_pool_runner((site.folder / "pool-credential").read_text())
+    site.start("desktop", "runner", "run")
+    site.json("resume", "echo")
+    site.json("resume", "--tenant", "late")
+    site.json("jobs", "retry", "--failed", "--kind", "charge", "--yes")
+    site.start("worker", "worker", "shop:app")
+
+    passes = "kind IN ('cleanup', 'report')"
+    site.wait_until(f"count(*) = 1 FROM rota.jobs WHERE finished_at IS NULL AND NOT {passes}")
+    site.wait_until("count(*) >= 2 FROM rota.jobs WHERE kind = 'cleanup' AND state = 'done'")
+    done = f"SELECT kind, result FROM rota.jobs WHERE state = 'done' AND place = 'worker' AND NOT {passes} ORDER BY id"
+    results = {}
+    for kind, result in site.sql(done):
+        results.setdefault(kind, []).append(result)
+    results["page"].sort()
+    assert results == {
+        "invoice": [f"{number}: 19.90 on 2026-03-01 für Zoë" for number in (1, 2, 3)],
+        "charge": ["charged"],
+        "crunch": [42],
+        "shout": ["FIRST", "SECOND"],
+        "fetch": [UPLOAD[1].decode()] * 3,
+        "page": [1, 2, 4],
+        "printed": ["2 of 2"],
+        "echo": [{"queued": 1}, {"replace": 2}, {"merge": [1, 2]}, {"debounce": 1}, {"throttle": 1}],
+    }
+    assert site.sql(f"SELECT payload FROM rota.jobs WHERE finished_at IS NULL AND NOT {passes}") == [(3,)]
+
+    exec_server.signal(signal.SIGTERM)
+    assert exec_server.status() == 0
+    assert "cannot be read" not in exec_server.err
+    assert (site.folder / "objects" / "secret").read_bytes() == secret
