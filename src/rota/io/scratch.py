@@ -39,7 +39,8 @@ class Scratch:
     def __init__(
         self, root: Path | None, *, prefix: str = "commands-", left: Callable[[str], None] | None = None
     ) -> None:
-        self._root = root if root is not None else Path(tempfile.gettempdir()) / f"rota-scratch-{os.getuid()}"
+        # Absolute, because the processes that enter these folders have other working directories.
+        self._root = (root or Path(tempfile.gettempdir()) / f"rota-scratch-{os.getuid()}").absolute()
         self._root_is_own = root is None
         self._prefix = prefix
         self._left = left

@@ -11,13 +11,13 @@ import signal
 import socket
 from collections.abc import Callable
 from dataclasses import fields
-from pathlib import Path
 from typing import Any, Final
 
 from rota.errors import SettingsError
 from rota.ids import new_holder
 from rota.io import collecting
 from rota.io.log import get_logger
+from rota.settings import path_of
 from rota.slots.broker import Broker
 from rota.slots.config import ExecConfig, ServerSection
 from rota.slots.io import legacy
@@ -79,7 +79,7 @@ async def run_exec_server(
     Raises: SettingsError if its address, certificate, token or state folder cannot be used.
     """
     section = config.server
-    times = None if section.state is None else StateFile(Path(section.state) / TIMES_FILE)
+    times = None if section.state is None else StateFile(path_of(section.state) / TIMES_FILE)
     load = Load((times.load(dict[str, Any]) if times is not None else None) or {})
     instance_id = new_holder(host=socket.gethostname()[:60], pid=os.getpid())
     broker = Broker(rules_of(config, instance_id), load)
@@ -88,8 +88,8 @@ async def run_exec_server(
     def commands(ended: Any, moved: Any) -> Commands:
         runner = Commands(
             config.services, ended=ended, moved=moved,
-            scratch=None if section.scratch is None else Path(section.scratch),
-            state=None if section.state is None else Path(section.state),
+            scratch=None if section.scratch is None else path_of(section.scratch),
+            state=None if section.state is None else path_of(section.state),
             pipe_hosts=_pipe_hosts(config),
         )  # fmt: skip
         runner.open()
