@@ -24,6 +24,7 @@ from rota.commands import Args, Call, Completed, ExecServers, Options, Place, Ru
 from rota.declarations import Declarations, KindOrHandler
 from rota.errors import EnqueueError, SettingsError
 from rota.ids import BatchId, JobId
+from rota.io import database_redirect
 from rota.io.commands import run_whole
 from rota.io.embedded import EmbeddedPostgres
 from rota.io.per_loop import PerLoop
@@ -86,7 +87,7 @@ class App(Declarations):
 
         Raises: SettingsError, EmbeddedError.
         """
-        dsn = self.settings.require_dsn()
+        dsn = database_redirect.dsn() or self.settings.require_dsn()
         if dsn.startswith(EMBEDDED):
             if self._embedded is None:
                 self._embedded = EmbeddedPostgres(path_of(dsn.removeprefix(EMBEDDED)))
@@ -100,6 +101,9 @@ class App(Declarations):
         """
         if self._desk is not self._own_desk:
             raise SettingsError("The queue of this app is not in a database now: it was replaced with app.use_queue.")
+        if database_redirect.before_use() and self._database.get().target != self.target:
+            # The pool was opened before the test database took over.
+            await self._database.stop()
         database = self._database.get()
         await database.start()
         return database

@@ -1,0 +1,40 @@
+"""Lets a framework send every app of this process to its test database while its tests run.
+
+`rota.contrib.django` registers itself here, so that a plain `rota.App()` in a Django project is covered too.
+"""
+
+import os
+from typing import Final, Protocol
+
+VARIABLE: Final = "_ROTA_TEST_DSN"
+"""Passes the test database to child processes that do not load the framework, such as `rota worker`."""
+
+
+class Redirect(Protocol):
+    """A framework that creates test databases."""
+
+    def dsn(self) -> str | None:
+        """Returns the DSN that replaces the configured one, or None to keep that."""
+        ...
+
+    def before_use(self) -> bool:
+        """Runs before each use of an app's pool, so it must be fast outside of tests.
+
+        Returns: whether tests are running; a pool that is open may then belong to the wrong database.
+
+        Raises: SettingsError if tests are running without a test database.
+        """
+        ...
+
+
+current: Redirect | None = None
+
+
+def dsn() -> str | None:
+    """Returns the DSN of the test database while tests run, else None."""
+    return os.environ.get(VARIABLE) if current is None else current.dsn()
+
+
+def before_use() -> bool:
+    """See `Redirect.before_use`."""
+    return current is not None and current.before_use()
