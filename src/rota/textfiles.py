@@ -1,0 +1,103 @@
+"""Reads the text files that people edit, with the same result however an editor saved them."""
+
+import codecs
+import os
+import re
+import tomllib
+from typing import Any, Final
+
+FILE_BYTES_MAX: Final = 16 * 1024**2
+TOML_DEPTH_MAX: Final = 32
+
+# The mark of UTF-32 LE begins with that of UTF-16 LE, so it comes first.
+_MARKS: Final = (
+    (codecs.BOM_UTF32_LE, "utf-32"),
+    (codecs.BOM_UTF32_BE, "utf-32"),
+    (codecs.BOM_UTF16_LE, "utf-16"),
+    (codecs.BOM_UTF16_BE, "utf-16"),
+)
+_TOML_STRING_OR_COMMENT: Final = re.compile(
+    r'"""(?:[^\\]|\\.)*?(?:"{3,5}|\\?\Z)'
+    r"|'''.*?(?:'{3,5}|\Z)"
+    r'|"(?:[^"\\\n]|\\[^\n])*+"?'
+    r"|'[^'\n]*+'?|#[^\n]*+",
+    re.DOTALL,
+)
+
+
+class TextFileError(ValueError):
+    """A file cannot be read. The message is a clause that follows the file's name: `exec.toml cannot be read: …`."""
+
+
+def read_text(path: str | os.PathLike[str], *, bytes_max: int = FILE_BYTES_MAX, errors: str = "strict") -> str:
+    """Returns the content of a file or a pipe, decoded by `decode`.
+
+    Raises: TextFileError; its `__cause__` is the OSError, if there was one.
+    """
+    try:
+        with open(path, "rb") as file:
+            data = file.read(bytes_max + 1)
+    except OSError as error:
+        raise TextFileError(error.strerror or str(error)) from error
+    except ValueError:
+        raise TextFileError("its name contains a NUL character") from None
+    if len(data) > bytes_max:
+        limit = f"{bytes_max // 1024**2} MiB" if bytes_max % 1024**2 == 0 else f"{bytes_max:,} bytes"
+        raise TextFileError(f"it is larger than the limit of {limit}")
+    return decode(data, errors=errors)
+
+
+def decode(data: bytes, *, errors: str = "strict") -> str:
+    """Decodes UTF-8, UTF-16 or UTF-32. The result has no byte order mark, and its lines end with `\\n`.
+
+    Args:
+        data: the content of a file.
+        errors: as for `bytes.decode`; `replace` suits a format in which only ASCII counts.
+
+    Raises: TextFileError for any other encoding, because a guess could change a password or a path.
+    """
+    encoding = _encoding_of(data)
+    try:
+        text = data.decode(encoding, errors)
+    except UnicodeDecodeError as error:
+        line = data[: error.start].decode(encoding, "replace").count("\n") + 1
+        raise TextFileError(f"line {line} is not valid {encoding[:6].strip('-').upper()}; save it as UTF-8") from None
+    # Files that were joined with `cat` have a mark at the start of each part.
+    return re.sub(r"(?m)^\ufeff+", "", re.sub(r"\r+\n|\r", "\n", text))
+
+
+def parse_toml(text: str) -> dict[str, Any]:
+    """Parses TOML that is nested at most `TOML_DEPTH_MAX` deep.
+
+    Raises: TextFileError.
+    """
+    if _too_deep(text):
+        raise TextFileError(f"it is nested deeper than the limit of {TOML_DEPTH_MAX} levels")
+    try:
+        return tomllib.loads(text)
+    except tomllib.TOMLDecodeError as error:
+        message = str(error)
+        raise TextFileError(message if len(message) <= 160 else f"{message[:100]}…{message[-40:]}") from None
+    except ValueError:
+        raise TextFileError("a number has more than the limit of 4,300 digits") from None
+
+
+def _encoding_of(data: bytes) -> str:
+    for mark, encoding in _MARKS:
+        if data.startswith(mark):
+            return encoding
+    # Without a mark, UTF-16 shows by its first character, which is ASCII in every format that Rota reads.
+    if len(data) >= 2 and (data[0] == 0) != (data[1] == 0):
+        return "utf-16-be" if data[0] == 0 else "utf-16-le"
+    return "utf-8"
+
+
+def _too_deep(text: str) -> bool:
+    """Checked before parsing: tomllib recurses into brackets, and needs quadratic memory for a long dotted key."""
+    depth = dots = 0
+    for sign in re.findall(r"[\[\]{}.,=\n]", _TOML_STRING_OR_COMMENT.sub("", text)):
+        depth += (sign in "[{") - (sign in "]}")
+        dots = dots + 1 if sign == "." else 0
+        if depth > TOML_DEPTH_MAX or dots >= TOML_DEPTH_MAX:
+            return True
+    return False
