@@ -5,18 +5,23 @@ checked here, once, and an unknown or bad setting stops the start by its name an
 reads the environment.
 """
 
+import contextlib
 import difflib
+import functools
 import hashlib
 import os
 import re
-import tomllib
+import stat
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any, Final, Literal
-from urllib.parse import unquote, urlsplit
 
+from rota import dsn as dsns
 from rota.errors import SettingsError
+from rota.service_links import is_service_link
+from rota.textfiles import TextFileError, parse_toml, read_text
+from rota.units import DAY_S, MIB, parse_duration, parse_size
 
 PREFIX: Final = "ROTA_"
 LIMIT_PREFIX: Final = "ROTA_LIMIT_"
@@ -26,6 +31,12 @@ DEV_PREFIX: Final = "ROTA_DEV_"
 """For working on Rota itself (the ./dev door and its tests); never a setting of a service."""
 FILE_VARIABLE: Final = "ROTA_CONFIG"
 FILE_NAME: Final = "rota.toml"
+URL_VARIABLE: Final = "DATABASE_URL"
+DATABASE_VARIABLES: Final = ("PGHOST", "PGHOSTADDR", "PGPORT", "PGDATABASE", "PGUSER", "PGSERVICE")
+"""If one of these is set, the PG* variables name a database."""
+NEVER_BLANK: Final = frozenset({"exec_token", "metrics_token"})
+"""A blank variable counts as unset, except for these: a secret that failed to load must not turn authentication off."""
+SHOWN_LENGTH_MAX: Final = 80
 
 
 Limits = dict[str, dict[str, int]]
@@ -37,7 +48,7 @@ class Settings:
     """What a service can set. The name in rota.toml is the field's; in the environment it is ROTA_ and upper case.
 
     Attributes:
-        dsn: the database, `postgresql://…`, or `embedded:FOLDER` for a PostgreSQL run from that folder.
+        dsn: the database: a URL, `host=… dbname=…`, or `embedded:FOLDER` for a PostgreSQL run from that folder.
         schema: where Rota's tables live.
         pooler: `transaction` behind pgbouncer in transaction mode.
         job_pool_size: database connections of one worker process for claims, completions and polls, 2 to 100.
@@ -55,7 +66,7 @@ class Settings:
         keep_days: how long ended jobs stay, 0.001 to 3,650 days.
         keep_failed_days: the same for failed jobs, which never go before the others.
         log_format: `text`, `json`, or `auto` (text on a terminal).
-        log_level: debug, info, warning or error.
+        log_level: debug, info, warning, error or critical.
         metrics_port: where the parent of worker processes answers scrapes of /metrics; unset: nowhere.
         metrics_host: the address for it; one beyond this machine needs a token.
         metrics_token: what a scraper shows as `Authorization: Bearer …`.
@@ -103,9 +114,11 @@ class Settings:
         runner_output_mib: the largest object that it publishes.
         runner_memory_mib: what one ffmpeg may take; else its part of three quarters of what there is.
         runner_fontset: the version of the fonts that it has for overlays.
+        fallback_dsn: not a setting: what DATABASE_URL or the PG* variables name. Only `require_dsn` uses it, so
+            `rota dev` and Django, which have a database of their own when `dsn` is unset, are not redirected by it.
     """
 
-    dsn: str | None = None
+    dsn: str | None = field(default=None, repr=False)
     schema: str = "rota"
     pooler: Literal["none", "transaction"] = "none"
     job_pool_size: int = 6
@@ -125,14 +138,14 @@ class Settings:
     keep_days: float = 7.0
     keep_failed_days: float = 7.0
     log_format: Literal["auto", "text", "json"] = "auto"
-    log_level: Literal["debug", "info", "warning", "error"] = "info"
+    log_level: Literal["debug", "info", "warning", "error", "critical"] = "info"
     metrics_port: int | None = None
     metrics_host: str = "127.0.0.1"
-    metrics_token: str | None = None
+    metrics_token: str | None = field(default=None, repr=False)
     metrics_prefix: str = "rota"
     ffmpeg: str | None = None
     exec_addresses: str | None = None
-    exec_token: str | None = None
+    exec_token: str | None = field(default=None, repr=False)
     exec_ca: str | None = None
     exec_wait_s: float = 120.0
     pipe_host: str | None = None
@@ -145,15 +158,15 @@ class Settings:
     objects_endpoint: str | None = None
     objects_region: str = "us-east-1"
     objects_key_id: str | None = None
-    objects_secret: str | None = None
+    objects_secret: str | None = field(default=None, repr=False)
     gateway_host: str = "127.0.0.1"
     gateway_port: int = 8760
     gateway_names: str | None = None
     gateway_address: str | None = None
     gateway_cert: str | None = None
     gateway_cert_key: str | None = None
-    gateway_token: str | None = None
-    gateway_key: str | None = None
+    gateway_token: str | None = field(default=None, repr=False)
+    gateway_key: str | None = field(default=None, repr=False)
     gateway_org_slots: int | None = None
     gateway_buffer_slots: int = 0
     gateway_min_agent: str | None = None
@@ -162,7 +175,7 @@ class Settings:
     runner_gateway: str | None = None
     runner_tls: Literal["required", "development"] = "required"
     runner_ca: str | None = None
-    runner_credential: str | None = None
+    runner_credential: str | None = field(default=None, repr=False)
     runner_name: str | None = None
     runner_state: str | None = None
     runner_scratch: str | None = None
@@ -172,24 +185,39 @@ class Settings:
     runner_output_mib: int = 4096
     runner_memory_mib: int | None = None
     runner_fontset: str = "0"
+    fallback_dsn: str | None = field(default=None, repr=False)
+
+    def __post_init__(self) -> None:
+        # Code that builds its own Settings often reads a secret from a file, with the newline at its end.
+        for name in SECRET:
+            if isinstance(value := getattr(self, name), str):
+                object.__setattr__(self, name, _stripped(value))
 
     def require_dsn(self) -> str:
-        """The database's address.
+        """The database's address: `dsn`, else DATABASE_URL, else the one that the PG* variables describe.
 
         Raises: SettingsError if none is set.
         """
-        if not self.dsn:
-            raise SettingsError(
-                "No database is set. Set ROTA_DSN=postgresql://user@host/database "
-                "(or embedded:./rota-data for a PostgreSQL of its own), or put dsn into rota.toml."
-            )
-        return self.dsn
+        if self.dsn:
+            return self.dsn
+        if self.fallback_dsn and dsns.is_for_postgres(self.fallback_dsn):
+            return self.fallback_dsn
+        other = "is not a PostgreSQL URL" if self.fallback_dsn else "and the PG* variables work too"
+        raise SettingsError(
+            "No database is set. Set ROTA_DSN=postgresql://user@host/database "
+            f"(or embedded:./rota-data for a PostgreSQL of its own), or put dsn into rota.toml. {URL_VARIABLE} {other}."
+        )
+
+
+def _stripped(text: str) -> str:
+    """Removes surrounding whitespace, and the byte order mark of a file that the value was copied from."""
+    return text.strip().removeprefix("\ufeff").strip()
 
 
 def _text(value: Any) -> str:
-    if not isinstance(value, str) or not value.strip():
+    if not isinstance(value, str) or not _stripped(value):
         raise ValueError("give text")
-    return value
+    return _stripped(value)
 
 
 def token(value: Any) -> str:
@@ -213,7 +241,9 @@ def _schema(value: Any) -> str:
     return value
 
 
-def _whole(low: int, high: int) -> Callable[[Any], int]:
+def whole(low: int, high: int) -> Callable[[Any], int]:
+    """Returns a check that takes a whole number, also as text."""
+
     def check(value: Any) -> int:
         if isinstance(value, str) and re.fullmatch(r"[+-]?\d{1,12}", value.strip()):
             value = int(value)
@@ -224,25 +254,50 @@ def _whole(low: int, high: int) -> Callable[[Any], int]:
     return check
 
 
-def _number(low: float, high: float) -> Callable[[Any], float]:
+def _number(
+    low: float, high: float, *, parse: Callable[[str], float] = float, what: str = "a number", example: str = ""
+) -> Callable[[Any], float]:
     def check(value: Any) -> float:
         if isinstance(value, str):
             try:
-                value = float(value)
+                value = parse(value)
             except ValueError:
                 value = None
         if isinstance(value, bool) or not isinstance(value, int | float) or not low <= value <= high:
-            raise ValueError(f"give a number from {low:g} to {high:,g}")
+            raise ValueError(f"give {what} from {low:g} to {high:,.0f}{example}")
         return float(value)
 
     return check
 
 
-def _one_of(*words: str) -> Callable[[Any], str]:
+def seconds(low: float, high: float) -> Callable[[Any], float]:
+    """Returns a check that takes seconds, or a duration with a unit."""
+    return _number(low, high, parse=parse_duration, what="seconds", example=", or a duration such as 30s or 5m")
+
+
+def _days(low: float, high: float) -> Callable[[Any], float]:
+    parse = functools.partial(parse_duration, unit_s=DAY_S)
+    return _number(low, high, parse=parse, what="days", example=", or a duration such as 36h or 7d")
+
+
+def _mebibytes(low: int, high: int) -> Callable[[Any], int]:
+    def check(value: Any) -> int:
+        try:
+            return whole(low, high)(parse_size(value, unit_bytes=MIB) if isinstance(value, str) else value)
+        except ValueError:
+            raise ValueError(
+                f"give a whole number of MiB from {low} to {high:,}, or a size such as 512Mi or 2GB"
+            ) from None
+
+    return check
+
+
+def _one_of(*words: str, **aliases: str) -> Callable[[Any], str]:
     def check(value: Any) -> str:
-        if value not in words:
+        word = value.lower() if isinstance(value, str) else ""
+        if word not in words and word not in aliases:
             raise ValueError(f"give {', '.join(words[:-1])} or {words[-1]}")
-        return str(value)
+        return aliases.get(word, word)
 
     return check
 
@@ -260,29 +315,29 @@ def _names(value: Any) -> tuple[str, ...]:
     raise ValueError("give a name, or a list of names")
 
 
-LIMIT_CHECK: Final = _whole(0, 100_000)
-LIMIT_CHECKS: Final = {"limits": LIMIT_CHECK, "fleet_limits": _whole(1, 100_000)}
+LIMIT_CHECK: Final = whole(0, 100_000)
+LIMIT_CHECKS: Final = {"limits": LIMIT_CHECK, "fleet_limits": whole(1, 100_000)}
 
 CHECKS: Final[Mapping[str, Callable[[Any], Any]]] = {
     "dsn": _text,
     "schema": _schema,
     "pooler": _one_of("none", "transaction"),
-    "job_pool_size": _whole(2, 100),
-    "pool_size": _whole(1, 100),
-    "lease_s": _number(1, 86_400),
-    "heartbeat_s": _number(0.1, 43_200),
-    "max_tries": _whole(1, 1000),
+    "job_pool_size": whole(2, 100),
+    "pool_size": whole(1, 100),
+    "lease_s": seconds(1, 86_400),
+    "heartbeat_s": seconds(0.1, 43_200),
+    "max_tries": whole(1, 1000),
     "limit": LIMIT_CHECK,
     "role": _names,
-    "poll_s": _number(0.05, 60),
-    "stop_grace_s": _number(0, 3600),
-    "cancel_grace_s": _number(0, 3600),
-    "start_s": _number(1, 3600),
-    "keep_days": _number(0.001, 3650),
-    "keep_failed_days": _number(0.001, 3650),
+    "poll_s": seconds(0.05, 60),
+    "stop_grace_s": seconds(0, 3600),
+    "cancel_grace_s": seconds(0, 3600),
+    "start_s": seconds(1, 3600),
+    "keep_days": _days(0.001, 3650),
+    "keep_failed_days": _days(0.001, 3650),
     "log_format": _one_of("auto", "text", "json"),
-    "log_level": _one_of("debug", "info", "warning", "error"),
-    "metrics_port": _whole(0, 65_535),
+    "log_level": _one_of("debug", "info", "warning", "error", warn="warning", critical="critical", fatal="critical"),
+    "metrics_port": whole(0, 65_535),
     "metrics_host": _text,
     "metrics_token": token,
     "metrics_prefix": _metric_name,
@@ -290,12 +345,12 @@ CHECKS: Final[Mapping[str, Callable[[Any], Any]]] = {
     "exec_addresses": _texts,
     "exec_token": token,
     "exec_ca": _text,
-    "exec_wait_s": _number(0.1, 86_400),
+    "exec_wait_s": seconds(0.1, 86_400),
     "pipe_host": _text,
-    "pipe_port": _whole(0, 65_535),
+    "pipe_port": whole(0, 65_535),
     "gateway_url": _text,
     "gateway_ca": _text,
-    "gateway_wait_s": _number(0.1, 86_400),
+    "gateway_wait_s": seconds(0.1, 86_400),
     "objects": _text,
     "objects_url": _text,
     "objects_endpoint": _text,
@@ -303,18 +358,18 @@ CHECKS: Final[Mapping[str, Callable[[Any], Any]]] = {
     "objects_key_id": _text,
     "objects_secret": _text,
     "gateway_host": _text,
-    "gateway_port": _whole(0, 65_535),
+    "gateway_port": whole(0, 65_535),
     "gateway_names": _texts,
     "gateway_address": _text,
     "gateway_cert": _text,
     "gateway_cert_key": _text,
     "gateway_token": token,
     "gateway_key": _text,
-    "gateway_org_slots": _whole(1, 100_000),
-    "gateway_buffer_slots": _whole(0, 100_000),
+    "gateway_org_slots": whole(1, 100_000),
+    "gateway_buffer_slots": whole(0, 100_000),
     "gateway_min_agent": _text,
     "gateway_hellos_per_s": _number(1, 100_000),
-    "gateway_audit_days": _number(1, 36_500),
+    "gateway_audit_days": _days(1, 36_500),
     "runner_gateway": _text,
     "runner_tls": _one_of("required", "development"),
     "runner_ca": _text,
@@ -322,11 +377,11 @@ CHECKS: Final[Mapping[str, Callable[[Any], Any]]] = {
     "runner_name": _text,
     "runner_state": _text,
     "runner_scratch": _text,
-    "runner_slots": _whole(1, 64),
-    "runner_quota_mib": _whole(1, 1_000_000_000),
-    "runner_floor_mib": _whole(0, 1_000_000_000),
-    "runner_output_mib": _whole(1, 1_000_000),
-    "runner_memory_mib": _whole(64, 100_000_000),
+    "runner_slots": whole(1, 64),
+    "runner_quota_mib": _mebibytes(1, 1_000_000_000),
+    "runner_floor_mib": _mebibytes(0, 1_000_000_000),
+    "runner_output_mib": _mebibytes(1, 1_000_000),
+    "runner_memory_mib": _mebibytes(64, 100_000_000),
     "runner_fontset": _text,
 }
 
@@ -344,9 +399,29 @@ def secrets_of(settings: Settings) -> set[str]:
         value = getattr(settings, name)
         if value:
             found |= {value, *(part.strip() for part in value.split(","))}
-    if settings.dsn and (password := urlsplit(settings.dsn).password):
-        found |= {password, unquote(password)}
-    return found
+    if settings.fallback_dsn and settings.fallback_dsn != dsns.ONLY_VARIABLES:
+        found.add(settings.fallback_dsn)
+    return found | dsns.secrets_in(settings.dsn or settings.fallback_dsn or "")
+
+
+def postgres_variables() -> dict[str, str]:
+    """The PG* variables of this process, which supply the parameters that a DSN leaves out."""
+    return {name: value for name, value in os.environ.items() if name.startswith("PG")}
+
+
+def dsn_source(dsn: str) -> str:
+    """Names the variable that a DSN came from, for messages."""
+    if dsn != _stripped(os.environ.get(f"{PREFIX}DSN", "")) and dsn == _fallback_dsn(os.environ):
+        return "the PG* variables" if dsn == dsns.ONLY_VARIABLES else URL_VARIABLE
+    return f"{PREFIX}DSN"
+
+
+def _fallback_dsn(environ: Mapping[str, str]) -> str | None:
+    """A DATABASE_URL of another database system is kept, if there is nothing else, for `require_dsn` to explain."""
+    url = _stripped(environ.get(URL_VARIABLE, ""))
+    if not dsns.is_for_postgres(url) and any(environ.get(name, "").strip() for name in DATABASE_VARIABLES):
+        return dsns.ONLY_VARIABLES
+    return url or None
 
 
 def load(
@@ -370,7 +445,7 @@ def load(
     found: dict[str, tuple[Any, str]] = {}
     limits: Limits = {table: {} for table in LIMIT_TABLES}
     roles: dict[str, tuple[str, ...]] = {}
-    _read_file(_file(environ, folder or Path.cwd()), found, limits, roles)
+    _read_file(_file(environ, folder), found, limits, roles)
     _read_environment(environ, found, limits)
     for name, value in (flags or {}).items():
         if value is not None:
@@ -379,10 +454,16 @@ def load(
     checked: dict[str, Any] = {}
     for name, (value, source) in found.items():
         try:
-            checked[name] = CHECKS[name](value)
+            checked[name] = CHECKS[name](_stripped(value) if isinstance(value, str) else value)
         except ValueError as error:
             raise SettingsError(f"{source} = {_shown(name, value)} is no good: {error}.") from None
-    settings = Settings(**checked, limits=limits["limits"], fleet_limits=limits["fleet_limits"], roles=roles)
+    settings = Settings(
+        **checked,
+        limits=limits["limits"],
+        fleet_limits=limits["fleet_limits"],
+        roles=roles,
+        fallback_dsn=_fallback_dsn(environ),
+    )
     if settings.heartbeat_s > settings.lease_s / 2:
         source = found.get("heartbeat_s", found.get("lease_s", ("", "lease_s")))[1]
         raise SettingsError(
@@ -395,7 +476,7 @@ def load(
 OWN: Final = frozenset(
     {
         "dsn", "role", "log_format", "log_level", "pool_size", "job_pool_size", "ffmpeg", "start_s", "metrics_port",
-        "metrics_host", "metrics_token", "metrics_prefix",
+        "metrics_host", "metrics_token", "metrics_prefix", "fallback_dsn",
         *(entry.name for entry in fields(Settings) if entry.name.startswith(("runner_", "gateway_"))),
     }
 )  # fmt: skip
@@ -444,15 +525,33 @@ def unknown_limits(settings: Settings, kinds: list[str]) -> list[str]:
     return found
 
 
-def _file(environ: Mapping[str, str], folder: Path) -> Path | None:
-    named = environ.get(FILE_VARIABLE)
-    if named:
-        path = Path(named)
-        if not path.is_file():
-            raise SettingsError(f"{FILE_VARIABLE} names {named}, and there is no such file.")
+def _file(environ: Mapping[str, str], folder: Path | None) -> Path | None:
+    if named := environ.get(FILE_VARIABLE, "").strip():
+        path = path_of(named)
+        # A file that exists but is inaccessible is reported when it is read.
+        with contextlib.suppress(PermissionError):
+            if not stat.S_ISREG(_mode_of(path)):
+                raise SettingsError(f"{FILE_VARIABLE} names {named}, and there is no such file.")
         return path
-    path = folder / FILE_NAME
-    return path if path.is_file() else None
+    # The working folder may be inaccessible, as after `sudo -u`, or deleted.
+    with contextlib.suppress(OSError):
+        path = (folder or Path.cwd()) / FILE_NAME
+        if path.is_file():
+            return path
+    return None
+
+
+def _mode_of(path: Path) -> int:
+    """Returns 0 for a path that does not exist.
+
+    Raises: PermissionError.
+    """
+    try:
+        return path.stat().st_mode
+    except PermissionError:
+        raise
+    except OSError:
+        return 0
 
 
 def _read_file(
@@ -461,8 +560,8 @@ def _read_file(
     if path is None:
         return
     try:
-        content = tomllib.loads(path.read_text(encoding="utf-8-sig"))
-    except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError) as error:
+        content = parse_toml(read_text(path))
+    except TextFileError as error:
         raise SettingsError(f"{path} cannot be read: {error}.") from None
     for name, value in content.items():
         if name in LIMIT_TABLES and isinstance(value, dict):
@@ -473,13 +572,15 @@ def _read_file(
                 try:
                     roles[role] = _names(kinds)
                 except ValueError as error:
-                    raise SettingsError(f"{path}: roles.{role} = {kinds!r} is no good: {error} (of kinds).") from None
+                    raise SettingsError(
+                        f"{path}: roles.{role} = {_shown(name, kinds)} is no good: {error} (of kinds)."
+                    ) from None
         elif name in CHECKS:
             found[name] = (value, f"{path}: {name}")
         elif name in LIMIT_TABLES or name == "roles":
-            raise SettingsError(f"{path}: {name} = {value!r} is no good: give a table, [{name}].")
+            raise SettingsError(f"{path}: {name} = {_shown(name, value)} is no good: give a table, [{name}].")
         else:
-            raise SettingsError(f"{path}: {name} is no setting of Rota. {_nearest(name)}")
+            raise SettingsError(f"{path}: {shortened(name)} is no setting of Rota. {_nearest(name)}")
 
 
 def _read_environment(environ: Mapping[str, str], found: dict[str, tuple[Any, str]], limits: Limits) -> None:
@@ -487,9 +588,16 @@ def _read_environment(environ: Mapping[str, str], found: dict[str, tuple[Any, st
         if not variable.startswith(PREFIX) or variable == FILE_VARIABLE or variable.startswith(DEV_PREFIX):
             continue
         name = variable.removeprefix(PREFIX).lower()
+        table = next((table for table, prefix in LIMIT_TABLES.items() if variable.startswith(prefix)), None)
+        if is_service_link(variable, environ, could_be_setting=name in CHECKS or table is not None):
+            continue
+        if not _stripped(value):
+            if name in NEVER_BLANK:
+                raise SettingsError(f"{variable} is empty. Set it to the token, or unset it to run without one.")
+            continue
         if name in CHECKS:
             found[name] = (value, variable)
-        elif table := next((table for table, prefix in LIMIT_TABLES.items() if variable.startswith(prefix)), None):
+        elif table:
             limits[table][variable] = _limit(value, variable, table=table)
         else:
             raise SettingsError(f"{variable} is no setting of Rota. {_nearest(name, prefix=PREFIX)}")
@@ -499,7 +607,7 @@ def _limit(value: Any, source: str, *, table: str) -> int:
     try:
         return LIMIT_CHECKS[table](value)
     except ValueError as error:
-        raise SettingsError(f"{source} = {value!r} is no good: {error}.") from None
+        raise SettingsError(f"{source} = {_shown(table, value)} is no good: {error}.") from None
 
 
 def _nearest(name: str, *, prefix: str = "") -> str:
@@ -509,7 +617,19 @@ def _nearest(name: str, *, prefix: str = "") -> str:
 
 
 def _shown(name: str, value: Any) -> str:
-    return "(hidden)" if name in SECRET else repr(value)
+    if name in SECRET:
+        return "(hidden)"
+    try:
+        return shortened(repr(value))
+    except ValueError:
+        return "(a number with thousands of digits)"
 
 
-assert {entry.name for entry in fields(Settings)} == {*CHECKS, *LIMIT_TABLES, "roles"}, "each setting has its check"
+def shortened(text: str) -> str:
+    """Cuts a name or a value to a length that suits a message."""
+    return text if len(text) <= SHOWN_LENGTH_MAX else text[: SHOWN_LENGTH_MAX - 1] + "…"
+
+
+assert {entry.name for entry in fields(Settings)} == {*CHECKS, *LIMIT_TABLES, "roles", "fallback_dsn"}, (
+    "each setting has its check"
+)

@@ -32,6 +32,14 @@ class TextFileError(ValueError):
 def read_text(path: str | os.PathLike[str], *, bytes_max: int = FILE_BYTES_MAX, errors: str = "strict") -> str:
     """Returns the content of a file or a pipe, decoded by `decode`.
 
+    Raises: as `read_bytes` and `decode`.
+    """
+    return decode(read_bytes(path, bytes_max=bytes_max), errors=errors)
+
+
+def read_bytes(path: str | os.PathLike[str], *, bytes_max: int = FILE_BYTES_MAX) -> bytes:
+    """Returns the content of a file or a pipe.
+
     Raises: TextFileError; its `__cause__` is the OSError, if there was one.
     """
     try:
@@ -44,7 +52,7 @@ def read_text(path: str | os.PathLike[str], *, bytes_max: int = FILE_BYTES_MAX, 
     if len(data) > bytes_max:
         limit = f"{bytes_max // 1024**2} MiB" if bytes_max % 1024**2 == 0 else f"{bytes_max:,} bytes"
         raise TextFileError(f"it is larger than the limit of {limit}")
-    return decode(data, errors=errors)
+    return data
 
 
 def decode(data: bytes, *, errors: str = "strict") -> str:

@@ -95,15 +95,15 @@ WRONG: dict[str, list[Any]] = {
     "cancel_grace_s": [-1, 3601],
     "keep_days": [0, 3651],
     "keep_failed_days": [0, 3651],
-    "log_format": ["yaml", "JSON"],
-    "log_level": ["trace", "INFO", 10],
+    "log_format": ["yaml"],
+    "log_level": ["trace", 10],
     "metrics_port": [-1, 65_536, "http"],
     "metrics_host": ["", 0],
     "metrics_token": ["", " ", "\u2713"],
     "metrics_prefix": ["", "my-rota", "1st", "p" * 42],
     "ffmpeg": ["", 1],
     "exec_addresses": ["", 1, [1]],
-    "exec_token": ["", 1, "p\u00e4ss", " a"],
+    "exec_token": ["", 1, "p\u00e4ss"],
     "exec_ca": ["", 1],
     "exec_wait_s": [0, 86_401, "long"],
     "pipe_host": ["", 1],
@@ -138,16 +138,16 @@ WRONG: dict[str, list[Any]] = {
     "runner_state": ["", 1],
     "runner_scratch": ["", 1],
     "runner_slots": [0, 65, "all"],
-    "runner_quota_mib": [0, -1, "1G"],
+    "runner_quota_mib": [0, -1, "1X"],
     "runner_floor_mib": [-1, "low"],
     "runner_output_mib": [0, 1_000_001],
-    "runner_memory_mib": [63, "1G"],
+    "runner_memory_mib": [63, "1Mi"],
     "runner_fontset": ["", 1],
 }
 
 
 def test_each_setting_has_wrong_values_here() -> None:
-    assert {*WRONG, *LIMIT_TABLES, "roles"} == set(Settings.__dataclass_fields__)
+    assert {*WRONG, *LIMIT_TABLES, "roles", "fallback_dsn"} == set(Settings.__dataclass_fields__)
 
 
 @pytest.mark.parametrize(("name", "value"), [(name, value) for name, values in WRONG.items() for value in values])
@@ -167,7 +167,8 @@ def test_a_bad_value_names_itself_and_its_source(tmp_path: Path, name: str, valu
     assert said.startswith(f"{flag} = {shown} is no good: give ")
     if isinstance(value, str):
         variable = f"ROTA_{name.upper()}"
-        assert refusal(tmp_path, **{variable: value}).startswith(f"{variable} = {shown} is no good: give ")
+        if value.strip():
+            assert refusal(tmp_path, **{variable: value}).startswith(f"{variable} = {shown} is no good: give ")
         quoted = value.replace('"', '\\"')
         toml = refusal(tmp_path, toml=f'{name} = "{quoted}"')
         assert toml.startswith(f"{tmp_path / 'rota.toml'}: {name} = {shown} is no good: give ")

@@ -15,13 +15,18 @@ import contextlib
 import functools
 import importlib.resources
 import re
+import ssl
 from collections.abc import AsyncIterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final, Literal
 
 import asyncpg
 
+from rota import dsn as dsns
 from rota.errors import DatabaseAway, DatabaseError, RotaError, SchemaError, SettingsError
+from rota.io.postgres_hosts import connect_to_any, declined_tls, total_timeout_s
+from rota.io.postgres_parameters import defaults_for, resolve
+from rota.settings import dsn_source
 
 STATEMENT_TIMEOUT_MS: Final = 30_000
 """Each of Rota's statements takes milliseconds; one that takes so long holds up what should know that it failed."""
@@ -118,28 +123,20 @@ def channel(schema: str) -> str:
     return f"{schema}_wake"
 
 
-_PLACE: Final = re.compile(r"(?P<hosts>(,?(\[[^\]/@]*\]|[^\[\]:/,@]*)(:\d{1,5})?)*)(?P<path>/[^@]*)?")
-"""Hosts with ports, and a path."""
-
-
 def show_dsn(dsn: str) -> str:
     """A DSN without its user, its password and its query, fit for logs and messages; also one that is badly written."""
-    scheme, _, rest = dsn.partition("://")
-    if scheme not in ("postgresql", "postgres"):
-        return "an address that is not postgresql://…"
-    # A password that was not percent-encoded may hold / and ?, so all before the last @ may belong to it.
-    before_query = rest.partition("?")[0]
-    place = _PLACE.fullmatch(before_query) or _PLACE.fullmatch(rest.rpartition("@")[2].partition("?")[0])
-    if place is None:
-        return "postgresql://…"
-    return f"postgresql://{place['hosts'] or 'local socket'}{place['path'] or ''}"
+    try:
+        defaults = defaults_for(dsns.parse(dsn))
+    except dsns.DsnError:
+        defaults = {}
+    return dsns.show(dsn, defaults)
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
     """Which database, and how to speak to it."""
 
-    dsn: str
+    dsn: str = field(repr=False)
     schema: str = "rota"
     pooler: Pooler = "none"
     application: str = "rota"
@@ -149,6 +146,11 @@ class Target:
         """The address as logs and messages may have it."""
         return show_dsn(self.dsn)
 
+    @property
+    def source(self) -> str:
+        """The variable that a message asks the user to check."""
+        return dsn_source(self.dsn)
+
 
 async def connect(target: Target) -> Connection:
     """Opens one connection with its limits.
@@ -156,17 +158,39 @@ async def connect(target: Target) -> Connection:
     Raises: DatabaseAway if the database does not answer; DatabaseError or SettingsError if it refuses for good.
     """
     try:
-        conn = await asyncpg.connect(target.dsn, timeout=CONNECT_TIMEOUT_S, **_options(target))
+        conn = await _open_connection(target)
         try:
             await _lift_limits(conn, target)
         except BaseException:
             conn.terminate()
             raise
         return conn
-    except ValueError as error:
-        raise _unreadable(error) from None
     except Exception as error:
-        raise translated(error, target) from error
+        raise translated(error, target) from _cause(error)
+
+
+_reached: set[str] = set()
+"""The DSNs with which this process has connected."""
+
+
+async def _open_connection(target: Target, **options: Any) -> Connection:
+    """Opens a connection for `connect` or for a pool, and reports faults of the DSN, its files and TLS as such."""
+    try:
+        parameters = resolve(target.dsn, pooled=target.pooler == "transaction")
+        conn = await connect_to_any(parameters, default_timeout_s=CONNECT_TIMEOUT_S, **_options(target), **options)
+    except (OSError, ValueError, SettingsError) as error:
+        fault = _setup_fault(error, target)
+        if fault is None:
+            raise
+        # What has worked may work again, as while a certificate is replaced: a running worker must keep trying.
+        raise (DatabaseAway(str(fault)) if target.dsn in _reached else fault) from None
+    _reached.add(target.dsn)
+    return conn
+
+
+def _cause(error: Exception) -> BaseException | None:
+    """Rota's own errors pass through `translated` unchanged, and must not become their own cause."""
+    return error.__cause__ if isinstance(error, RotaError) else error
 
 
 _SESSION: Final = {
@@ -210,24 +234,59 @@ def _limits_transactions(conn: Connection) -> bool:
     return bool(conn.get_server_version().major >= TRANSACTION_TIMEOUT_SINCE)
 
 
-def _unreadable(error: ValueError) -> SettingsError:
-    """What is wrong with an address; Python's own words for it could quote a piece of the password."""
-    said = f"{error}" if isinstance(error, asyncpg.exceptions.ClientConfigurationError) else "it cannot be read"
-    return SettingsError(
-        f"The database's address (ROTA_DSN) is no good: {said}. Give postgresql://user:password@host/database, "
-        "with characters such as / ? @ in a password percent-encoded."
-    )
+def _setup_fault(error: Exception, target: Target) -> RotaError | None:
+    """Describes a failure to connect that waiting does not cure; None for any other."""
+    match error:
+        case SettingsError():
+            return error
+        case ssl.SSLCertVerificationError():
+            return DatabaseError(
+                f"The certificate of the database at {target.shown} is not trusted: "
+                f"{error.verify_message.rstrip('.')}. Check the host name and sslrootcert in {target.source}."
+            )
+        case ssl.SSLError() if not isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ssl.SSLSyscallError):
+            return DatabaseError(
+                f"TLS with the database at {target.shown} failed: {error.reason}. "
+                f"Check the ssl parameters in {target.source}."
+            )
+        case OSError() if declined_tls(error):
+            return DatabaseError(
+                f"The database at {target.shown} does not offer TLS, which sslmode requires. "
+                f"Turn on ssl on the server, or change sslmode in {target.source} or PGSSLMODE."
+            )
+        case PermissionError():
+            return DatabaseError(
+                f"This process may not connect to {target.shown}: {error}. "
+                "Check the permissions of the socket and its folder, or the firewall."
+            )
+        case ValueError():
+            # Python's own message could quote a piece of the password.
+            safe = isinstance(error, dsns.DsnError | asyncpg.exceptions.ClientConfigurationError)
+            reason = str(error) if safe else "its host or another value is not valid text"
+            return SettingsError(f"The database's address ({target.source}) is no good: {reason}.")
+        case _:
+            return None
 
 
-def translated(error: Exception, target: Target) -> Exception:
+def translated(error: Exception, target: Target) -> Exception:  # noqa: PLR0912 - one case for each error
     """An error of a connection or a statement in Rota's words; what they do not cover stays as it is."""
     match error:
         case DatabaseError() | SettingsError():
             return error
+        case asyncpg.InvalidAuthorizationSpecificationError() if re.search("pg_hba|certificate|insecure", str(error)):
+            return DatabaseError(
+                f"The database at {target.shown} refuses the connection: {error}. Check {target.source}."
+            )
         case asyncpg.InvalidPasswordError() | asyncpg.InvalidAuthorizationSpecificationError():
-            return DatabaseError(f"The database at {target.shown} refuses this user or password. Check ROTA_DSN.")
+            return DatabaseError(
+                f"The database at {target.shown} refuses this user or password. Check {target.source}."
+            )
+        case asyncpg.TargetServerAttributeNotMatched():
+            return DatabaseAway(f"No server at {target.shown} matches target_session_attrs.")
         case asyncpg.InvalidCatalogNameError():
-            return DatabaseError(f"The database at {target.shown} does not exist. Create it, or correct ROTA_DSN.")
+            return DatabaseError(
+                f"The database at {target.shown} does not exist. Create it, or correct {target.source}."
+            )
         case asyncpg.UndefinedTableError() | asyncpg.UndefinedFunctionError() | asyncpg.InvalidSchemaNameError():
             return SchemaError(
                 f"The schema {target.schema!r} in {target.shown} is missing or incomplete. Run: rota migrate up"
@@ -243,8 +302,12 @@ def translated(error: Exception, target: Target) -> Exception:
             | asyncpg.exceptions.CantChangeRuntimeParamError()
         ) if "parameter" in str(error):
             return SettingsError(
-                f"The database at {target.shown} refuses a parameter of its address (ROTA_DSN): {error}. "
+                f"The database at {target.shown} refuses a parameter of its address ({target.source}): {error}. "
                 "Take it out, or correct it."
+            )
+        case asyncpg.PostgresSyntaxError() if re.search("command-line argument|requires a value", str(error)):
+            return SettingsError(
+                f"The database at {target.shown} refuses the options in {target.source} or PGOPTIONS: {error}."
             )
         case asyncpg.ProtocolViolationError() if "startup parameter" in str(error):
             return SettingsError(
@@ -311,6 +374,7 @@ class Database:
         short statement."""
         self._asking = 0
         """Those who wait for the pool to lend them one."""
+        self._acquire_timeout_s = CONNECT_TIMEOUT_S
 
     async def start(self) -> None:
         """Opens the pool and one connection.
@@ -326,20 +390,19 @@ class Database:
                 return
             try:
                 self._pool = await asyncpg.create_pool(
-                    self.target.dsn,
+                    connect=lambda *_, **options: _open_connection(self.target, **options),
                     min_size=1,
                     max_size=self._size,
-                    timeout=CONNECT_TIMEOUT_S,
                     command_timeout=COMMAND_TIMEOUT_S,
                     # Rota sets no session state, so there is nothing to reset, and a round trip to save.
                     reset=_leave_as_it_is,
                     init=functools.partial(_lift_limits, target=self.target),
-                    **_options(self.target),
                 )
-            except ValueError as error:
-                raise _unreadable(error) from None
+                # The pool's wait includes opening a connection, which may have to try every host.
+                parameters = resolve(self.target.dsn)
+                self._acquire_timeout_s = total_timeout_s(parameters, default_s=CONNECT_TIMEOUT_S)
             except Exception as error:
-                raise translated(error, self.target) from error
+                raise translated(error, self.target) from _cause(error)
 
     async def stop(self) -> None:
         """Closes the pool; connections that do not end in time are cut."""
@@ -412,7 +475,7 @@ class Database:
             await pool.release(conn)
         self._asking += 1
         try:
-            return pool, await pool.acquire(timeout=CONNECT_TIMEOUT_S)
+            return pool, await pool.acquire(timeout=self._acquire_timeout_s)
         except Exception as error:
             raise translated(error, self.target) from error
         finally:

@@ -36,7 +36,7 @@ TARGET = Target("postgresql://app:hunter2@db:5432/shop?sslmode=require", schema=
         ("postgresql://app:hunter2", "postgresql://…"),
         ("postgresql://app:hunter2/shop", "postgresql://…"),
         ("postgresql://app:hunter2@[::1/shop", "postgresql://…"),
-        ("host=db password=hunter2", "an address that is not postgresql://…"),
+        ("host=db password=hunter2", "postgresql://db"),
         ("app:hunter2@db/shop", "an address that is not postgresql://…"),
         ("mysql://app:hunter2@db/shop", "an address that is not postgresql://…"),
         ("", "an address that is not postgresql://…"),
@@ -146,11 +146,11 @@ def test_other_errors_stay_as_they_are(error: Exception) -> None:
     assert translated(error, TARGET) is error
 
 
-# --- addresses that cannot be used: asyncpg finds that out before it connects ---
+# --- addresses that cannot be used are refused before anything connects ---
 
 UNUSABLE = [
-    "host=db password=hunter2", "mysql://app:hunter2@db/shop", "postgresql://app:hun/ter2@db/shop",
-    "postgresql://app:hun?ter2@db/shop", "postgresql://app:hunter2@[::1/shop", "postgresql://app:hunter2@db/shop?sslmode=x",
+    "host=db password=hun ter2", "mysql://app:hunter2@db/shop", "postgresql://app:hun/ter2@db/shop",
+    "postgresql://db/shop?password=hun&ter2", "postgresql://app:hunter2@[::1/shop", "postgresql://app:hunter2@db/shop?sslmode=x",
     "hunter2",
 ]  # fmt: skip
 
