@@ -11,10 +11,12 @@ from rota.cli.options import Json, read_settings
 from rota.cli.worker import on_signals, run
 from rota.errors import SettingsError
 from rota.io import log, terminal
+from rota.io.cpus import cpu_count
 from rota.io.privacy import keep_private
 from rota.slots.config import ExecConfig, read_exec_config
 from rota.slots.io.execserver import run_exec_server, without_program
 from rota.slots.io.server import ExecServer
+from rota.textfiles import TextFileError, read_text
 
 FILE_NAME: Final = "exec.toml"
 
@@ -76,7 +78,7 @@ def check(config: Config = Path(FILE_NAME), as_json: Json = False) -> None:
     told = _read(config)
     for setting in ("tls_cert", "tls_key"):
         value = getattr(told.server, setting)
-        if value is not None and not os.path.isfile(value):
+        if value is not None and not os.path.isfile(os.path.expanduser(value)):
             raise SettingsError(f"{config}: server.{setting} names {value}, and there is no such file.")
     for setting in ("scratch", "state"):
         value = getattr(told.server, setting)
@@ -105,14 +107,13 @@ def _could_be_made(folder: Path) -> bool:
 
 def _read(path: Path) -> ExecConfig:
     try:
-        text = path.read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "it is no UTF-8"
+        text = read_text(path)
+    except TextFileError as error:
         raise SettingsError(
-            f"{path} cannot be read: {reason}. It declares the services of an exec server; "
+            f"{path} cannot be read: {error}. It declares the services of an exec server; "
             "docs/guide/exec-servers.md shows one."
         ) from None
-    return read_exec_config(text, source=str(path), cpus=os.cpu_count() or 1)
+    return read_exec_config(text, source=str(path), cpus=cpu_count())
 
 
 def _summary(config: ExecConfig) -> str:

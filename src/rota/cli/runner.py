@@ -19,6 +19,7 @@ from rota.runners.io.shown import facts_of, shown_for
 from rota.runners.io.trust import trusted
 from rota.runners.pairing import OVERLAP_S_MAX
 from rota.settings import Settings
+from rota.units import MINUTE_S, parse_duration
 
 app = typer.Typer(
     help="A runner: this machine works for a gateway, which it dials.",
@@ -31,6 +32,16 @@ Gateway = Annotated[
 Name = Annotated[
     str | None, typer.Option("--name", help="What people call it; else the machine's name.", metavar="NAME")
 ]
+
+
+def _overlap_minutes(text: str) -> float:
+    try:
+        minutes = parse_duration(text, unit_s=MINUTE_S)
+    except ValueError as error:
+        raise typer.BadParameter(str(error)) from None
+    if not 0 <= minutes * MINUTE_S <= OVERLAP_S_MAX:
+        raise typer.BadParameter(f"use 0 to {OVERLAP_S_MAX // MINUTE_S:,} minutes")
+    return minutes
 
 
 @app.command("pair", short_help="Pair this machine with a gateway, by a one-time code.")
@@ -68,9 +79,12 @@ def pair(
 def rotate(
     gateway: Gateway = None,
     overlap_minutes: Annotated[
-        int | None,
+        float | None,
         typer.Option(
-            "--overlap-minutes", min=0, max=OVERLAP_S_MAX // 60, help="How long the key before is good.", metavar="N"
+            "--overlap-minutes",
+            parser=_overlap_minutes,
+            help="How long the previous key stays valid: minutes, or a duration such as 2h.",
+            metavar="N",
         ),
     ] = None,
     as_json: Json = False,
@@ -82,7 +96,7 @@ def rotate(
     if held is None:
         raise SettingsError("This machine is not paired. Get a code and run `rota runner pair CODE`.")
     at = gateway_of(settings, held.gateway)
-    overlap_s = None if overlap_minutes is None else overlap_minutes * 60
+    overlap_s = None if overlap_minutes is None else round(overlap_minutes * MINUTE_S)
     path = asyncio.run(rotate_with(at, folder, tls=trusted(settings.runner_ca), overlap_s=overlap_s))
     if as_json:
         terminal.print_json({"device_id": held.device_id, "file": str(path)})

@@ -26,6 +26,8 @@ from websockets.http11 import Request as WebSocketRequest
 from rota.errors import SettingsError
 from rota.io.batched import BatchedTransport
 from rota.io.log import SILENT
+from rota.io.pem import pem_file
+from rota.textfiles import TextFileError
 
 STRAIGHT: Final = "rota.straight"
 FRAMES_IN_A_ROW: Final = 64
@@ -107,12 +109,16 @@ class Serving:
         options: dict[str, Any] = {"ws": QuietWebSocket, **self._options}
         config = uvicorn.Config(
             app, http=BoundedHeads, loop="none", lifespan="off", log_config=None, access_log=False, server_header=False,
-            proxy_headers=False, backlog=BACKLOG, timeout_graceful_shutdown=1, ssl_certfile=self._place.tls_cert,
-            ssl_keyfile=self._place.tls_key, **options,
+            proxy_headers=False, backlog=BACKLOG, timeout_graceful_shutdown=1, **options,
         )  # fmt: skip
         try:
-            config.load()
-        except (OSError, ssl.SSLError) as error:
+            with contextlib.ExitStack() as stack:
+                config.ssl_certfile, config.ssl_keyfile = (
+                    stack.enter_context(pem_file(path)) if path else None
+                    for path in (self._place.tls_cert, self._place.tls_key)
+                )
+                config.load()
+        except (OSError, ssl.SSLError, TextFileError) as error:
             raise SettingsError(f"The certificate {self._place.tls_cert} cannot be used: {error}.") from None
         logging.getLogger("uvicorn.error").addFilter(_DENIALS)
         self._socket = self._bind()

@@ -191,8 +191,11 @@ def dialled_host(header: str, names: Collection[str]) -> str | None:
 
 
 def credential_digest(credential: str) -> bytes:
-    """What is stored of a pool's secret: its SHA-256. The secret is long and random, so no slow hash is needed."""
-    return hashlib.sha256(credential.encode()).digest()
+    """What is stored of a pool's secret: its SHA-256. The secret is long and random, so no slow hash is needed.
+
+    Surrounding whitespace does not count: a runner may have read the secret from a file that ends with a newline.
+    """
+    return hashlib.sha256(credential.strip().encode()).digest()
 
 
 def encoded(data: bytes) -> str:

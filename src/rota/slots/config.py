@@ -6,7 +6,6 @@ that Rota does not know are refused too, because a limit with a typing error is 
 
 import difflib
 import re
-import tomllib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal, TypeVar
@@ -15,6 +14,8 @@ from rota import settings
 from rota.errors import SettingsError
 from rota.slots.service import DEFAULT_WAITGROUP, Limits, Service, Waitgroup
 from rota.slots.template import NAME, REST, SCRATCH, ArgumentType, Template, Word, argument_type, parse_word
+from rota.textfiles import TextFileError, parse_toml
+from rota.units import parse_boolean, parse_size
 
 T = TypeVar("T")
 
@@ -22,8 +23,6 @@ SERVICES_MAX: Final = 1000
 SLOTS_MAX: Final = 10_000
 DAY_S: Final = 86_400.0
 TIB: Final = 1024**4
-_UNITS: Final = {"": 1, "KIB": 1024, "MIB": 1024**2, "GIB": 1024**3, "KB": 1000, "MB": 1000**2, "GB": 1000**3}
-_SIZE: Final = re.compile(r"\s*(\d{1,15})\s*([A-Za-z]*)\s*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,8 +84,8 @@ def read_exec_config(text: str, *, source: str = "exec.toml", cpus: int = 1) -> 
     Raises: SettingsError that names the place and what would be right.
     """
     try:
-        root = tomllib.loads(text)
-    except tomllib.TOMLDecodeError as error:
+        root = parse_toml(text)
+    except TextFileError as error:
         raise SettingsError(f"{source} is no TOML: {error}.") from None
     try:
         return _config(_Table(root, ""), cpus)
@@ -110,6 +109,7 @@ class _Table:
         self._known: list[str] = []
 
     def at(self, key: str) -> str:
+        key = settings.shortened(key)
         return f"{self.place}.{key}" if self.place else key
 
     def take(self, key: str, check: Callable[[Any], T], default: T) -> T:
@@ -158,14 +158,14 @@ def _server(table: _Table) -> ServerSection:
         tls_key=table.take("tls_key", _text, None),
         scratch=table.take("scratch", _text, None),
         state=table.take("state", _text, None),
-        drain_s=table.take("drain_s", _seconds(0, DAY_S), default.drain_s),
-        offer_timeout_s=table.take("offer_timeout_s", _seconds(0.05, 600), default.offer_timeout_s),
+        drain_s=table.take("drain_s", settings.seconds(0, DAY_S), default.drain_s),
+        offer_timeout_s=table.take("offer_timeout_s", settings.seconds(0.05, 600), default.offer_timeout_s),
         frame_bytes_max=table.take("frame_bytes_max", _bytes(64 * 1024), default.frame_bytes_max),
         fast_reserve=table.take("fast_reserve", _flag, default.fast_reserve),
         fair_by=table.take("fair_by", _fair_by, default.fair_by),
         weights=_weights(table.table("weights")),
-        weight_max=table.take("weight_max", _whole(1, 1000), default.weight_max),
-        floor=table.take("floor", _whole(2, 1000), None),
+        weight_max=table.take("weight_max", settings.whole(1, 1000), default.weight_max),
+        floor=table.take("floor", settings.whole(2, 1000), None),
         pipe_hosts=table.take("pipe_hosts", _texts, ()),
     )
     table.done()
@@ -177,14 +177,14 @@ def _server(table: _Table) -> ServerSection:
 
 
 def _weights(table: _Table) -> dict[str, int]:
-    return {name: table.take(name, _whole(1, 1000), 1) for name in table.values}
+    return {name: table.take(name, settings.whole(1, 1000), 1) for name in table.values}
 
 
 def _waitgroup(name: str, groups: _Table) -> Waitgroup:
     table = groups.table(name)
     if not NAME.fullmatch(name.replace("-", "_")):
         raise _Wrong(table.place, "a name is of letters, digits, _ and -, at most 64, and does not begin with a digit")
-    processes = table.take("processes", _whole(1, SLOTS_MAX), 0)
+    processes = table.take("processes", settings.whole(1, SLOTS_MAX), 0)
     table.done()
     if not processes:
         raise _Wrong(table.at("processes"), "say how many commands may run at once, from 1")
@@ -201,11 +201,11 @@ def _service(name: str, services: _Table, waitgroups: Mapping[str, Waitgroup]) -
         template=_template(table),
         waitgroup=table.take("waitgroup", _text, DEFAULT_WAITGROUP),
         limits=Limits(
-            timeout_s=table.take("timeout_s", _seconds(0.05, 30 * DAY_S), default.timeout_s),
+            timeout_s=table.take("timeout_s", settings.seconds(0.05, 30 * DAY_S), default.timeout_s),
             stall_s=table.take("stall_s", _seconds_or_none(0.2, 30 * DAY_S), default.stall_s),
             memory_bytes_max=table.take("memory_max", _bytes(1024 * 1024), None),
             stdout_bytes_max=table.take("stdout_max", _bytes(0), default.stdout_bytes_max),
-            grace_s=table.take("grace_s", _seconds(0, 600), default.grace_s),
+            grace_s=table.take("grace_s", settings.seconds(0, 600), default.grace_s),
         ),
         env=_env(table.table("env")),
         env_types=_types(table.table("accepts_env")),
@@ -280,7 +280,7 @@ def _command(value: Any) -> tuple[Word, ...]:
 def _text(value: Any) -> str:
     if not isinstance(value, str) or not value.strip():
         raise ValueError("give text")
-    return value
+    return value.strip()
 
 
 def _texts(value: Any) -> tuple[str, ...]:
@@ -290,60 +290,43 @@ def _texts(value: Any) -> tuple[str, ...]:
 
 
 def _fair_by(value: Any) -> Literal["connection", "tenant"]:
-    if value == "connection":
+    word = value.strip().lower() if isinstance(value, str) else ""
+    if word == "connection":
         return "connection"
-    if value == "tenant":
+    if word == "tenant":
         return "tenant"
     raise ValueError("give connection or tenant")
 
 
 def _flag(value: Any) -> bool:
-    if not isinstance(value, bool):
-        raise ValueError("give true or false")
-    return value
-
-
-def _whole(low: int, high: int) -> Callable[[Any], int]:
-    def check(value: Any) -> int:
-        if isinstance(value, bool) or not isinstance(value, int) or not low <= value <= high:
-            raise ValueError(f"give a whole number from {low:,} to {high:,}")
-        return value
-
-    return check
-
-
-def _seconds(low: float, high: float) -> Callable[[Any], float]:
-    def check(value: Any) -> float:
-        if isinstance(value, bool) or not isinstance(value, int | float) or not low <= value <= high:
-            raise ValueError(f"give seconds from {low:g} to {high:,.0f}")
-        return float(value)
-
-    return check
+    return parse_boolean(str(value) if isinstance(value, str) or value in (0, 1) else "")
 
 
 def _seconds_or_none(low: float, high: float) -> Callable[[Any], float | None]:
-    """False switches the limit off."""
+    """False, `"off"` or `"no"` switches the limit off."""
 
     def check(value: Any) -> float | None:
-        return None if value is False else _seconds(low, high)(value)
+        if value is False or (isinstance(value, str) and value.strip().lower() in ("false", "off", "no")):
+            return None
+        return settings.seconds(low, high)(value)
 
     return check
 
 
 def _bytes(low: int) -> Callable[[Any], int]:
     def check(value: Any) -> int:
-        found = _SIZE.fullmatch(value) if isinstance(value, str) else None
-        if found is not None and found[2].upper() in _UNITS:
-            value = int(found[1]) * _UNITS[found[2].upper()]
-        if isinstance(value, bool) or not isinstance(value, int) or not low <= value <= TIB:
-            raise ValueError(f"give bytes from {low:,}, as a number or as '512 MiB'")
-        return value
+        try:
+            return settings.whole(low, TIB)(parse_size(value) if isinstance(value, str) else value)
+        except ValueError:
+            raise ValueError(
+                f"give bytes from {low:,} to 1 TiB, as a number or as '512 MiB', '512Mi' or '2GB'"
+            ) from None
 
     return check
 
 
 def _address(value: Any) -> tuple[str, int]:
-    host, colon, port = value.rpartition(":") if isinstance(value, str) else ("", "", "")
+    host, colon, port = value.strip().rpartition(":") if isinstance(value, str) else ("", "", "")
     if not colon or not host or not re.fullmatch("[0-9]{1,5}", port) or int(port) > 65_535:
         raise ValueError("give an address and a port, as '127.0.0.1:8750'")
     return host.strip("[]"), int(port)

@@ -18,6 +18,7 @@ import msgspec
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from rota.errors import SettingsError
+from rota.textfiles import decode
 
 FILE_NAME: Final = "device.json"
 NEXT_NAME: Final = "device.next.json"
@@ -157,7 +158,7 @@ def _read(path: Path, kind: type[Kept]) -> Kept | None:
             )
         content = file.read(FILE_BYTES_MAX)
     try:
-        kept = msgspec.json.decode(content, type=kind)
+        kept = msgspec.json.decode(decode(content), type=kind)
         _key_of(kept.private_key)
     except (msgspec.DecodeError, ValueError):
         raise SettingsError(f"{path} holds no pairing. Pair this device again with `rota runner pair CODE`.") from None

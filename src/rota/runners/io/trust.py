@@ -11,6 +11,7 @@ from urllib.parse import unquote, urlsplit
 from urllib.request import getproxies, proxy_bypass
 
 from rota.errors import SettingsError
+from rota.io.pem import ca_file
 from rota.runners.dial import is_here
 
 
@@ -25,12 +26,8 @@ def trusted(ca: str | None) -> ssl.SSLContext:
     context = ssl.create_default_context()
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     if ca is not None:
-        try:
-            context.load_verify_locations(cafile=ca)
-        except (OSError, ssl.SSLError) as error:
-            raise SettingsError(
-                f"runner_ca = {ca!r} cannot be used: {error}. Give a file of PEM certificates."
-            ) from None
+        with ca_file(ca, setting="runner_ca") as name:
+            context.load_verify_locations(cafile=name)
     return context
 
 
@@ -46,10 +43,8 @@ def trusted_gateways(ca: str | None) -> ssl.SSLContext | None:
     """
     if ca is None:
         return None
-    try:
-        return ssl.create_default_context(cafile=ca)
-    except (OSError, ssl.SSLError) as error:
-        raise SettingsError(f"gateway_ca = {ca!r} cannot be used: {error}. Give a file of PEM certificates.") from None
+    with ca_file(ca, setting="gateway_ca") as name:
+        return ssl.create_default_context(cafile=name)
 
 
 def proxy_to(host: str, port: int, *, tls: bool) -> str | None:

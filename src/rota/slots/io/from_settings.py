@@ -3,6 +3,7 @@
 import ssl
 
 from rota.errors import SettingsError
+from rota.io.pem import ca_file
 from rota.settings import Settings
 from rota.slots.address import PORT, parse_addresses
 from rota.slots.io.client import ClientOptions, SlotClient
@@ -37,7 +38,5 @@ def options_of(settings: Settings) -> ClientOptions:
 
 
 def _trusting(path: str) -> ssl.SSLContext:
-    try:
-        return ssl.create_default_context(cafile=path)
-    except (OSError, ssl.SSLError) as error:
-        raise SettingsError(f"exec_ca = {path!r} cannot be used: {error}. Give a file of PEM certificates.") from None
+    with ca_file(path, setting="exec_ca") as name:
+        return ssl.create_default_context(cafile=name)
