@@ -64,7 +64,7 @@ def decode(data: bytes, *, errors: str = "strict") -> str:
 
     Raises: TextFileError for any other encoding, because a guess could change a password or a path.
     """
-    encoding = _encoding_of(data)
+    encoding = encoding_of(data)
     try:
         text = data.decode(encoding, errors)
     except UnicodeDecodeError as error:
@@ -90,7 +90,8 @@ def parse_toml(text: str) -> dict[str, Any]:
         raise TextFileError("a number has more than the limit of 4,300 digits") from None
 
 
-def _encoding_of(data: bytes) -> str:
+def encoding_of(data: bytes) -> str:
+    """Returns the encoding of text that begins with these bytes. Four are enough."""
     for mark, encoding in _MARKS:
         if data.startswith(mark):
             return encoding
