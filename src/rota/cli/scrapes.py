@@ -13,7 +13,7 @@ from rota.queue.io.metering import Metering
 from rota.queue.io.metrics import MeterFolder, QueueMetrics, Standing
 from rota.queue.io.store import Store
 from rota.queue.io.watch import Watch
-from rota.queue.meters import Meters
+from rota.queue.meters import Meters, add_up, zeros
 from rota.settings import Settings
 
 
@@ -53,7 +53,9 @@ async def scraped(app: App, meters: Callable[[], Meters] | None) -> AsyncIterato
         orphans = await Store(database).orphan_kinds()
         return Standing(await Watch(database).counts(ended=ended), [orphan.kind for orphan in orphans])
 
-    settings, metrics = app.settings, QueueMetrics(meters, standing)
+    settings = app.settings
+    declared = zeros(app.handlers, exec_calls=bool(settings.exec_addresses))
+    metrics = QueueMetrics(lambda: add_up([declared, meters()]), standing)
     server = MetricsServer(
         metrics.families,
         prefix=settings.metrics_prefix, host=settings.metrics_host, port=settings.metrics_port or 0,

@@ -82,6 +82,22 @@ class Meters(Struct):
         _count(self.lease_lost, why)
 
 
+def zeros(kinds: Iterable[str], *, exec_calls: bool) -> Meters:
+    """Meters in which every series exists at 0: Prometheus's `rate` misses the step that creates a series.
+
+    Args:
+        kinds: the declared kinds.
+        exec_calls: the program has exec servers.
+    """
+    meters = Meters(exec=ExecTally() if exec_calls else None)
+    for kind in kinds:
+        _count(meters.failures, kind, 0)
+        _count(meters.lease_kills, kind, 0)
+        meters.waited(kind, ())
+        meters.ran(kind, ())
+    return meters
+
+
 def add_up(snapshots: Iterable[Meters]) -> Meters:
     """The numbers of several processes as one: sums, and of the latest values the worst."""
     total = Meters()

@@ -254,7 +254,7 @@ def of_exec(tally: ExecTally) -> list[Family]:
         _by("address", "exec_connections", "gauge", "Connections to exec servers.", tally.connections),
         _by(
             "address", "exec_reconnects_total", "counter", "Connections that were made again after one had broken.",
-            tally.reconnects,
+            dict.fromkeys(tally.connections, 0) | tally.reconnects,
         ),
         _one("exec_calls_parked", "gauge", "Calls that wait for a slot.", tally.parked),
         _one("exec_calls_running", "gauge", "Calls that have a slot.", tally.running),

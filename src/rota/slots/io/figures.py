@@ -14,7 +14,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Histo
 from prometheus_client.registry import Collector
 
 from rota.slots.broker import Broker
-from rota.slots.messages import Receipt
+from rota.slots.messages import EndedBy, Receipt
 
 GRANT_BUCKETS_S: Final = (0.001, 0.005, 0.02, 0.1, 0.5, 2, 10, 60, 300, 1800, 7200)
 RUN_BUCKETS_S: Final = (0.01, 0.05, 0.2, 1, 5, 20, 60, 300, 1800, 7200)
@@ -48,6 +48,7 @@ class Figures(Collector):
     """The counters of one exec server."""
 
     def __init__(self, broker: Broker) -> None:
+        self._broker = broker
         self._registry = CollectorRegistry()
         self._registry.register(_Standing(broker))
         self._registry.register(self)
@@ -79,7 +80,13 @@ class Figures(Collector):
         return []
 
     def collect(self) -> Iterator[Metric]:
-        """What was counted."""
+        """What was counted. Each series of a declared service starts at 0, or `rate` would miss its first step."""
+        for service in self._broker.hello().services:
+            self._grants.setdefault(service, Spread(GRANT_BUCKETS_S))
+            for ended_by in EndedBy:
+                self._runs.setdefault((service, str(ended_by)), Spread(RUN_BUCKETS_S))
+            for stream in ("stdin", "stdout"):
+                self._bytes.setdefault((service, stream), 0)
         grants = HistogramMetricFamily("rota_slots_grant_seconds", "From WANT to OFFER.", labels=["service"])
         for service, spread in self._grants.items():
             spread.add_to(grants, [service])
