@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import os
+import re
 import signal
 import sys
 from collections.abc import Awaitable, Callable
@@ -58,7 +59,7 @@ def worker(  # noqa: PLR0917 - the options of a command
         told = read_settings()
         dsn, schema, role = told.dsn, told.schema, list(told.role)
     app = load_app(program, dsn=dsn, schema=schema, role=role or None)
-    log.setup(app.settings)
+    setup_logging(app, program)
     if alone or supervised:
         # Child processes import the program anew, and know of no option.
         os.environ.update(_environ_of(app.settings))
@@ -74,6 +75,13 @@ def worker(  # noqa: PLR0917 - the options of a command
         _end(status)
 
 
+def setup_logging(app: App, program: str | None) -> None:
+    """Sets up logging around a program that has been imported; `program` is its name on the command line."""
+    modules = [program or "", *(handler.function.__module__ or "" for handler in app.handlers.values())]
+    packages = {re.split(r"[.:]", module)[0] for module in modules}
+    log.setup_for_program(app.settings.log_format, app.settings.log_level, packages=packages)
+
+
 async def _to_the_end(working: Awaitable[int]) -> int:
     """Ends this process with what `working` gives, while the event loop is still there: its own end would wait for
     every thread that a handler began (`asyncio.to_thread`), however long that takes."""
@@ -82,7 +90,7 @@ async def _to_the_end(working: Awaitable[int]) -> int:
 
 def _end(status: int) -> NoReturn:
     """Ends this process: a thread that does not stop must not keep it, as its jobs may start elsewhere in a moment."""
-    flushing.flush()
+    flushing.flush(wait_s=flushing.AT_EXIT_S)
     os._exit(status)
 
 

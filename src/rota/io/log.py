@@ -1,190 +1,156 @@
-"""Logs as events with fields, through structlog over the standard library; secrets never reach a line.
+"""Logs as events with fields, such as `job stalled  kind=build epoch=3`, with their secrets removed.
 
-A line is an event name and its fields: `job stalled  kind=build id=… epoch=3`. On a terminal it is text, elsewhere
-JSON, one object a line, unless the settings say otherwise.
+An event goes to the program's structlog if that is configured, and otherwise to the `logging` logger of the same name.
+An event with an exception always goes through `logging`, where error trackers look for it. `rota.io.log_output` writes
+what the program has no set-up for.
 """
 
 import contextlib
-import io
-import itertools
 import logging
-import re
 import sys
-from collections.abc import Mapping, MutableMapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, TextIO, cast
+from types import ModuleType
+from typing import Any, Final
 
-from rota.io.visible import visible
+from rota.io.log_records import (
+    ExcInfo,
+    event_record,
+    exc_info_of,
+    formatted,
+    has_program_handler,
+    redacted_traceback,
+)
+from rota.io.redaction import CHARS_MAX, redact, redact_whole, redacted
 from rota.settings import Settings
 
-_BREAKS: Final = re.compile(r"([\s\"'<>]+)")
-"""What an address ends at. Text is cut there first, so that a long line costs time in proportion to its length."""
-CHARS_MAX: Final = 64 * 1024
-"""Characters of one value in a line: an error may quote a whole file."""
-PARTS_MAX: Final = 1000
-"""Parts of one value, those of its parts included."""
-DEPTH_MAX: Final = 20
-NUMBER_MAX: Final = 1 << 64
-"""Python writes no larger number out than it likes, and JSON has no infinity."""
-_KEYWORD: Final = re.compile(r"\b(\w*password\s*=\s*)('[^']*'|[^\s&]+)", re.IGNORECASE)
-
-
-def redact(text: str) -> str:
-    """Removes passwords, and the queries of addresses, which may be signatures or hold passwords (I10)."""
-    if "://" in text:
-        text = "".join(_redacted_address(part) if "://" in part else part for part in _BREAKS.split(text))
-    return _KEYWORD.sub(r"\1…", text)
-
-
-def _redacted_address(address: str) -> str:
-    scheme, _, rest = address.partition("://")
-    # As far as the last @: a password that was not percent-encoded may hold anything.
-    account, at, place = rest.rpartition("@")
-    user, colon, _ = account.partition(":")
-    if at and colon and "/" not in user:
-        rest = f"{user}:…@{place}"
-    path, _, query = rest.partition("?")
-    return f"{scheme}://{path}?…" if query else f"{scheme}://{rest}"
-
+__all__ = [
+    "CHARS_MAX", "SILENT", "Events", "get_logger", "log_settings", "redact", "redact_whole", "redacted", "setup",
+    "setup_as", "setup_for_program",
+]  # fmt: skip
 
 SILENT: Final = logging.Logger("rota.silent", level=logging.CRITICAL + 1)
 """For a library that would log what passes through it, at a level that a program may turn on: headers and frames of
 websockets hold tokens and signatures (I10)."""
-_set_up: list[tuple[str, str]] = []
-"""Format and level of the last `setup`; empty in a program that logs by its own means."""
+_ROTA: Final = logging.getLogger("rota")
+_UNWRITTEN: Final = logging.Logger("rota.unwritten")
+"""Passes a record through `logging`, whose dispatch Sentry hooks, without writing it anywhere."""
+_UNWRITTEN.addHandler(logging.NullHandler())
+
+Sink = Callable[[str, int, str, Mapping[str, Any], ExcInfo | None], None]
+"""Takes the logger name, level, text, fields and exception of an event."""
+
+
+@dataclass(slots=True)
+class State:
+    """How this process logs.
+
+    Attributes:
+        log_format: the format of Rota's own output; None in a process that the `rota` command did not start.
+        log_level: the configured level.
+        packages: the top-level packages of the user's program; None in a process without one.
+        output: Rota's own output, in a process without a user's program.
+        sink: takes every event in place of `deliver`, in a child process that logs through its worker.
+    """
+
+    log_format: str | None = None
+    log_level: str = "info"
+    packages: tuple[str, ...] | None = None
+    output: object = None
+    sink: Sink | None = None
+
+
+state: Final = State()
 
 
 def setup(settings: Settings) -> None:
-    """Sets up logging for a program that is Rota's own (the command line); a library user's logging is left alone."""
+    """Sets up logging for a command that runs no user's program, such as the gateway."""
     setup_as(settings.log_format, settings.log_level)
-
-
-def log_settings() -> tuple[str | None, str]:
-    """Format and level that this program was set up with, for its child processes; None: it was not."""
-    return _set_up[-1] if _set_up else (None, "info")
 
 
 def setup_as(log_format: str, log_level: str) -> None:
     """The same as `setup`, by the names of a format and a level."""
-    import structlog  # noqa: PLC0415 - it loads a renderer of tracebacks, which a program that logs elsewhere can spare
+    from rota.io import log_output  # noqa: PLC0415 - it loads structlog, which a program that logs elsewhere can spare
 
-    _set_up[:] = [(log_format, log_level)]
-    text = log_format == "text" or (log_format == "auto" and sys.stderr.isatty())
-    shared: list[Any] = [
-        structlog.contextvars.merge_contextvars,
-        structlog.processors.add_log_level,
-        structlog.processors.TimeStamper(fmt="%H:%M:%S" if text else "iso", utc=not text),
-    ]
-    structlog.configure(
-        processors=[
-            *shared,
-            # Tracebacks without local variables, and as text before they are redacted: both may hold secrets (I10).
-            structlog.processors.format_exc_info,
-            _redact_fields,
-            *([_show_fields] if text else ()),
-            structlog.dev.ConsoleRenderer(colors=sys.stderr.isatty(), exception_formatter=structlog.dev.plain_traceback)
-            if text
-            else structlog.processors.JSONRenderer(),
-        ],
-        wrapper_class=structlog.make_filtering_bound_logger(getattr(logging, log_level.upper())),
-        logger_factory=structlog.PrintLoggerFactory(file=cast("TextIO", _Lines(sys.stderr))),
-        cache_logger_on_first_use=True,
-    )
-    logging.basicConfig(handlers=[_Forward()], level=logging.WARNING)
+    output = log_output.Output(log_format, getattr(logging, log_level.upper()))
+    state.log_format, state.log_level, state.packages, state.output = log_format, log_level, None, output
+    log_output.install_for_command(output)
 
 
-class _Lines(io.TextIOBase):
-    """Where lines go. One that cannot be written, as on a full disk or after its reader ended, is lost: a worker goes
-    on without its log."""
+def setup_for_program(log_format: str, log_level: str, *, packages: Collection[str]) -> None:
+    """Sets up logging around a user's program, after its import. The program's own set-up is left as it is.
 
-    def __init__(self, file: TextIO) -> None:
-        self._file = file
-
-    def write(self, text: str) -> int:
-        with contextlib.suppress(OSError, ValueError):
-            self._file.write(text)
-        return len(text)
-
-    def flush(self) -> None:
-        with contextlib.suppress(OSError, ValueError):
-            self._file.flush()
-
-
-class _Forward(logging.Handler):
-    """What other libraries log, in lines of the same form."""
-
-    def emit(self, record: logging.LogRecord) -> None:
-        get_logger(record.name).log(record.levelno, record.getMessage(), exc_info=record.exc_info)
-
-
-def _redact_fields(_logger: Any, _name: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
-    for key, value in event.items():
-        event[key] = redacted(value)
-    return event
-
-
-def _show_fields(_logger: Any, _name: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
-    """Of the parts of a line that its renderer puts out as they are: the values of other fields it quotes."""
-    for key, value in list(event.items()):
-        raw = key in {"event", "exception", "logger_name"} and isinstance(value, str)
-        event[visible(key)] = visible(event.pop(key)) if raw else event.pop(key)
-    return event
-
-
-def redacted(value: Any) -> Any:
-    """A value as it may be shown: numbers as they are, containers part by part, the rest as text without secrets.
-
-    Long texts lose their middle, large containers their end. What cannot be shown says so: a line is no reason for its
-    job, or its worker, to fail.
+    Args:
+        log_format: the format of the lines that the program has no handler for.
+        log_level: the level of Rota's loggers and of the program's, where the program has set none.
+        packages: the program's top-level packages.
     """
-    return _redacted(value, _Room(), depth=0)
+    from rota.io import log_output  # noqa: PLC0415 - as above
+
+    state.log_format, state.log_level, state.packages = log_format, log_level, tuple(packages)
+    log_output.install_for_program(log_output.Output(log_format, getattr(logging, log_level.upper())), packages)
 
 
-@dataclass(slots=True)
-class _Room:
-    """What is left for one value."""
-
-    parts: int = PARTS_MAX
-    chars: int = CHARS_MAX
+def log_settings() -> tuple[str | None, str]:
+    """Format and level that this program was set up with, for its child processes; None: it was not."""
+    return state.log_format, state.log_level
 
 
-def _redacted(value: Any, room: _Room, *, depth: int) -> Any:
-    room.parts -= 1
-    if depth > DEPTH_MAX or room.parts < 0 or room.chars < 0:
-        return "…"
-    try:
-        match value:
-            case None | bool():
-                return value
-            case int() | float() if abs(value) < NUMBER_MAX:
-                return value
-            case Mapping():
-                some = itertools.islice(value.items(), room.parts + 1)
-                return {redact_whole(str(key)): _redacted(part, room, depth=depth + 1) for key, part in some}
-            case list() | tuple():
-                return [_redacted(part, room, depth=depth + 1) for part in value[: room.parts + 1]]
-            case _:
-                text = redact_whole(str(value))
-                room.chars -= len(text)
-                return text
-    except Exception as error:
-        return f"<{type(value).__name__} that cannot be shown: {type(error).__name__}>"
+def configured_structlog() -> ModuleType | None:
+    """Returns structlog if it has been configured, without importing it."""
+    structlog = sys.modules.get("structlog")
+    return structlog if structlog is not None and structlog.is_configured() else None
 
 
-def redact_whole(text: str) -> str:
-    """As `redact`, and a text of more than CHARS_MAX loses its middle."""
-    if len(text) <= CHARS_MAX:
-        return redact(text)
-    # Of each end more than is kept, and no part of a word: half a secret does not look like one.
-    head, tail = text[:CHARS_MAX].rsplit(None, 1), text[-CHARS_MAX:].split(None, 1)
-    half = CHARS_MAX // 2
-    return f"{redact(head[0])[:half]} … of {len(text):,} characters … {redact(''.join(tail[1:]))[-half:]}"
+def deliver(name: str, level: int, event: str, fields: Mapping[str, Any], exc_info: ExcInfo | None) -> None:
+    """Hands a redacted event to structlog or to `logging`, so that it is written once."""
+    logger, structlog = _logger(name), configured_structlog()
+    if structlog is not None and state.output in structlog.get_config()["processors"]:
+        _to_structlog(structlog, name, level, event, fields, exc_info)
+    elif structlog is None or _prefers_logging(structlog, logger, has_exception=exc_info is not None):
+        if logger.isEnabledFor(level):
+            logger.handle(event_record(logger, level, event, fields, exc_info))
+    elif state.packages is None or logger.isEnabledFor(level):
+        _to_structlog(structlog, name, level, event, fields, exc_info)
+        if exc_info is not None and logger.isEnabledFor(level):
+            _UNWRITTEN.handle(event_record(logger, level, event, fields, exc_info))
+
+
+def _logger(name: str) -> logging.Logger:
+    logger = logging.getLogger(name)
+    if logger.disabled and _ROTA.disabled:
+        # By default `dictConfig` disables every logger that exists, which would hide the failures of jobs.
+        logger.disabled = False
+    return logger
+
+
+def _prefers_logging(structlog: ModuleType, logger: logging.Logger, *, has_exception: bool) -> bool:
+    """Returns whether an event goes straight to `logging` although the program has configured structlog."""
+    handled = has_program_handler(logger)
+    if isinstance(structlog.get_config()["logger_factory"], structlog.stdlib.LoggerFactory):
+        # Its processors would turn the exception into text, and Rota's output would render the line a second time.
+        return has_exception or (state.packages is not None and not handled)
+    return has_exception and handled
+
+
+def _to_structlog(  # noqa: PLR0917 - the parts of an event
+    structlog: ModuleType, name: str, level: int, event: str, fields: Mapping[str, Any], exc_info: ExcInfo | None
+) -> None:
+    if exc_info is not None:
+        text = redacted_traceback(exc_info)
+        fields = {**fields, "exc_info": exc_info} if text is None else {**fields, "exception": text}
+    # structlog knows the five standard levels only.
+    method = ("debug", "info", "warning", "error", "critical")[min(max(level // 10, 1), 5) - 1]
+    getattr(structlog.get_logger(name, logger_name=name), method)(event, **fields)
+
+
+_RESERVED: Final = frozenset({"event", "level", "self"})
+"""Field names that get a trailing underscore, because a line or a logger's method has its own."""
 
 
 @dataclass(frozen=True, slots=True)
 class Events:
-    """A logger of events with fields. It goes where the program's structlog goes, and where that was never set up, as
-    in most programs that use Rota as a library, to the standard library's logger of the same name."""
+    """A logger of events with fields. It also takes `%` arguments, as the standard library's does, and never raises."""
 
     name: str
     fields: Mapping[str, Any] = field(default_factory=dict)
@@ -193,48 +159,55 @@ class Events:
         """The same logger with more fields."""
         return Events(self.name, {**self.fields, **fields})
 
-    def log(self, level: int, event: str, **fields: Any) -> None:
-        """Says that something happened."""
-        said = {**self.fields, **fields}
-        structlog = sys.modules.get("structlog")
-        # Nobody can have set up what nobody has loaded.
-        if structlog is not None and structlog.is_configured():
-            try:
-                structlog.get_logger(logger_name=self.name).log(level, event, **said)
-            except Exception as error:
-                # A processor of the program's own, say; whoever logs goes on.
-                with contextlib.suppress(Exception):
-                    sys.stderr.write(f"{redact_whole(event)} (its line could not be made: {type(error).__name__})\n")
-            return
-        logger = logging.getLogger(self.name)
-        if logger.isEnabledFor(level):
-            exc_info = said.pop("exc_info", None)
-            words = [redact_whole(event), *(f"{key}={redacted(value)!r}" for key, value in said.items())]
-            logger.log(level, "%s", " ".join(words), exc_info=exc_info)
+    def log(self, level: int, event: Any, *args: Any, **fields: Any) -> None:
+        """Logs an event at a level of the standard library."""
+        self._log(level, (event, *args), fields)
 
-    def debug(self, event: str, **fields: Any) -> None:
-        """For whoever looks for a fault."""
-        self.log(logging.DEBUG, event, **fields)
+    def debug(self, /, *args: Any, **fields: Any) -> None:
+        """Logs a detail that helps to find a fault."""
+        self._log(logging.DEBUG, args, fields)
 
-    def info(self, event: str, **fields: Any) -> None:
-        """As it should be."""
-        self.log(logging.INFO, event, **fields)
+    def info(self, /, *args: Any, **fields: Any) -> None:
+        """Logs a normal event."""
+        self._log(logging.INFO, args, fields)
 
-    def warning(self, event: str, **fields: Any) -> None:
-        """Something to look at when it repeats."""
-        self.log(logging.WARNING, event, **fields)
+    def warning(self, /, *args: Any, **fields: Any) -> None:
+        """Logs something to look at when it repeats."""
+        self._log(logging.WARNING, args, fields)
 
-    def error(self, event: str, **fields: Any) -> None:
-        """Something did not work."""
-        self.log(logging.ERROR, event, **fields)
+    warn = warning
 
-    def critical(self, event: str, **fields: Any) -> None:
-        """The process cannot go on."""
-        self.log(logging.CRITICAL, event, **fields)
+    def error(self, /, *args: Any, **fields: Any) -> None:
+        """Logs that something did not work."""
+        self._log(logging.ERROR, args, fields)
 
-    def exception(self, event: str, **fields: Any) -> None:
-        """An error with its traceback, from an `except` block."""
-        self.log(logging.ERROR, event, exc_info=True, **fields)
+    def critical(self, /, *args: Any, **fields: Any) -> None:
+        """Logs that the process cannot go on."""
+        self._log(logging.CRITICAL, args, fields)
+
+    def exception(self, /, *args: Any, **fields: Any) -> None:
+        """Logs an error with its traceback, from an `except` block."""
+        self._log(logging.ERROR, args, {"exc_info": True, **fields})
+
+    def _log(self, level: int, args: tuple[Any, ...], fields: dict[str, Any]) -> None:
+        event = args[0] if args else fields.pop("event", "")
+        try:
+            if level < logging.INFO and configured_structlog() is None and not _logger(self.name).isEnabledFor(level):
+                return
+            if args[1:]:
+                text = formatted(self.name, level, event, args[1:])
+                event, fields = (event, {**fields, "arguments": args[1:]}) if text is None else (text, fields)
+            self._emit(level, str(redacted(event)), fields)
+        except Exception as error:
+            # A processor or a handler of the program has raised.
+            with contextlib.suppress(Exception):
+                sys.stderr.write(f"{redacted(event)} (its line could not be made: {type(error).__name__})\n")
+
+    def _emit(self, level: int, event: str, fields: Mapping[str, Any]) -> None:
+        merged = {**self.fields, **fields}
+        exc_info = exc_info_of(merged.pop("exc_info", None))
+        clean = {f"{key}_" if key in _RESERVED else key: redacted(value) for key, value in merged.items()}
+        (state.sink or deliver)(self.name, level, event, clean, exc_info)
 
 
 def get_logger(name: str) -> Events:

@@ -1,6 +1,7 @@
 """Traces from an enqueue to its runs, by W3C trace context, where the program has set up OpenTelemetry; else nothing.
 
-An enqueue keeps the `traceparent` of the span that it stands in. Each try of the job becomes a span of that trace: a
+An enqueue keeps the `traceparent` of the span that it stands in, followed by a space and the `tracestate` if there is
+one. Each try of the job becomes a span of that trace, with the attributes of the messaging conventions: a
 child of the enqueue's, and from the second try on with a link to it, so that the tries of one job are found side by
 side. What a handler enqueues stands in its try's span again.
 
@@ -13,8 +14,11 @@ from contextvars import Context as Variables
 from types import ModuleType
 from typing import Any, Final
 
+from rota.io.redaction import redact_whole
+
 TRACEPARENT: Final = "traceparent"
 """The name that W3C Trace Context gives the header, and propagators the key."""
+TRACESTATE: Final = "tracestate"
 ERROR_MAX: Final = 500
 """Characters of an error that a span keeps."""
 EXPORT_S: Final = 0.5
@@ -24,20 +28,25 @@ EXPORTER: Final = "rota-spans"
 
 
 def current() -> str | None:
-    """The traceparent of the span that the caller stands in; None without one."""
+    """The trace context of the span that the caller stands in; None without one."""
     context = sys.modules.get("opentelemetry.context")
     if context is None or not context.get_current():
         return None
-    carrier: dict[str, str] = {}
-    _propagator().inject(carrier)
-    return carrier.get(TRACEPARENT)
+    return _injected(None)
 
 
-def stand_in(traceparent: str | None, variables: Variables) -> None:
+def error_type(error: BaseException) -> str:
+    """Returns the `error.type` of an exception: its class, with the module unless it is built in."""
+    kind = type(error)
+    module = "__main__" if kind.__module__ == "__rota_child__" else kind.__module__
+    return kind.__qualname__ if module == "builtins" else f"{module}.{kind.__qualname__}"
+
+
+def stand_in(trace: str | None, variables: Variables) -> None:
     """Puts a span of another process around what runs with these variables, if this program traces at all."""
     context = sys.modules.get("opentelemetry.context")
-    if context is not None and traceparent is not None:
-        variables.run(context.attach, _propagator().extract({TRACEPARENT: traceparent}))
+    if context is not None and trace is not None:
+        variables.run(context.attach, _extracted(trace))
 
 
 def export() -> None:
@@ -71,40 +80,47 @@ class Tracer:
         self._trace = trace
         self._tracer = trace.get_tracer("rota")
 
-    def begin(self, kind: str, *, traceparent: str | None, tries: int, facts: dict[str, str | int]) -> "RunSpan":
+    def begin(self, kind: str, *, trace: str | None, tries: int, facts: dict[str, str | int]) -> "RunSpan":
         """Begins the span of a try.
 
         Args:
             kind: the job's.
-            traceparent: what its enqueue kept.
+            trace: what its enqueue kept.
             tries: which try it is.
             facts: attributes.
 
         Returns: the span; its caller ends it.
         """
-        parent = _propagator().extract({} if traceparent is None else {TRACEPARENT: traceparent})
+        parent = _extracted(trace)
         enqueued = self._trace.get_current_span(parent).get_span_context()
         links = [self._trace.Link(enqueued)] if tries > 1 and enqueued.is_valid else []
+        attributes = {
+            "messaging.system": "rota", "messaging.system.name": "rota", "messaging.destination.name": kind,
+            "messaging.operation.name": "process", "messaging.operation.type": "process",
+            "rota.tries": tries, **facts,
+        }  # fmt: skip
         span = self._tracer.start_span(
-            f"{kind} run", context=parent, kind=self._trace.SpanKind.CONSUMER, links=links,
-            attributes={"messaging.system": "rota", "messaging.destination.name": kind, "rota.tries": tries, **facts},
-        )  # fmt: skip
+            f"{kind} run", context=parent, kind=self._trace.SpanKind.CONSUMER, links=links, attributes=attributes
+        )
         return RunSpan(span, self._trace)
 
 
 class RunSpan:
-    """The span of one try."""
+    """The span of one try.
+
+    Attributes:
+        error_type: the class of the exception that has ended the try, if one has.
+    """
 
     def __init__(self, span: Any, trace: ModuleType) -> None:
+        self.error_type: str | None = None
         self._span = span
         self._trace = trace
 
     @property
-    def traceparent(self) -> str:
+    def trace(self) -> str:
         """Names this span to another process."""
-        carrier: dict[str, str] = {}
-        _propagator().inject(carrier, self._trace.set_span_in_context(self._span))
-        return carrier.get(TRACEPARENT, "")
+        return _injected(self._trace.set_span_in_context(self._span)) or ""
 
     def around(self, variables: Variables) -> None:
         """Makes it the current span of what runs with these variables."""
@@ -118,10 +134,22 @@ class RunSpan:
             outcome: how the try ended.
             error: what went wrong, if anything did.
         """
-        self._span.set_attribute("rota.outcome", outcome)
+        self._span.set_attribute("rota.outcome", str(outcome))
         if error is not None:
-            self._span.set_status(self._trace.StatusCode.ERROR, error[:ERROR_MAX])
+            self._span.set_attribute("error.type", self.error_type or str(outcome))
+            self._span.set_status(self._trace.StatusCode.ERROR, redact_whole(error)[:ERROR_MAX])
         self._span.end()
+
+
+def _injected(context: Any) -> str | None:
+    carrier: dict[str, str] = {}
+    _propagator().inject(carrier, context)
+    return " ".join(carrier[key] for key in (TRACEPARENT, TRACESTATE) if carrier.get(key)) or None
+
+
+def _extracted(trace: str | None) -> Any:
+    values = (trace or "").split(maxsplit=1)
+    return _propagator().extract(dict(zip((TRACEPARENT, TRACESTATE), values, strict=False)))
 
 
 def _propagator() -> Any:

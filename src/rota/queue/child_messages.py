@@ -41,12 +41,29 @@ class Target(Struct, frozen=True):
     main_path: str | None = None
 
 
-class Begin(Struct, frozen=True, tag=True):
-    """To the child, first: where modules are found, and how to log (None: as the program's own code says)."""
+class LogSetup(Struct, frozen=True):
+    """How a worker logs.
 
-    sys_path: list[str]
+    Attributes:
+        log_format, log_level, packages: as in `rota.io.log.State`.
+        levels: of the loggers that have one.
+        disabled_level: the argument of `logging.disable`.
+        parts: a name for each handler, filter and hook of the program, and for its structlog configuration.
+    """
+
     log_format: str | None = None
     log_level: str = "info"
+    packages: tuple[str, ...] | None = None
+    levels: dict[str, int] = {}
+    disabled_level: int = 0
+    parts: frozenset[str] = frozenset()
+
+
+class Begin(Struct, frozen=True, tag=True):
+    """To the child, first: where modules are found, and how the worker logs."""
+
+    sys_path: list[str]
+    logs: LogSetup = msgspec.field(default_factory=LogSetup)
 
 
 class Run(Struct, frozen=True, tag=True):
@@ -119,6 +136,14 @@ class Said(Struct, frozen=True, tag=True):
     fields: str | None = None
 
 
+class Logged(Struct, frozen=True, tag=True):
+    """To the worker: a `record` of logging, an `event` of Rota or a `structlog` event, for it to log; pickled."""
+
+    source: str
+    data: bytes
+    job_id: UUID | None = None
+
+
 class Closing(Struct, frozen=True, tag=True):
     """To the worker: the handler begins to write the job's end in a transaction of its own."""
 
@@ -126,13 +151,14 @@ class Closing(Struct, frozen=True, tag=True):
 class Ended(Struct, frozen=True, tag=True):
     """To the worker: how the handler ended. One of: a result (JSON text), an outcome, an error, or an error that no
     later try can change (`final`). `told`: it had seen that it should stop. `follow_ups`: what is added with a success.
-    `written`: the handler has written the success itself; `sure`: and it is committed."""
+    `written`: the handler has written the success itself; `sure`: and it is committed. `error_type`: the class of
+    the exception, which the child has logged."""
 
     result: str | None = None
     outcome: str | None = None
     facts: dict[str, Any] = {}
     error: str | None = None
-    traceback: str | None = None
+    error_type: str | None = None
     final: bool = False
     told: bool = False
     follow_ups: tuple[NewJob, ...] = ()
@@ -141,7 +167,7 @@ class Ended(Struct, frozen=True, tag=True):
     batch_id: UUID | None = None
 
 
-Message = Begin | Run | Until | Stop | Waiting | Ready | Moved | Said | Closing | Ended | Asks | Answered
+Message = Begin | Run | Until | Stop | Waiting | Ready | Moved | Said | Logged | Closing | Ended | Asks | Answered
 _encoder: Final = msgspec.msgpack.Encoder()
 _decoder: Final = msgspec.msgpack.Decoder(Message)
 _OUTCOMES: Final = {outcome.__name__: outcome for outcome in HandlerOutcome.__args__}

@@ -15,14 +15,16 @@ from typing import Any
 
 from rota.commands import Call as ExecCall
 from rota.commands import Commands, Completed
-from rota.errors import PayloadError, SettingsError
+from rota.errors import NotNow, PayloadError, SettingsError
 from rota.ids import BatchId, Holder
 from rota.io.commands import run_whole
+from rota.io.log_records import in_job
 from rota.lease import Loss
 from rota.queue import dispatcher
 from rota.queue.child_calls import asks, call_of
 from rota.queue.handler import Handler
 from rota.queue.io.context import NO_SESSIONS_IN_A_CHILD, NOT_IN_A_CHILD, ONLY_IN_A_THREAD, Context, Yielded
+from rota.queue.io.job_events import log_failure
 from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, State
 from rota.queue.kind import Kind
 from rota.queue.outcomes import HandlerOutcome, Yield
@@ -192,12 +194,15 @@ async def run_handler(
     returned: Any = None
     error: BaseException | None = None
     try:
-        given = handler.call(Context(job, payload, host=seat), payload)
-        returned = await call(given) if handler.is_async else given
+        with in_job(job):
+            given = handler.call(Context(job, payload, host=seat), payload)
+            returned = await call(given) if handler.is_async else given
     except Yielded:
         returned = Yield()
     except (Exception, SystemExit) as raised:
         error = raised
+        if not isinstance(error, NotNow) and not seat.must_stop():
+            log_failure(job, error)
     write = _own_end(job, seat, error, random) or _settled(job, seat, returned, error, random)
     write = dispatcher.with_follow_ups(write, seat.follow_ups)
     return dispatcher.of_pass(write, kind), returned, error

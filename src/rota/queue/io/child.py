@@ -12,7 +12,6 @@ import runpy
 import socket
 import sys
 import threading
-import traceback
 from contextvars import copy_context
 from math import inf
 from typing import Any, TypeVar
@@ -22,10 +21,11 @@ from msgspec import structs
 from rota.commands import Call, Commands, Completed
 from rota.errors import ExecRefused, LeaseLost, NotNow, PayloadError, SettingsError
 from rota.ids import BatchId, Holder
-from rota.io import flushing, forks, log, tracing
+from rota.io import flushing, forks, tracing
 from rota.io.clock import lease_clock
 from rota.io.death_timer import DeathTimer
 from rota.io.kill import kill_own_tree
+from rota.io.log_records import enter_job
 from rota.queue import dispatcher
 from rota.queue.child_calls import Answered, Asks, asks, completed
 from rota.queue.child_messages import (
@@ -35,6 +35,7 @@ from rota.queue.child_messages import (
     Closing,
     Ended,
     Frames,
+    Logged,
     Moved,
     Ready,
     Run,
@@ -50,11 +51,13 @@ from rota.queue.child_messages import (
 from rota.queue.handler import PAYLOAD_TYPE, Handler, make_handler
 from rota.queue.history import JobLog, LogLine
 from rota.queue.io import child_keeper
+from rota.queue.io.child_logs import ChildLogs
 from rota.queue.io.context import NO_SESSIONS_IN_A_CHILD, NOT_IN_A_CHILD, Context, Yielded
+from rota.queue.io.job_events import log_failure
 from rota.queue.job import Finish, NewJob
 from rota.queue.kind import Kind
 from rota.queue.outcomes import GiveBack, HandlerOutcome, Yield
-from rota.queue.payload import cut_text, encode
+from rota.queue.payload import encode
 from rota.sessions import Sessions
 
 READ_BYTES = 1 << 20
@@ -79,6 +82,7 @@ class Host:
         self._open: set[int] = set()
         self._told: dict[int, Answered] = {}
         self._calls = 0
+        self.logs = ChildLogs(self.send)
         self._forget("rota", None)
 
     def _forget(self, schema: str, holder: Holder | None) -> None:
@@ -138,6 +142,11 @@ class Host:
         self.told = self.told or self._stopping.is_set()
         return self.told
 
+    @property
+    def stopping(self) -> bool:
+        """Whether the worker has asked the job to end."""
+        return self._stopping.is_set()
+
     def progressed(self, progress: Any | None) -> bool:
         """Tells the worker that the job moved."""
         self.send(Moved(progress))
@@ -191,7 +200,7 @@ class Host:
         if line is not None:
             self.send(Said(line.number, line.said_at, line.level, line.event, line.fields))
 
-    def send(self, message: Moved | Said | Closing | Ready | Asks) -> None:
+    def send(self, message: Moved | Said | Logged | Closing | Ready | Asks) -> None:
         """Sends a message; the handler's threads may do so at once."""
         self._send(frame(message))
 
@@ -293,8 +302,7 @@ def _read(wire: socket.socket, stopping: threading.Event, host: Host, orders: _O
             match message:
                 case Begin():
                     sys.path[:] = message.sys_path
-                    if message.log_format is not None:
-                        log.setup_as(message.log_format, message.log_level)
+                    host.logs.worker = message.logs
                 case Run():
                     # Here, for what is said of this job may come right behind it.
                     stopping.clear()
@@ -320,24 +328,25 @@ def _run(order: Run, host: Host) -> Ended:
     try:
         handler = _loaded(order, host)
     except BaseException as error:
-        return _failed(error, f"The handler of kind {order.kind!r} cannot be loaded in a child process: ")
+        return _failed(order, host, error, f"The handler of kind {order.kind!r} cannot be loaded in a child process: ")
     try:
         payload = handler.decode(order.payload)
     except PayloadError as error:
         return Ended(error=str(error), final=True)
     try:
-        variables = copy_context()
+        job, variables = order.job(), copy_context()
+        variables.run(enter_job, job)
         tracing.stand_in(order.trace, variables)
-        returned = variables.run(handler.call, Context(order.job(), payload, host=host), payload)
+        returned = variables.run(handler.call, Context(job, payload, host=host), payload)
     except Yielded:
         return outcome_message(Yield())
     except NotNow as error:
         return outcome_message(GiveBack(str(error), error.after_s))
     except ExecRefused as error:
         # The same call never goes better.
-        return structs.replace(_failed(error), final=True)
+        return structs.replace(_failed(order, host, error), final=True)
     except BaseException as error:
-        return _failed(error)
+        return _failed(order, host, error)
     if isinstance(returned, HandlerOutcome):
         return outcome_message(returned)
     try:
@@ -346,15 +355,14 @@ def _run(order: Run, host: Host) -> Ended:
         return Ended(error=str(error), final=True)
 
 
-def _failed(error: BaseException, head: str = "") -> Ended:
-    return Ended(error=head + dispatcher.describe_error(error), traceback=_traceback(error))
-
-
-def _traceback(error: BaseException) -> str:
-    try:
-        return cut_text(log.redact_whole("".join(traceback.format_exception(error))), bytes_max=4 * log.CHARS_MAX)
-    except BaseException as unsayable:
-        return f"It cannot be read, because that raises {type(unsayable).__name__}"
+def _failed(order: Run, host: Host, error: BaseException, head: str = "") -> Ended:
+    """Logs the exception here, where its traceback is, unless it only ends a job that has to stop."""
+    text = head + dispatcher.describe_error(error)
+    if not host.stopping:
+        variables = copy_context()
+        tracing.stand_in(order.trace, variables)
+        variables.run(log_failure, order.job(), error, text=text)
+    return Ended(error=text, error_type=tracing.error_type(error))
 
 
 def _loaded(order: Run, host: Host) -> Handler:
@@ -366,6 +374,7 @@ def _loaded(order: Run, host: Host) -> Handler:
         try:
             _handlers[key] = _handler(*key)
         finally:
+            host.logs.program_imported()
             there.set()
     return _handlers[key]
 

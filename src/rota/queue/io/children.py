@@ -14,8 +14,9 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from rota.io.kill import kill_tree
-from rota.io.log import get_logger, log_settings
+from rota.io.log import get_logger
 from rota.queue.child_messages import MOVES_S, START_S_MAX, Begin, Frames, Message, Ready, Stop, frame
+from rota.queue.io import child_logs
 
 READ_BYTES: Final = 1 << 20
 KEEPER_S: Final = 5.0
@@ -235,5 +236,4 @@ def kill_all(children: Iterable[Child]) -> None:
 
 def _begin() -> Begin:
     """What the program could import, and how it logs, its children can and do."""
-    log_format, log_level = log_settings()
-    return Begin([path or os.getcwd() for path in sys.path], log_format, log_level)
+    return Begin([path or os.getcwd() for path in sys.path], child_logs.describe())

@@ -22,6 +22,7 @@ from rota.ids import BatchId, JobId
 from rota.io import tracing
 from rota.io.clock import lease_clock
 from rota.io.log import get_logger
+from rota.io.log_records import enter_job
 from rota.lease import Lease, Loss
 from rota.queue import dispatcher
 from rota.queue.child_messages import Ended
@@ -31,6 +32,7 @@ from rota.queue.io.children import ChildDied, Children, kill_all
 from rota.queue.io.completer import Write
 from rota.queue.io.context import Yielded
 from rota.queue.io.heart import FENCE_WAIT_S, Last
+from rota.queue.io.job_events import log_failure
 from rota.queue.io.job_lines import JobLines
 from rota.queue.io.leases import GuardedBook
 from rota.queue.io.metering import Metering
@@ -319,6 +321,8 @@ class Crew:
                 # the line have no part in it.
                 job = running.job
                 log.exception("try failed around its handler", job_id=str(job.id), kind=job.kind, tries=job.tries)
+                if running.span is not None:
+                    running.span.error_type = tracing.error_type(error)
                 write = dispatcher.raised(job, kind=running.handler.kind, error=error, random=self._random)
             self._surroundings.end_if_forked()
             if running.written is not None:
@@ -352,7 +356,7 @@ class Crew:
 
     def _begin_span(self, tracer: tracing.Tracer, job: ClaimedJob) -> tracing.RunSpan:
         facts: dict[str, str | int] = {"messaging.message.id": str(job.id), "rota.epoch": job.lease.epoch}
-        return tracer.begin(job.kind, traceparent=job.trace, tries=job.tries, facts=facts)
+        return tracer.begin(job.kind, trace=job.trace, tries=job.tries, facts=facts)
 
     def _end_span(self, span: tracing.RunSpan, write: Write | None) -> None:
         if isinstance(write, Finish):
@@ -378,8 +382,11 @@ class Crew:
         try:
             payload = handler.decode(job.payload)
         except PayloadError as error:
+            if running.span is not None:
+                running.span.error_type = tracing.error_type(error)
             return dispatcher.unfit(job, error)
         variables = copy_context()
+        variables.run(enter_job, job)
         if running.span is not None:
             running.span.around(variables)
         try:
@@ -404,11 +411,16 @@ class Crew:
         if isinstance(error, NotNow):
             log.info("job goes back: it cannot run now", job_id=str(job.id), kind=job.kind, reason=str(error))
         else:
-            log.warning(
-                "try failed", job_id=str(job.id), kind=job.kind, tries=job.tries, max_tries=job.max_tries,
-                error=dispatcher.describe_error(error), exc_info=error,
-            )  # fmt: skip
+            self._failed(running, error)
         return dispatcher.raised(job, kind=running.handler.kind, error=error, random=self._random)
+
+    def _failed(self, running: Running, error: BaseException, *, text: str | None = None) -> None:
+        """Logs the exception that has ended a try, within the try's span."""
+        variables = copy_context()
+        if running.span is not None:
+            running.span.around(variables)
+            running.span.error_type = tracing.error_type(error)
+        variables.run(log_failure, running.job, error, text=text)
 
     async def _unless_ended(self, running: Running, written: Written, write: Write | None) -> Write | None:
         """What is left to write of a job whose success its handler wrote: nothing, if that was committed."""
@@ -436,6 +448,7 @@ class Crew:
             if running.must_stop():
                 return self._stopped(running)
             ended = Ended(error=str(error) or "The job was cancelled by its worker")
+            self._failed(running, error, text=ended.error)
         finally:
             self._leases.slate.ended_apart(noted)
         running.follow_ups = ended.follow_ups
@@ -443,11 +456,8 @@ class Crew:
             running.ended(batch_id=None if ended.batch_id is None else BatchId(ended.batch_id), sure=ended.sure)
         if running.must_stop() and (ended.error is not None or ended.told):
             return self._stopped(running)
-        if ended.error is not None and not ended.final:
-            log.warning(
-                "try failed", job_id=str(job.id), kind=job.kind, tries=job.tries, max_tries=job.max_tries,
-                error=ended.error, traceback=ended.traceback,
-            )  # fmt: skip
+        if running.span is not None and ended.error_type is not None:
+            running.span.error_type = ended.error_type
         return dispatcher.settle_child(job, kind=kind, ended=ended, random=self._random)
 
     def _stopped(self, running: Running) -> Write | None:

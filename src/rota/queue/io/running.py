@@ -27,9 +27,10 @@ from rota.io.commands import run_whole
 from rota.io.tracing import RunSpan
 from rota.lease import Held, Loss
 from rota.queue.child_calls import Asks, answered, call_of, failed
-from rota.queue.child_messages import Closing, Ended, Message, Moved, Said, Target, Until, Waiting, run_message
+from rota.queue.child_messages import Closing, Ended, Logged, Message, Moved, Said, Target, Until, Waiting, run_message
 from rota.queue.handler import Handler
 from rota.queue.history import LogLine
+from rota.queue.io import child_logs
 from rota.queue.io.children import Child, ChildDied, Children
 from rota.queue.io.context import ONLY_IN_A_THREAD, Context
 from rota.queue.io.job_lines import JobLines
@@ -200,6 +201,8 @@ class Running:
                 self.progressed(progress)
             case Said():
                 self._said_by_child(message)
+            case Logged():
+                child_logs.replay(message, self.job)
             case Closing():
                 self.closing()
             case Asks():
@@ -372,7 +375,7 @@ async def run_in_child(running: Running, children: Children) -> Ended:
         if running.must_stop():
             raise ChildDied("The job had to stop while its child process was started")
         target = target_of(running.handler.function)
-        job = running.job if running.span is None else structs.replace(running.job, trace=running.span.traceparent)
+        job = running.job if running.span is None else structs.replace(running.job, trace=running.span.trace)
         order = run_message(job, target, deadline=running.held.deadline, schema=running.schema, holder=running.holder)
         child.say(order)
         telling = asyncio.create_task(_tell_deadlines(running.held, child))
