@@ -214,6 +214,13 @@ def test_a_logger_with_its_own_handler_is_not_written_again(shop):
     shop.once_for_each_job("try failed")
 
 
+@pytest.mark.parametrize("debug", [False, True])
+def test_djangos_default_handlers_neither_hide_nor_repeat_its_errors(shop, debug):
+    setup = f"import django, django.conf; django.conf.settings.configure(DEBUG={debug}, SECRET_KEY='k'); django.setup()"
+    shop.run("logging.getLogger('django.dispatch').error('a receiver failed')", setup=setup)
+    assert shop.err.count("a receiver failed") == 3
+
+
 SENTRY = """
 import sentry_sdk
 from sentry_sdk.integrations.logging import LoggingIntegration

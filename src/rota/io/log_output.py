@@ -22,7 +22,9 @@ from rota.io.log_records import (
     EventMessage,
     FallbackHandler,
     exc_info_of,
+    handlers_of,
     has_program_handler,
+    is_programs,
     job_fields,
     report,
     traceback_text,
@@ -34,6 +36,7 @@ _LIBRARY_FOLDERS: Final = tuple(
     os.path.join(folder, "")
     for folder in (sysconfig.get_path("stdlib"), *site.getsitepackages(), site.getusersitepackages())
 )
+_DJANGO_LOG: Final = "django.utils.log"
 _LOGGING_FRONT_ENDS: Final = ("structlog", "rota")
 """Packages that call `logging` on behalf of the program."""
 
@@ -113,11 +116,27 @@ class OutputHandler(FallbackHandler):
             logger = logging.getLogger(record.name)
             library = _is_library(record.pathname, self._packages)
             # Libraries log URLs, headers and bodies below warning.
-            if has_program_handler(logger) or (library and record.levelno < logging.WARNING and not _has_level(logger)):
+            if library and record.levelno < logging.WARNING and not _has_level(logger):
+                return
+            if any(_takes(handler, record) for handler in handlers_of(logger)):
                 return
             self._output.write(record.levelname.lower(), _event_of(record, extra=not library))
         except Exception as error:
             report(record, error)
+
+
+def _takes(handler: logging.Handler, record: logging.LogRecord) -> bool:
+    """Returns whether a handler of the program is responsible for a record.
+
+    Django adds two handlers to every project, and without DEBUG neither writes a line: one sends mail, and the other
+    is filtered out.
+    """
+    django_filters = [one for one in handler.filters if type(one).__module__ == _DJANGO_LOG]
+    return (
+        is_programs(handler)
+        and type(handler).__module__ != _DJANGO_LOG
+        and all(one.filter(record) for one in django_filters if isinstance(one, logging.Filter))
+    )
 
 
 def _event_of(record: logging.LogRecord, *, extra: bool) -> dict[str, Any]:
