@@ -41,6 +41,7 @@ from rota.errors import (
     VerificationFailed,
 )
 from rota.ids import BatchId, JobId
+from rota.io.log_records import JobLogFilter
 from rota.queue.io.context import Context
 from rota.queue.io.worker import Worker
 from rota.queue.job import (
@@ -100,6 +101,7 @@ __all__ = [
     "JobEnded",
     "JobFailed",
     "JobId",
+    "JobLogFilter",
     "JobNotFound",
     "LeaseLost",
     "Media",

@@ -12,8 +12,8 @@ import typer
 from rota.app import EMBEDDED, App
 from rota.cli.options import load_app, read_settings
 from rota.cli.scrapes import meters_folder
-from rota.cli.worker import on_signals, run, supervise, worker_commands
-from rota.io import log, migrate
+from rota.cli.worker import on_signals, run, setup_logging, supervise, worker_commands
+from rota.io import migrate
 from rota.io.embedded import EmbeddedPostgres
 from rota.io.terminal import out
 
@@ -40,7 +40,7 @@ def dev(
         app = load_app(program, dsn=address)
         # Faults of the program show before a database is started.
         app.taken()
-    log.setup(app.settings)
+    setup_logging(app, program)
     sys.exit(run(_run(app, address=address, program=program, processes=processes)))
 
 
