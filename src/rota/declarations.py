@@ -1,10 +1,12 @@
 """What a program declares: the handlers of its kinds, its passes, and the settings that bound them.
 
-A decorator only notes what it is given; defaults, limits and types are put together when they are first needed, so that
-modules are imported without settings. It opens nothing: the database and all that runs is `App`'s.
+A decorator checks and notes what it is given; defaults, limits and types are put together when they are first needed,
+so that modules are imported without settings. It opens nothing: the database and all that runs is `App`'s.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+import inspect
+import warnings
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -12,22 +14,26 @@ from functools import cached_property
 from math import inf
 from typing import Any, Literal, Self, TypeVar, overload
 
+from msgspec import structs
+
 from rota import settings as settings_module
 from rota.errors import EnqueueError, SettingsError
 from rota.ids import JobId
 from rota.io import tracing
 from rota.io.cpus import cpu_count
-from rota.queue.checks import is_number
-from rota.queue.handler import PAYLOAD_TYPE, Handler, make_handler
+from rota.queue.checks import PRIORITY_MAX, is_number
+from rota.queue.handler import PAYLOAD_TYPE, Handler, make_handler, payload_type_of
 from rota.queue.job import Dedupe, NewJob
 from rota.queue.kind import EXEC_LIMIT, Isolation, Kind
 from rota.queue.limits import Limits, Rate
-from rota.queue.new_job import KIND_NAME, describe
-from rota.queue.payload import check_text
-from rota.queue.periodic import INTERVAL_S_MAX, Cron, Declared, Every, Schedule
+from rota.queue.new_job import KIND_NAME, PAYLOAD_TYPES, describe
+from rota.queue.payload import check_text, decoder
+from rota.queue.periodic import INTERVAL_S_MAX, Declared, Every, Schedule, cron_schedule
 from rota.queue.periodic import check as check_schedule
 from rota.queue.retry import Fixed, RetryWaits
 from rota.queue.role import kinds_of
+from rota.queue.round_trip import PayloadType
+from rota.queue.signatures import signature_warning
 from rota.settings import LIMIT_TABLES, Settings
 
 Function = TypeVar("Function", bound=Callable[..., Any])
@@ -48,6 +54,7 @@ class Declarations:
         self._functions: dict[str, tuple[Callable[..., Any], Mapping[str, Any]]] = {}
         self._kinds: dict[Callable[..., Any], str] = {}
         self._passes: dict[str, Declared] = {}
+        self._payload_types: dict[str, PayloadType | None] = {}
 
     def override(self, **flags: Any) -> Self:
         """Puts settings over those of the file and the environment, as a command line does; before the first use."""
@@ -138,35 +145,42 @@ class Declarations:
             keep_failed_s: the same for its failed ones, which never go before the others.
             role: the servers that take it, besides those with the role `all`; else `default`.
 
-        Raises: SettingsError if two functions want the same kind; other faults show when the app is first used.
+        Raises: SettingsError for an invalid option, or if two functions want the same kind. A function that does not
+            fit its options, and a conflict with the settings, show when a worker starts.
         """
         if name is not None and not isinstance(name, str):
             return self.job()(name)
 
         def register(function: Function) -> Function:
+            if not callable(function):
+                raise SettingsError(f"@app.job takes the kind's name as a string, or a function; not {function!r}.")
             kind = str(name or getattr(function, "__name__", ""))
             check_text("The name of a kind", kind)
             if not kind or len(kind) > 200:
                 raise SettingsError(f"{kind[:50]!r} is no name for a kind: give 1 to 200 characters.")
             if kind in self._functions:
                 raise SettingsError(f"Two handlers want the kind {kind!r}. Give one of them another name.")
-            self._functions[kind] = (
-                function,
-                {
-                    "limit": limit, "lease_s": lease_s, "heartbeat_s": heartbeat_s, "max_tries": max_tries,
-                    "retry": retry, "isolation": isolation, "ends_alone": ends_alone, "payload_type": payload,
-                    "keep_s": keep_s, "keep_failed_s": keep_failed_s,
-                    "limits": Limits(fleet_limit, tenant_limit, fair, rate), "urgent_priority": urgent_priority,
-                    "exec": (exec,) if isinstance(exec, str) else tuple(exec),
-                    "role": role,
-                },
-            )  # fmt: skip
+            options = {
+                "limit": limit, "lease_s": lease_s, "heartbeat_s": heartbeat_s, "max_tries": max_tries,
+                "retry": retry, "isolation": isolation, "ends_alone": ends_alone, "payload_type": payload,
+                "keep_s": keep_s, "keep_failed_s": keep_failed_s,
+                "limits": Limits(fleet_limit, tenant_limit, fair, rate), "urgent_priority": urgent_priority,
+                "exec": (exec,) if isinstance(exec, str) else tuple(exec) if isinstance(exec, Iterable) else exec,
+                "role": role,
+            }  # fmt: skip
+            _check_options(kind, options)
+            if (warning := signature_warning(function, kind=kind)) is not None:
+                warnings.warn(warning, stacklevel=_program_stacklevel())
+            self._functions[kind] = (function, options)
             self._kinds[function] = kind
             # So that a handler, also one in a child process, can name it by its function.
             with suppress(AttributeError, TypeError):
                 setattr(function, KIND_NAME, kind)
-            if payload is not Any:
-                setattr(function, PAYLOAD_TYPE, payload)
+            # A method shows the attributes of its function, and takes none.
+            with suppress(AttributeError, TypeError):
+                setattr(getattr(function, "__func__", function), PAYLOAD_TYPES, self._payload_type)
+                if payload is not Any:
+                    setattr(getattr(function, "__func__", function), PAYLOAD_TYPE, payload)
             self._declared(function)
             return function
 
@@ -213,7 +227,8 @@ class Declarations:
         """Makes a function the handler of a pass by a cron line, by the clocks of a time zone.
 
         Args:
-            line: minute, hour, day, month and weekday, such as `0 3 * * *`.
+            line: minute, hour, day, month and weekday, such as `0 3 * * *`; with six fields, seconds come first. Or a
+                nickname such as `@daily`.
             tz: a time zone such as `Europe/Berlin`.
             name: of the pass, and the kind of its runs; else the function's name.
             priority: of its runs.
@@ -221,7 +236,7 @@ class Declarations:
 
         Raises: SettingsError for a line or a time zone that is none; as `job`.
         """
-        return self._pass(Cron(" ".join(str(line).split()), tz), name, options, priority=priority)
+        return self._pass(cron_schedule(line, tz), name, options, priority=priority)
 
     def _pass(
         self,
@@ -235,7 +250,9 @@ class Declarations:
         def register(function: Function) -> Function:
             kind = str(name or getattr(function, "__name__", ""))
             check_schedule(schedule, name=kind)
-            if first_after_s is not None and not 0 <= first_after_s <= INTERVAL_S_MAX:
+            if not is_number(priority, -PRIORITY_MAX, PRIORITY_MAX, whole=True):
+                raise SettingsError(f"The pass {kind!r} has priority={priority!r}: give a whole number of 32 bits.")
+            if first_after_s is not None and not is_number(first_after_s, 0, INTERVAL_S_MAX):
                 raise SettingsError(f"The pass {kind!r} has first_after_s={first_after_s!r}: give 0 seconds or more.")
             self.job(kind, **{"limit": 1, **options})(function)
             self._passes[kind] = Declared(str(schedule), priority, first_after_s)
@@ -326,16 +343,70 @@ class Declarations:
         return describe(
             name, payload, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after,
             delay_s=delay_s, max_tries=max_tries, parent=parent,
-            trace=tracing.current(),
+            trace=tracing.current(), payload_type=self._payload_type(name),
         )  # fmt: skip
+
+    def _follow_up(self, then: NewJob | tuple[KindOrHandler, Any]) -> NewJob:
+        if not isinstance(then, NewJob) and not (isinstance(then, tuple | list) and len(then) in (1, 2)):
+            raise EnqueueError("Invalid `then` of a batch: give (kind, payload), or a job made with app.new(…).")
+        job = then if isinstance(then, NewJob) else self.new(*then)
+        if job.dedupe is not None or job.run_after is not None or job.delay_s is not None:
+            raise EnqueueError(
+                "The follow-up of a batch has no key and no time of its own: it runs when all have ended."
+            )
+        payload_type = self._payload_type(job.kind)
+        return job if payload_type is None else structs.replace(job, payload=payload_type.for_batch(job.payload))
+
+    def _payload_type(self, kind: str) -> PayloadType | None:
+        """What the handler of a kind takes; None for a kind of another program. Needs no settings."""
+        if kind not in self._payload_types and kind in self._functions:
+            function, options = self._functions[kind]
+            try:
+                found = PayloadType(payload_type_of(function, kind=kind, given=_given_type(options)))
+            except (SettingsError, TypeError, ValueError, NameError):
+                # The worker reports this when it starts. A process that only enqueues need not fail.
+                found = None
+            self._payload_types[kind] = found
+        return self._payload_types.get(kind)
 
     def _name_of(self, kind: KindOrHandler) -> str:
         if isinstance(kind, str):
             return kind
-        name = self._kinds.get(kind)
+        name = self._kinds.get(kind) if callable(kind) else None
         if name is None:
             shown = getattr(kind, "__name__", repr(kind))
             raise EnqueueError(
                 f"{shown} is no handler of this app. Decorate it with @app.job, or give the kind's name."
             )
         return name
+
+
+def _given_type(options: Mapping[str, Any]) -> Any:
+    return Any if options["payload_type"] is None else options["payload_type"]
+
+
+def _check_options(kind: str, options: Mapping[str, Any]) -> None:
+    """Refuses options that no settings could make valid.
+
+    Raises: SettingsError that names the kind and the option.
+    """
+    given = {name: value for name, value in options.items() if value is not None}
+    if given.get("limit") == "cpu":
+        given |= {"limit": 1, "cpu_bound": True}
+    # The settings supply whichever of the two is left out, so the most permissive value stands in for it.
+    Kind(name=kind, **{"lease_s": 86_400, "heartbeat_s": 0.1, **given}).check()
+    try:
+        decoder(_given_type(options))
+    except NameError:
+        # The type refers to a class that is defined further down.
+        return
+    except TypeError as error:
+        raise SettingsError(f"Kind {kind!r} has a payload type that cannot be read from JSON: {error}.") from None
+
+
+def _program_stacklevel() -> int:
+    """The `stacklevel` with which the caller's warning points at the program's line, outside of this module."""
+    level, frame = 0, inspect.currentframe()
+    while frame is not None and frame.f_globals is globals():
+        level, frame = level + 1, frame.f_back
+    return level

@@ -95,12 +95,10 @@ def make_handler(function: Callable[..., Any], *, kind: Kind) -> Handler:
             f"The handler of kind {name!r} takes {positional[0].name}: {shown} first, where it is given its context: "
             f"write (ctx, {positional[0].name}: {shown})."
         )
-    payload_type = kind.payload_type
-    if payload_type is Any and len(positional) >= 2:
-        payload_type = _annotation(function, positional[1], kind=name)
+    payload_type = payload_type_of(function, kind=name, given=kind.payload_type)
     try:
         decode = payloads.decoder(payload_type)
-    except TypeError as error:
+    except (TypeError, NameError) as error:
         raise SettingsError(f"The payload type of kind {name!r} cannot be read from JSON: {error}.") from None
     kind.check()
     # It is called for every job, so the usual one is called as it is.
@@ -108,6 +106,18 @@ def make_handler(function: Callable[..., Any], *, kind: Kind) -> Handler:
     if hasattr(function, AROUND):
         call = getattr(function, AROUND)(call, is_async=is_async)
     return Handler(replace(kind, payload_type=payload_type), function, call, is_async, decode)
+
+
+def payload_type_of(function: Callable[..., Any], *, kind: str, given: Any) -> Any:
+    """The type given to the decorator, else the annotation of the handler's second parameter, else Any.
+
+    Raises: SettingsError if the annotation cannot be resolved; TypeError or ValueError if there is no signature.
+    """
+    if given is not Any:
+        return given
+    parameters = inspect.signature(function).parameters.values()
+    positional = [p for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
+    return _annotation(function, positional[1], kind=kind) if len(positional) >= 2 else Any
 
 
 def _call_with_less(function: Callable[..., Any], taken: int, context: Any, _payload: Any) -> Any:

@@ -10,7 +10,7 @@ from rota.errors import SettingsError
 from rota.queue.checks import PRIORITY_MAX, is_number
 from rota.queue.limits import NO_LIMITS, Limits
 from rota.queue.payload import check_text
-from rota.queue.retry import Exponential, Fixed, RetryWaits
+from rota.queue.retry import Fixed, RetryWaits, policy_faults
 from rota.queue.role import ALL_ROLES, DEFAULT_ROLE, is_role
 
 Isolation = Literal["auto", "async", "thread", "process"]
@@ -101,11 +101,12 @@ class Kind:
                 is_role(self.role),
                 f"has role={self.role!r}; give a name of lower-case letters, digits, _ and -, other than {ALL_ROLES!r}",
             ),
+            *policy_faults(self.retry),
+            (self.ends_alone in (True, False), f"has ends_alone={self.ends_alone!r}; give True or False"),
             (
-                callable(getattr(self.retry, "wait_s", None)),
-                "has a retry without wait_s; give rota.Fixed or Exponential",
+                isinstance(self.exec, tuple) and all(isinstance(service, str) and service for service in self.exec),
+                f"has exec={self.exec!r}; give the names of services, such as exec=['ffmpeg']",
             ),
-            *(self.retry.faults() if isinstance(self.retry, Fixed | Exponential) else ()),
             (
                 self.urgent_priority is None
                 or is_number(self.urgent_priority, -PRIORITY_MAX, PRIORITY_MAX, whole=True),

@@ -4,6 +4,7 @@ The database checks again (`rota.job_ok`), because jobs also come by SQL.
 """
 
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any, Final
@@ -11,11 +12,15 @@ from typing import Any, Final
 from rota.errors import BatchNotFound, EnqueueError, JobNotFound
 from rota.ids import BatchId, JobId
 from rota.queue.checks import PRIORITY_MAX, as_uuid, is_number
-from rota.queue.job import Dedupe, Enqueued, NewJob
-from rota.queue.payload import check_text, encode
+from rota.queue.job import Dedupe, Enqueued, NewJob, Scope, Twin
+from rota.queue.payload import check_text
+from rota.queue.round_trip import PayloadType, encode_for_unknown_handler
+from rota.queue.scalars import to_builtin
 
 KIND_NAME: Final = "__rota_kind__"
 """The attribute of a handler's function that keeps the name of its kind, so that a child process finds it."""
+PAYLOAD_TYPES: Final = "__rota_payload_types__"
+"""Likewise, the attribute with a function that returns the PayloadType of any kind of the handler's app."""
 
 TENANT_MAX: Final = 200
 """Characters of a tenant's name: with its kind it stands in an index, whose entries the database bounds."""
@@ -38,32 +43,39 @@ def describe(
     max_tries: int | None = None,
     parent: JobId | None = None,
     trace: str | None = None,
+    payload_type: PayloadType | None = None,
 ) -> NewJob:
     """Makes a checked NewJob; see `App.enqueue` for the arguments.
 
     Args:
         trace: the traceparent of the span that the enqueue stands in.
+        payload_type: what the kind's handler takes; None if this program does not know.
 
     Raises: PayloadError with the field's path; EnqueueError.
     """
-    _check_kind(kind)
+    kind = _checked_kind(kind)
     # What is left at its default costs no call: the database waits while the jobs of a bulk are described.
     if tenant is not None:
+        tenant = to_builtin(tenant)
         _check_tenant(tenant)
     if type(priority) is not int or priority:
+        priority = to_builtin(priority)
         check_priority(priority)
     if dedupe is not None:
-        _check_dedupe(dedupe)
+        dedupe = _checked_dedupe(dedupe)
         if dedupe.wait_s is not None:
             if run_after is not None or delay_s is not None:
                 raise EnqueueError("A debounce key says how long the job waits: leave out run_after and delay_s.")
             delay_s = dedupe.wait_s
     if run_after is not None or delay_s is not None:
+        run_after, delay_s = to_builtin(run_after), to_builtin(delay_s)
         check_times(run_after, delay_s)
-    if max_tries is not None and not is_number(max_tries, 1, 1000, whole=True):
-        raise EnqueueError(f"max_tries={max_tries!r} is no good: give a whole number, 1 to 1,000.")
+    if max_tries is not None:
+        max_tries = to_builtin(max_tries)
+        if not is_number(max_tries, 1, 1000, whole=True):
+            raise EnqueueError(f"max_tries={max_tries!r} is no good: give a whole number, 1 to 1,000.")
     parent_id = None if parent is None else _parent_id(parent)
-    text = "{}" if payload is None else encode(payload)
+    text = encode_for_unknown_handler(payload) if payload_type is None else payload_type.encode(payload)
     return NewJob(kind, text, priority, tenant, dedupe, run_after, delay_s, max_tries, trace, parent_id)
 
 
@@ -81,6 +93,17 @@ def kind_of(kind: str | Callable[..., Any]) -> str:
             "Decorate it with @app.job, or give the kind's name."
         )
     return name
+
+
+def payload_type_for(kind: str | Callable[..., Any], *, caller: Callable[..., Any]) -> PayloadType | None:
+    """What the handler of a kind takes, for a job that the handler `caller` adds; None if that is not known.
+
+    A kind that is given by name is looked up in the caller's app.
+    """
+    lookup: Callable[[str], PayloadType | None] | None = getattr(
+        caller if isinstance(kind, str) else kind, PAYLOAD_TYPES, None
+    )
+    return None if lookup is None else lookup(kind_of(kind))
 
 
 def check_priority(priority: Any) -> None:
@@ -111,10 +134,11 @@ def check_times(run_after: Any, delay_s: Any) -> None:
 
 
 @lru_cache(maxsize=256)
-def _check_kind(kind: str) -> None:
+def _checked_kind(kind: str) -> str:
     if not kind or len(kind) > 200:
         raise EnqueueError(f"{kind[:50]!r} is no kind: give a name of 1 to 200 characters.")
     check_text("kind", kind)
+    return str.__str__(kind)
 
 
 def _parent_id(parent: Any) -> JobId:
@@ -132,9 +156,20 @@ def _check_tenant(tenant: Any) -> None:
     check_text("tenant", tenant)
 
 
-def _check_dedupe(dedupe: Any) -> None:
+def _checked_dedupe(dedupe: object) -> Dedupe:
     if not isinstance(dedupe, Dedupe):
         raise EnqueueError(f"dedupe={dedupe!r} is no good: give rota.open_key(…) or one of its siblings.")
+    if type(dedupe.key) is not str or dedupe.window_s is not None or dedupe.wait_s is not None:
+        dedupe = replace(
+            dedupe, key=to_builtin(dedupe.key), window_s=to_builtin(dedupe.window_s), wait_s=to_builtin(dedupe.wait_s)
+        )
+    key: object = dedupe.key
+    if not isinstance(key, str):
+        raise EnqueueError(f"A dedupe key must be a string, not {type(key).__name__}: use str(…).")
+    if dedupe.twin is Twin.DEBOUNCE and not is_number(dedupe.wait_s, 0, DELAY_S_MAX):
+        raise EnqueueError(f"Invalid wait_s={dedupe.wait_s!r} of a debounce key: give 0 to {DELAY_S_MAX:,} seconds.")
+    if dedupe.scope is Scope.THROTTLE and dedupe.window_s is None:
+        raise EnqueueError("A throttle key needs window_s: give a number of seconds.")
     check_text("dedupe key", dedupe.key)
     if not 1 <= len(dedupe.key) <= 500:
         raise EnqueueError("A dedupe key has 1 to 500 characters.")
@@ -142,6 +177,7 @@ def _check_dedupe(dedupe: Any) -> None:
         raise EnqueueError(
             f"{dedupe.window_s!r} is no good for a key's window: give over 0 to {DELAY_S_MAX:,} seconds."
         )
+    return dedupe
 
 
 def job_id_of(value: Any) -> JobId:

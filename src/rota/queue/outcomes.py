@@ -5,18 +5,32 @@ written.
 """
 
 from dataclasses import dataclass
+from typing import Any
+
+from rota.queue.scalars import to_builtin
 
 # What no worker could do is refused where the handler says it, and not only once a worker reads it.
 
 
-def _check_wait(outcome: str, seconds: object) -> None:
+def _check_wait(outcome: Any) -> None:
+    seconds = _as_builtin(outcome, "after_s")
     if not isinstance(seconds, int | float):
-        raise TypeError(f"rota.{outcome} waits for a number of seconds, and this is a {type(seconds).__name__}")
+        raise TypeError(
+            f"rota.{type(outcome).__name__} waits for a number of seconds, and this is a {type(seconds).__name__}"
+        )
 
 
-def _check_text(outcome: str, text: object) -> None:
+def _check_text(outcome: Any, field: str) -> None:
+    text = _as_builtin(outcome, field)
     if not isinstance(text, str):
-        raise TypeError(f"rota.{outcome} takes a text, and this is a {type(text).__name__}")
+        raise TypeError(f"rota.{type(outcome).__name__} takes a text, and this is a {type(text).__name__}")
+
+
+def _as_builtin(outcome: Any, field: str) -> Any:
+    """Replaces a lazy string or a subclass instance, which a child process could not send to its worker."""
+    value = to_builtin(getattr(outcome, field))
+    object.__setattr__(outcome, field, value)
+    return value
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,9 +44,9 @@ class Retry:
 
     def __post_init__(self) -> None:
         if self.after_s is not None:
-            _check_wait("Retry", self.after_s)
+            _check_wait(self)
         if self.error is not None:
-            _check_text("Retry", self.error)
+            _check_text(self, "error")
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,9 +57,9 @@ class Snooze:
     reason: str | None = None
 
     def __post_init__(self) -> None:
-        _check_wait("Snooze", self.after_s)
+        _check_wait(self)
         if self.reason is not None:
-            _check_text("Snooze", self.reason)
+            _check_text(self, "reason")
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +70,7 @@ class Again:
     after_s: float = 0.0
 
     def __post_init__(self) -> None:
-        _check_wait("Again", self.after_s)
+        _check_wait(self)
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,9 +87,9 @@ class GiveBack:
     after_s: float = 1.0
 
     def __post_init__(self) -> None:
-        _check_wait("GiveBack", self.after_s)
+        _check_wait(self)
         if self.reason is not None:
-            _check_text("GiveBack", self.reason)
+            _check_text(self, "reason")
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +99,7 @@ class Fail:
     reason: str
 
     def __post_init__(self) -> None:
-        _check_text("Fail", self.reason)
+        _check_text(self, "reason")
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +110,7 @@ class Cancelled:
 
     def __post_init__(self) -> None:
         if self.reason is not None:
-            _check_text("Cancelled", self.reason)
+            _check_text(self, "reason")
 
 
 HandlerOutcome = Retry | Snooze | Again | Yield | GiveBack | Fail | Cancelled

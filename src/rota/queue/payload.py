@@ -1,8 +1,8 @@
 """Payloads and results as JSON: what may be stored, and how a stored one becomes the handler's type. Pure.
 
 PostgreSQL's jsonb holds neither U+0000 nor a lone surrogate, and JSON holds neither NaN nor infinity; a value with one
-of them is refused here, by the name of its field, before anything is sent. Nothing is ever repaired by editing JSON
-text: what a user typed comes back as it was.
+of them is refused here, by the name of its field, before anything is sent. `rota.queue.round_trip` adds the check
+that a payload reaches its handler unchanged.
 
 Spec: job queue, "The table" (payload).
 """
@@ -13,12 +13,17 @@ import inspect
 import json
 import math
 import re
-from collections.abc import Callable, Mapping, Sequence, Set
+import types
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
+from decimal import Decimal
+from pathlib import PurePath
 from typing import Any, Final
 
 import msgspec
 
 from rota.errors import PayloadError
+from rota.queue.annotations import alternatives
+from rota.queue.scalars import from_json, to_builtin
 
 PAYLOAD_BYTES_MAX: Final = 16 * 1024 * 1024
 """Bytes of JSON text in one payload or result. Larger things belong into an object store, and their address here."""
@@ -26,51 +31,142 @@ PAYLOAD_BYTES_MAX: Final = 16 * 1024 * 1024
 TEXT_BYTES_MAX: Final = 8 * 1024
 """Bytes of an error or a progress text; longer ones are cut."""
 
+DEPTH_MAX: Final = 500
+"""Levels of nesting in one payload, result or progress."""
 
-def _is_model(value: Any) -> bool:
+MASKED: Final = "is a secret, which Rota does not store: pass an id and load the secret in the handler, or use a str"
+
+_PYDANTIC_DEPTH_MAX: Final = 200
+"""Levels of nesting that the JSON parser of pydantic reads."""
+_TOO_DEEP: Final = f"is nested over {DEPTH_MAX} levels deep, or contains itself"
+_PATH_CHARS_MAX: Final = 120
+
+
+def is_model(value: Any) -> bool:
+    """Whether this is an instance of a pydantic model."""
     return hasattr(value, "model_dump") and not isinstance(value, type)
 
 
-def _from_model(value: Any) -> Any:
-    """What msgspec asks for types that it does not know."""
-    if _is_model(value):
-        return value.model_dump(mode="json")
-    raise TypeError(f"Encoding objects of type {type(value).__name__} is unsupported")
+def is_secret(value: Any) -> bool:
+    """Whether this is a SecretStr, a SecretBytes or a similar wrapper."""
+    return hasattr(value, "get_secret_value")
 
 
-_encode: Final = msgspec.json.Encoder(enc_hook=_from_model).encode
+def _encodable(value: Any, **dump_options: bool) -> Any:
+    """Converts a value of a type that msgspec does not know."""
+    if is_model(value):
+        return value.model_dump(mode="json", **_fallback(value.__class__), **dump_options)
+    if isinstance(value, PurePath):
+        return str(value)
+    builtin = to_builtin(value)
+    if builtin is value:
+        raise TypeError(f"Encoding objects of type {type(value).__name__} is unsupported")
+    return builtin
 
 
-def encode(value: Any, *, what: str = "payload", bytes_max: int = PAYLOAD_BYTES_MAX) -> str:
+@functools.lru_cache(maxsize=1024)
+def _fallback(model: Any) -> Mapping[str, Any]:
+    """Since 2.11, pydantic can ask its caller about a value of an unknown type, such as a lazy string."""
+    return {"fallback": _encodable} if "fallback" in inspect.signature(model.model_dump).parameters else {}
+
+
+_encode: Final = msgspec.json.Encoder(enc_hook=_encodable).encode
+_encode_as_input: Final = msgspec.json.Encoder(
+    enc_hook=functools.partial(_encodable, round_trip=True, by_alias=False)
+).encode
+_decode: Final = msgspec.json.Decoder().decode
+_ENCODE_ERRORS: Final = (TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError)
+
+_may_have_exponent: Final = re.compile(r"e\+?\d\d\d?(?:[,\]}]|$)").search
+_STRING_OR_NUMBER: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"|[\d.]++(?:e-\d+|(?P<exponent>e\+?\d+))?')
+
+
+def encode(value: Any, *, what: str = "payload", bytes_max: int = PAYLOAD_BYTES_MAX, as_input: bool = False) -> str:
     """Turns a value into JSON text that the database will take.
 
     Args:
         value: anything JSON can say, a dataclass, a TypedDict, a msgspec Struct, a pydantic model.
         what: how to call it in an error.
         bytes_max: the limit in bytes of UTF-8.
+        as_input: write pydantic models as input for their own class, without computed fields and aliases.
 
     Returns: JSON text.
 
     Raises: PayloadError with the field's path.
     """
     try:
-        data = _encode(value)
-    except (UnicodeEncodeError, TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError) as error:
-        path, reason = _find_fault(value, "$", 0) or ("$", str(error))
-        raise PayloadError(f"The {what} cannot be stored: {path} {reason}.", path=path) from None
-    # Searched as text: `in` takes eight times as long on short bytes.
-    text = data.decode()
-    # msgspec writes NaN as null and U+0000 as an escape: the slow look is taken only where one of them may be.
-    if "null" in text or "\\u0000" in text:
-        fault = _find_fault(msgspec.to_builtins(value, str_keys=True, enc_hook=_from_model), "$", 0)
-        if fault is not None:
-            raise PayloadError(f"The {what} cannot be stored: {fault[0]} {fault[1]}.", path=fault[0])
+        data = _encode_as_input(value) if as_input else _encode(value)
+    except RecursionError:
+        raise _cannot_store(what, *_find_fault(value) or ("$", _TOO_DEEP)) from None
+    except _ENCODE_ERRORS as error:
+        raise _cannot_store(what, *_find_fault(value) or ("$", str(error))) from None
     if len(data) > bytes_max:
         raise PayloadError(
             f"The {what} has {len(data):,} bytes of JSON; at most {bytes_max:,} are allowed. "
             "Store the bytes elsewhere and put their address here."
         )
-    return text
+    # Searched as text: `in` takes eight times as long on short bytes.
+    text = data.decode()
+    if len(text) > 2 * DEPTH_MAX and _is_too_deep(text):
+        raise _cannot_store(what, "$", _TOO_DEEP)
+    # msgspec writes NaN as null and U+0000 as an escape: the slow search runs only where one of them may be.
+    if "\\u0000" in text or ("null" in text and not is_plain(value, text)):
+        fault = _find_fault(msgspec.to_builtins(value, str_keys=True, enc_hook=_encodable))
+        if fault is not None:
+            raise _cannot_store(what, *fault)
+    return _STRING_OR_NUMBER.sub(_without_exponent, text) if _may_have_exponent(text) else text
+
+
+def is_plain(value: Any, text: str) -> bool:
+    """Whether a value consists only of JSON values, so that its JSON text reads back as an equal one."""
+    if not isinstance(value, (dict, list)):
+        return value is None or isinstance(value, (str, int))
+    try:
+        return bool(_decode(text) == value)
+    except (msgspec.DecodeError, RecursionError):
+        return False
+
+
+def _without_exponent(token: re.Match[str]) -> str:
+    """jsonb turns 1e23 into an integer, which differs from that float. With a decimal place it stays a float."""
+    if not token["exponent"]:
+        return token[0]
+    digits = f"{Decimal(token[0]):f}"
+    return digits if "." in digits else f"{digits}.0"
+
+
+def _is_too_deep(text: str) -> bool:
+    if text.count("[") + text.count("{") <= DEPTH_MAX:
+        return False
+    try:
+        return _is_deeper(_decode(text), DEPTH_MAX)
+    except RecursionError:
+        return True
+    except msgspec.DecodeError:
+        return False
+
+
+def _is_deeper(value: Any, depth: int) -> bool:
+    """Whether a JSON value has more than so many levels of arrays and objects."""
+    level = [value] if isinstance(value, dict | list) else []
+    for _ in range(depth):
+        if not level:
+            break
+        below = [child for each in level for child in (each.values() if isinstance(each, dict) else each)]
+        level = [child for child in below if type(child) in (dict, list)]
+    return bool(level)
+
+
+def _cannot_store(what: str, path: str, reason: str) -> PayloadError:
+    if reason == _TOO_DEEP:
+        return PayloadError(f"The {what} {reason}.", path=path[:200])
+    return PayloadError(f"The {what} cannot be stored: {short_path(path)} {reason}.", path=path)
+
+
+def short_path(path: str) -> str:
+    """A field's path for a message: a long one loses its middle."""
+    half = _PATH_CHARS_MAX // 2
+    return path if len(path) <= _PATH_CHARS_MAX else f"{path[:half]}…{path[-half:]}"
 
 
 def check_text(name: str, text: str | None) -> None:
@@ -104,18 +200,39 @@ def decoder(payload_type: Any) -> Callable[[str], Any]:
     if hasattr(payload_type, "model_validate_json"):
         decode: Callable[[str], Any] = functools.partial(_validate_pydantic, payload_type)
     else:
-        decode = msgspec.json.Decoder(payload_type, dec_hook=_to_model).decode
+        decode = msgspec.json.Decoder(payload_type, dec_hook=_decodable).decode
+
+    takes_none = accepts_none(payload_type)
 
     def checked(text: str) -> Any:
         try:
             return decode(text)
-        except _Unfit as error:
-            raise _does_not_fit(str(error), below=error.path) from None
-        except (msgspec.DecodeError, RecursionError) as error:
-            inner = error.__cause__
-            raise _does_not_fit(str(error), below=inner.path if isinstance(inner, _Unfit) else "") from None
+        except Exception as error:
+            # A job that was enqueued without a payload has `{}`.
+            if takes_none and text == "{}":
+                return None
+            raise _decode_error(error) from None
 
     return checked
+
+
+def accepts_none(payload_type: Any) -> bool:
+    """Whether a type names None, as `int | None` does."""
+    return types.NoneType in alternatives(payload_type)
+
+
+def _decode_error(error: Exception) -> PayloadError:
+    if isinstance(error, RecursionError):
+        return PayloadError(f"The payload is nested over {DEPTH_MAX} levels deep.")
+    if isinstance(error, PayloadError):
+        return error
+    if isinstance(error, _Unfit):
+        return _does_not_fit(str(error), below=error.path)
+    if isinstance(error, msgspec.DecodeError):
+        inner = error.__cause__
+        return _does_not_fit(str(error), below=inner.path if isinstance(inner, _Unfit) else "")
+    # Raised by a validator or a __post_init__ of the program.
+    return _does_not_fit(f"{type(error).__name__}: {error}", below="")
 
 
 def readable(text: str) -> Any:
@@ -125,20 +242,14 @@ def readable(text: str) -> Any:
         value = json.loads(text)
     except (ValueError, RecursionError):
         return text
-    level = [value] if isinstance(value, dict | list) else []
-    for _ in range(_DEPTH_MAX + 2):
-        if not level:
-            return value
-        below = [child for each in level for child in (each.values() if isinstance(each, dict) else each)]
-        level = [child for child in below if isinstance(child, dict | list)]
-    return text
+    return text if _is_deeper(value, DEPTH_MAX + 1) else value
 
 
 def _does_not_fit(reason: str, *, below: str) -> PayloadError:
     match = re.search(r" - at `(.+)`$", reason)
     path = (match.group(1) if match else "$") + below
     said = reason[: match.start()] if match else reason
-    return PayloadError(f"The payload does not fit the handler's type: {path}: {said}.", path=path)
+    return PayloadError(f"The payload does not fit the handler's type: {short_path(path)}: {said}.", path=path)
 
 
 class _Unfit(ValueError):
@@ -149,9 +260,11 @@ class _Unfit(ValueError):
         self.path = path
 
 
-def _to_model(wanted: Any, value: Any) -> Any:
-    """What msgspec asks for types that it does not know; it refuses by itself what is none of that type."""
-    return _validate_pydantic(wanted, _encode(value)) if hasattr(wanted, "model_validate_json") else value
+def _decodable(wanted: Any, value: Any) -> Any:
+    """Converts to a type that msgspec does not know; msgspec refuses a result that is not of that type."""
+    if hasattr(wanted, "model_validate_json"):
+        return _validate_pydantic(wanted, _encode(value))
+    return from_json(wanted, value)
 
 
 @functools.cache
@@ -168,6 +281,10 @@ def _validate_pydantic(model: Any, text: str | bytes) -> Any:
         if details is None:
             raise
         first = details()[0]
+        if first["type"] == "json_invalid" and "recursion limit" in first["msg"]:
+            raise PayloadError(
+                f"The payload is nested over {_PYDANTIC_DEPTH_MAX} levels deep, the limit of pydantic."
+            ) from None
         path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
         raise _Unfit(first["msg"], path=path) from None
 
@@ -182,57 +299,97 @@ def _text_fault(text: str) -> str | None:
     return None
 
 
-_DEPTH_MAX: Final = 500
-"""Levels of nesting; a value that contains itself has more."""
-
-
-def _find_fault(value: Any, path: str, depth: int) -> tuple[str, str] | None:
+def _find_fault(root: Any) -> tuple[str, str] | None:
     """The path and the reason of the first thing in a value that JSON in PostgreSQL cannot hold."""
-    if depth > _DEPTH_MAX:
-        return path[:200], f"is nested over {_DEPTH_MAX} levels deep, or contains itself"
-    if isinstance(value, str):
-        fault = _text_fault(value)
-        return None if fault is None else (path, fault)
-    if isinstance(value, float):
-        return None if math.isfinite(value) else (path, f"is {value}, which JSON cannot hold")
+    # A loop, because the caller's stack may have no room for DEPTH_MAX more calls.
+    stack: list[tuple[str, Any, Iterator[tuple[str, Any]]]] = [("", [], iter([("$", root)]))]
+    while stack:
+        path, parent, rest = stack[-1]
+        for step, value in rest:
+            if not _is_tree(value):
+                if (reason := _scalar_fault(value)) is not None:
+                    return path + step, reason
+            elif len(stack) > DEPTH_MAX or any(value is above for _, above, _ in stack):
+                return path + step, _TOO_DEEP
+            elif isinstance(value, Mapping) and (reason := _key_fault(value)) is not None:
+                return path + step, reason
+            else:
+                stack.append((path + step, value, children(value)))
+                break
+        else:
+            stack.pop()
+            # All of its parts can be stored, but the container itself may be of an unsupported kind.
+            if type(parent) not in (dict, list, tuple) and (reason := _encode_fault(parent)) is not None:
+                return path, reason
+    return None
+
+
+def _scalar_fault(value: Any) -> str | None:
+    value = to_builtin(value)
+    if value is None:
+        return None
+    if type(value) is str or isinstance(value, PurePath):
+        return _text_fault(str(value))
+    if type(value) is float:
+        return None if math.isfinite(value) else f"is {value}, which JSON cannot hold"
     if inspect.iscoroutine(value):
-        return path, "is a coroutine that nobody awaited: add `await`, or make the decorator around the handler async"
-    for step, child in _children(value):
-        if isinstance(child, str) and step.startswith("{"):
-            fault = _text_fault(child)
-            if fault is not None:
-                return path, f"has a key that {fault}"
-            continue
-        found = _find_fault(child, path + step, depth + 1)
-        if found is not None:
-            return found
-    if not _is_tree(value):
-        try:
-            _encode(value)
-        except (TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError) as error:
-            return path, f"is a {type(value).__name__}: {error}"
+        return "is a coroutine that nobody awaited: add `await`, or make the decorator around the handler async"
+    if isinstance(value, type):
+        return f"is the class {value.__name__}: give an instance, such as {value.__name__}(…)"
+    return _encode_fault(value)
+
+
+def _key_fault(mapping: Mapping[Any, Any]) -> str | None:
+    for key in mapping:
+        if isinstance(key, str):
+            if (fault := _text_fault(key)) is not None:
+                return f"has a key that {fault}"
+        elif _encode_fault({key: None}) is not None:
+            return f"has a key of type {type(key).__name__}, which JSON cannot hold: use strings as keys"
+    return None
+
+
+def _encode_fault(value: Any) -> str | None:
+    try:
+        _encode(value)
+    except RecursionError:
+        return _TOO_DEEP
+    except _ENCODE_ERRORS as error:
+        return MASKED if is_secret(value) else f"is a {type(value).__name__}: {error}"
     return None
 
 
 def _is_tree(value: Any) -> bool:
-    return isinstance(value, Mapping | list | tuple | Set | msgspec.Struct) or dataclasses.is_dataclass(value)
+    return isinstance(value, Mapping | list | tuple | Set) or fields_of(value) is not None
 
 
-def _children(value: Any) -> list[tuple[str, Any]]:
-    """Steps and values one level down; a step `{}` stands for a key itself."""
-    if isinstance(value, Mapping):
-        keys: list[tuple[str, Any]] = [("{}", key) for key in value if isinstance(key, str)]
-        return keys + [(f".{_plain(key)}", child) for key, child in value.items()]
-    if isinstance(value, msgspec.Struct):
-        return [(f".{name}", getattr(value, name)) for name in value.__struct_fields__]
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return [(f".{field.name}", getattr(value, field.name)) for field in dataclasses.fields(value)]
-    if _is_model(value):
-        return [(f".{name}", child) for name, child in value]
+def fields_of(value: Any) -> dict[str, Any] | None:
+    """The fields of a dataclass, Struct, attrs or pydantic instance by name; None for any other value."""
+    cls = type(value)
+    if hasattr(cls, "__pydantic_fields_set__"):
+        stored = vars(value)
+        return {name: stored[name] for name in cls.model_fields if name in stored} | (value.model_extra or {})
+    if dataclasses.is_dataclass(cls):
+        names = [field.name for field in dataclasses.fields(cls)]
+    elif issubclass(cls, msgspec.Struct):
+        names = list(cls.__struct_fields__)
+    elif hasattr(cls, "__attrs_attrs__"):
+        names = [field.name for field in cls.__attrs_attrs__]
+    else:
+        return None
+    return {name: field for name in names if (field := getattr(value, name, msgspec.UNSET)) is not msgspec.UNSET}
+
+
+def children(value: Any) -> Iterator[tuple[str, Any]]:
+    """The values one level down, each with its step in a path."""
+    named = value if isinstance(value, Mapping) else fields_of(value)
+    if named is not None:
+        return ((key_step(key), child) for key, child in named.items())
     if isinstance(value, list | tuple | Set):
-        return [(f"[{index}]", child) for index, child in enumerate(value)]
-    return []
+        return ((f"[{index}]", child) for index, child in enumerate(value))
+    return iter(())
 
 
-def _plain(key: Any) -> str:
-    return cut_text(str(key), bytes_max=80)
+def key_step(key: Any) -> str:
+    """The step in a path that leads to the value of this key."""
+    return "." + cut_text(str(key), bytes_max=80)

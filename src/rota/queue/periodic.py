@@ -13,13 +13,14 @@ import contextlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Final
+from typing import Any, Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from cronsim import CronSim, CronSimError
 
 from rota.errors import SettingsError
 from rota.ids import JobId
+from rota.queue.cron_lines import normalize
 
 INTERVAL_S_MIN: Final = 1.0
 """Workers look once a second."""
@@ -133,6 +134,22 @@ class Mark:
 def key_of(name: str) -> str:
     """The open-scope key of a pass's runs: one open run for each pass, on all servers together."""
     return f"pass:{name}"
+
+
+def cron_schedule(line: Any, tz: Any) -> Cron:
+    """The schedule for the arguments of `@app.cron`; `check` validates it.
+
+    Raises: SettingsError.
+    """
+    if not isinstance(line, str):
+        raise SettingsError(f'A cron line must be a string, not {type(line).__name__}: write @app.cron("0 3 * * *").')
+    zone = "UTC" if tz is UTC else getattr(tz, "key", tz)
+    if not isinstance(zone, str):
+        raise SettingsError(f"Invalid tz={tz!r} for the cron line {line!r}: give a name such as 'Europe/Berlin'.")
+    try:
+        return Cron(normalize(line), zone)
+    except ValueError as error:
+        raise SettingsError(f"Invalid cron line {line!r}: {error}.") from None
 
 
 def check(schedule: Schedule, *, name: str) -> None:

@@ -3,10 +3,11 @@
 Spec: job queue, "Leases, heartbeats and the stall kill" (a wait of 30 seconds; doubling waits with a cap).
 """
 
+import inspect
 from collections.abc import Iterable
 from dataclasses import dataclass
 from random import Random
-from typing import Final, Protocol
+from typing import Any, Final, Protocol, SupportsFloat
 
 from rota.queue.checks import is_number
 
@@ -55,3 +56,36 @@ class Exponential:
         waits = is_number(self.first_s, 0, WAIT_S_MAX) and is_number(self.cap_s, 0, WAIT_S_MAX)
         yield waits, f"has retry={self!r}; give first_s and cap_s from 0 to {WAIT_S_MAX:,.0f} seconds"
         yield is_number(self.jitter, 0, 1), f"has retry={self!r}; give a jitter from 0 to 1"
+
+
+def policy_faults(policy: Any) -> Iterable[tuple[bool, str]]:
+    """The conditions for a kind's `retry`, each with the message for when it does not hold."""
+    if isinstance(policy, Fixed | Exponential):
+        yield from policy.faults()
+    method = getattr(policy, "wait_s", None)
+    if not callable(method):
+        yield False, "has a retry without wait_s; give rota.Fixed or Exponential"
+        return
+    yield not inspect.iscoroutinefunction(method), "has a retry whose wait_s is async; make it a plain method"
+    try:
+        inspect.signature(method).bind(1, random=None)
+    except ValueError:
+        # A built-in function may have no signature.
+        return
+    except TypeError:
+        if isinstance(policy, type):
+            yield False, f"has retry={policy.__name__}, which is a class; give an instance: retry={policy.__name__}()"
+        else:
+            yield False, "has a retry whose wait_s takes other arguments; write wait_s(self, tries, *, random)"
+
+
+def wait_after(policy: RetryWaits, tries: int, *, random: Random) -> float:
+    """Asks a policy for the seconds to wait.
+
+    Raises: TypeError if it returns no number; anything that the policy raises.
+    """
+    wait_s: object = policy.wait_s(tries, random=random)
+    if not isinstance(wait_s, SupportsFloat):
+        raise TypeError(f"wait_s returned a {type(wait_s).__name__}, not a number of seconds")
+    # An integer such as 2**tries may be too large for a float.
+    return wait_s if isinstance(wait_s, int | float) else float(wait_s)

@@ -90,10 +90,18 @@ def check_not_enqueued(jobs: Sequence[Added], kind: str | Callable[..., Any], *,
 def _found(jobs: Sequence[Added], kind: str | Callable[..., Any], wanted: Wanted) -> tuple[str, list[Added]]:
     name, values = kind_of(kind), dict(wanted)
     if "payload" in values:
-        values["payload"] = json.loads(encode(values["payload"])) if values["payload"] is not None else {}
+        forms = _stored_forms(values.pop("payload"))
+        jobs = [job for job in jobs if job.payload in forms]
     return name, [
         job for job in jobs if job.kind == name and all(getattr(job, field) == value for field, value in values.items())
     ]
+
+
+def _stored_forms(payload: Any) -> list[Any]:
+    """The JSON values as which a payload may be stored; the handler's type decides between them."""
+    if payload is None:
+        return [{}, None]
+    return [json.loads(encode(payload, as_input=as_input)) for as_input in (False, True)]
 
 
 def _said(wanted: Wanted) -> str:

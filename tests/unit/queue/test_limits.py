@@ -90,11 +90,10 @@ def test_the_program_and_the_settings_say_the_limits() -> None:
 def test_wrong_limits_of_a_handler_are_refused(options: dict[str, Any], said: str) -> None:
     app = rota.App(settings=rota.Settings())
 
-    @app.job(**options)
     def build() -> None: ...
 
     with pytest.raises(SettingsError) as refused:
-        _ = app.handlers
+        app.job(**options)(build)
     assert said in str(refused.value)
 
 

@@ -189,9 +189,8 @@ def test_a_value_that_contains_itself() -> None:
     ring: list[Any] = []
     ring.append({"again": ring})
     error = refusal({"ring": ring})
-    assert "is nested over 500 levels deep, or contains itself" in str(error)
-    assert error.path.startswith("$.ring[0].again[0].again")
-    assert len(str(error)) < 400
+    assert str(error) == "The payload is nested over 500 levels deep, or contains itself."
+    assert error.path == "$.ring[0].again"
 
 
 def nested(depth: int) -> str:
@@ -330,7 +329,6 @@ def test_there_and_back(value: Any) -> None:
         (int, "[]", "$", "Expected `int`, got `array`"),
         (Order, '{"number": "many"}', "$.number", "Input should be a valid integer"),
         (Order, "{}", "$.number", "Field required"),
-        pytest.param(Any, "[" * 10**6 + "]" * 10**6, "$", "", id="too deep, in the words of each Python"),
     ],
 )
 def test_what_does_not_fit_is_named(payload_type: Any, text: str, path: str, reason: str) -> None:

@@ -1,0 +1,120 @@
+"""Reads type annotations: which types one allows, and which it declares for fields and items. Pure."""
+
+import dataclasses
+import functools
+import types
+import typing
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Annotated, Any, Final, Literal
+
+import msgspec
+
+_WRAPPERS: Final = (Annotated, Final, typing.Required, typing.NotRequired)
+
+
+def alternatives(annotation: Any) -> list[Any]:
+    """The members of a union, or the one type, without `Annotated`, `NewType` and aliases around them."""
+    if annotation is None:
+        return [types.NoneType]
+    if annotation is object or isinstance(annotation, typing.TypeVar):
+        return [Any]
+    if type(annotation) is type:
+        return [annotation]
+    origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
+    if origin in _WRAPPERS:
+        return alternatives(arguments[0])
+    if origin in (typing.Union, types.UnionType):
+        return [one for argument in arguments for one in alternatives(argument)]
+    if origin is Literal:
+        return [type(argument) for argument in arguments]
+    if isinstance(annotation, typing.NewType):
+        return alternatives(annotation.__supertype__)
+    if type(annotation).__name__ == "TypeAliasType":
+        return alternatives(annotation.__value__)
+    return [annotation]
+
+
+def allows(annotations: Iterable[Any], value: Any) -> bool:
+    """Whether one of these annotations allows the value's class; items and fields are not examined."""
+    for one in _flat(annotations):
+        cls = typing.get_origin(one) or one
+        if cls is Any or cls in type(value).__mro__:
+            return True
+    return False
+
+
+def is_untyped(annotations: Iterable[Any]) -> bool:
+    """Whether these annotations allow any value."""
+    return Any in _flat(annotations)
+
+
+def of_items(annotations: Iterable[Any]) -> list[Any]:
+    """The annotations that these declare for the items of a list, tuple or set."""
+    found: list[Any] = []
+    for one, cls in _containers(annotations):
+        if not issubclass(cls, Mapping):
+            declared = of_fields(cls).values() if hasattr(cls, "_fields") else typing.get_args(one)
+            found += [argument for argument in declared if argument is not ...] or [Any]
+    return found or [Any]
+
+
+def of_entries(annotations: Iterable[Any]) -> tuple[list[Any], list[Any]]:
+    """The annotations that these declare for the keys and for the values of a mapping."""
+    pairs = [typing.get_args(one) for one, cls in _containers(annotations) if issubclass(cls, Mapping)]
+    pairs = [pair if len(pair) == 2 else (Any, Any) for pair in pairs] or [(Any, Any)]
+    return [key for key, _ in pairs], [value for _, value in pairs]
+
+
+def typed_dict_in(annotations: Iterable[Any]) -> Any:
+    """The TypedDict among these annotations, if there is one."""
+    return next((cls for _, cls in _containers(annotations) if hasattr(cls, "__required_keys__")), None)
+
+
+@functools.lru_cache(maxsize=1024)
+def of_fields(cls: Any) -> Mapping[str, Any]:
+    """The annotations of a class's fields by name; none if they cannot be resolved."""
+    if hasattr(cls, "model_fields"):
+        return {name: field.annotation for name, field in cls.model_fields.items()}
+    try:
+        return typing.get_type_hints(cls)
+    except (NameError, TypeError):
+        return {}
+
+
+def is_record(cls: type) -> bool:
+    """Whether this is a dataclass, a Struct, an attrs class or a pydantic model."""
+    marks = ("__attrs_attrs__", "__pydantic_fields_set__")
+    return dataclasses.is_dataclass(cls) or issubclass(cls, msgspec.Struct) or any(hasattr(cls, each) for each in marks)
+
+
+def classes_in(annotation: Any) -> set[type]:
+    """All classes that an annotation refers to, also through items and fields."""
+    found: set[type] = set()
+    seen: dict[int, Any] = {}
+    todo = [annotation]
+    while todo:
+        each = todo.pop()
+        if id(each) in seen:
+            continue
+        seen[id(each)] = each
+        for one in alternatives(each):
+            cls: Any = typing.get_origin(one) or one
+            todo += typing.get_args(one)
+            if isinstance(cls, type) and cls not in found:
+                found.add(cls)
+                has_fields = is_record(cls) or hasattr(cls, "__required_keys__") or hasattr(cls, "_fields")
+                todo += of_fields(cls).values() if has_fields else ()
+    return found
+
+
+def _flat(annotations: Iterable[Any]) -> list[Any]:
+    return [one for annotation in annotations for one in alternatives(annotation)]
+
+
+def _containers(annotations: Iterable[Any]) -> Sequence[tuple[Any, Any]]:
+    classes = [(one, typing.get_origin(one) or one) for one in _flat(annotations)]
+    return [
+        (one, cls)
+        for one, cls in classes
+        if isinstance(cls, type) and issubclass(cls, Iterable) and not issubclass(cls, str | bytes)
+    ]

@@ -1,0 +1,74 @@
+"""Recognizes a handler that expects the fields of its payload as arguments, as a Celery task would. Pure.
+
+Rota calls a handler with `(ctx, payload)`. A function such as `f(user_id)` can be called that way too, so only the
+names and annotations of its parameters show the mistake. That is a guess, so the result is a warning.
+"""
+
+import functools
+import inspect
+import re
+from collections.abc import Callable
+from inspect import Parameter
+from typing import Any, Final
+
+_CONTEXT: Final = re.compile(r"^_|^c$|^cx$|ctx|context", re.IGNORECASE)
+
+
+def signature_warning(function: Callable[..., Any], *, kind: str) -> str | None:
+    """The warning for a handler whose parameters will not get what they seem to expect; None for a correct one."""
+    try:
+        parameters = list(inspect.signature(function).parameters.values())
+    except (TypeError, ValueError):
+        return None
+    positional = [p for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
+    name = getattr(function, "__name__", "").strip("<>") or "handler"
+    advice = f"Write `def {name}(ctx, payload)`"
+    if positional and not _is_context(positional):
+        first = positional[0].name
+        takes_whole = first in ("payload", "data", "job", "self") or any(map(_names_context, positional[1:]))
+        return (
+            f"The handler of kind {kind!r} gets the job's context, not its payload, in `{first}`. {advice}"
+            + ("" if takes_whole else f' and read payload["{first}"]')
+            + f". If `{first}` is meant to be the context, name it ctx or annotate it with rota.Context."
+        )
+    if len(positional) > 1 or any(p.kind is p.VAR_POSITIONAL for p in parameters):
+        return None
+    # Beside a context, or in a partial, a keyword parameter with a default is usually a setting of the handler.
+    has_settings = bool(positional) or isinstance(function, functools.partial)
+    for p in parameters:
+        if p.kind is p.VAR_KEYWORD or (p.kind is p.KEYWORD_ONLY and not has_settings):
+            shown = f"**{p.name}" if p.kind is p.VAR_KEYWORD else p.name
+            return (
+                f"The handler of kind {kind!r} gets nothing in `{shown}`: a payload is one argument, not keyword "
+                f"arguments. {advice} and read the fields from payload."
+            )
+    return None
+
+
+def _is_context(positional: list[Parameter]) -> bool:
+    """Whether the first parameter is meant for the context."""
+    first, *rest = positional
+    if _names_context(first) or getattr(first.annotation, "_is_protocol", False):
+        return True
+    if not rest or (_names_context(rest[0]) and not rest[0].name.startswith("_")):
+        return False
+    # Beside a payload, the first parameter may be a context of the program's own, made by a decorator.
+    return rest[0].name == "payload" or _has_class(first) or _has_class(rest[0])
+
+
+def _names_context(parameter: Parameter) -> bool:
+    annotation = _annotation_text(parameter)
+    return bool(_CONTEXT.search(parameter.name) or "Context" in annotation or "Ctx" in annotation)
+
+
+def _has_class(parameter: Parameter) -> bool:
+    """Whether it is annotated with more than a scalar type."""
+    words = set(re.findall(r"\w+", _annotation_text(parameter)))
+    return bool(words - {"typing", "Any", "object", "Optional", "None", "int", "str", "float", "bool"})
+
+
+def _annotation_text(parameter: Parameter) -> str:
+    annotation = parameter.annotation
+    if annotation is parameter.empty:
+        return ""
+    return annotation.__name__ if type(annotation) is type else str(annotation)

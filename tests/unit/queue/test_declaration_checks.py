@@ -1,0 +1,169 @@
+"""Invalid options are refused where they are declared, and a handler written like a Celery task gets a warning."""
+
+import functools
+import inspect
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+import rota
+
+
+@pytest.fixture
+def app():
+    return rota.App(settings=rota.Settings())
+
+
+def work(ctx): ...
+
+
+class NoRandom:
+    def wait_s(self, tries): ...
+
+
+class Async:
+    async def wait_s(self, tries, *, random): ...
+
+
+class Static:
+    @staticmethod
+    def wait_s(tries, *, random):
+        return 1
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"retry": rota.Exponential}, "retry=Exponential, which is a class; give an instance: retry=Exponential()"),
+        ({"retry": rota.Fixed}, "retry=Fixed()"),
+        ({"retry": NoRandom()}, "write wait_s(self, tries, *, random)"),
+        ({"retry": Async()}, "wait_s is async"),
+        ({"retry": 3}, "retry without wait_s"),
+        ({"retry": rota.Fixed(timedelta(seconds=3))}, "give seconds"),
+        ({"retry": rota.Exponential(jitter=True)}, "jitter from 0 to 1"),
+        ({"rate": rota.Rate}, "give rota.Rate(count"),
+        ({"rate": "10/m"}, "rate='10/m'"),
+        ({"rate": rota.Rate(1, per_s="1")}, "per '1' seconds"),
+        ({"limit": "4"}, "limit='4'"),
+        ({"fleet_limit": 0}, "fleet_limit=0"),
+        ({"tenant_limit": 1.5}, "tenant_limit=1.5"),
+        ({"fair": "no"}, "fair='no'"),
+        ({"limit": "cpu", "urgent_priority": "high"}, "urgent_priority='high'"),
+        ({"lease_s": "30s"}, "lease_s='30s'"),
+        ({"lease_s": 10, "heartbeat_s": 6}, "heartbeat_s=6"),
+        ({"max_tries": 0}, "max_tries=0"),
+        ({"isolation": "fork"}, "isolation='fork'"),
+        ({"exec": 5}, "exec=5"),
+        ({"exec": [work]}, "names of services"),
+        ({"ends_alone": "false"}, "ends_alone='false'"),
+        ({"payload": {"user_id": int}}, "payload type that cannot be read"),
+        ({"keep_s": -1}, "keep_s=-1"),
+        ({"keep_failed_s": float("nan")}, "keep_failed_s=nan"),
+        ({"role": ["a"]}, "role=['a']"),
+    ],
+)
+def test_an_invalid_option_is_refused_by_the_decorator(app, options, message):
+    for decorator in (app.job, functools.partial(app.every, hours=1), functools.partial(app.cron, "@daily")):
+        with pytest.raises(rota.SettingsError, match="Kind 'work' has") as refused:
+            decorator(**options)(work)
+        assert message in str(refused.value)
+    assert (app.handlers, app.passes) == ({}, {})
+
+
+@pytest.mark.parametrize("options", [{"priority": "high"}, {"priority": 2**31}, {"first_after_s": "5"}])
+def test_an_invalid_option_of_a_pass_is_refused(app, options):
+    with pytest.raises(rota.SettingsError, match=f"The pass 'work' has {next(iter(options))}="):
+        app.every(hours=1, **options)(work)
+
+
+def test_a_class_with_a_static_method_is_a_retry_policy(app):
+    app.job(retry=Static)(work)
+    assert app.handlers["work"].kind.retry is Static
+
+
+def test_a_method_may_have_a_payload_type(app):
+    class Mailer:
+        def send(self, ctx, payload): ...
+
+    app.job(payload=set[int])(Mailer().send)
+    assert app.handlers["send"].decode("[1]") == {1}
+
+
+@pytest.mark.parametrize(
+    ("kind", "options", "message"),
+    [
+        (["work"], {}, "is no handler"),
+        ("work", {"dedupe": rota.open_key(7)}, "must be a string, not int"),
+        ("work", {"dedupe": rota.debounce_key("k", wait_s=None)}, "wait_s=None"),
+        ("work", {"dedupe": rota.debounce_key("k", wait_s=-1)}, "wait_s=-1"),
+        ("work", {"dedupe": rota.throttle_key("k", window_s=None)}, "needs window_s"),
+    ],
+)
+def test_an_invalid_argument_of_an_enqueue_is_refused(app, kind, options, message):
+    with pytest.raises(rota.EnqueueError, match=message):
+        app.new(kind, **options)
+
+
+def by_field(user_id): ...
+def by_fields(user_id, amount: int = 0): ...
+def by_default(user_id: Any = None): ...
+def by_object(user: Static): ...
+def without_context(payload): ...
+def swapped(payload, ctx): ...
+def by_keywords(**kwargs): ...
+def by_keywords_after_context(ctx, **fields): ...
+def by_keyword(*, user_id=None): ...
+
+
+@pytest.mark.parametrize(
+    ("function", "message"),
+    [
+        (by_field, 'in `user_id`. Write `def by_field(ctx, payload)` and read payload["user_id"].'),
+        (by_fields, "in `user_id`"),
+        (by_default, "in `user_id`"),
+        (by_object, "in `user`"),
+        (without_context, "Write `def without_context(ctx, payload)`."),
+        (swapped, "in `payload`"),
+        (by_keywords, "gets nothing in `**kwargs`"),
+        (by_keywords_after_context, "gets nothing in `**fields`"),
+        (by_keyword, "gets nothing in `user_id`"),
+    ],
+)
+def test_a_handler_that_expects_its_payload_elsewhere_gets_a_warning(app, function, message):
+    with pytest.warns(UserWarning, match="Write `def") as caught:
+        line = inspect.currentframe().f_lineno
+        app.job(function)
+        app.job("named")(function)
+        app.every(hours=1, name="hourly")(function)
+    assert [(each.filename, each.lineno - line) for each in caught] == [(__file__, 1), (__file__, 2), (__file__, 3)]
+    assert message in str(caught[0].message)
+
+
+def annotated(run: rota.Context): ...
+def annotated_as_text(run: "rota.Context", user_id): ...
+def typed_payload(run, film: dict): ...
+def with_setting(ctx, *, retries=3): ...
+
+
+@pytest.mark.parametrize(
+    "function",
+    [
+        lambda: None,
+        lambda ctx: None,
+        lambda _: None,
+        lambda c, p: None,
+        lambda job_context, user_id: None,
+        lambda job, payload: None,
+        lambda ctx, payload, **rest: None,
+        lambda *args, **kwargs: None,
+        functools.partial(by_field, user_id=7),
+        annotated,
+        annotated_as_text,
+        typed_payload,
+        with_setting,
+    ],
+)
+def test_a_correct_handler_gets_no_warning(app, function, recwarn):
+    app.job("work")(function)
+    assert not recwarn.list
