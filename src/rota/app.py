@@ -247,14 +247,6 @@ class App(Declarations):
         """
         return await (await self._desk.asked()).batch(batch_id_of(batch_id))
 
-    def _follow_up(self, then: Then) -> NewJob:
-        job = then if isinstance(then, NewJob) else self.new(*then)
-        if job.dedupe is not None or job.run_after is not None or job.delay_s is not None:
-            raise EnqueueError(
-                "The follow-up of a batch has no key and no time of its own: it runs when all have ended."
-            )
-        return job
-
     async def cancel(
         self, job_id: JobId, *, children: bool = False, reason: str = "Cancelled by the program"
     ) -> State | None:

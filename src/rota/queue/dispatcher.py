@@ -26,7 +26,7 @@ from rota.queue.job import Ask, ClaimedJob, Finish, NewJob, Outcome, Release, Sc
 from rota.queue.kind import Kind
 from rota.queue.pause import NOTHING_PAUSED, Paused
 from rota.queue.payload import TEXT_BYTES_MAX, cut_text, encode
-from rota.queue.retry import WAIT_S_MAX
+from rota.queue.retry import WAIT_S_MAX, Fixed, wait_after
 
 CLAIM_MAX: Final = 1000
 """Jobs in one claim. Larger batches gain nothing and hold row locks for longer."""
@@ -242,7 +242,13 @@ def failed_try(
     """A try that failed: again after a wait, or failed for good on the last one."""
     if job.tries >= job.max_tries:
         return Finish(job.lease, Outcome.FAILED, error=cut_text(error), how=how)
-    wait_s = kind.retry.wait_s(job.tries, random=random) if after_s is None else after_s
+    try:
+        wait_s = wait_after(kind.retry, job.tries, random=random) if after_s is None else after_s
+    except BaseException as broken:
+        # The end of the try must be written whatever the program's policy does.
+        wait_s = Fixed().seconds
+        note = f"the retry policy failed, so the job waits {wait_s:g} s: {describe_error(broken)}"
+        error = f"{cut_text(error, bytes_max=TEXT_BYTES_MAX // 2)}; {note}"
     return Finish(
         job.lease,
         Outcome.RETRY,

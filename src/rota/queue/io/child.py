@@ -71,6 +71,8 @@ _handlers: dict[tuple[Target, str], Handler] = {}
 class Host:
     """What a handler's context speaks to, in a child."""
 
+    handler: Handler
+
     def __init__(self, wire: socket.socket, stopping: threading.Event, guard: "_Guard") -> None:
         self._wire = wire
         self._stopping = stopping
@@ -326,7 +328,7 @@ def _read(wire: socket.socket, stopping: threading.Event, host: Host, orders: _O
 
 def _run(order: Run, host: Host) -> Ended:
     try:
-        handler = _loaded(order, host)
+        handler = host.handler = _loaded(order, host)
     except BaseException as error:
         return _failed(order, host, error, f"The handler of kind {order.kind!r} cannot be loaded in a child process: ")
     try:

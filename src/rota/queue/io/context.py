@@ -16,10 +16,11 @@ from rota.errors import EnqueueError, LeaseLost
 from rota.ids import JobId
 from rota.io import tracing
 from rota.io.commands import run_whole
+from rota.queue.handler import Handler
 from rota.queue.io.finishing import Ending, FinishWith
 from rota.queue.io.job_events import JobEvents, job_events
 from rota.queue.job import ClaimedJob, Dedupe, NewJob
-from rota.queue.new_job import describe, kind_of
+from rota.queue.new_job import describe, kind_of, payload_type_for
 from rota.queue.payload import cut_text, encode
 from rota.sessions import Session, SessionAsk, SessionOptions, Sessions, Target, org_of
 
@@ -43,6 +44,11 @@ class Yielded(BaseException):
 
 class Host(Ending, Protocol):
     """What runs the job, as its context sees it."""
+
+    @property
+    def handler(self) -> Handler:
+        """The handler of the job."""
+        ...
 
     @property
     def yield_asked(self) -> bool:
@@ -177,7 +183,7 @@ class Context:
         job = describe(
             name, payload, priority=priority, tenant=tenant, dedupe=dedupe,
             run_after=run_after, delay_s=delay_s, max_tries=max_tries, parent=self.job.id if child else None,
-            trace=tracing.current(),
+            trace=tracing.current(), payload_type=payload_type_for(kind, caller=self._host.handler.function),
         )  # fmt: skip
         if len(self._host.follow_ups) >= FOLLOW_UPS_MAX:
             raise EnqueueError(
