@@ -1,10 +1,8 @@
-"""How many CPUs this process may use: what the system lets it run on, not what the machine has."""
+"""How many CPUs this process may use."""
 
-import os
+from rota.io.resources import usable_resources
 
 
 def cpu_count() -> int:
-    """CPUs of this process, 1 or more."""
-    if hasattr(os, "sched_getaffinity"):
-        return len(os.sched_getaffinity(0))
-    return os.cpu_count() or 1
+    """Returns the CPUs that the affinity and the control groups of this process allow, 1 or more."""
+    return usable_resources().cpus

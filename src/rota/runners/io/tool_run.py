@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Literal
 
+from rota.io.cpus import cpu_count
 from rota.io.ffmpeg import Tools
 from rota.io.memory import memory_bytes, taken_bytes
 from rota.io.to_the_end import to_the_end
@@ -94,10 +95,11 @@ class ToolRunner:
         left = await asyncio.to_thread(bytes_left)
         if left <= 0:
             raise _full()
-        cpus = min(os.cpu_count() or 1, CPUS_MAX)
+        # ffmpeg and the allocator size their threads and arenas by the machine's CPUs, whatever the CPU quota is.
+        machine_cpus = min(os.cpu_count() or 1, CPUS_MAX)
         limits = Limits(
-            cpu_s=int(min(timeout_s, 86_400) * cpus) + 10, file_bytes=left,
-            memory_bytes=self._memory_bytes_max + MAPPED_BYTES + cpus * MAPPED_BYTES_OF_CPU,
+            cpu_s=int(min(timeout_s, 86_400) * cpu_count()) + 10, file_bytes=left,
+            memory_bytes=self._memory_bytes_max + MAPPED_BYTES + machine_cpus * MAPPED_BYTES_OF_CPU,
         )  # fmt: skip
         command = self._isolation.command(self._programs[tool], argv, folder=str(folder), limits=limits)
         began_at = time.monotonic()
