@@ -71,14 +71,15 @@ def kill_descendants() -> None:
     """
     waiting = [os.getpid()]
     while waiting:
-        children = _children(waiting.pop())
+        children = children_of(waiting.pop())
         for pid in children:
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.kill(pid, signal.SIGKILL)
         waiting += children
 
 
-def _children(pid: int) -> list[int]:
+def children_of(pid: int) -> list[int]:
+    """The process ids of the direct children of a process, zombies included."""
     found: list[int] = []
     try:
         for thread in os.listdir(f"/proc/{pid}/task"):

@@ -24,6 +24,7 @@ from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.kill import adopt_orphans, kill_orphans, kill_tree
 from rota.io.log import get_logger
+from rota.io.reaping import reap_adopted
 
 PR_SET_PDEATHSIG: Final = 1
 READY_OPTION: Final = "--ready-to"
@@ -121,9 +122,11 @@ class ProcessTree:
         adopt_orphans()
         self._others = {child.pid for child in psutil.Process().children()}
         keeping = [asyncio.create_task(self._keep(command)) for command in self._commands]
+        reaping = asyncio.create_task(reap_adopted(started=self._started))
         try:
             statuses = await asyncio.gather(*keeping)
         finally:
+            reaping.cancel()
             self._stopping.set()
             for child in self._children.values():
                 _signal(child, signal.SIGKILL)
@@ -165,13 +168,16 @@ class ProcessTree:
                     await self._stopping.wait()
                     return 0
 
+    def _started(self) -> set[int]:
+        """The children that this process has started itself."""
+        return {pid for tree in _TREES for pid in tree.pids} | self._others
+
     async def _kill_orphans(self, name: str) -> None:
         """What a child had started would go on while its jobs start elsewhere, also those that it has given back."""
         async with self._counting:
-            own = {pid for tree in _TREES for pid in tree.pids}
             for pid in self._outliving_now() - self._outliving.keys():
                 self._outliving[pid] = asyncio.create_task(self._outlive(pid))
-            orphans = kill_orphans(but=own | self._others | self._outliving.keys())
+            orphans = kill_orphans(but=self._started() | self._outliving.keys())
         if orphans:
             log.warning("what a process left behind was killed", name=name, pids=orphans)
 
