@@ -93,6 +93,13 @@ class Held(Struct, gc=False):
     """Whether the run is in a thread, which nothing stops but the end of its process."""
     guarded: bool = False
     """Whether the run got no further step because its lease was over: what it did, it did before."""
+    unbegun: bool = False
+    """Whether the job goes back to the queue without its handler having been called."""
+
+    @property
+    def runs(self) -> bool:
+        """Whether a handler runs under this lease or is about to. If not, there is nothing to stop when it ends."""
+        return self.ended_at is None and not self.unbegun
 
     def ends(self, *, now: float) -> float:
         """Notes that the run has ended. Returns: when it took its last step of its own accord, at the latest."""
@@ -261,17 +268,18 @@ class LeaseBook:
         """The leases whose jobs must be stopped now: one heartbeat before they end (seed: the stall kill).
 
         A job that moved is given up later, half a heartbeat before the end: until then its renewal may be written.
-        Each is given at every look and stays held until `drop`, so that the job's end can still be written in time.
+        Each is given at every look until its run has ended, and stays held until `drop`, so that the job's end can
+        still be written in time.
         """
         return [
             (held.lease, Loss.CANCELLED if held.ends_at < inf else Loss.UNWRITTEN if held.moved else Loss.STALLED)
             for held in self._held.values()
-            if now >= self._stop_at(held)
+            if now >= self._stop_at(held) and held.runs
         ]
 
     def ending(self, *, now: float) -> list[Lease]:
         """The leases that are about to end, with a job that should have stopped by now: the last moment to act."""
-        return [held.lease for held in self._held.values() if now >= held.deadline - held.rest_s]
+        return [held.lease for held in self._held.values() if now >= held.deadline - held.rest_s and held.runs]
 
     def look_by(self, *, now: float) -> float:
         """Until when nobody has to look at this book for every run in it to end before its lease does (I2). If nobody
@@ -288,19 +296,19 @@ class LeaseBook:
                 now + held.rest_s / 2,
             )
             for held in self._held.values()
-            if held.deadline > now and held.ended_at is None
+            if held.deadline > now and held.runs
         )
         return min(self.gone_by, min(ends, default=inf))
 
     def end_by(self, *, now: float) -> float:
         """By when the process has to end whatever it does, also if it stands still: a thread goes on at once when its
         process does. inf: nothing runs in a thread, or whoever looks has seen to it."""
-        ends = (
-            held.deadline
-            for held in self._held.values()
-            if held.in_thread and held.deadline > now and held.ended_at is None
-        )
+        ends = (held.deadline for held in self._held.values() if held.in_thread and held.deadline > now and held.runs)
         return min(self.gone_by, min(ends, default=inf))
+
+    def has_expired(self, *, now: float) -> bool:
+        """Whether a lease has ended while the outcome of its job is not written yet."""
+        return any(held.deadline <= now for held in self._held.values())
 
     def first_look_s(self, lease_s: float, heartbeat_s: float) -> float:
         """The same for a lease that is granted, in seconds since its claim was sent."""
@@ -326,6 +334,8 @@ class LeaseBook:
         return min((held.heartbeat_s / 2 for held in self._held.values()), default=None)
 
     def _look_at(self, held: Held) -> float:
+        if not held.runs:
+            return inf
         if held.progressed and held.sent_at is None and not held.closing:
             return min(held.next_beat, self._stop_at(held))
         return self._stop_at(held)

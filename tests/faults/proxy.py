@@ -33,6 +33,9 @@ class Proxy:
         self._thread = threading.Thread(target=self._loop.run_forever, daemon=True)
         self._silent = False
         self._loses: bytes | None = None
+        self._stalls_at: bytes | None = None
+        self._flowing = asyncio.Event()
+        self._flowing.set()
         self._writers: set[asyncio.StreamWriter] = set()
         self._forwarding: set[asyncio.Task[None]] = set()
         self.cuts = 0
@@ -54,6 +57,23 @@ class Proxy:
     def lose_answer(self, part: bytes) -> None:
         """From the next answer on that holds these bytes, nothing that the server says on its connection arrives."""
         self._loses = part
+
+    def stall_at_answer(self, part: bytes) -> None:
+        """From the next answer that holds these bytes, all traffic is delayed until `resume`. Nothing is lost."""
+        self._stalls_at = part
+
+    def stall(self) -> None:
+        """Delays all traffic until `resume`."""
+        self._loop.call_soon_threadsafe(self._flowing.clear)
+
+    def resume(self) -> None:
+        """Delivers what was delayed."""
+        self._loop.call_soon_threadsafe(self._flowing.set)
+
+    @property
+    def stalled(self) -> bool:
+        """Whether traffic is being delayed."""
+        return not self._flowing.is_set()
 
     def cut(self) -> None:
         """Ends all connections that there are."""
@@ -117,6 +137,10 @@ class Proxy:
                 if sink is both[0] and self._loses is not None and self._loses in data:
                     self._loses = None
                     return
+                if sink is both[0] and self._stalls_at is not None and self._stalls_at in data:
+                    self._stalls_at = None
+                    self._flowing.clear()
+                await self._flowing.wait()
                 sink.write(data[: left[0]])
                 left[0] -= len(data)
                 if left[0] <= 0:

@@ -33,6 +33,8 @@ CLAIM_MAX: Final = 1000
 
 START_SHARE: Final = 0.5
 """A job begins only while so much of its lease is left."""
+RENEW_SHARE: Final = 0.75
+"""For a job that begins with less of its lease left, the start counts as progress, so that the lease is renewed."""
 
 _DONE: Final = Outcome.DONE
 """For every job: to ask an enum for a member takes as long as to make a `Finish`."""
@@ -295,7 +297,7 @@ def stopped(job: ClaimedJob, *, kind: Kind, why: Stop, random: Random) -> Finish
     how = TryEnd.KILLED if why.killed else TryEnd.STOPPED
     if why.loss is Loss.TAKEN:
         return None
-    if why.given_back and not why.started:
+    if not why.started and (why.given_back or not why.cancel_asked):
         return give_back_unbegun(job, kind=kind)
     if why.cancel_asked:
         return Finish(job.lease, Outcome.CANCELLED, how=how)

@@ -4,7 +4,11 @@ Kinds with limits beyond one server have a statement of their own, so the others
 `rota.queue.marks` and `rota.queue.limits`; here are the calls, and the clock that times them.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from math import inf
+from typing import Final
+
+from msgspec import structs
 
 from rota.ids import Holder
 from rota.io.clock import lease_clock
@@ -13,6 +17,9 @@ from rota.queue.job import Ask, ClaimedJob, Full, Poll
 from rota.queue.limits import last_turn
 from rota.queue.marks import Marks, Wholes
 
+SWEEP_WAIT_S: Final = 5.0
+"""How long a worker puts off its sweep while it is about to give back or complete jobs whose leases have ended."""
+
 
 class Claims:
     """The claims and looks of one worker.
@@ -20,11 +27,16 @@ class Claims:
     Args:
         store: the queue.
         holder: who claims.
+        holds_expired: whether it has a job whose lease has ended and whose outcome is not written yet.
     """
 
-    def __init__(self, store: Store, *, holder: Holder) -> None:
+    def __init__(self, store: Store, *, holder: Holder, holds_expired: Callable[[], bool] = lambda: False) -> None:
         self._store = store
         self._holder = holder
+        self._holds_expired = holds_expired
+        self._claim_expires_at = inf
+        """When the first lease ends that the claim under way may bring."""
+        self._sweeps_at: float | None = None
         self._marks = Marks()
         self._turns: dict[str, str | None] = {}
         self._looks = Wholes()
@@ -32,7 +44,11 @@ class Claims:
 
     async def take(self, asks: Sequence[Ask]) -> list[ClaimedJob]:
         """Claims, in the queue's order. The asks are all of kinds with limits beyond one server, or all of others."""
-        return await (self._limited(asks) if asks[0].limits else self._plain(asks))
+        self._claim_expires_at = lease_clock() + min(ask.lease_s for ask in asks)
+        try:
+            return await (self._limited(asks) if asks[0].limits else self._plain(asks))
+        finally:
+            self._claim_expires_at = inf
 
     async def _plain(self, asks: Sequence[Ask]) -> list[ClaimedJob]:
         sent_at = lease_clock()
@@ -66,7 +82,17 @@ class Claims:
         if whole:
             self._looks.was(sent_at=sent_at, took_s=lease_clock() - sent_at)
         self._none_expired_at = None if seen.expired else sent_at
-        return seen
+        return structs.replace(seen, expired=False) if self._sweep_waits(expired=seen.expired) else seen
+
+    def _sweep_waits(self, *, expired: bool) -> bool:
+        """After a stall of the network the expired leases may be this worker's own. A sweep would count a try for jobs
+        that never began or that are done, so their own writes go first."""
+        now = lease_clock()
+        if not expired or not (now >= self._claim_expires_at or self._holds_expired()):
+            self._sweeps_at = None
+            return False
+        self._sweeps_at = self._sweeps_at or now + SWEEP_WAIT_S
+        return now < self._sweeps_at
 
     def returned(self, kinds: Iterable[str]) -> None:
         """Notes that jobs of these kinds went back to their old places."""

@@ -14,7 +14,8 @@ import contextlib
 import os
 import sys
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from concurrent.futures import Future
 from dataclasses import dataclass, replace
 from math import inf
 from random import Random
@@ -25,9 +26,10 @@ from rota.ids import Holder, JobId
 from rota.io.clock import lease_clock
 from rota.io.death_timer import DeathTimer
 from rota.io.log import get_logger
-from rota.io.postgres import Database, Target
+from rota.io.postgres import Target
 from rota.lease import Lease, Loss, Renewal
 from rota.queue.io.leases import GuardedBook
+from rota.queue.io.renewals import Answers, RenewalConnection
 from rota.queue.io.store import Store
 from rota.queue.io.warden import Warden
 from rota.queue.job import Finish, Release, State
@@ -54,6 +56,8 @@ STOP_LOOK_S: Final = 0.01
 """Between two looks whether it has."""
 LOOK_MAX_S: Final = 0.5
 """Between two looks at the book: the shortest lease is a second."""
+WAKE_MARGIN_S: Final = 0.3
+"""How much later than planned a pause may end on a busy machine."""
 LOOK_MIN_S: Final = 0.01
 """The shortest pause before a look that is due: it leaves the interpreter to others."""
 
@@ -77,6 +81,7 @@ class Heart:
         leases: the book that the worker fills.
         target: the database; the heart has a connection of its own.
         holder: who holds the leases.
+        through_pool: sends renewals through the worker's pool, when that connection fails.
         stop: told which job has to be stopped, and why; may be told again.
         cancelled: told which job somebody wants cancelled; may be told again.
         loop_late: whether the event loop has not asked for cancelled jobs for long.
@@ -93,6 +98,7 @@ class Heart:
         *,
         target: Target,
         holder: Holder,
+        through_pool: Callable[[Sequence[Renewal]], Awaitable[Answers]],
         stop: Callable[[Lease, Loss], None],
         cancelled: Callable[[JobId], None],
         loop_late: Callable[[], bool],
@@ -102,7 +108,14 @@ class Heart:
         random: Random,
     ) -> None:
         self._leases = leases
-        self._target = replace(target, application="rota heart")
+        self._connection = RenewalConnection(
+            replace(target, application="rota heart"), holder=holder, through_pool=through_pool, random=random
+        )
+        self._connected: Future[Exception | None] = Future()
+        """Set when the first attempt to connect has ended; to its error, if it failed."""
+        self._connected.set_running_or_notify_cancel()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._woken = asyncio.Event()
         self._holder = holder
         self._stop = stop
         self._cancelled = cancelled
@@ -110,7 +123,6 @@ class Heart:
         self._stuck = stuck
         self._last = last
         self._wrote_last = wrote_last
-        self._random = random
         self._thread: threading.Thread | None = None
         self._warden = Warden(leases.slate, target=replace(target, application="rota warden"), holder=holder)
         self._timer = DeathTimer()
@@ -127,13 +139,24 @@ class Heart:
         if self._thread is None:
             self._warden.start()
             self._leases.warned = self._warden.tell
+            self._leases.hurried = self._wake_before
             self._leases.timed = self._timer.set
             self._thread = threading.Thread(target=self._run, name="rota-heart", daemon=True)
             self._thread.start()
 
+    async def connected(self) -> None:
+        """Waits until renewals have their connection; call it after `start`.
+
+        Raises: DatabaseError, SettingsError if it could not be opened.
+        """
+        error = await asyncio.wrap_future(self._connected)
+        if error is not None:
+            raise error
+
     async def stop_beating(self) -> None:
         """Ends the thread, and the warden unless this process has to be gone soon; safe before start and twice."""
         self._ending.set()
+        self._wake()
         thread, self._thread = self._thread, None
         # Not in a thread that waits for this one: handlers may keep all of those that an event loop has.
         gives_up_at = lease_clock() + STOP_MAX_S
@@ -156,12 +179,13 @@ class Heart:
             os._exit(FENCE_EXIT)
 
     async def _beat(self) -> None:
-        database = Database(self._target, size=1)
-        store = Store(database, holder=self._holder)
+        self._loop = asyncio.get_running_loop()
+        connecting = asyncio.create_task(self._stay_connected())
         told: dict[Lease, float] = {}
         try:
             while not self._ending.is_set():
-                now = lease_clock()
+                self._woken.clear()
+                now, store = lease_clock(), self._connection.store
                 with self._leases.lock:
                     overdue = self._leases.book.overdue(now=now)
                     ending = self._leases.book.ending(now=now) if overdue else []
@@ -170,7 +194,7 @@ class Heart:
                 if self._warden.gone:
                     self._start_warden()
                 if due:
-                    self._renewing = asyncio.create_task(self._renew(store, due))
+                    self._renewing = asyncio.create_task(self._renew(due))
                 if self._asking is None and now - self._asked_at >= ASK_EVERY_S and self._loop_late():
                     self._asked_at = now
                     self._asking = asyncio.create_task(self._ask(store))
@@ -181,12 +205,33 @@ class Heart:
                     if self._stuck(lease, told.get(lease, now)):
                         await self._end_process(store, lease)
                 await self._end_if_taken(store, now)
-                await asyncio.sleep(self._pause())
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(self._pause()):
+                        await self._woken.wait()
         finally:
-            for task in (self._renewing, self._asking):
+            for task in (connecting, self._renewing, self._asking):
                 if task is not None:
                     task.cancel()
-            await database.stop()
+            await self._connection.close()
+
+    async def _stay_connected(self) -> None:
+        try:
+            await self._connection.open()
+        except Exception as error:
+            self._connected.set_result(error)
+        else:
+            self._connected.set_result(None)
+            await self._connection.keep_open()
+
+    def _wake_before(self, look_by: float) -> None:
+        """Cuts the pause short if it could last until nearly this time, at which the warden would act."""
+        if look_by - lease_clock() < LOOK_MAX_S + WAKE_MARGIN_S:
+            self._wake()
+
+    def _wake(self) -> None:
+        with contextlib.suppress(RuntimeError):  # its loop has closed
+            if self._loop is not None:
+                self._loop.call_soon_threadsafe(self._woken.set)
 
     def _start_warden(self) -> None:
         self._warden.start()
@@ -205,9 +250,9 @@ class Heart:
             return LOOK_MAX_S / 2
         return min(LOOK_MAX_S, pace_s, max(LOOK_MIN_S, look - lease_clock()))
 
-    async def _renew(self, store: Store, renewals: list[Renewal]) -> None:
+    async def _renew(self, renewals: list[Renewal]) -> None:
         try:
-            answers = await store.renew(renewals)
+            answers = await self._connection.renew(renewals)
         except (RotaError, OSError) as error:
             if self._failures % LOG_EVERY == 0:
                 log.warning("heartbeats could not be written", jobs=len(renewals), error=str(error))

@@ -24,6 +24,8 @@ class GuardedBook:
     """Told by when somebody has to look at the book again, or the process has to end; the warden."""
     look_by: float = inf
     """What it was told last."""
+    hurried: Callable[[float], None] = lambda _look_by: None
+    """Told the same when a new lease has brought that time forward; the heart, which may be asleep."""
     timed: Callable[[float], None] = lambda _end_by: None
     """Told by when this process has to end, even if it stands still; the system's timer."""
     end_by: float = inf
@@ -34,6 +36,7 @@ class GuardedBook:
         jobs begins: one that holds the interpreter lets nobody look. Call it with the lock held."""
         if look_by < self.look_by:
             self.tell(look_by)
+            self.hurried(look_by)
 
     def begins_in_thread(self, held: Held) -> None:
         """Notes that a run begins in a thread."""
@@ -70,6 +73,11 @@ class GuardedBook:
         """See LeaseBook.progressed."""
         with self.lock:
             return self.book.progressed(lease, progress=progress)
+
+    def has_expired(self) -> bool:
+        """See LeaseBook.has_expired."""
+        with self.lock:
+            return self.book.has_expired(now=lease_clock())
 
     def ended_at(self, lease: Lease) -> float | None:
         """See LeaseBook.ended_at."""

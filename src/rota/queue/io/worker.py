@@ -15,14 +15,14 @@ import os
 import socket
 import threading
 from collections import Counter
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
 from random import Random
 from typing import Final
 from uuid import UUID
 
 from rota.commands import Call, Commands, Standing
-from rota.errors import RotaError
+from rota.errors import DatabaseAway, RotaError
 from rota.ids import Holder, JobId, new_holder
 from rota.io import collecting
 from rota.io.backoff import Backoff
@@ -31,7 +31,7 @@ from rota.io.clock import lease_clock
 from rota.io.cpus import cpu_count
 from rota.io.log import get_logger
 from rota.io.postgres import Database, Target
-from rota.lease import Lease
+from rota.lease import Lease, Renewal
 from rota.queue import dispatcher
 from rota.queue.dispatcher import Slots
 from rota.queue.handler import Handler
@@ -50,6 +50,7 @@ from rota.queue.io.loops import Asides, supervised
 from rota.queue.io.metering import Metering
 from rota.queue.io.pruner import Pruner
 from rota.queue.io.registry import Registry
+from rota.queue.io.renewals import Answers
 from rota.queue.io.stops import Stops
 from rota.queue.io.store import Store
 from rota.queue.io.wakeup import Wakeup
@@ -141,7 +142,8 @@ class Worker:
         self._target = target
         self._database = Database(target, size=self._options.job_pool_size)
         self._store = Store(self._database, holder=self.holder)
-        self._claims = Claims(self._store, holder=self.holder)
+        self._leases = GuardedBook()
+        self._claims = Claims(self._store, holder=self.holder, holds_expired=self._leases.has_expired)
         self._slots = Slots({name: handler.kind for name, handler in handlers.items()}, cpus=cpu_count(), paused=None)
         server = Server(
             self.holder, host, os.getpid(), __version__, self._options.role, self._options.settings_digest,
@@ -150,7 +152,6 @@ class Worker:
             limits={name: handler.kind.limits.said() for name, handler in handlers.items() if handler.kind.limits},
         )  # fmt: skip
         self._registry = Registry(self._store, server, random=self._random)
-        self._leases = GuardedBook()
         self._lines = JobLines(self._store, random=self._random)
         self.stops = Stops(self._store, holder=self.holder, overlapped=self._on_overlap)
         self._metering = self._options.metering
@@ -165,6 +166,7 @@ class Worker:
             # The others of the pool are for claims, and for looks and ends that share a commit.
             singles_writers=max(1, self._options.job_pool_size - 2),
         )  # fmt: skip
+        self._disconnected = False
         self._standing: Callable[[], Standing] | None = None
         self.loop: asyncio.AbstractEventLoop | None = None
         self._stopping = asyncio.Event()
@@ -209,6 +211,8 @@ class Worker:
         try:
             # First, so that the warden's process starts while the database is waited for, not beside the first jobs.
             heart.start()
+            # Before the pool grows: the connections that the database allows must include the one for renewals.
+            await heart.connected()
             await self._warm()
             if self._options.ends_process:
                 # A process of its own may do without looking through the program's modules at every collection.
@@ -218,6 +222,7 @@ class Worker:
             try:
                 await self._say_farewell(heart)
             finally:
+                self._disconnected = True
                 await self._database.stop()
                 await self._crew.shut()
                 log.info("worker stopped", holder=self.holder)
@@ -227,6 +232,7 @@ class Worker:
             self._leases,
             target=self._target,
             holder=self.holder,
+            through_pool=self._renew_from_heart,
             stop=lambda lease, loss: self._from_heart(self._crew.lose, lease, loss),
             cancelled=self._cancelled,
             loop_late=lambda: lease_clock() - self._looking.looked_at > LATE_LOOK_S + 2 * self._options.poll_s,
@@ -353,6 +359,11 @@ class Worker:
         with contextlib.suppress(RuntimeError):  # the loop has closed
             if self.loop is not None:
                 self.loop.call_soon_threadsafe(call, *args)
+
+    async def _renew_from_heart(self, renewals: Sequence[Renewal]) -> Answers:
+        if self.loop is None or not self.loop.is_running() or self._disconnected:
+            raise DatabaseAway("The worker has stopped.")
+        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(self._store.renew(renewals), self.loop))
 
     def _cancelled(self, job_id: JobId) -> None:
         self._crew.note_cancel(job_id)
