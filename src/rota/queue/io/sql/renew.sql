@@ -7,10 +7,11 @@
 -- Locks: the rows, FOR UPDATE SKIP LOCKED.
 -- Index: open_jobs_pkey, one look for each id whatever the statistics say (BETWEEN: see finish.sql).
 WITH given AS MATERIALIZED (
-    SELECT g.id, g.epoch, g.lease_s, g.progress, coalesce($5::timestamptz, now()) AS now
+    SELECT g.id, g.epoch, g.lease_s, g.progress
     FROM unnest($1::uuid[], $2::bigint[], $3::double precision[], $4::jsonb[]) AS g(id, epoch, lease_s, progress)
 ), held AS MATERIALIZED (
-    SELECT given.*
+    -- By the clock after the lock: a renewal that was given up and arrives late must not shorten a newer lease.
+    SELECT given.*, coalesce($5::timestamptz, clock_timestamp()) AS now
     FROM given CROSS JOIN LATERAL (
         SELECT FROM :"schema".open_jobs AS o
         WHERE o.id = given.id AND o.lease_epoch = given.epoch AND o.state || '' = 'leased'
