@@ -133,8 +133,9 @@ class Crew:
         Returns: those that are not begun, because a run of theirs is under way here under the very same lease.
         """
         book, handlers, running, line = self._leases.book, self._handlers, self._running, self._line
-        first_s, seen, again = inf, None, []
+        first_s, seen, again, late = inf, None, [], []
         with self._leases.lock:
+            waited_s = lease_clock() - sent_at
             for job in claimed:
                 handler = handlers[job.kind]
                 kind = handler.kind
@@ -142,18 +143,23 @@ class Crew:
                 if held is None:
                     again.append(job)
                     continue
-                started = Running(job, handler, held, self._surroundings)
-                known = running.setdefault(job.lease.job_id, started)
-                if known is not started:
-                    if known.job.lease == job.lease:  # it has lost this lease, and is about to stop
-                        book.drop(job.lease)
-                        again.append(job)
-                        continue
-                    running[job.lease.job_id] = started
+                known = running.get(job.lease.job_id)
+                if known is not None and known.job.lease == job.lease:  # it has lost this lease, and is about to stop
+                    book.drop(job.lease)
+                    again.append(job)
+                    continue
+                if dispatcher.begins_too_late(left_s=kind.lease_s - waited_s, lease_s=kind.lease_s):
+                    # The warden must not learn this deadline: it may have passed, and the warden would kill at once.
+                    held.unbegun = True
+                    late.append(job)
+                    continue
+                started = running[job.lease.job_id] = Running(job, handler, held, self._surroundings)
                 line.append(started)
                 if kind is not seen:
                     first_s, seen = min(first_s, book.first_look_s(kind.lease_s, kind.heartbeat_s)), kind
             self._leases.granted(look_by=sent_at + first_s)
+        for job in late:
+            self._ended(job.kind, self._too_late(job, left_s=handlers[job.kind].kind.lease_s - waited_s))
         if line:
             self._idle.clear()
             self._add_task()
@@ -345,6 +351,8 @@ class Crew:
                 self._lines.close(lease)
                 if running.held.deadline == 0.0:
                     self._lost(lease, ended_at)
+            else:
+                running.held.unbegun = True
             if running.span is not None:
                 self._end_span(running.span, write)
             if write is None:
@@ -365,16 +373,21 @@ class Crew:
         else:
             span.end("lost" if write is None else "returned", error="The lease was lost" if write is None else None)
 
+    def _too_late(self, job: ClaimedJob, *, left_s: float) -> Write:
+        log.warning(
+            "job given back unbegun: little of its lease was left", job_id=str(job.id), kind=job.kind, left_s=left_s
+        )
+        return dispatcher.give_back_unbegun(job, kind=self._handlers[job.kind].kind)
+
     async def _outcome(self, running: Running, *, now: float) -> Write | None:
         job, handler = running.job, running.handler
         left_s = running.held.deadline - now
         if left_s <= 0 or running.ordered_to_stop:
             return self._stopped(running)
         if dispatcher.begins_too_late(left_s=left_s, lease_s=handler.kind.lease_s):
-            log.warning(
-                "job given back unbegun: little of its lease was left", job_id=str(job.id), kind=job.kind, left_s=left_s
-            )
-            return dispatcher.give_back_unbegun(job, kind=handler.kind)
+            return self._too_late(job, left_s=left_s)
+        if left_s < dispatcher.RENEW_SHARE * handler.kind.lease_s:
+            running.progressed(None)
         running.started = True
         running.span = None if self._tracer is None else self._begin_span(self._tracer, job)
         if handler.kind.isolation == "process":
