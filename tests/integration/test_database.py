@@ -106,7 +106,7 @@ async def test_a_connection_that_the_server_ended_while_at_hand_costs_no_error(d
     first = await pid(database)
     watch = Database(Target(dsn), size=1)
     await watch.fetch("SELECT pg_terminate_backend($1)", first)
-    lent = database._at_hand[0]
+    lent = database._lender.idle[0]
     async with asyncio.timeout(30):
         while lent._con is not None:
             await asyncio.sleep(0.01)

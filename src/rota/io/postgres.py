@@ -24,6 +24,7 @@ import asyncpg
 
 from rota import dsn as dsns
 from rota.errors import DatabaseAway, DatabaseError, RotaError, SchemaError, SettingsError
+from rota.io.lending import Lender
 from rota.io.postgres_hosts import connect_to_any, declined_tls, total_timeout_s
 from rota.io.postgres_parameters import defaults_for, resolve
 from rota.settings import dsn_source
@@ -318,6 +319,11 @@ def translated(error: Exception, target: Target) -> Exception:  # noqa: PLR0912 
             return SettingsError(
                 f"A connection pooler at {target.shown} loses prepared statements. Set ROTA_POOLER=transaction."
             )
+        case asyncpg.TooManyConnectionsError():
+            return DatabaseAway(
+                f"The database at {target.shown} has no free connection: {error}. Raise max_connections or the "
+                "CONNECTION LIMIT of the role or the database, or run fewer processes; each worker needs at least 3."
+            )
         case asyncpg.ReadOnlySQLTransactionError():
             return DatabaseAway(READ_ONLY.format(place=target.shown))
         case _ if isinstance(error, _AWAY):
@@ -369,12 +375,7 @@ class Database:
         self._size = size
         self._pool: Any | None = None
         self._starting = asyncio.Lock()
-        self._at_hand: list[Connection] = []
-        """Connections that nobody uses, and that are still lent by the pool: its way of lending costs as much as a
-        short statement."""
-        self._asking = 0
-        """Those who wait for the pool to lend them one."""
-        self._acquire_timeout_s = CONNECT_TIMEOUT_S
+        self._lender: Lender | None = None
 
     async def start(self) -> None:
         """Opens the pool and one connection.
@@ -400,21 +401,20 @@ class Database:
                 )
                 # The pool's wait includes opening a connection, which may have to try every host.
                 parameters = resolve(self.target.dsn)
-                self._acquire_timeout_s = total_timeout_s(parameters, default_s=CONNECT_TIMEOUT_S)
+                timeout_s = total_timeout_s(parameters, default_s=CONNECT_TIMEOUT_S)
             except Exception as error:
                 raise translated(error, self.target) from _cause(error)
+            self._lender = Lender(self._pool, size=self._size, timeout_s=timeout_s)
 
     async def stop(self) -> None:
         """Closes the pool; connections that do not end in time are cut."""
         async with self._starting:
             pool, self._pool = self._pool, None
-        if pool is None:
+            lender, self._lender = self._lender, None
+        if pool is None or lender is None:
             return
-        while self._at_hand:
-            with contextlib.suppress(*_AWAY):
-                await pool.release(self._at_hand.pop())
         try:
-            await asyncio.wait_for(pool.close(), timeout=5)
+            await asyncio.wait_for(lender.close(), timeout=5)
         except (TimeoutError, *_AWAY):
             pool.terminate()
 
@@ -432,13 +432,13 @@ class Database:
             return await self._fetch_on(conn, text, args)
         # Written out, and not by `acquire`: a context manager would be a tenth of what a short statement costs here.
         try:
-            pool, own = await self._lend()
+            lender, own = await self._lend()
             try:
                 rows = await self._fetch_on(own, text, args)
             except BaseException as error:
-                await self._dismiss(pool, own, error)
+                await self._dismiss(lender, own, error)
                 raise
-            await self._take_back(pool, own)
+            await lender.take_back(own)
         except Exception as error:
             raise translated(error, self.target) from error
         return rows
@@ -450,46 +450,30 @@ class Database:
         Raises: as `fetch`, also for what happens on the connection.
         """
         try:
-            pool, conn = await self._lend()
+            lender, conn = await self._lend()
             try:
                 yield conn
             except BaseException as error:
-                await self._dismiss(pool, conn, error)
+                await self._dismiss(lender, conn, error)
                 raise
-            await self._take_back(pool, conn)
+            await lender.take_back(conn)
         except RotaError:
             raise
         except Exception as error:
             raise translated(error, self.target) from error
 
-    async def _lend(self) -> tuple[Any, Connection]:
+    async def _lend(self) -> tuple[Lender, Connection]:
         if self._pool is None:
             await self._open()
-        pool = self._pool
-        if pool is None:
+        lender = self._lender
+        if lender is None:
             raise DatabaseAway("The program is stopping.")
-        while self._at_hand:
-            conn = self._at_hand.pop()
-            if not _closed(conn):
-                return pool, conn
-            await pool.release(conn)
-        self._asking += 1
         try:
-            return pool, await pool.acquire(timeout=self._acquire_timeout_s)
+            return lender, await lender.lend()
         except Exception as error:
             raise translated(error, self.target) from error
-        finally:
-            self._asking -= 1
 
-    async def _take_back(self, pool: Any, conn: Connection) -> None:
-        # One that broke meanwhile is seen when it is lent the next time.
-        if self._asking or self._pool is not pool:
-            # Who waits in the pool hears of nothing else.
-            await pool.release(conn)
-        else:
-            self._at_hand.append(conn)
-
-    async def _dismiss(self, pool: Any, conn: Connection, error: BaseException) -> None:
+    async def _dismiss(self, lender: Lender, conn: Connection, error: BaseException) -> None:
         """Gives back a connection on which an error came.
 
         Raises: DatabaseAway in place of what a standby refuses, with the words for it.
@@ -509,7 +493,7 @@ class Database:
                     conn.terminate()
         finally:
             # After an error the pool looks at it first.
-            await pool.release(conn)
+            await lender.release(conn)
 
     @contextlib.asynccontextmanager
     async def transaction(self, *, lock_timeout_ms: int = LOCK_TIMEOUT_MS) -> AsyncIterator[Connection]:
@@ -543,14 +527,6 @@ def _set_local(settings: Mapping[str, str], conn: Connection) -> str:
     if _limits_transactions(conn):
         lines.append(_NO_TRANSACTION_LIMIT)
     return ";".join(f"SET LOCAL {line}" for line in lines)
-
-
-def _closed(conn: Connection) -> bool:
-    try:
-        return bool(conn.is_closed())
-    except asyncpg.exceptions.InterfaceError:
-        # The server ended it, and the pool has taken it back by itself.
-        return True
 
 
 async def _leave_as_it_is(_connection: Connection) -> None:
