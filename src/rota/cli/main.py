@@ -12,6 +12,7 @@ import typer
 from rota.cli.later import Entry, LaterGroup
 from rota.errors import DatabaseAway, RotaError, SettingsError
 from rota.io import collecting
+from rota.io.init_process import fork_if_init
 from rota.io.terminal import discard, fail, write
 from rota.version import __version__
 
@@ -90,6 +91,7 @@ def _root(
 
 def main() -> None:
     """Entry point of the `rota` script."""
+    fork_if_init()
     collecting.begin()
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
