@@ -90,7 +90,7 @@ def find_loss(root: Any, *, path: str = "$") -> Difference | None:
 
 @functools.lru_cache(maxsize=1024)
 def _decoder(cls: type) -> Callable[[str], Any]:
-    return decoder(cls)
+    return decoder(cls, catches_all=True)
 
 
 def _own_difference(model: Any, path: str) -> Difference | None:

@@ -189,11 +189,13 @@ def cut_text(text: str, *, bytes_max: int = TEXT_BYTES_MAX) -> str:
     return raw[: bytes_max - len("…".encode())].decode("utf-8", "ignore") + "…"
 
 
-def decoder(payload_type: Any) -> Callable[[str], Any]:
+def decoder(payload_type: Any, *, catches_all: bool = False) -> Callable[[str], Any]:
     """Makes the function that turns stored JSON text into the handler's type; it raises PayloadError with the path.
 
     Args:
         payload_type: a dataclass, TypedDict, msgspec Struct, pydantic model, builtin type, or `Any`.
+        catches_all: also turn an unexpected exception of the type's own code into a PayloadError. A worker does not:
+            there it is a failed try, and the next one may succeed.
 
     Raises: TypeError if this type cannot be decoded into at all.
     """
@@ -211,7 +213,9 @@ def decoder(payload_type: Any) -> Callable[[str], Any]:
             # A job that was enqueued without a payload has `{}`.
             if takes_none and text == "{}":
                 return None
-            raise _decode_error(error) from None
+            if catches_all or isinstance(error, _Unfit | msgspec.DecodeError | RecursionError):
+                raise _decode_error(error) from None
+            raise
 
     return checked
 
@@ -231,8 +235,7 @@ def _decode_error(error: Exception) -> PayloadError:
     if isinstance(error, msgspec.DecodeError):
         inner = error.__cause__
         return _does_not_fit(str(error), below=inner.path if isinstance(inner, _Unfit) else "")
-    # Raised by a validator or a __post_init__ of the program.
-    return _does_not_fit(f"{type(error).__name__}: {error}", below="")
+    return _does_not_fit(f"its own code raised {type(error).__name__}", below="")
 
 
 def readable(text: str) -> Any:

@@ -31,7 +31,7 @@ class PayloadType:
 
     def __init__(self, annotation: Any) -> None:
         self._annotation = annotation
-        self._decode = decoder(annotation)
+        self._decode = decoder(annotation, catches_all=True)
         self._none = "null" if accepts_none(annotation) else "{}"
         self._takes_json = annotation in (Any, dict, dict[str, Any])
         self._trusts_eq = _has_reliable_eq(annotation)

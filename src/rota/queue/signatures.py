@@ -21,6 +21,9 @@ def signature_warning(function: Callable[..., Any], *, kind: str) -> str | None:
     except (TypeError, ValueError):
         return None
     positional = [p for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
+    if sum(p.default is p.empty for p in positional) > 2:
+        # It cannot be called at all, which `make_handler` reports as an error.
+        return None
     name = getattr(function, "__name__", "").strip("<>") or "handler"
     advice = f"Write `def {name}(ctx, payload)`"
     if positional and not _is_context(positional):

@@ -285,16 +285,16 @@ def test_a_path_field_with_another_json_type_names_the_field():
         decoder(box(Path))('{"value": 7}')
 
 
-def test_any_exception_of_a_validator_is_a_payload_error():
+def test_an_instance_that_its_own_class_cannot_read_back_is_refused():
     @dataclass
     class Lookup:
         key: str
 
         def __post_init__(self):
-            raise KeyError(self.key)
+            self.key = {"a": "hunter2"}[self.key]
 
-    with pytest.raises(rota.PayloadError, match="KeyError: 'a'"):
-        decoder(Lookup)('{"key": "a"}')
+    with pytest.raises(rota.PayloadError, match=r"its own code raised KeyError\.$"):
+        app_for(Lookup).new("work", Lookup("a"))
 
 
 def test_a_kind_of_another_program_is_checked_against_the_payloads_own_class():
