@@ -65,11 +65,13 @@ class RenewalConnection:
         """The queue on the current connection."""
 
     async def open(self) -> None:
-        """Opens the connection and prepares the statement.
+        """Opens the connection, unless it is open.
 
         Raises: DatabaseError, SettingsError.
         """
-        await self.store.renew([])
+        # One that has been lent stays open; the pool would close it after five idle minutes.
+        async with self.store.database.acquire():
+            pass
 
     async def keep_open(self) -> None:
         """Replaces the connection whenever it is lost, until cancelled."""
@@ -79,8 +81,7 @@ class RenewalConnection:
                 if lease_clock() - self._used_at >= PING_EVERY_S:
                     await self._send([], patience_s=PATIENCE_MAX_S)
                 else:
-                    async with self.store.database.acquire():
-                        pass
+                    await self.open()
             except Exception as error:
                 if not self._backoff.failures:
                     log.warning("the connection for lease renewals is lost; trying again", error=str(error))
