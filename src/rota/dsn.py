@@ -382,7 +382,7 @@ def _query_pairs(query: str, *, sqlalchemy: bool) -> list[tuple[str, str]]:
 
 
 def _keyword_pairs(text: str) -> list[tuple[str, str]]:
-    pairs = []
+    pairs: list[tuple[str, str]] = []
     position = 0
     while position < len(text):
         found = _KEYWORD_PAIR.match(text, position)

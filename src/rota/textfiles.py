@@ -4,6 +4,7 @@ import codecs
 import os
 import re
 import tomllib
+import unicodedata
 from typing import Any, Final
 
 FILE_BYTES_MAX: Final = 16 * 1024**2
@@ -84,7 +85,7 @@ def parse_toml(text: str) -> dict[str, Any]:
     try:
         return tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        message = str(error)
+        message = str(error) + _lookalike(text, str(error))
         raise TextFileError(message if len(message) <= 160 else f"{message[:100]}…{message[-40:]}") from None
     except ValueError:
         raise TextFileError("a number has more than the limit of 4,300 digits") from None
@@ -99,6 +100,15 @@ def encoding_of(data: bytes) -> str:
     if len(data) >= 2 and (data[0] == 0) != (data[1] == 0):
         return "utf-16-be" if data[0] == 0 else "utf-16-le"
     return "utf-8"
+
+
+def _lookalike(text: str, message: str) -> str:
+    """Names the character at the position in tomllib's message if it only resembles a space or a quotation mark."""
+    if position := re.search(r"line (\d+), column (\d+)\)$", message):
+        character = text.split("\n")[int(position[1]) - 1][int(position[2]) - 1 :][:1]
+        if not character.isascii() and unicodedata.category(character) in ("Zs", "Cf", "Pi", "Pf"):
+            return f": replace the {unicodedata.name(character).lower()} there"
+    return ""
 
 
 def _too_deep(text: str) -> bool:

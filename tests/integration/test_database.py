@@ -202,7 +202,7 @@ def _owner(path: Path) -> tuple[int, int]:
 
 
 @pytest.mark.parametrize(
-    ("query", "named"), [("connect_timeout=3", "connect_timeout"), ("timezone=Mars/Olympus", "Mars/Olympus")]
+    ("query", "named"), [("no_such_setting=3", "no_such_setting"), ("timezone=Mars/Olympus", "Mars/Olympus")]
 )
 async def test_a_parameter_that_the_database_refuses_is_said_to_be_of_the_address(
     dsn: str, query: str, named: str

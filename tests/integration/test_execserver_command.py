@@ -135,7 +135,7 @@ def test_an_exec_server_does_not_start_with_a_mistake(folder: Path) -> None:
 def test_a_scratch_folder_that_is_none_is_said_at_the_start(folder: Path) -> None:
     (folder / "exec.toml").write_text(CONFIG.format(server='scratch = "exec.toml/x"'))
     done = rota(folder, "execserver", "--port", "0")
-    assert (done.status, "The scratch folder exec.toml/x cannot be used: Not a directory" in done.err) == (2, True)
+    assert (done.status, "exec.toml/x cannot be used: Not a directory" in done.err) == (2, True)
 
 
 def test_what_it_learned_is_there_after_a_restart(folder: Path) -> None:

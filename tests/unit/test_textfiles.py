@@ -59,3 +59,9 @@ def test_brackets_and_dots_in_strings_comments_and_numbers_are_not_nesting():
 def test_a_number_of_thousands_of_digits_is_refused_with_the_limit():
     with pytest.raises(TextFileError, match="4,300 digits"):
         parse_toml("a = " + "1" * 5000)
+
+
+def test_a_character_that_resembles_toml_syntax_is_named():
+    for text, name in (("a =\u00a01", "no-break space"), ("\na = “b”", "left double quotation mark")):
+        with pytest.raises(TextFileError, match=f"replace the {name} there"):
+            parse_toml(text)

@@ -282,7 +282,7 @@ def translated(error: Exception, target: Target) -> Exception:  # noqa: PLR0912 
             return DatabaseError(
                 f"The database at {target.shown} refuses this user or password. Check {target.source}."
             )
-        case asyncpg.TargetServerAttributeNotMatched():
+        case asyncpg.exceptions.TargetServerAttributeNotMatched():
             return DatabaseAway(f"No server at {target.shown} matches target_session_attrs.")
         case asyncpg.InvalidCatalogNameError():
             return DatabaseError(
