@@ -8,6 +8,7 @@ psql           runs SQL at an address and gives the rows as lines
 
 import asyncio
 import gc
+import os
 import signal
 from collections.abc import Generator, Iterator
 from pathlib import Path
@@ -35,6 +36,10 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
     signal.signal(signal.SIGHUP, lambda *_: None)
 
+
+# Without ROTA_DSN, Rota falls back to these variables: no test may reach a developer's own database.
+for name in [name for name in os.environ if name == "DATABASE_URL" or name.startswith("PG")]:
+    del os.environ[name]
 
 HERE = Path(__file__).parent
 PROCESSES_MIN = 4

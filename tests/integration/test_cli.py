@@ -97,8 +97,8 @@ def test_addresses_that_cannot_be_used_are_refused_and_not_shown(rota: Rota) -> 
         (f"postgresql://nobody:{SECRET}@/{database}?{query}", 1, "refuses this user or password"),
         (f"postgresql://app:{SECRET}/x@db/shop", 2, "The database's address (ROTA_DSN) is no good"),
         (f"mysql://app:{SECRET}@db/shop", 2, "The database's address (ROTA_DSN) is no good"),
-        (f"host=db password={SECRET}", 2, "The database's address (ROTA_DSN) is no good"),
-        (" ", 2, "ROTA_DSN = (hidden) is no good: give text."),
+        (f"host=db password='{SECRET}", 2, "The database's address (ROTA_DSN) is no good"),
+        (" ", 2, "No database is set."),
         ("embedded:/dev/null/there", 1, "/dev/null/there"),
     ]
     with ThreadPoolExecutor(4) as pool:

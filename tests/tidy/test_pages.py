@@ -103,6 +103,8 @@ def test_the_table_of_settings_is_that_of_the_code() -> None:
     defaults = Settings()
     told = {}
     for entry in fields(Settings):
+        if entry.name == "fallback_dsn":  # comes from DATABASE_URL or the PG* variables
+            continue
         value = getattr(defaults, entry.name)
         variable = OTHERWISE_SET.get(entry.name, f"ROTA_{entry.name.upper()}")
         if isinstance(value, tuple):

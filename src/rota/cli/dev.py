@@ -13,6 +13,7 @@ from rota.app import EMBEDDED, App
 from rota.cli.options import load_app, read_settings
 from rota.cli.scrapes import meters_folder
 from rota.cli.worker import on_signals, run, setup_logging, supervise, worker_commands
+from rota.dsn import secrets_in
 from rota.io import migrate
 from rota.io.embedded import EmbeddedPostgres
 from rota.io.terminal import out
@@ -56,7 +57,7 @@ async def _run(app: App, *, address: str, program: str | None, processes: int) -
             out.print(f"applied {step.number:04}_{step.name}")
         if shared:
             out.print("The database of this folder was started by another program, and ends with it.", soft_wrap=True)
-        out.print(f"ROTA_DSN='{target.dsn}'", soft_wrap=True)
+        out.print(f"database: {target.shown}" if secrets_in(target.dsn) else f"ROTA_DSN='{target.dsn}'", soft_wrap=True)
         if program is not None:
             folder = stack.enter_context(meters_folder(app.settings))
             settings = replace(app.settings, dsn=target.dsn)

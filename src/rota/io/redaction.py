@@ -15,7 +15,7 @@ PARTS_MAX: Final = 1000
 DEPTH_MAX: Final = 20
 NUMBER_MAX: Final = 1 << 64
 """Python writes no larger number out than it likes, and JSON has no infinity."""
-_KEYWORD: Final = re.compile(r"\b(\w*password\s*=\s*)('[^']*'|[^\s&]+)", re.IGNORECASE)
+_KEYWORD: Final = re.compile(r"\b(\w*password\s*=\s*)('(?:\\.|[^'\\])*+'|(?:\\.|[^\s&])++)", re.IGNORECASE)
 
 
 def redact(text: str) -> str:
