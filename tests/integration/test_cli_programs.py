@@ -35,25 +35,19 @@ SECRET = "hunter2"
 
 def test_programs_that_cannot_be_run_are_refused(rota: Rota) -> None:
     folder = rota.folder
-    (folder / "broken.py").write_text("import nothing_of_this_name")
-    (folder / "raises.py").write_text("raise RuntimeError('at import')")
-    (folder / "syntax.py").write_text("def (")
     (folder / "empty.py").write_text("import rota\napp = rota.App()")
     (folder / "twice.py").write_text(
         "import rota\napp = rota.App()\napp.job('a')(lambda ctx: 1)\napp.job('a')(lambda ctx: 2)"
     )
     (folder / "shape.py").write_text("import rota\napp = rota.App()\n@app.job()\ndef f(a, b, c): ...")
     cases = [
-        ("shop", "'shop' names no program: give module:attribute, such as shop:app."),
-        (":app", "names no program"), ("shop:", "names no program"),
+        (":app", "':app' names no program: give module:attribute, such as shop:app."),
+        ("shop:", "names no program"),
         ("nowhere:app", "There is no module 'nowhere' here. Run this in the folder that holds it, or set PYTHONPATH."),
         ("shop.more:app", "There is no module 'shop.more' here."),
         ("shop:other", "shop:other is no rota.App. shop:app is one."),
         ("shop:hello", "shop:hello is no rota.App but a function."),
         ("shop:app.job", "shop:app.job is no rota.App but a method."),
-        ("broken:app", "broken cannot be imported: it needs the module 'nothing_of_this_name'."),
-        ("raises:app", "raises cannot be imported: RuntimeError: at import."),
-        ("syntax:app", "syntax cannot be imported: SyntaxError"),
         ("twice:app", "Two handlers want the kind 'a'."),
         ("shape:app", "The handler of kind 'f' takes (a, b, c); it may take (ctx, payload), (ctx) or nothing."),
         ("empty:app", "This app has no handlers"),

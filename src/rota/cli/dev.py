@@ -24,7 +24,7 @@ DEFAULT_FOLDER = ".rota"
 def dev(
     program: Annotated[
         str | None,
-        typer.Argument(help="module:attribute of your rota.App; without it, the database alone", metavar="APP"),
+        typer.Argument(help="Your rota.App, as shop:app or shop.py; without it, the database alone", metavar="APP"),
     ] = None,
     processes: Annotated[int, typer.Option("--processes", min=1, max=64, help="Worker processes.", metavar="N")] = 1,
     folder: Annotated[Path, typer.Option("--folder", help="Where the database lives.", metavar="DIR")] = Path(

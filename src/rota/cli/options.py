@@ -1,16 +1,15 @@
 """Options that several commands share, and how a command gets its settings and its program."""
 
-import importlib
-import sys
-from pathlib import Path
+from math import inf
 from typing import Annotated, Any
 
 import typer
 
 from rota import settings as settings_module
 from rota.app import App
-from rota.errors import SettingsError
+from rota.io.importing import import_app
 from rota.settings import Settings
+from rota.units import parse_duration
 
 Dsn = Annotated[
     str | None,
@@ -20,43 +19,33 @@ Schema = Annotated[str | None, typer.Option("--schema", help="Where Rota's table
 Json = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 
 
+def duration_option(name: str, *, help: str, low: float = 0, high: float = inf, unit_s: float = 1) -> Any:
+    """Declares an option that takes a duration such as `30s`. Its value, range and plain numbers are in `unit_s`."""
+
+    def parse(text: str | float) -> float:
+        try:
+            value = inf if str(text).lower() in ("inf", "infinity") else parse_duration(str(text), unit_s=unit_s)
+        except ValueError as error:
+            raise typer.BadParameter(f"{text!r}: {error}.") from None
+        if not low <= value <= high:
+            limit = f"at least {low * unit_s:,.10g}" if value < low else f"at most {high * unit_s:,.10g}"
+            raise typer.BadParameter(f"{text!r} is out of range: use {limit} seconds.")
+        return value
+
+    return typer.Option(name, parser=parse, help=help, metavar="TIME")
+
+
 def read_settings(**flags: Any) -> Settings:
     """The settings of this command."""
     return settings_module.load(flags=flags)
 
 
 def load_app(name: str, **flags: Any) -> App:
-    """Imports the program `module:attribute` from the working folder or the environment.
+    """Imports the program that `name` gives, as `shop:app` or `shop.py:app`, and applies the flags to its app.
 
-    Raises: SettingsError that says what was looked for and what to do.
+    Raises: SettingsError if it cannot be found or imported.
     """
-    module_name, _, attribute = name.partition(":")
-    if not module_name or not attribute:
-        raise SettingsError(f"{name!r} names no program: give module:attribute, such as shop:app.")
-    folder = str(Path.cwd())
-    if folder not in sys.path:
-        sys.path.insert(0, folder)
-    try:
-        module = importlib.import_module(module_name)
-    except ModuleNotFoundError as error:
-        if error.name != module_name.partition(".")[0] and error.name != module_name:
-            raise SettingsError(f"{module_name} cannot be imported: it needs the module {error.name!r}.") from error
-        raise SettingsError(
-            f"There is no module {module_name!r} here. Run this in the folder that holds it, or set PYTHONPATH."
-        ) from error
-    except Exception as error:
-        raise SettingsError(
-            f"{module_name} cannot be imported: {type(error).__name__}: {str(error).rstrip('.')}."
-        ) from error
-    found: Any = module
-    for part in attribute.split("."):
-        found = getattr(found, part, None)
-    if not isinstance(found, App):
-        there = sorted(key for key, value in vars(module).items() if isinstance(value, App))
-        raise SettingsError(
-            f"{name} is no rota.App{'' if found is None else f' but a {type(found).__name__}'}."
-            + (f" {module_name}:{there[0]} is one." if there else "")
-        )
+    found = import_app(name, App)
     given = {key: value for key, value in flags.items() if value is not None}
     if given:
         found.override(**given)
