@@ -37,7 +37,9 @@ class Entry:
         found = getattr(import_module(f"rota.cli.{self.module}"), self.attribute)
         holder = typer.Typer(rich_markup_mode=None)
         if not isinstance(found, typer.Typer):
-            settings = {"ignore_unknown_options": True} if self.takes_unknown_options else None
+            # `-h`, too, is an argument for what such a command runs.
+            passing_on = {"ignore_unknown_options": True, "help_option_names": ["--help"]}
+            settings = passing_on if self.takes_unknown_options else None
             holder.command(name, short_help=self.help, context_settings=settings)(found)
             return get_group(holder).commands[name]
         holder.add_typer(found, name=name, short_help=self.help)

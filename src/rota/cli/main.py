@@ -4,16 +4,22 @@ Exit statuses: 0 fine, 1 it did not work, 2 it was called or set up wrongly, 130
 """
 
 import io
+import itertools
 import sys
-from typing import Annotated, Final
+import traceback
+from collections.abc import Sequence
+from typing import Annotated, Final, NoReturn
 
 import typer
 
+from rota.cli import messages
 from rota.cli.later import Entry, LaterGroup
 from rota.errors import DatabaseAway, RotaError, SettingsError
 from rota.io import collecting
+from rota.io.importing import ProgramImportError
 from rota.io.init_process import fork_if_init
-from rota.io.terminal import discard, fail, write
+from rota.io.log import redact_whole
+from rota.io.terminal import discard, write
 from rota.version import __version__
 
 COMMANDS: Final = {
@@ -70,6 +76,7 @@ app = typer.Typer(
     no_args_is_help=True,
     pretty_exceptions_enable=False,
     add_completion=False,
+    context_settings={"help_option_names": ["--help", "-h"]},
     rich_markup_mode=None,
 )
 
@@ -97,21 +104,41 @@ def main() -> None:
         if isinstance(stream, io.TextIOWrapper):
             # A terminal that cannot show a character is no reason to end.
             stream.reconfigure(errors="backslashreplace")
+    as_json = _asks_for_json(sys.argv[1:])
     try:
-        app()
-    except SettingsError as error:
-        fail(str(error), status=2)
-    except DatabaseAway as error:
-        # Nobody was met at its address; somebody who answers and refuses says what to do.
-        asks = " Is it running, and is its address (ROTA_DSN) right?" if isinstance(error.__cause__, OSError) else ""
-        fail(f"{error}{asks}", status=1)
-    except RotaError as error:
-        fail(str(error), status=1)
-    except OSError as error:
-        discard()
-        fail(f"{error}.", status=1)
+        # In standalone mode, typer prints usage errors itself, as text.
+        sys.exit(app(standalone_mode=not as_json) or 0)
     except KeyboardInterrupt:
         sys.exit(130)
+    except Exception as error:
+        if not (as_json or isinstance(error, RotaError | OSError)):
+            raise
+        _fail(error, as_json=as_json)
+
+
+def _asks_for_json(args: Sequence[str]) -> bool:
+    """Whether `--json` is among the options. The parser cannot be asked: a usage error stops it early."""
+    words = list(itertools.takewhile(lambda word: word != "--", args))
+    return "--json" in words and not (words[0] in COMMANDS and COMMANDS[words[0]].takes_unknown_options)
+
+
+def _fail(error: Exception, *, as_json: bool) -> NoReturn:
+    message, error_type, status, trace = str(error), type(error).__name__, 1, None
+    if isinstance(error, SettingsError):
+        status = 2
+        trace = error.traceback if isinstance(error, ProgramImportError) else None
+    elif isinstance(error, DatabaseAway) and isinstance(error.__cause__, OSError):
+        # Nothing listens at the address. A server that refuses the connection gives its own reason.
+        message += " Is it running, and is its address (ROTA_DSN) right?"
+    elif isinstance(error, OSError):
+        discard()
+        message += "."
+    elif hasattr(error, "format_message") and hasattr(error, "exit_code"):
+        # A usage error. Its class is click's or typer's own, depending on the version of typer.
+        message, error_type, status = error.format_message(), "UsageError", error.exit_code
+    elif not isinstance(error, RotaError):
+        message, trace = redact_whole(message), redact_whole("".join(traceback.format_exception(error)))
+    messages.fail(message, error_type=error_type, status=status, as_json=as_json, traceback=trace)
 
 
 if __name__ == "__main__":

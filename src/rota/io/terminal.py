@@ -2,18 +2,17 @@
 
 import json
 import os
-import re
 import sys
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, NoReturn
 
 from rich.console import Console
-from rich.table import Table
 from rich.text import Text
 
 from rota.durations import measured
 from rota.io.visible import visible
+from rota.units import parse_duration
 
 STATE_STYLES = {
     "queued": "cyan",
@@ -26,7 +25,7 @@ STATE_STYLES = {
 
 GAP = "  "
 WIDTH_MIN = 12
-"""No column is cut to less than this. The first digits of an id tell one job from the others."""
+"""No column is cut to less than this."""
 AGE_MAX_S = 100 * 365 * 86_400.0
 WIDE = 100_000
 """Where no terminal limits the width, nothing is cut: the lines go to a file or to another program."""
@@ -55,7 +54,15 @@ class _Out(Console):
         has_enough()
 
 
-out = _Out(highlight=False, markup=False, emoji=False, width=None if sys.stdout.isatty() else WIDE)
+out = _Out(
+    highlight=False, markup=False, emoji=False, width=None if sys.stdout.isatty() else WIDE,
+    soft_wrap=not sys.stdout.isatty(),
+)  # fmt: skip
+
+
+def is_piped() -> bool:
+    """Whether the output goes to a file or a program. Such lines are never cut, wrapped or filled with spaces."""
+    return out.width >= WIDE
 
 
 def has_enough() -> NoReturn:
@@ -84,18 +91,29 @@ def fail(message: str, *, status: int) -> NoReturn:
     sys.exit(status)
 
 
-def print_table(columns: Sequence[str], rows: Sequence[Sequence[str | Text]], *, right: Sequence[str] = ()) -> None:
+def print_table(
+    columns: Sequence[str],
+    rows: Sequence[Sequence[str | Text]],
+    *,
+    right: Sequence[str] = (),
+    whole: Sequence[str] = (),
+) -> None:
     """A plain table: every column as wide as its content, and the widest ones cut where the terminal ends.
 
     A terminal that is too narrow for that gets each row as facts, whole.
+
+    Args:
+        columns: the headings.
+        rows: one cell for each column.
+        right: the columns to align on the right.
+        whole: the columns that are never cut, because users copy their values into other commands.
     """
     cells = [[cell if isinstance(cell, Text) else plain(cell) for cell in row] for row in rows]
     widths = [max([len(column), *(row[index].cell_len for row in cells)]) for index, column in enumerate(columns)]
-    room = out.width - len(GAP) * (len(widths) - 1)
-    widths[-1] = min(widths[-1], max(WIDTH_MIN, room - sum(widths[:-1])))
-    while sum(widths) > room and max(widths) > WIDTH_MIN:
-        widest = widths.index(max(widths))
-        widths[widest] = max(WIDTH_MIN, widths[widest] - (sum(widths) - room))
+    room = sum(widths) if is_piped() else out.width - len(GAP) * (len(widths) - 1)
+    cuttable = [index for index, column in enumerate(columns) if column not in whole]
+    for index in cuttable[-1:] + sorted(cuttable, key=lambda index: -widths[index]):
+        widths[index] = min(widths[index], max(WIDTH_MIN, widths[index] - (sum(widths) - room)))
     if sum(widths) > room and cells:
         for number, row in enumerate(cells):
             if number:
@@ -116,22 +134,22 @@ def print_table(columns: Sequence[str], rows: Sequence[Sequence[str | Text]], *,
 
 def print_facts(facts: Sequence[tuple[str, str | Text | None]]) -> None:
     """Names and values, one pair a line; long values go on below themselves. Pairs without a value are left out."""
-    made = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), show_header=False, show_edge=False)
-    made.add_column(style="dim", no_wrap=True)
-    made.add_column(overflow="fold")
+    indent = max((len(name) for name, value in facts if value is not None), default=0) + len(GAP)
     for name, value in facts:
         if value is not None:
-            made.add_row(name, value if isinstance(value, Text) else plain(value))
-    out.print(made)
+            print_hanging(Text(name, style="dim"), value, indent=indent)
 
 
 def print_hanging(head: Text, text: str | Text, *, indent: int) -> None:
     """A line that goes on below its own text, `indent` columns in, where the terminal ends."""
-    made = Table(box=None, pad_edge=False, padding=0, show_header=False, show_edge=False)
-    made.add_column(width=indent, no_wrap=True)
-    made.add_column(overflow="fold")
-    made.add_row(head, text if isinstance(text, Text) else plain(text))
-    out.print(made)
+    body = text if isinstance(text, Text) else plain(text)
+    indent = max(indent, head.cell_len + 1) if head else indent
+    lines = body.split(allow_blank=True) if is_piped() else body.wrap(out, max(1, out.width - indent), overflow="fold")
+    for number, line in enumerate(lines):
+        start = Text() if number else head
+        joined = Text.assemble(start, " " * (indent - start.cell_len), line)
+        joined.rstrip()
+        out.print(joined, soft_wrap=True)
 
 
 def state(value: str) -> Text:
@@ -161,14 +179,16 @@ def print_json(value: Any) -> None:
 
 
 def parse_age(text: str) -> float:
-    """Reads an age: `90`, `90s`, `15m`, `2h`, `3d`.
+    """Reads an age: `90`, `90s`, `15m`, `1h30m`, `2 weeks`.
 
     Raises: ValueError that says what is understood.
     """
-    match = re.fullmatch(r"(\d+(?:\.\d+)?)\s*(s|m|min|h|d)?", text.strip())
-    if not match:
-        raise ValueError(f"{text!r} is no age: give seconds, or a number with s, m, h or d, such as 15m")
-    seconds = float(match[1]) * {"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86_400}[match[2] or "s"]
+    try:
+        seconds = parse_duration(text)
+    except ValueError as error:
+        raise ValueError(f"{text!r} is no age: {error}") from None
+    if seconds < 0:
+        raise ValueError(f"{text!r} is no age: it is negative")
     if seconds > AGE_MAX_S:
         raise ValueError(f"{text!r} is more than a hundred years")
     return seconds

@@ -184,22 +184,20 @@ def test_a_time_is_so_long_ago_or_so_far_away() -> None:
     ("text", "seconds"),
     [
         ("90", 90), ("90s", 90), ("15m", 900), ("15 min", 900), ("2h", 7200), ("3d", 259_200), (" 1.5h ", 5400),
-        ("0", 0), ("36500d", 36_500 * 86_400),
+        ("0", 0), ("2w", 1_209_600), ("5 hours", 18_000), ("1h30m", 5400), ("36500d", 36_500 * 86_400),
     ],
 )  # fmt: skip
 def test_ages_are_understood(text: str, seconds: float) -> None:
     assert parse_age(text) == seconds
 
 
-@pytest.mark.parametrize(
-    "text", ["", "soon", "-5", "5w", "5 hours", "1,5h", "1h30m", "nan", "inf", "1e9", "5\n6", ".5h"]
-)
+@pytest.mark.parametrize("text", ["", "soon", "-5", "1,5h", "nan", "inf", "5\n6"])
 def test_what_is_no_age_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match="is no age: give seconds, or a number with s, m, h or d, such as 15m"):
+    with pytest.raises(ValueError, match="is no age: "):
         parse_age(text)
 
 
-@pytest.mark.parametrize("text", ["36501d", "9" * 400])
+@pytest.mark.parametrize("text", ["36501d", "9" * 40])
 def test_an_age_beyond_all_databases_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match="is more than a hundred years"):
         parse_age(text)
