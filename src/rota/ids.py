@@ -1,6 +1,8 @@
 """Names for the values that travel through every layer, so that one cannot be taken for another."""
 
 import os
+from collections import Counter
+from collections.abc import Collection, Iterable
 from typing import Final, NewType
 from uuid import UUID
 
@@ -8,7 +10,8 @@ JobId = NewType("JobId", UUID)
 """The id of a job: a uuid v7, so ids sort by the time at which jobs were added."""
 
 SHORT_ID: Final = 18
-"""Characters of an id that a person reads: the time to the microsecond, so they seldom name two jobs."""
+"""The characters of an id that hold its time. Jobs of concurrent batches can share them: see `shortened`."""
+_PREFIX_LENGTHS: Final = (SHORT_ID, 23, 36)
 
 BatchId = NewType("BatchId", UUID)
 """The id of a batch: jobs that were added together, with one follow-up when all have ended."""
@@ -20,6 +23,12 @@ Holder = NewType("Holder", str)
 def new_holder(*, host: str, pid: int) -> Holder:
     """Names this process start. A restart under the same host name and pid gets another name."""
     return Holder(f"{host[:100]}:{pid}:{os.urandom(4).hex()}")
+
+
+def shortened(ids: Collection[JobId], *, others: Iterable[JobId]) -> dict[JobId, str]:
+    """Cuts each id after its third group of digits, or later if another of `ids` or `others` has the same prefix."""
+    counts = Counter(str(one)[:length] for one in {*ids, *others} for length in _PREFIX_LENGTHS)
+    return {one: next(str(one)[:length] for length in _PREFIX_LENGTHS if counts[str(one)[:length]] == 1) for one in ids}
 
 
 def uuid_v7s(count: int, *, unix_us: int, random_bits: int | None = None) -> list[UUID]:

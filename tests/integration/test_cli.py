@@ -145,7 +145,7 @@ def test_a_user_who_may_not_make_the_schema_is_told_what_to_do(folder: Path, dsn
 def test_options_that_make_no_sense_are_refused(rota: Rota) -> None:
     cases: list[tuple[tuple[str, ...], str]] = [
         (("--state", "sleeping"), "Invalid value for '--state'"),
-        (("--older", "soon"), "--older: 'soon' is no age: give seconds, or a number with s, m, h or d"),
+        (("--older", "soon"), "--older: 'soon' is no age: use a duration such as 30s"),
         (("--newer", "99999999999d"), "--newer: '99999999999d' is more than a hundred years"),
         (("--limit", "0"), "Invalid value for '--limit'"),
         (("--limit", "10001"), "Invalid value for '--limit'"),

@@ -83,7 +83,7 @@ def test_jobs_are_found_by_kind_state_tenant_and_age(rota: Rota) -> None:
         (): newest_first,
         ("--kind", "mail"): [ids.done],
         ("--kind", "mail", "--kind", "later"): [ids.waiting, ids.done],
-        ("--kind", "nothing"): [],
+        ("--kind", "mail", "--state", "failed"): [],
         ("--state", "failed"): [ids.failed],
         ("--state", "queued", "--state", "leased"): [ids.waiting, ids.leased, ids.queued],
         ("--state", "done", "--state", "cancelled", "--state", "expired"): [ids.cancelled, ids.done],
@@ -111,12 +111,12 @@ def test_a_list_is_a_table_of_one_line_each(rota: Rota) -> None:
     assert head.split() == ["id", "kind", "state", "tries", "added", "about"]
     cells = [line.split(maxsplit=4) for line in lines]
     assert [cell[:4] for cell in cells] == [
-        [str(ids.waiting)[:18], "later", "queued", "0/–"],
-        [str(ids.cancelled)[:18], "report", "cancelled", "0/–"],
-        [str(ids.failed)[:18], "scan", "failed", "1/3"],
-        [str(ids.done)[:18], "mail", "done", "1/3"],
-        [str(ids.leased)[:18], "build", "leased", "1/3"],
-        [str(ids.queued)[:18], "resize", "queued", "0/–"],
+        [str(ids.waiting), "later", "queued", "0/–"],
+        [str(ids.cancelled), "report", "cancelled", "0/–"],
+        [str(ids.failed), "scan", "failed", "1/3"],
+        [str(ids.done), "mail", "done", "1/3"],
+        [str(ids.leased), "build", "leased", "1/3"],
+        [str(ids.queued), "resize", "queued", "0/–"],
     ]
     about = [cell[4] for cell in cells]
     assert about[0] == "60 min ago  due in 3 h"
@@ -253,7 +253,7 @@ def test_digits_of_more_than_one_job_and_of_none_are_refused(rota: Rota, psql: P
         ("jobs", "show", prefix), ("jobs", "show", "00000000"), ("jobs", "show", one["id"][:-8] + "0" * 8),
         ("jobs", "show", "0123456"), ("jobs", "retry", "0" * 33), ("jobs", "cancel", "not-an-id"),
     )  # fmt: skip
-    both = f"{one['id'][:18]} and {other['id'][:18]}"
+    both = f"{one['id']} and {other['id']}"
     refused(ambiguous, f"More than one job begins with {prefix}, such as {both}: give more digits.", status=2)
     refused(none, "There is no job 00000000.", status=1)
     refused(whole, "There is no job", status=1)

@@ -7,8 +7,9 @@ import typer
 from rich.text import Text
 
 from rota.app import App
+from rota.cli import job_ids
 from rota.cli.options import Dsn, Json, Schema, read_settings
-from rota.ids import SHORT_ID
+from rota.ids import JobId
 from rota.io import terminal
 from rota.queue.io.watch import Watch
 from rota.queue.job import State
@@ -43,11 +44,13 @@ def jobs(
     check_text("--tenant", tenant)
     viewer = EVERYTHING if tenant is None else Viewer.of_tenant(tenant)
 
-    async def run() -> Overview:
+    async def run() -> tuple[Overview, dict[JobId, str]]:
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
-            return await Watch(await program.database()).overview(viewer)
+            database = await program.database()
+            overview = await Watch(database).overview(viewer)
+            return overview, await job_ids.for_list(database, [one.id for one in overview.failed])
 
-    overview = asyncio.run(run())
+    overview, ids = asyncio.run(run())
     if as_json:
         terminal.print_json(overview.plain())
         return
@@ -68,12 +71,12 @@ def jobs(
             ("failed", "id", "kind", "tenant", "tries", "error"),
             [
                 (
-                    f"{one.finished_at:%Y-%m-%d %H:%M}", str(one.id)[: SHORT_ID], one.kind, one.tenant or "",
+                    f"{one.finished_at:%Y-%m-%d %H:%M}", ids[one.id], one.kind, one.tenant or "",
                     str(one.tries), terminal.plain(one.error),
                 )
                 for one in overview.failed
             ],
-            right=("tries",),
+            right=("tries",), whole=("id",),
         )  # fmt: skip
 
 

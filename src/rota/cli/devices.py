@@ -7,7 +7,7 @@ from typing import Annotated, TypeVar
 import typer
 
 from rota.app import App
-from rota.cli.options import Dsn, Json, Schema, read_settings
+from rota.cli.options import Dsn, Json, Schema, duration_option, read_settings
 from rota.io import terminal
 from rota.runners import pairing
 from rota.runners.io.devices import Devices
@@ -26,7 +26,13 @@ def code(  # noqa: PLR0917 - the options of a command
     ] = "desktop",
     minutes: Annotated[
         float,
-        typer.Option("--minutes", min=0.1, max=pairing.VALID_S_MAX / 60, help="How long it is good.", metavar="N"),
+        duration_option(
+            "--minutes",
+            low=0.1,
+            high=pairing.VALID_S_MAX / 60,
+            unit_s=60,
+            help="How long it is valid: minutes, or 90s, 1h.",
+        ),
     ] = pairing.VALID_S / 60,
     as_json: Json = False,
     dsn: Dsn = None,
@@ -67,6 +73,7 @@ def list_devices(org: SomeOrg = None, as_json: Json = False, dsn: Dsn = None, sc
             )
             for one in found
         ],
+        whole=("device",),
     )  # fmt: skip
 
 
@@ -90,7 +97,8 @@ def revoke(device: DeviceId, as_json: Json = False, dsn: Dsn = None, schema: Sch
 
 def credential(
     overlap_minutes: Annotated[
-        float, typer.Option("--overlap-minutes", min=0, help="How long those before are good.", metavar="N")
+        float,
+        duration_option("--overlap-minutes", unit_s=60, help="How long earlier secrets stay valid: minutes, or 2h."),
     ] = pairing.OVERLAP_S / 60,
     as_json: Json = False,
     dsn: Dsn = None,
@@ -162,6 +170,7 @@ def audit(
             )
             for row in rows
         ],
+        whole=("job",),
     )  # fmt: skip
 
 

@@ -14,7 +14,7 @@ from typing import IO, TYPE_CHECKING, Annotated, BinaryIO, Final
 
 import typer
 
-from rota.cli.options import read_settings
+from rota.cli.options import duration_option, read_settings
 from rota.cli.worker import run as run_loop
 from rota.commands import Call, Place, Run, Stdin
 from rota.durations import span
@@ -59,10 +59,10 @@ def exec_command(  # noqa: PLR0917 - the options of a command
     ] = None,
     priority: Annotated[int, typer.Option("--priority", help="Higher is served first.", metavar="N")] = 0,
     timeout_s: Annotated[
-        float | None, typer.Option("--timeout", help="Seconds that it may run.", min=0, metavar="SECONDS")
+        float | None, duration_option("--timeout", help="How long it may run: seconds, or 30s, 5m.")
     ] = None,
     wait_s: Annotated[
-        float | None, typer.Option("--wait", help="Seconds to wait for a slot.", min=0, metavar="SECONDS")
+        float | None, duration_option("--wait", help="How long to wait for a slot: seconds, or 30s, 5m.")
     ] = None,
     env: Annotated[
         list[str] | None, typer.Option("--env", help="A variable that the service declares.", metavar="NAME=VALUE")

@@ -2,22 +2,22 @@
 
 import asyncio
 import dataclasses
-import re
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from typing import Annotated, Any
-from uuid import UUID
 
 import typer
 from rich.text import Text
 
 from rota.app import App
-from rota.cli import history, retries
+from rota.cli import history, job_ids, retries
+from rota.cli.job_ids import find
+from rota.cli.names import parse_states, warn_about_unknown_kinds
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.durations import measured
-from rota.errors import JobNotFound, SettingsError
-from rota.ids import SHORT_ID, JobId
+from rota.errors import SettingsError
 from rota.io import terminal
+from rota.io.visible import visible
 from rota.queue.io.store import Store
 from rota.queue.job import JobFilter, JobRow, State
 from rota.queue.new_job import check_priority, check_times
@@ -29,7 +29,6 @@ app = typer.Typer(
     rich_markup_mode=None,
 )
 Ids = Annotated[list[str], typer.Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")]
-PREFIX_DIGITS_MIN = 8
 
 
 def _run(work: Callable[[Store], Awaitable[None]], *, dsn: str | None, schema: str | None) -> None:
@@ -46,8 +45,12 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
         list[str] | None, typer.Option("--kind", help="Only this kind; may be repeated.", metavar="KIND")
     ] = None,
     state: Annotated[
-        list[State] | None,
-        typer.Option("--state", help=f"Only this state ({', '.join(State)}); may be repeated.", metavar="STATE"),
+        list[str] | None,
+        typer.Option(
+            "--state",
+            help=f"Only these states, with commas: {', '.join(State)}. running means leased.",
+            metavar="STATE",
+        ),
     ] = None,
     tenant: Annotated[str | None, typer.Option("--tenant", help="Only this tenant.", metavar="T")] = None,
     older: Annotated[
@@ -70,17 +73,21 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
     check_text("--tenant", tenant)
     wanted = JobFilter(
         kinds=tuple(kind) if kind else None,
-        states=tuple(state) if state else None,
+        states=parse_states(state) if state else None,
         tenant=tenant,
         older_s=_age(older, "--older"),
         newer_s=_age(newer, "--newer"),
     )
     # Not looked up: the job may be gone by now, and its page goes on all the same.
-    below = None if after is None else JobId(UUID(_digits(after).ljust(32, "0")))
+    below = None if after is None else job_ids.id_range(after)[0]
 
     async def work(store: Store) -> None:
         rows = await store.page(wanted, limit=limit + 1, below=below)
         more, rows = len(rows) > limit, rows[:limit]
+        listed = {row.kind for row in rows}
+        await warn_about_unknown_kinds(
+            store.database, (one for one in kind or () if one not in listed), as_json=as_json
+        )
         if as_json:
             terminal.print_json(
                 {"jobs": [_plain(row, whole=False) for row in rows], "next": str(rows[-1].id) if more else None}
@@ -89,16 +96,17 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
         if not rows:
             terminal.out.print("No jobs" + (" like that." if wanted != JobFilter() or after else " yet."))
             return
+        ids = await job_ids.for_list(store.database, [row.id for row in rows])
         terminal.print_table(
             ("id", "kind", "state", "tries", "added", "about"),
             [
                 (
-                    str(row.id)[:SHORT_ID], row.kind, terminal.state(row.state), f"{row.tries}/{row.max_tries or '–'}",
+                    ids[row.id], row.kind, terminal.state(row.state), f"{row.tries}/{row.max_tries or '–'}",
                     terminal.between(row.created_at, row.now), _about(row),
                 )
                 for row in rows
             ],
-            right=("tries",),
+            right=("tries",), whole=("id",),
         )  # fmt: skip
         if more:
             terminal.out.print(f"More: --after {rows[-1].id}", style="dim", soft_wrap=True)
@@ -146,7 +154,7 @@ def retry(  # noqa: PLR0917 - the options of a command
     since: Annotated[
         str | None, typer.Option("--since", help="Failed within this time: 90s, 15m, 2h, 3d.", metavar="AGE")
     ] = None,
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask before many are retried.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask before many are retried.")] = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -165,6 +173,10 @@ def retry(  # noqa: PLR0917 - the options of a command
     since_s = _age(since, "--since")
 
     async def work(store: Store) -> None:
+        if kind:
+            with_failures = await store.failed_count(kinds=kind, since_s=None)
+            others = (one for one in kind if one not in with_failures)
+            await warn_about_unknown_kinds(store.database, others, as_json=as_json)
         await (
             retries.retry_many(store, kinds=kind or None, since_s=since_s, yes=yes, as_json=as_json)
             if many
@@ -260,25 +272,6 @@ def move(  # noqa: PLR0917 - the options of a command
     _run(work, dsn=dsn, schema=schema)
 
 
-async def find(store: Store, text: str) -> JobRow:
-    """The one job with this id, or whose id begins with these digits."""
-    digits = _digits(text)
-    rows = await store.show(JobId(UUID(digits.ljust(32, "0"))), JobId(UUID(digits.ljust(32, "f"))), limit=2)
-    if not rows:
-        raise JobNotFound(f"There is no job {text}. It may have ended longer ago than its retention.")
-    if len(rows) > 1:
-        some = " and ".join(str(row.id)[:SHORT_ID] for row in rows)
-        raise SettingsError(f"More than one job begins with {text}, such as {some}: give more digits.")
-    return rows[0]
-
-
-def _digits(text: str) -> str:
-    digits = text.lower().replace("-", "").strip()
-    if not re.fullmatch(rf"[0-9a-f]{{{PREFIX_DIGITS_MIN},32}}", digits):
-        raise SettingsError(f"{text!r} is no job id: give the id, or at least its first {PREFIX_DIGITS_MIN} digits.")
-    return digits
-
-
 def _about(row: JobRow) -> Text:
     """The one thing to know about a job in a list."""
     if row.state is State.LEASED:
@@ -316,10 +309,15 @@ def _print_job(row: JobRow) -> None:
             ("key", f"{row.dedupe_key} ({row.dedupe_scope})" if row.dedupe_key else None),
             ("error", row.last_error),
             ("progress", history.progress(row.progress)),
-            ("payload", row.payload),
-            ("result", row.result),
+            ("payload", _json_text(row.payload)),
+            ("result", _json_text(row.result)),
         ]
     )
+
+
+def _json_text(stored: str | None) -> Text | None:
+    """Unlike `terminal.plain`, keeps the spaces inside strings."""
+    return None if stored is None else Text(visible(stored))
 
 
 def _time(when: Any, row: JobRow) -> str | None:

@@ -6,6 +6,7 @@ import typer
 from rich.text import Text
 
 from rota.app import App
+from rota.cli.names import suggestion
 from rota.cli.options import Dsn, Json, Schema
 from rota.cli.pause import For, Note, plain, seconds, with_program
 from rota.errors import JobNotFound
@@ -38,6 +39,7 @@ def list_passes(as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -
             terminal.print_table(
                 ("pass", "schedule", "next run", "about"),
                 [(row.name, row.schedule, _next(row), _about(row, orphan=row.name in orphans)) for row in rows],
+                whole=("pass",),
             )
 
     with_program(work, dsn=dsn, schema=schema)
@@ -111,7 +113,7 @@ async def _require(program: App, names: list[str]) -> None:
     known = {row.name for row in await (await program.store()).passes() if row.removed_at is None}
     for name in names:
         if name not in known:
-            raise JobNotFound(f"There is no pass {name!r}. `rota passes list` names them.")
+            raise JobNotFound(f"There is no pass {name!r}.{suggestion(name, known)} `rota passes list` names them.")
 
 
 def _next(row: PassRow) -> str | Text:

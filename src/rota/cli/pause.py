@@ -7,6 +7,7 @@ from typing import Annotated, Any
 import typer
 
 from rota.app import App
+from rota.cli.names import suggestion, warn_about_unknown_kinds
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.errors import SettingsError
 from rota.io import terminal
@@ -41,6 +42,8 @@ def pause(  # noqa: PLR0917 - the options of a command
     async def work(program: App) -> None:
         if not listed:
             await program.pause(kind, tenant=tenant, everything=everything, note=note, for_s=for_s)
+        if kind is not None:
+            await warn_about_unknown_kinds(await program.database(), [kind], as_json=as_json)
         held = await program.pauses()
         if as_json:
             terminal.print_json([plain(pause) for pause in held])
@@ -77,7 +80,10 @@ def resume(  # noqa: PLR0917 - the options of a command
                 raise typer.Exit(1)
             return
         if ended is None:
-            terminal.out.print("That was not paused. `rota pause` lists what is.")
+            scope = PauseScope.TENANT if kind is None else PauseScope.KIND
+            paused = [pause.name for pause in await program.pauses() if pause.scope is scope and pause.name]
+            hint = suggestion(kind or tenant or "", paused)
+            terminal.out.print(terminal.plain(f"That was not paused.{hint} `rota pause` lists what is."))
             raise typer.Exit(1)
         terminal.out.print(terminal.plain(f"{words(ended)} goes on; it was paused by {ended.paused_by}."))
 

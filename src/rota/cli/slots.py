@@ -110,7 +110,7 @@ def _show(found: list[Seen], job: str | None, unclaimed: Unclaimed | None) -> No
                 )
                 for overview, view in calls
             ],
-            right=("for", "ahead", "turn in", "priority"),
+            right=("for", "ahead", "turn in", "priority"), whole=("call",),
         )  # fmt: skip
     if any(seen.overview and seen.overview.truncated for seen in found):
         terminal.out.print("There are more calls than are shown.", style="dim")

@@ -9,7 +9,7 @@ import typer
 from rich.text import Text
 
 from rota.app import App
-from rota.cli.jobs import find
+from rota.cli.job_ids import find
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.errors import JobNotFound, SettingsError
 from rota.io import terminal

@@ -7,6 +7,7 @@ Spec: job queue, "What to watch".
 """
 
 import json
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
@@ -65,6 +66,14 @@ class Watch:
             Failure(JobId(row["id"]), row["kind"], row["tenant"], row["tries"], row["finished_at"], row["error"])
             for row in rows
         ]
+
+    async def known_kinds(self, *, ended_max: int = 10_000) -> list[str]:
+        """Returns the kinds of servers, passes, open jobs and the newest `ended_max` ended jobs."""
+        return [row["kind"] for row in await self._fetch("known_kinds.sql", ended_max)]
+
+    async def adjacent_ids(self, ids: Sequence[JobId]) -> list[JobId]:
+        """Returns the ids of the jobs that sort just before and just after each of these."""
+        return [JobId(row["id"]) for row in await self._fetch("adjacent_ids.sql", ids)]
 
     async def clock_ahead_s(self) -> float:
         """How far the database's clock is ahead of this machine's, in seconds; as exact as half a round trip."""
