@@ -5,18 +5,19 @@ import contextlib
 import sys
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
+from functools import partial
 from typing import Annotated
 
 import typer
 from rich.console import Group
-from rich.live import Live
 from rich.text import Text
 
 from rota.app import App
-from rota.cli.options import Dsn, Json, Schema, read_settings
+from rota.cli.options import Dsn, Json, Schema, duration_option, read_settings
 from rota.durations import measured
 from rota.errors import DatabaseAway
 from rota.io import terminal
+from rota.io.full_screen import FullScreen
 from rota.io.visible import visible
 from rota.queue.board import RATE_S, Board, KindLine, ServerLine, board
 from rota.queue.io.store import Store
@@ -32,14 +33,14 @@ FRAME_LINES = 6
 
 def top(
     every: Annotated[
-        float, typer.Option("--every", min=0.5, max=3600, help="Seconds between looks.", metavar="SECONDS")
+        float, duration_option("--every", low=0.5, high=3600, help="Time between refreshes: seconds, or 500ms, 1m.")
     ] = 2.0,
     once: Annotated[bool, typer.Option("--once", help="Print it once.")] = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Show the queue as it is now; Ctrl-C ends. Without a terminal, and with --json, it is printed once."""
+    """Show the queue as it is now; q or Ctrl-C quits. Without a terminal, and with --json, it is printed once."""
 
     async def run() -> None:
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
@@ -49,7 +50,8 @@ def top(
             elif once or not sys.stdout.isatty():
                 terminal.out.print(screen(await look(watch), place=program.target.shown, width=terminal.out.width))
             else:
-                await _live(watch, place=program.target.shown, every_s=every)
+                view = FullScreen(terminal.out)
+                raise typer.Exit(await view.run(partial(_update, view, watch, program.target.shown, every)))
 
     # Whoever has seen enough says so by Ctrl-C.
     with contextlib.suppress(KeyboardInterrupt):
@@ -72,16 +74,17 @@ async def look(watch: Watch) -> Board:
     return board(counts, ended, servers)
 
 
-async def _live(watch: Watch, *, place: str, every_s: float) -> None:
-    shown: Group | Text = Text("")
-    with Live(shown, console=terminal.out, screen=True, auto_refresh=False) as live:
-        while True:
-            try:
-                shown = screen(await look(watch), place=place, width=terminal.out.width, lines=terminal.out.height)
-            except DatabaseAway as error:
-                shown = Text(visible(f"{error} Trying again."), style="bold red")
-            live.update(shown, refresh=True)
-            await asyncio.sleep(every_s)
+async def _update(view: FullScreen, watch: Watch, place: str, every_s: float) -> None:
+    while True:
+        try:
+            view.show(partial(_fitted, await look(watch), place))
+        except DatabaseAway as error:
+            view.show(partial(Text, visible(f"{error} Trying again."), style="bold red"))
+        await asyncio.sleep(every_s)
+
+
+def _fitted(now: Board, place: str) -> Group:
+    return screen(now, place=place, width=terminal.out.width, lines=terminal.out.height)
 
 
 def screen(now: Board, *, place: str, width: int, lines: int | None = None) -> Group:
@@ -97,9 +100,10 @@ def screen(now: Board, *, place: str, width: int, lines: int | None = None) -> G
     servers = now.servers if room is None else now.servers[: max(1, room // 3)]
     kinds = now.kinds if room is None else now.kinds[: room - len(servers)]
     left_out = f"; {len(now.kinds) - len(kinds)} more kinds" if len(kinds) < len(now.kinds) else ""
+    keys = "" if lines is None else "  q quits"
     orphans = ", ".join(line.kind for line in now.kinds if line.due and not line.taken)
     return Group(
-        _cut(Text.assemble(("rota top", "bold"), f"  {place}  {datetime.now(UTC):%H:%M:%S} UTC"), width),
+        _cut(Text.assemble(("rota top", "bold"), f"  {place}  {datetime.now(UTC):%H:%M:%S} UTC{keys}"), width),
         _cut(
             Text(f"{now.running:,} running, {now.due:,} waiting, {_plural(len(now.servers), 'server')}{left_out}"),
             width,
