@@ -1,5 +1,6 @@
 """`rota runner check-argv`: what a runner would make of a command line."""
 
+import io
 import json
 import shlex
 import sys
@@ -15,6 +16,7 @@ from rota.errors import ArgvNotAllowed, SettingsError
 from rota.io.terminal import fail, write
 from rota.runners.argv import Compiled, Listing, compile_argv
 from rota.runners.io.session_folder import SessionFolder
+from rota.textfiles import encoding_of
 
 LINE_BYTES_MAX = 16 * 1024 * 1024
 """Four times what one op may hold."""
@@ -86,21 +88,21 @@ def _check_one(tool: str, argv: list[str], folder: Path) -> None:
 
 
 def _lines(file: BinaryIO) -> Iterator[str | None]:
-    """The lines of a file, None for one that is too long.
+    """Yields the lines of a file as they arrive, and None for one that is too long.
 
-    Whatever the terminal's encoding is, JSON is UTF-8, with a byte order mark or without.
+    JSON is UTF-8 whatever the terminal's encoding is, unless its first bytes show UTF-16 or UTF-32.
     """
-    first = True
-    while raw := file.readline(LINE_BYTES_MAX + 1):
-        # The rest of a line that is too long is passed over, a piece at a time.
-        piece = raw
-        while len(piece) > LINE_BYTES_MAX and not piece.endswith(b"\n"):
-            piece = file.readline(LINE_BYTES_MAX + 1)
-        if len(raw) > LINE_BYTES_MAX:
-            yield None
-        else:
-            yield (raw.removeprefix(b"\xef\xbb\xbf") if first else raw).decode(errors="surrogateescape")
-        first = False
+    buffered = file if isinstance(file, io.BufferedReader) else io.BufferedReader(file)  # type: ignore[type-var]
+    encoding = encoding_of(buffered.peek(4))
+    # Invalid bytes get their line rejected and do not stop the others.
+    with io.TextIOWrapper(buffered, encoding, "surrogateescape" if encoding == "utf-8" else "backslashreplace") as text:
+        while line := text.readline(LINE_BYTES_MAX + 1):
+            # The rest of a line that is too long is skipped, a piece at a time.
+            piece = line
+            while len(piece) > LINE_BYTES_MAX and not piece.endswith("\n"):
+                piece = text.readline(LINE_BYTES_MAX + 1)
+            # Concatenated files have a byte order mark on later lines too.
+            yield None if len(line.encode(errors="replace")) > LINE_BYTES_MAX else line.removeprefix("\ufeff")
 
 
 def _check_lines(file: BinaryIO) -> None:
@@ -114,7 +116,9 @@ def _check_lines(file: BinaryIO) -> None:
         write(json.dumps(answer) + "\n")
     if broken:
         fail(
-            f"{broken} of the lines could not be read: {{id, tool, argv, files, contents?, symlinks?}} each.", status=2
+            f"{broken} of the lines could not be read. Give one JSON object per line, not an array: "
+            "{id, tool, argv, files, contents?, symlinks?}.",
+            status=2,
         )
 
 
@@ -129,7 +133,9 @@ def _judged(line: str | None, number: int) -> dict[str, Any]:
     except (ValueError, RecursionError) as error:
         given = raw.get("id") if isinstance(raw, dict) else None
         known = given if isinstance(given, str | int) else None
-        return {"id": known, "verdict": "reject", "reason": f"line {number} cannot be read: {error}", "broken": True}
+        too_deep = f"it is nested deeper than the recursion limit of {sys.getrecursionlimit():,} levels"
+        reason = too_deep if isinstance(error, RecursionError) else error
+        return {"id": known, "verdict": "reject", "reason": f"line {number} cannot be read: {reason}", "broken": True}
     try:
         compiled: Compiled = compile_argv(case.tool, case.argv, case.session)
     except ArgvNotAllowed as error:
