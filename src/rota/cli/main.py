@@ -18,7 +18,7 @@ from rota.errors import DatabaseAway, RotaError, SettingsError
 from rota.io import collecting
 from rota.io.importing import ProgramImportError
 from rota.io.init_process import fork_if_init
-from rota.io.log import redact_whole
+from rota.io.redaction import redact_whole
 from rota.io.terminal import discard, write
 from rota.version import __version__
 
