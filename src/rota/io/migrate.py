@@ -25,6 +25,9 @@ LOCK: Final = 0x526F7461
 ENCODINGS: Final = frozenset({"UTF8", "SQL_ASCII"})
 """Of a database: those that take any text as it is."""
 
+HAS_OBJECTS: Final = "to_regclass(quote_ident(:'schema') || '.open_jobs_queued_key') IS NOT NULL"
+"""An SQL condition: the first migration's objects are in the schema."""
+
 
 @dataclass(frozen=True, slots=True)
 class Migration:
@@ -79,11 +82,12 @@ def step_sql(schema: str, number: int) -> tuple[str, str, str, str]:
 async def status(target: Target) -> tuple[list[Applied], list[Migration]]:
     """What the database has, and what it still lacks.
 
-    Raises: DatabaseAway, DatabaseError; SchemaError if the database is newer than this program.
+    Raises: DatabaseAway, DatabaseError; SchemaError if the schema is newer than this program, or has no record of its
+        migrations.
     """
     async with _connected(target) as conn:
         await _require_fit(conn, target)
-        applied = await _applied(conn, target.schema)
+        applied = await _applied(conn, target)
     _refuse_newer(applied, target)
     done = {step.number for step in applied}
     return applied, [step for step in migrations(target.schema) if step.number not in done]
@@ -92,7 +96,8 @@ async def status(target: Target) -> tuple[list[Applied], list[Migration]]:
 async def up(target: Target) -> list[Migration]:
     """Applies what is missing, and returns it; safe when many processes do it at once.
 
-    Raises: DatabaseAway, DatabaseError; SchemaError if the database is newer than this program.
+    Raises: DatabaseAway, DatabaseError; SchemaError if the schema is newer than this program, or has no record of its
+        migrations.
     """
     async with _connected(target) as conn:
         await _require_fit(conn, target)
@@ -100,7 +105,7 @@ async def up(target: Target) -> list[Migration]:
             # Another process may be at it: its work is waited for, longer than a lock may usually take.
             await conn.execute("SET LOCAL lock_timeout = '120s'; SET LOCAL statement_timeout = '600s'")
             await conn.execute("SELECT pg_advisory_xact_lock($1::integer, hashtext($2))", LOCK, target.schema)
-            applied = await _applied(conn, target.schema)
+            applied = await _applied(conn, target)
             _refuse_newer(applied, target)
             done = {step.number for step in applied}
             missing = [step for step in migrations(target.schema) if step.number not in done]
@@ -133,7 +138,8 @@ async def _connected(target: Target) -> AsyncIterator[Connection]:
     except asyncpg.InsufficientPrivilegeError as error:
         raise DatabaseError(
             f"This user may not read or make the schema {target.schema!r} in {target.shown}: {error}. "
-            "Run `rota migrate up` as a user who may, or give `rota migrate --sql` to whoever is one."
+            "Run `rota migrate up` as a user who may, or give `rota migrate --sql` to whoever is one. A missing schema "
+            f"can also be made for this user by an administrator: CREATE SCHEMA {target.schema} AUTHORIZATION <user>"
         ) from error
     except (asyncpg.UndefinedColumnError, asyncpg.DuplicateObjectError, asyncpg.DuplicateTableError) as error:
         raise SchemaError(
@@ -163,13 +169,16 @@ async def _require_fit(conn: Connection, target: Target) -> None:
         )
 
 
-async def _applied(conn: Connection, schema: str) -> list[Applied]:
+async def _applied(conn: Connection, target: Target) -> list[Applied]:
+    schema = target.schema
     exists: Any = await conn.fetchval("SELECT to_regclass($1)", f'"{schema}".migrations')
     if exists is None:
         return []
     rows = await conn.fetch(
         fill_in('SELECT number, name, applied_at, applied_by FROM :"schema".migrations ORDER BY number', schema=schema)
     )
+    if not rows and await conn.fetchval(fill_in(f"SELECT {HAS_OBJECTS}", schema=schema)):
+        raise SchemaError(f"The schema {schema!r} in {target.shown} {_structure_only(schema)}")
     return [Applied(row["number"], row["name"], row["applied_at"], row["applied_by"]) for row in rows]
 
 
@@ -185,12 +194,35 @@ def _refuse_newer(applied: list[Applied], target: Target) -> None:
 
 
 def _begin(schema: str) -> str:
+    # Not IF NOT EXISTS: PostgreSQL asks for the right to create before it checks whether the object exists.
+    advice = _structure_only(schema).replace("'", "''")
     return fill_in(
-        'CREATE SCHEMA IF NOT EXISTS :"schema";\n'
-        'CREATE TABLE IF NOT EXISTS :"schema".migrations (\n'
-        "    number integer PRIMARY KEY, name text NOT NULL,\n"
-        "    applied_at timestamptz NOT NULL DEFAULT now(), applied_by text NOT NULL);",
+        f"""DO $begin$
+BEGIN
+    IF to_regnamespace(quote_ident(:'schema')) IS NULL THEN
+        CREATE SCHEMA :"schema";
+    END IF;
+    IF to_regclass(quote_ident(:'schema') || '.migrations') IS NULL THEN
+        CREATE TABLE :"schema".migrations (
+            number integer PRIMARY KEY, name text NOT NULL,
+            applied_at timestamptz NOT NULL DEFAULT now(), applied_by text NOT NULL);
+    ELSIF NOT EXISTS (SELECT FROM :"schema".migrations) AND {HAS_OBJECTS} THEN
+        RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
+            MESSAGE = 'The schema {schema} {advice}';
+    END IF;
+END
+$begin$;""",
         schema=schema,
+    )
+
+
+def _structure_only(schema: str) -> str:
+    """The end of a sentence about a schema that has Rota's objects and no record of its migrations."""
+    return (
+        f"has Rota's tables, but its table {schema}.migrations is empty, as after a structure-only restore "
+        "(pg_dump --schema-only). Copy the rows from the database that was dumped: "
+        f"pg_dump --data-only --table={schema}.migrations SOURCE | psql TARGET. "
+        f"Or, if the schema holds nothing that you need, run DROP SCHEMA {schema} CASCADE and then: rota migrate up"
     )
 
 
