@@ -37,9 +37,9 @@ class ReferenceAdding(ReferenceRows):
             if fault is not None:
                 raise EnqueueError(f"rota: job {number} of this enqueue {fault}")
         ids = self._new_ids(len(jobs), at)
-        added = {n: self._add(job, ids[n], at) for n, job in sorted(enumerate(jobs), key=_turn)}
+        added = [self._add(job, job_id, at) for job, job_id in zip(jobs, ids, strict=True)]
         self._wake([job.kind for job in jobs if _due_at(job, at) <= at], at)
-        return [added[n] for n in range(len(jobs))]
+        return added
 
     def _add(self, job: NewJob, job_id: JobId, at: datetime) -> Enqueued:
         if job.dedupe is not None:
@@ -128,13 +128,6 @@ def _key_fault(dedupe: Dedupe) -> str | None:
     if dedupe.window_s is not None and not 0 < dedupe.window_s <= DELAY_S_MAX:
         return "has a dedupe_window_s outside 0 to 3155760000 (a hundred years)"
     return None
-
-
-def _turn(numbered: tuple[int, NewJob]) -> tuple[bool, str, int]:
-    """Jobs that may change others are added behind the rest, in the order of their keys."""
-    n, job = numbered
-    changes = job.dedupe is not None and job.dedupe.twin is not Twin.KEEP
-    return (changes, job.dedupe.key if changes and job.dedupe is not None else "", n)
 
 
 def _merged(old: str, new: str) -> str:

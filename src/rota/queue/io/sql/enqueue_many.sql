@@ -4,7 +4,7 @@
 --   $9 max_tries integer[], $10 traces text[], $11 parent_ids text[],
 --   $12 batch_ids text[] (uuids), $13 dedupe_windows_s float8[], $14 now timestamptz or null.
 -- Rows: id, created for each job, in the order given.
--- Locks: the new rows; waits for uncommitted jobs with the same keys, in the order of the keys.
+-- Locks: the new rows; waits for uncommitted jobs with the same keys, in the order of the keys (0015_key_order.sql).
 -- Index: the unique keys of open_jobs, forever_keys and throttle_keys.
 SELECT job.id, job.created
 FROM :"schema".enqueue_many(
