@@ -14,6 +14,8 @@ from rota.queue.job import Retried
 PAGE = 1000
 """Jobs in one statement."""
 
+RUNNER_REASON = "a runner job has one terminal state; retry the job that opened the session, or create a new one"
+
 
 async def retry_each(store: Store, ids: Sequence[JobId], *, as_json: bool) -> None:
     """Retries these jobs and says of each what became of it.
@@ -22,7 +24,7 @@ async def retry_each(store: Store, ids: Sequence[JobId], *, as_json: bool) -> No
     """
     answers = [await store.retry(job_id) for job_id in ids]
     if as_json:
-        terminal.print_json([msgspec.structs.asdict(answer) for answer in answers])
+        terminal.print_json([_plain(answer) for answer in answers])
     else:
         for answer in answers:
             terminal.out.print(terminal.plain(f"{answer.id} {_words(answer)}"), soft_wrap=True)
@@ -35,13 +37,18 @@ async def retry_many(
 ) -> None:
     """Retries all failed jobs like that, after their number was shown and a person has agreed.
 
+    Failed runner jobs are skipped, with their number and the reason.
+
     Raises: SettingsError if nobody is there to agree; typer.Exit with 1 if one stays as it is, or none was wanted.
     """
     counts = await store.failed_count(kinds=kinds, since_s=since_s)
+    skipped = await store.failed_count(kinds=kinds, since_s=since_s, runners=True)
     total = sum(counts.values())
     if not as_json:
         for kind, count in counts.items():
             terminal.out.print(terminal.plain(f"{kind}: {count:,} failed"), soft_wrap=True)
+        for kind, count in skipped.items():
+            terminal.out.print(terminal.plain(f"{kind}: {count:,} skipped: {RUNNER_REASON}"), soft_wrap=True)
     if total and not yes:
         unasked = SettingsError(f"{total:,} failed jobs would run again: add --yes to retry them.")
         if as_json:
@@ -55,9 +62,16 @@ async def retry_many(
             raise typer.Exit(1)
     queued, held = await _retry_pages(store, kinds, since_s)
     if as_json:
-        terminal.print_json({"failed": counts, "queued": queued, "held": [msgspec.structs.asdict(one) for one in held]})
+        terminal.print_json(
+            {
+                "failed": counts,
+                "queued": queued,
+                "held": [msgspec.structs.asdict(one) for one in held],
+                "skipped": [{"kind": kind, "count": count, "reason": RUNNER_REASON} for kind, count in skipped.items()],
+            }
+        )
     elif not total:
-        terminal.out.print("No failed jobs like that.")
+        terminal.out.print("No job was retried." if skipped else "No failed jobs like that.")
     else:
         terminal.out.print(f"{queued:,} queued")
         for answer in held:
@@ -82,10 +96,16 @@ async def _retry_pages(store: Store, kinds: Sequence[str] | None, since_s: float
     return queued, held
 
 
+def _plain(answer: Retried) -> dict[str, object]:
+    return msgspec.structs.asdict(answer) | ({"reason": RUNNER_REASON} if answer.outcome == "runner" else {})
+
+
 def _words(answer: Retried) -> str:
+    holder = "another job" if answer.holder is None else f"job {answer.holder}"
     return {
         "queued": "is queued",
         "leased": "runs now; it was left alone",
         "done": "is done; enqueue a new job to do it again",
-        "held": f"was left as it is: job {answer.holder} holds its key",
+        "held": f"was left as it is: {holder} holds its key",
+        "runner": f"was not retried: {RUNNER_REASON}",
     }[answer.outcome]

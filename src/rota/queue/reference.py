@@ -160,10 +160,15 @@ class Reference(ReferenceLeases):
         }
 
     def failed_count(
-        self, *, kinds: Sequence[str] | None = None, since_s: float | None = None, now: datetime | None = None
+        self,
+        *,
+        kinds: Sequence[str] | None = None,
+        since_s: float | None = None,
+        runners: bool = False,
+        now: datetime | None = None,
     ) -> dict[str, int]:
-        """How many failed jobs there are of each kind."""
-        found = [row.kind for row in self._failed(kinds, since_s, self._at(now))]
+        """How many failed jobs there are of each kind. The queue in memory has no jobs of runners."""
+        found = [] if runners else [row.kind for row in self._failed(kinds, since_s, self._at(now))]
         return {kind: found.count(kind) for kind in sorted(set(found))}
 
     def failed(

@@ -303,10 +303,18 @@ class Store(Ends):
         }
 
     async def failed_count(
-        self, *, kinds: Sequence[str] | None = None, since_s: float | None = None, now: datetime | None = None
+        self,
+        *,
+        kinds: Sequence[str] | None = None,
+        since_s: float | None = None,
+        runners: bool = False,
+        now: datetime | None = None,
     ) -> dict[str, int]:
-        """How many failed jobs there are of each kind, of these kinds, that ended within so many seconds."""
-        rows = await self._fetch("failed_count.sql", None if kinds is None else list(kinds), since_s, now)
+        """How many failed jobs there are of each kind, of these kinds, that ended within so many seconds.
+
+        It counts the jobs of workers or, with `runners`, those of runners, which cannot be retried.
+        """
+        rows = await self._fetch("failed_count.sql", None if kinds is None else list(kinds), since_s, now, runners)
         return {row["kind"]: row["count"] for row in rows}
 
     async def failed(

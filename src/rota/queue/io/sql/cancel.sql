@@ -1,15 +1,17 @@
 -- Cancels jobs: a queued one at once; a leased one is marked, its holder is told, and it ends when the holder answers
--- or after the sweep's grace. Asking again only tells the holder again.
+-- or after the sweep's grace. Asking again only tells the holder again. Gateways are told of runner jobs.
 -- Parameters: $1 ids uuid[] (ascending), $2 reason text, $3 now timestamptz or null.
 -- Rows: id, batch_id, state (cancelled, or leased where the holder was asked) of each open job among them.
--- Locks: the rows, in the order of the ids.
+-- Locks: the rows, in the order of the ids. Enqueues lock in the order of the keys, so give one id, or rows that the
+--   transaction has locked already (held_rows.sql).
 -- Index: open_jobs_pkey, one look for each id whatever the statistics say (BETWEEN: see finish.sql).
 WITH clock AS MATERIALIZED (
     SELECT coalesce($3::timestamptz, now()) AS now
 ), held AS MATERIALIZED (
-    SELECT given.id, locked.state, locked.leased_by, locked.batch_id
+    SELECT given.id, locked.state, locked.leased_by, locked.batch_id, locked.place
     FROM unnest($1::uuid[]) AS given(id) CROSS JOIN LATERAL (
-        SELECT o.state, o.leased_by, o.batch_id FROM :"schema".open_jobs AS o WHERE o.id = given.id FOR UPDATE
+        SELECT o.state, o.leased_by, o.batch_id, o.place
+        FROM :"schema".open_jobs AS o WHERE o.id = given.id FOR UPDATE
     ) AS locked
 ), ended AS (
     DELETE FROM :"schema".open_jobs AS j USING held
@@ -33,6 +35,9 @@ WITH clock AS MATERIALIZED (
     RETURNING j.leased_by
 ), told AS (
     SELECT pg_notify(:'channel', '!' || leased_by) FROM (SELECT DISTINCT leased_by FROM asked) AS holder
+    UNION ALL
+    SELECT pg_notify(:'schema' || '_runners', CASE held.state WHEN 'queued' THEN 'ended:' ELSE 'cancel:' END || held.id)
+    FROM held WHERE held.place <> 'worker'
 )
 SELECT held.id, held.batch_id, CASE held.state WHEN 'queued' THEN 'cancelled' ELSE held.state END AS state,
        (SELECT count(*) FROM told) AS told

@@ -1,9 +1,11 @@
 -- Puts one ended job (failed, cancelled, expired) back into the queue with its tries at 0, or makes a queued job that
 -- waits for its time due now. One whose holder may still run it, because it never answered a cancel, waits until that
--- holder's lease would have ended (I2). A job whose key another job holds stays as it is.
+-- holder's lease would have ended (I2). A job whose key another job holds stays as it is, and so does an ended
+-- runner job: it has one terminal state.
 -- Parameters: $1 id uuid, $2 now timestamptz or null.
--- Rows: one if the job exists: id, outcome (queued, held, leased, done), holder uuid (of the key, where held). None
---   also for a job that was claimed or retried since the statement began: the next one sees it.
+-- Rows: one if the job exists: id, outcome (queued, held, leased, done, runner), holder uuid (of the key, where held;
+--   null if it committed after the statement began). None also for a job that was claimed or retried since the
+--   statement began: the next one sees it.
 -- Locks: the row; waits for an uncommitted job with the same key.
 -- Index: the primary keys and the unique keys.
 WITH clock AS MATERIALIZED (
@@ -25,7 +27,7 @@ WITH clock AS MATERIALIZED (
            tenant, dedupe_key, dedupe_scope, leased_by, last_error, execution_id, trace, payload, progress,
            parent_id, batch_id
     FROM old CROSS JOIN clock
-    WHERE old.state <> 'done' AND NOT EXISTS (SELECT FROM holder)
+    WHERE old.state <> 'done' AND old.place = 'worker' AND NOT EXISTS (SELECT FROM holder)
     ON CONFLICT DO NOTHING
     RETURNING id, kind
 ), gone AS (
@@ -45,7 +47,8 @@ SELECT again.id, 'queued' AS outcome, NULL::uuid AS holder, (SELECT count(*) FRO
 UNION ALL
 SELECT sooner.id, 'queued', NULL, (SELECT count(*) FROM woken) FROM sooner
 UNION ALL
-SELECT old.id, CASE old.state WHEN 'done' THEN 'done' ELSE 'held' END, (SELECT holder.id FROM holder), 0
+SELECT old.id, CASE WHEN old.place <> 'worker' THEN 'runner' WHEN old.state = 'done' THEN 'done' ELSE 'held' END,
+       (SELECT holder.id FROM holder), 0
 FROM old WHERE NOT EXISTS (SELECT FROM again)
 UNION ALL
 SELECT o.id, 'leased', NULL, 0 FROM :"schema".open_jobs AS o WHERE o.id = $1 AND o.state || '' = 'leased'

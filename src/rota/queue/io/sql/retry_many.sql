@@ -1,12 +1,12 @@
 -- Puts failed jobs without a key of their own back into the queue, with their tries at 0. One with a key goes through
--- retry.sql, alone, because it may have to wait for another job of its key.
+-- retry.sql, alone, because it may have to wait for another job of its key. Runner jobs are never retried.
 -- Parameters: $1 ids uuid[] (ascending), $2 now timestamptz or null.
 -- Rows: id of each job that is queued now.
 -- Locks: the rows, in the order of the ids.
 -- Index: ended_jobs_pkey.
 WITH old AS (
     DELETE FROM :"schema".ended_jobs AS e USING unnest($1::uuid[]) AS given(id)
-    WHERE e.id BETWEEN given.id AND given.id AND e.state = 'failed'
+    WHERE e.id BETWEEN given.id AND given.id AND e.state = 'failed' AND e.place = 'worker'
       AND e.dedupe_scope IN ('open', 'queued') IS NOT TRUE
     RETURNING e.*
 ), again AS (
