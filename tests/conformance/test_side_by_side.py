@@ -124,6 +124,7 @@ filters = st.builds(
     older_s=st.none() | seconds,
     newer_s=st.none() | seconds,
 )
+takes = st.sampled_from([None, KINDS[:1], ()])
 holders = st.sampled_from([HOLDER, OTHER])
 reasons = st.sampled_from([None, "why"])
 texts = st.sampled_from([None, "1", '{"n": 2}'])
@@ -307,7 +308,7 @@ class SideBySide(RuleBasedStateMachine):
 
     def sweep(self, data: st.DataObject) -> None:
         self.now += timedelta(seconds=data.draw(st.sampled_from([25.0, 0.0, 1.0, 65.0])))
-        self.both("sweep", grace_s=GRACE_S)
+        self.both("sweep", grace_s=GRACE_S, takes=data.draw(takes))
 
     def cancel(self, data: st.DataObject) -> None:
         ids = data.draw(st.lists(st.sampled_from(self.ids), min_size=1, max_size=2))
@@ -324,7 +325,7 @@ class SideBySide(RuleBasedStateMachine):
         kinds, holder = sorted(data.draw(st.sets(st.sampled_from(KINDS)))), data.draw(holders)
         options = {
             "holder": holder, "grace_s": GRACE_S, "now": self.now, "marks": data.draw(marks),
-            "none_expired_s": data.draw(st.sampled_from([None, 3.0, 50.0])),
+            "takes": data.draw(takes), "none_expired_s": data.draw(st.sampled_from([None, 3.0, 50.0])),
             "full": [Full(kind, data.draw(st.integers(1, 3)), data.draw(st.integers(0, 1))) for kind in KINDS],
         }  # fmt: skip
         told = self.runner.run(self.store.poll(kinds, **options))

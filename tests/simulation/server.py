@@ -158,7 +158,7 @@ class Server:
         if not self._stopping:
             self._claim()
             self.world.call(
-                "poll", list(self._kinds), holder=self.holder,
+                "poll", list(self._kinds), holder=self.holder, takes=list(self._kinds),
                 answer=lambda seen: self._on_loop(0, lambda: self._seen(seen)),
             )  # fmt: skip
         self._on_loop(LOOK_S * self._random.uniform(0.9, 1.1), self._look)
@@ -173,7 +173,7 @@ class Server:
             if run is not None:
                 self._cancel(job_id)
         if seen.expired:
-            self.world.call("sweep", answer=lambda _: self._on_loop(0, self._claim))
+            self.world.call("sweep", takes=list(self._kinds), answer=lambda _: self._on_loop(0, self._claim))
 
     def _claim(self) -> None:
         asks = self._slots.asks()

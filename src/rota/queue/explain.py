@@ -111,6 +111,8 @@ def _running(facts: Facts) -> Gate:
     details = [f"Last progress {duration(progress_s)} ago."]
     if job.cancel_asked_at is not None:
         details.append(f"Somebody asked to cancel it {duration(ago(job, job.cancel_asked_at))} ago.")
+    if lease_left_s < 0 and job.cancel_asked_at is None and job.tries >= (job.max_tries or 1):
+        return _lapsed_on_last_try(facts, -lease_left_s, details)
     if lease_left_s < 0:
         return Gate(
             "overdue", f"Its lease, held by {job.leased_by}, ran out {duration(-lease_left_s)} ago, and no worker "
@@ -128,6 +130,21 @@ def _running(facts: Facts) -> Gate:
     return Gate("running", f"It runs on {job.leased_by}.", details, f"To stop it: rota jobs cancel {job.id}")
 
 
+def _lapsed_on_last_try(facts: Facts, lapsed_s: float, details: Sequence[str]) -> Gate:
+    job = facts.job
+    words = (
+        f"Its lease, held by {job.leased_by}, ran out {duration(lapsed_s)} ago on its last try. "
+        f"Only a server that takes the kind {job.kind} fails it"
+    )
+    # A holder that was killed counts as live for a while.
+    if any(not taker.draining and taker.holder != job.leased_by for taker in facts.takers):
+        return Gate("overdue", f"{words}.", details, "Such a server is live. If this lasts, see its log.")
+    return Gate(
+        "overdue", f"{words}, and no other live server does.", details,
+        f"Start a worker whose program and role take {job.kind}, or end the job: rota jobs cancel {job.id}",
+    )  # fmt: skip
+
+
 def _after_that(job: JobRow) -> str:
     if job.max_tries is not None and job.tries >= job.max_tries:
         return "it fails, because this is its last try"
@@ -139,7 +156,7 @@ def _ended(job: JobRow) -> Gate:
     if job.started_at is not None and job.finished_at is not None and job.leased_by is not None:
         ran = f" It ran {duration((job.finished_at - job.started_at).total_seconds())} on {job.leased_by}."
     reason = () if job.last_error is None else (f"Reason: {quoted(job.last_error)}",)
-    again = f"rota jobs retry {job.id}"
+    again = f"rota jobs retry {job.id}" if job.place == "worker" else "A runner job is not retried: create a new one."
     match job.state:
         case State.DONE:
             words = (

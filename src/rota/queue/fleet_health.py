@@ -3,6 +3,7 @@
 Pure rules over facts, as in `rota.queue.health`, whose checks these are.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -23,6 +24,7 @@ class FleetHealth:
         overdue: leases that have run out and that no sweep has met, by kind.
         due: jobs that are due.
         pauses: what is held back.
+        last_tries: those of `overdue` that ran out on the job's last try, by kind.
     """
 
     now: datetime
@@ -31,6 +33,7 @@ class FleetHealth:
     overdue: Mapping[str, int] = field(default_factory=dict)
     due: int = 0
     pauses: Sequence[Pause] = ()
+    last_tries: Mapping[str, int] = field(default_factory=dict)
 
 
 def examine_fleet(fleet: FleetHealth) -> list[Check]:
@@ -102,14 +105,24 @@ def _orphans(fleet: FleetHealth) -> Iterator[Check]:
 
 
 def _leases(fleet: FleetHealth) -> Iterator[Check]:
-    if fleet.overdue:
-        shown = ", ".join(f"{count:,} of {kind}" for kind, count in sorted(fleet.overdue.items()))
+    if fleet.last_tries:
         yield Check(
-            "leases", Level.WARNING, f"leases have run out and were not swept: {shown}",
+            "leases", Level.WARNING,
+            f"leases ran out on the last try, and no server has failed these jobs: {_by_kind(fleet.last_tries)}",
+            "Only a server that takes a job's kind fails it. Start one whose program and role take the kind, or end "
+            "the jobs with: rota jobs cancel ID",
+        )  # fmt: skip
+    if others := Counter(fleet.overdue) - Counter(fleet.last_tries):
+        yield Check(
+            "leases", Level.WARNING, f"leases have run out and were not swept: {_by_kind(others)}",
             "Every worker sweeps once a second. If this stays, none runs or none reaches the database: see its log.",
         )  # fmt: skip
-    else:
+    elif not fleet.last_tries:
         yield Check("leases", Level.OK, "none is past its end")
+
+
+def _by_kind(counts: Mapping[str, int]) -> str:
+    return ", ".join(f"{count:,} of {kind}" for kind, count in sorted(counts.items()))
 
 
 def _pauses(fleet: FleetHealth) -> Iterator[Check]:

@@ -6,7 +6,7 @@ Spec: job queue, "How a server takes a job", "Leases, heartbeats and the stall k
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from random import Random
 from typing import Any, Final
@@ -194,10 +194,20 @@ class ReferenceLeases(ReferenceFleet):
             self._write(row, lease_until=at - timedelta(microseconds=1), tries=max(row.tries - 1, 0))
         return len(lost)
 
-    def sweep(self, *, grace_s: float = CANCEL_GRACE_S, limit: int = 1000, now: datetime | None = None) -> list[Swept]:
-        """Ends leases that ran out, at most `limit`; jobs with a queued-scope key behind the others."""
+    def sweep(
+        self,
+        *,
+        grace_s: float = CANCEL_GRACE_S,
+        limit: int = 1000,
+        takes: Collection[str] | None = None,
+        now: datetime | None = None,
+    ) -> list[Swept]:
+        """Ends leases that ran out, at most `limit`; jobs with a queued-scope key behind the others.
+
+        A job on its last try is failed only if its kind is in `takes`, the kinds that this server takes (None: all).
+        """
         at = self._at(now)
-        leased = [row for row in self._open.values() if row.state is State.LEASED]
+        leased = [row for row in self._open.values() if row.state is State.LEASED and _may_sweep(row, takes)]
         ran_out = sorted((row for row in leased if row.lease_until and row.lease_until < at), key=_lease_end)[:limit]
         asked_before = after(at, -grace_s)
         unanswered = [row for row in leased if row.cancel_asked_at and row.cancel_asked_at < asked_before][:limit]
@@ -239,6 +249,7 @@ class ReferenceLeases(ReferenceFleet):
         grace_s: float = CANCEL_GRACE_S,
         marks: Sequence[Mark] = (),
         none_expired_s: float | None = None,
+        takes: Collection[str] | None = None,
         now: datetime | None = None,
     ) -> Poll:
         """What a server needs to know; writes nothing."""
@@ -261,6 +272,7 @@ class ReferenceLeases(ReferenceFleet):
                     row.lease_until is not None
                     and row.lease_until < at
                     and (expired_after is None or row.lease_until > expired_after)
+                    and _may_sweep(row, takes)
                 )
                 or (row.cancel_asked_at is not None and row.cancel_asked_at < asked_before)
                 for row in self._open.values()
@@ -339,6 +351,11 @@ class ReferenceLeases(ReferenceFleet):
         ):
             return State.DONE
         return State.QUEUED
+
+
+def _may_sweep(row: JobRow, takes: Collection[str] | None) -> bool:
+    """Whether a server that takes these kinds may end this lease: it fails no job of another kind."""
+    return takes is None or row.kind in takes or row.tries < (row.max_tries or 1) or row.cancel_asked_at is not None
 
 
 def _claimed(row: JobRow) -> ClaimedJob:

@@ -20,6 +20,7 @@ from rota.io.log import get_logger
 from rota.queue.io.ends import GOING_ON
 from rota.queue.io.store import Store
 from rota.queue.job import Finish, Outcome, Release, State
+from rota.queue.key_order import has_keys
 
 BATCH_MAX: Final = 1000
 """Ends in one statement, as many as one claim brings."""
@@ -28,6 +29,10 @@ PENDING_MAX: Final = 10_000
 
 KEYED_AT_ONCE: Final = 2
 """Connections that writes may have which may have to wait for somebody's transaction."""
+
+KEY_PAUSE_S: Final = 0.05
+"""The longest pause between two waits for a key. A completion that backed off further would keep missing the moments at
+which a busy producer commits."""
 
 SINGLES_MAX: Final = 64
 """Such ends in one call: those behind wait for the call's end before their worker knows that they are on disk."""
@@ -50,7 +55,7 @@ def waits(write: Write) -> bool:
     """Whether this may have to wait for a transaction of somebody else's, because of a key."""
     if write.keyed:
         return True
-    return isinstance(write, Finish) and any(job.dedupe is not None for job in write.follow_ups)
+    return isinstance(write, Finish) and has_keys(write.follow_ups)
 
 
 def _met_a_lock(error: BaseException) -> bool:
@@ -200,9 +205,10 @@ class Completer:
                         if not batch:
                             return
                         continue
-                    if backoff.failures % 10 == 0:
+                    for_key = _met_a_lock(error) and waits(batch[0])
+                    if backoff.failures % (100 if for_key else 10) == 0:
                         log.warning("ends of jobs wait for the database", count=len(batch), error=str(error))
-                    await asyncio.sleep(backoff.next_s())
+                    await asyncio.sleep(min(backoff.next_s(), KEY_PAUSE_S) if for_key else backoff.next_s())
                 except asyncpg.exceptions.PostgresError as error:
                     if len(batch) > 1:
                         half = len(batch) // 2

@@ -6,7 +6,7 @@ allow; what follows from an end is written in its transaction. A lease is compar
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from datetime import datetime
 from operator import attrgetter
@@ -24,7 +24,8 @@ from rota.queue import periodic
 from rota.queue.history import TRIES_KEPT, TryEnd
 from rota.queue.io.adding import Adding
 from rota.queue.io.rows import STATES, are_bare_successes, many_ends, one_end, swept_of, unless
-from rota.queue.job import CANCEL_GRACE_S, Finish, Outcome, Release, State, Swept
+from rota.queue.job import CANCEL_GRACE_S, Finish, NewJob, Outcome, Release, Scope, State, Swept
+from rota.queue.key_order import has_keys, split_follow_ups
 
 SWEEP_MAX: Final = 1000
 """Leases that one sweep ends: so many rows it locks at once."""
@@ -33,9 +34,6 @@ GOING_ON: Final = (Outcome.RETRY, Outcome.AGAIN)
 """Ends of tries after which the job is queued again."""
 
 WENT_WELL: Final = (Outcome.DONE, Outcome.AGAIN)
-
-KEYED_TRIES: Final = 3
-"""How often a job that met a twin at the same moment is written again; each time the twin is a fact by then."""
 
 KEYED_WAIT_MS: Final = 200
 """How long a write that goes apart, because of a key, waits for somebody's open transaction before it comes again: each
@@ -99,8 +97,10 @@ class Ends(Adding):
         written: dict[JobId, State] = {}
         if returns:
             written |= await self._return(returns, now=now)
-        if following:
-            written |= await self._follow(following, now=now)
+        if plain := [finish for finish in following if not _takes_keys(finish)]:
+            written |= await self._follow(plain, now=now)
+        for finish in filter(_takes_keys, following):
+            written |= await self._follow([finish], now=now)
         for run in runs:
             written |= await self._end_run(run, run.follows or "", now=now)
         return written
@@ -111,8 +111,11 @@ class Ends(Adding):
         return await self._fetch("finish.sql", *many_ends(ends, holder=self.holder, now=now), conn=conn)
 
     async def _follow(self, finishes: Sequence[Finish], *, now: datetime | None) -> dict[JobId, State]:
-        """Ends with the jobs that follow from them, in one transaction: all of it or nothing."""
-        async with self._apart_if(any(job.dedupe for finish in finishes for job in finish.follow_ups)) as conn:
+        """Ends with the jobs that follow from them, in one transaction: all of it or nothing.
+
+        An end that takes keys has to be the only one, because the lock order is kept within one end.
+        """
+        async with self._apart_if(_takes_keys(finishes[0])) as conn:
             rows = await self._follow_on(conn, finishes, now=now)
         return await self._closing(rows, now=now)
 
@@ -121,26 +124,37 @@ class Ends(Adding):
 
         A job that somebody asked to cancel before its end was written ends cancelled, and nothing follows from it.
         """
-        held = {
-            row["id"]: row["cancel_asked"]
-            for row in await self._fetch(
-                "hold.sql",
-                [f.lease.job_id for f in finishes],
-                [f.lease.epoch for f in finishes],
-                self.holder,
-                conn=conn,
-            )
-        }
-        well = [finish for finish in finishes if held.get(finish.lease.job_id) is False]
-        ends = [finish for finish in well if finish.outcome not in GOING_ON]
-        ends += [Finish(f.lease, Outcome.CANCELLED, progress=f.progress) for f in finishes if held.get(f.lease.job_id)]
-        rows = await self._finish(sorted(ends, key=_id_of), now=now, conn=conn) if ends else []
-        returns = [_returned(finish) for finish in well if finish.outcome in GOING_ON]
-        if returns:
-            rows = [*rows, *await self._release(returns, now=now, conn=conn)]
-        await self.enqueue_many(
-            [job for finish in well if finish.outcome in WENT_WELL for job in finish.follow_ups], conn=conn, now=now
-        )
+        ids, epochs = [f.lease.job_id for f in finishes], [f.lease.epoch for f in finishes]
+        held = {row["id"]: row for row in await self._fetch("hold.sql", ids, epochs, self.holder, conn=conn)}
+        ends: list[Finish] = []
+        returns: list[Return] = []
+        before: list[NewJob] = []
+        after: list[NewJob] = []
+        for finish in finishes:
+            row = held.get(finish.lease.job_id)
+            if row is None:
+                continue
+            if row["cancel_asked"]:
+                ends.append(Finish(finish.lease, Outcome.CANCELLED, progress=finish.progress))
+                continue
+            requeued = finish.outcome in GOING_ON
+            if requeued:
+                returns.append(_returned(finish)._replace(keyed=row["dedupe_scope"] == Scope.QUEUED))
+            else:
+                ends.append(finish)
+            if finish.outcome in WENT_WELL and not has_keys(finish.follow_ups):
+                after += finish.follow_ups
+            elif finish.outcome in WENT_WELL:
+                first, second = split_follow_ups(
+                    finish.follow_ups, key=row["dedupe_key"], scope=row["dedupe_scope"], requeued=requeued
+                )
+                before += first
+                after += second
+        await self.enqueue_many(before, conn=conn, now=now)
+        rows = await self._finish(ends, now=now, conn=conn) if ends else []
+        for batch in _release_batches(returns):
+            rows = [*rows, *await self._release(batch, now=now, conn=conn)]
+        await self.enqueue_many(after, conn=conn, now=now)
         return rows
 
     async def _end_run(self, finish: Finish, name: str, *, now: datetime | None) -> dict[JobId, State]:
@@ -217,18 +231,15 @@ class Ends(Adding):
 
     async def _return(self, returns: Sequence["Return"], *, now: datetime | None) -> dict[JobId, State]:
         """Back to the queue; a job that may have to wait for a twin's transaction goes alone, behind the others."""
-        plain = [entry for entry in returns if not entry.keyed]
-        batches = ([plain] if plain else []) + [[entry] for entry in returns if entry.keyed]
         written: dict[JobId, State] = {}
-        for batch in batches:
+        for batch in _release_batches(returns):
             written |= await self._closing(await self._release(batch, now=now), now=now)
         return written
 
     async def _release(
         self, batch: Sequence[Return], *, now: datetime | None, conn: Connection | None = None
     ) -> list[Any]:
-        return await self._write(
-            "release.sql",
+        args = (
             [entry.lease.job_id for entry in batch],
             [entry.lease.epoch for entry in batch],
             unless([entry.counted for entry in batch], False),
@@ -240,15 +251,14 @@ class Ends(Adding):
             unless([entry.how for entry in batch], None),
             TRIES_KEPT,
             self.holder,
-            # Within a transaction there is no second try: the whole of it is tried again.
-            alone=len(batch) == 1 and conn is None,
-            apart=batch[0].keyed,
-            conn=conn,
         )
+        if batch[0].keyed:
+            return await self._requeue_keyed("release.sql", *args, conn=conn)
+        return await self._fetch("release.sql", *args, False, conn=conn)
 
-    async def held_rows(self, ids: Sequence[JobId]) -> set[JobId]:
+    async def held_rows(self, ids: Sequence[JobId], *, conn: Connection | None = None) -> set[JobId]:
         """Which of these open jobs somebody's transaction holds, so that writing their ends would wait for it."""
-        return {JobId(row["id"]) for row in await self._fetch("held_rows.sql", list(ids))}
+        return {JobId(row["id"]) for row in await self._fetch("held_rows.sql", list(ids), conn=conn)}
 
     async def disown(
         self, holder: Holder, *, known: Sequence[JobId], before: datetime, now: datetime | None = None
@@ -266,10 +276,19 @@ class Ends(Adding):
         return len(await self._fetch("disown.sql", holder, list(known), before, now))
 
     async def sweep(
-        self, *, grace_s: float = CANCEL_GRACE_S, limit: int = SWEEP_MAX, now: datetime | None = None
+        self,
+        *,
+        grace_s: float = CANCEL_GRACE_S,
+        limit: int = SWEEP_MAX,
+        takes: Collection[str] | None = None,
+        now: datetime | None = None,
     ) -> list[Swept]:
-        """Ends leases that ran out, at most `limit`; jobs with a queued-scope key one at a time, behind the others."""
-        rows = await self._fetch("sweep.sql", limit, grace_s, None, now)
+        """Ends leases that ran out, at most `limit`; jobs with a queued-scope key one at a time, behind the others.
+
+        A job on its last try is failed only if its kind is in `takes`, the kinds that this server takes (None: all).
+        """
+        kinds = None if takes is None else list(takes)
+        rows = await self._fetch("sweep.sql", limit, grace_s, None, now, kinds, False)
         over = [row for row in rows if row["state"] != State.LEASED]
         keyed = [row["id"] for row in rows if row["state"] == State.LEASED]
         in_vain = 0
@@ -279,8 +298,8 @@ class Ends(Adding):
                 break
             self._swept_to = job_id
             try:
-                over += await self._write("sweep.sql", 1, grace_s, job_id, now, alone=True, apart=True)
-            except (DatabaseAway, asyncpg.UniqueViolationError):
+                over += await self._requeue_keyed("sweep.sql", 1, grace_s, job_id, now, kinds)
+            except DatabaseAway:
                 in_vain += 1
         else:
             self._swept_to = NONE_SWEPT
@@ -318,27 +337,52 @@ class Ends(Adding):
             states |= await self._cancel(found, reason=reason, now=now)
 
     async def _cancel(self, ids: Iterable[JobId], *, reason: str, now: datetime | None) -> dict[JobId, State]:
-        rows = await self._fetch("cancel.sql", sorted(ids), reason, now)
+        rows = await self._change_rows("cancel.sql", sorted(ids), reason, now)
         return await self._closing([(row["id"], row["state"], row["batch_id"]) for row in rows], now=now)
 
-    async def _write(
-        self, name: str, *args: Any, alone: bool, apart: bool, conn: Connection | None = None
-    ) -> list[Any]:
-        """A statement that may meet a twin of a queued-scope key at the same moment; by the next try it is a fact.
-        `apart`: it may also have to wait for a transaction with such a twin."""
-        for _ in range(KEYED_TRIES if alone else 1):
-            try:
-                if not (alone and apart):
-                    return await self._fetch(name, *args, conn=conn)
-                async with self._apart_if(True) as own:
-                    return await self._fetch(name, *args, conn=own)
-            except asyncpg.UniqueViolationError as error:
-                met = error
-        raise met
+    async def _change_rows(self, name: str, ids: Sequence[JobId], *args: Any) -> list[Any]:
+        """Runs a statement that locks the rows of `ids`, without waiting for one row while it holds another.
+
+        An enqueue locks queued rows in the order of their keys, not of their ids, and the two could deadlock. So the
+        free rows are changed together, and then each row that another transaction holds.
+        """
+        if len(ids) <= 1:
+            return await self._fetch(name, ids, *args)
+        async with self.database.transaction() as conn:
+            held = await self.held_rows(ids, conn=conn)
+            rows = await self._fetch(name, [job_id for job_id in ids if job_id not in held], *args, conn=conn)
+        for job_id in sorted(held):
+            rows += await self._fetch(name, [job_id], *args)
+        return rows
+
+    async def _requeue_keyed(self, name: str, *args: Any, conn: Connection | None = None) -> list[Any]:
+        """Runs a statement that puts one job with a queued-scope key back into the queue.
+
+        A twin that commits after the statement's snapshot causes a unique violation. That twin does the job's work, so
+        the statement is repeated with its last parameter set, and ends the job. Looking for the twin again would not
+        do: it may have been claimed by then, and the next one may be about to commit.
+        """
+        try:
+            # Within a transaction, `conn.transaction` is a savepoint.
+            async with self._apart_if(True) if conn is None else conn.transaction() as own:
+                return await self._fetch(name, *args, False, conn=own if conn is None else conn)
+        except asyncpg.UniqueViolationError:
+            return await self._fetch(name, *args, True, conn=conn)
 
     def _apart_if(self, apart: bool) -> AbstractAsyncContextManager[Connection]:
         """A transaction; one that may have to wait for somebody else's gives up soon."""
         return self.database.transaction(lock_timeout_ms=KEYED_WAIT_MS if apart else LOCK_TIMEOUT_MS)
+
+
+def _takes_keys(finish: Finish) -> bool:
+    """Whether writing this end with its follow-ups may wait for a key."""
+    return (finish.keyed and finish.outcome in GOING_ON) or has_keys(finish.follow_ups)
+
+
+def _release_batches(returns: Sequence[Return]) -> list[list[Return]]:
+    """The statements for these jobs: one for all without a queued-scope key, then one for each of the others."""
+    plain = [entry for entry in returns if not entry.keyed]
+    return ([plain] if plain else []) + [[entry] for entry in returns if entry.keyed]
 
 
 def _returned(finish: Finish) -> Return:

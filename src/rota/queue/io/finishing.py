@@ -19,6 +19,7 @@ from rota.queue.io.callers import Row, fetch_on, fetch_on_sync
 from rota.queue.io.rows import many_jobs, one_end
 from rota.queue.io.transactions import together, together_sync
 from rota.queue.job import Finish, NewJob, Outcome
+from rota.queue.key_order import has_keys, split_follow_ups
 from rota.queue.payload import encode
 
 
@@ -103,12 +104,19 @@ class FinishWith:
         if self._ending.takes(finish):
             return
         end = one_end(finish, unless_cancelled=True, holder=self._ending.holder)
+
+        async def run(name: str, args: Sequence[Any]) -> list[Row]:
+            return await fetch_on(self._conn, _sql(name, schema), args, schema=schema)
+
         async with together(self._conn) as committed:
-            rows = await fetch_on(self._conn, _sql("finish_one.sql", schema), end, schema=schema)
-            batch_id = self._taken(rows)
-            if self._ending.follow_ups:
-                text = _sql("enqueue_many.sql", schema)
-                await fetch_on(self._conn, text, many_jobs(self._ending.follow_ups), schema=schema)
+            after = self._ending.follow_ups
+            if has_keys(after):
+                before, after = self._split(await run("hold_one.sql", self._hold()))
+                if before:
+                    await run("enqueue_many.sql", many_jobs(before))
+            batch_id = self._taken(await run("finish_one.sql", end))
+            if after:
+                await run("enqueue_many.sql", many_jobs(after))
         self._ending.ended(batch_id=batch_id, sure=committed)
 
     # In a thread or a child process
@@ -122,12 +130,19 @@ class FinishWith:
         if self._ending.takes(finish):
             return
         end = one_end(finish, unless_cancelled=True, holder=self._ending.holder)
+
+        def run(name: str, args: Sequence[Any]) -> list[Row]:
+            return fetch_on_sync(self._conn, _sql(name, schema), args, schema=schema)
+
         with together_sync(self._conn) as committed:
-            rows = fetch_on_sync(self._conn, _sql("finish_one.sql", schema), end, schema=schema)
-            batch_id = self._taken(rows)
-            if self._ending.follow_ups:
-                text = _sql("enqueue_many.sql", schema)
-                fetch_on_sync(self._conn, text, many_jobs(self._ending.follow_ups), schema=schema)
+            after = self._ending.follow_ups
+            if has_keys(after):
+                before, after = self._split(run("hold_one.sql", self._hold()))
+                if before:
+                    run("enqueue_many.sql", many_jobs(before))
+            batch_id = self._taken(run("finish_one.sql", end))
+            if after:
+                run("enqueue_many.sql", many_jobs(after))
         self._ending.ended(batch_id=batch_id, sure=committed)
 
     def __enter__(self) -> Self:
@@ -160,6 +175,16 @@ class FinishWith:
     def _finish(self) -> Finish:
         result = None if self.result is None else encode(self.result, what="result")
         return Finish(self._lease, Outcome.DONE, result=result)
+
+    def _hold(self) -> tuple[str, int, Holder | None]:
+        return str(self._lease.job_id), self._lease.epoch, self._ending.holder
+
+    def _split(self, held: list[Row]) -> tuple[Sequence[NewJob], Sequence[NewJob]]:
+        """The follow-ups to add before and after the success, so that all keys are taken in the lock order."""
+        if not held:
+            raise self._lost()
+        key, scope = held[0]["dedupe_key"], held[0]["dedupe_scope"]
+        return split_follow_ups(self._ending.follow_ups, key=key, scope=scope, requeued=False)
 
     def _taken(self, rows: list[Row]) -> BatchId | None:
         if not rows:

@@ -50,6 +50,7 @@ async def read_fleet(database: Database) -> FleetHealth:
     """
     store = Store(database)
     counts = await Watch(database).counts(ended=False)
+    last_tries = await database.fetch(statement("rota.queue.io.sql", "lapsed_last_tries.sql", database.target.schema))
     return FleetHealth(
         now=await store.clock(),
         servers=await store.servers(),
@@ -57,6 +58,7 @@ async def read_fleet(database: Database) -> FleetHealth:
         overdue={one.kind: one.overdue for one in counts if one.overdue},
         due=sum(one.due for one in counts),
         pauses=await store.pauses(),
+        last_tries={row["kind"]: row["count"] for row in last_tries},
     )
 
 

@@ -137,7 +137,7 @@ class LookLoop:
         return self._cancel_grace_s + CANCEL_MARGIN_S
 
     async def _sweep(self) -> None:
-        ended = await self._store.sweep(grace_s=self._unanswered_s)
+        ended = await self._store.sweep(grace_s=self._unanswered_s, takes=self._kinds)
         self._claims.returned(swept.kind for swept in ended)
         for swept in ended:
             facts = {

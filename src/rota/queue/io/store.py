@@ -9,7 +9,7 @@ if its schema is missing. `now` is for tests; without it the database's clock de
 """
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from uuid import UUID
 
@@ -147,10 +147,11 @@ class Store(Ends):
         grace_s: float = CANCEL_GRACE_S,
         marks: Sequence[Mark] = (),
         none_expired_s: float | None = None,
+        takes: Collection[str] | None = None,
         now: datetime | None = None,
     ) -> Poll:
         """What a server needs to know; writes nothing. With marks, and the seconds since when no lease had run out, it
-        looks at what comes behind."""
+        looks at what comes behind. `takes` is that of `sweep`."""
         row = (
             await self._fetch(
                 "poll.sql",
@@ -163,6 +164,7 @@ class Store(Ends):
                 *columns_of(marks),
                 none_expired_s,
                 now,
+                None if takes is None else list(takes),
             )
         )[0]
         urgent: dict[str, list[int]] = {}
@@ -192,7 +194,7 @@ class Store(Ends):
 
         Returns: the open ones among them: QUEUED if it was moved, LEASED if it runs and was left as it is.
         """
-        rows = await self._fetch("move.sql", sorted(ids), priority, run_after, delay_s, now)
+        rows = await self._change_rows("move.sql", sorted(ids), priority, run_after, delay_s, now)
         return {row["id"]: STATES[row["state"]] for row in rows}
 
     # What is kept beside the jobs

@@ -1,7 +1,7 @@
 -- Says which of these open jobs somebody's transaction holds, without waiting for it: their ends wait apart.
 -- Parameters: $1 ids uuid[].
 -- Rows: id of each such job; one that has ended is not among them.
--- Locks: the rows that are free, FOR UPDATE SKIP LOCKED, until the statement ends.
+-- Locks: the rows that are free, FOR UPDATE SKIP LOCKED, until the transaction ends.
 -- Index: open_jobs_pkey, one look for each id whatever the statistics say.
 WITH given AS MATERIALIZED (
     SELECT g.id FROM unnest($1::uuid[]) AS g(id)

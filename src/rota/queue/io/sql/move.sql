@@ -2,7 +2,7 @@
 -- Parameters: $1 ids uuid[] (ascending), $2 priority integer (null: keep), $3 run_after timestamptz (null: keep),
 --   $4 delay_s float8 from now, in place of run_after (null: none), $5 now timestamptz or null.
 -- Rows: id, state of each open job among them; a leased one was left as it is.
--- Locks: the rows, in the order of the ids; a NOTIFY at commit if one is due and somebody waits.
+-- Locks: the rows, as cancel.sql does; a NOTIFY at commit if one is due and somebody waits.
 -- Index: open_jobs_pkey, one look for each id whatever the statistics say (BETWEEN: see finish.sql).
 WITH clock AS MATERIALIZED (
     SELECT coalesce($5::timestamptz, now()) AS now

@@ -5,7 +5,7 @@
 --   $4 full kinds text[] (those without one), $5 lowest priority that runs integer[] and $6 jobs that run integer[] of
 --   each; marks as in claim.sql: $7 kinds text[], $8 priorities integer[], $9 run_afters timestamptz[], $10 ids uuid[],
 --   $11 ages float8[]; $12 seconds float8 since when no lease had run out (null: look at all), $13 now timestamptz or
---   null.
+--   null, $14 all kinds that this server takes text[] (null: all): only leases that its sweep would end are expired.
 -- Rows: one: next_due_s float8 (0 or less: due now; null: nothing waits), expired boolean, cancels uuid[],
 --   urgent_kinds text[], urgent_priorities integer[]: due jobs above the lowest that runs, at most as many as run;
 --   paused text[] (`kind:` and a kind, `tenant:` and a tenant, or `all:`).
@@ -88,7 +88,9 @@ WITH clock AS MATERIALIZED (
 SELECT extract(epoch FROM due.run_after - clock.now)::double precision AS next_due_s,
        EXISTS (SELECT FROM :"schema".open_jobs AS o
                WHERE o.state = 'leased' AND o.place = 'worker' AND o.lease_until < clock.now
-                 AND o.lease_until > coalesce(clock.now - make_interval(secs => 1 + $12), '-infinity'))
+                 AND o.lease_until > coalesce(clock.now - make_interval(secs => 1 + $12), '-infinity')
+                 AND ($14::text[] IS NULL OR o.kind = ANY ($14) OR o.tries < coalesce(o.max_tries, 1)
+                      OR o.cancel_asked_at IS NOT NULL))
            OR EXISTS (SELECT FROM :"schema".open_jobs AS o
                       WHERE o.cancel_asked_at IS NOT NULL AND o.place = 'worker'
                         AND o.cancel_asked_at < clock.now - make_interval(secs => $3)) AS expired,

@@ -5,7 +5,8 @@
 --   (null: keep run_after and with it the place in line), $5 reasons text[] (null: keep last_error),
 --   $6 progress jsonb[] (null: keep it), $7 afresh boolean[] (null: none): tries at 0, no last_error, and no try to keep,
 --   $8 now timestamptz or null, $9 how the tries ended text[] (null: retry or, where it does not count, given_back),
---   $10 tries kept of a job integer, $11 holder text (null: whoever holds them).
+--   $10 tries kept of a job integer, $11 holder text (null: whoever holds them), $12 boolean: a unique violation has
+--   shown that a twin was queued, which may have been claimed since.
 -- Rows: id, state, batch_id of each job that was written; one that does not come back was refused: its lease is lost.
 -- Locks: the rows, in the order of the ids, as renew and finish take them.
 -- Index: open_jobs_pkey, one look for each id whatever the statistics say (BETWEEN: see finish.sql);
@@ -20,6 +21,7 @@ WITH given AS MATERIALIZED (
 ), held AS MATERIALIZED (
     SELECT given.*, locked.batch_id, locked.started_at, locked.heartbeat_at, locked.leased_by,
            CASE WHEN locked.cancel_asked_at IS NOT NULL THEN 'cancelled'
+                WHEN $12::boolean THEN 'done'
                 WHEN EXISTS (SELECT FROM :"schema".open_jobs AS twin
                              WHERE locked.dedupe_scope = 'queued' AND twin.dedupe_scope = 'queued'
                                AND twin.state = 'queued' AND twin.dedupe_key = locked.dedupe_key) THEN 'done'

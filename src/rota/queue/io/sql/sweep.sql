@@ -1,10 +1,12 @@
 -- Ends leases that ran out: back to the queue, failed on the last try, cancelled if somebody asked. It reads the job
 -- rows alone: who held them, and whether that process lives, does not matter. Also ends jobs whose holder has not
 -- answered a cancel within the grace; asking to cancel never moves the lease. Leases of runners are the gateways' own.
+-- Only a server that takes a job's kind fails it; for other servers a job on its last try stays leased.
 -- A job with a queued-scope key may have to wait for an uncommitted twin, so it is only named (its state stays leased)
 -- until it is asked for alone.
 -- Parameters: $1 how many at most integer, $2 cancel grace_s float8, $3 this job alone uuid or null,
---   $4 now timestamptz or null.
+--   $4 now timestamptz or null, $5 kinds that this server takes text[] (null: all), $6 boolean: a unique violation has
+--   shown that a twin of job $3 was queued, which may have been claimed since.
 -- Rows, in the order of the ids: id, kind, epoch (of the lease that ended), holder, state (after; leased: ask for it
 --   alone), tries, batch_id.
 -- Locks: the rows, FOR UPDATE SKIP LOCKED; one that its holder is writing now is passed over.
@@ -17,6 +19,8 @@ WITH clock AS MATERIALIZED (
     FROM :"schema".open_jobs AS o
     WHERE o.state = 'leased' AND o.place = 'worker' AND o.lease_until < (SELECT clock.now FROM clock)
       AND ($3::uuid IS NULL OR o.id = $3)
+      AND ($5::text[] IS NULL OR o.kind = ANY ($5) OR o.tries < coalesce(o.max_tries, 1)
+           OR o.cancel_asked_at IS NOT NULL)
     ORDER BY o.lease_until LIMIT $1 FOR UPDATE SKIP LOCKED
 ), unanswered AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
@@ -32,6 +36,7 @@ WITH clock AS MATERIALIZED (
            CASE WHEN $3 IS NULL AND o.dedupe_scope = 'queued' THEN 'leased'
                 WHEN o.cancel_asked_at IS NOT NULL THEN 'cancelled'
                 WHEN o.tries >= coalesce(o.max_tries, 1) THEN 'failed'
+                WHEN $6::boolean THEN 'done'
                 WHEN EXISTS (SELECT FROM :"schema".open_jobs AS twin
                              WHERE o.dedupe_scope = 'queued' AND twin.dedupe_scope = 'queued'
                                AND twin.state = 'queued' AND twin.dedupe_key = o.dedupe_key) THEN 'done'
