@@ -62,14 +62,10 @@ async def retry_many(
             raise typer.Exit(1)
     queued, held = await _retry_pages(store, kinds, since_s)
     if as_json:
-        terminal.print_json(
-            {
-                "failed": counts,
-                "queued": queued,
-                "held": [msgspec.structs.asdict(one) for one in held],
-                "skipped": [{"kind": kind, "count": count, "reason": RUNNER_REASON} for kind, count in skipped.items()],
-            }
-        )
+        report = {"failed": counts, "queued": queued, "held": [_plain(one) for one in held]}
+        if skipped:
+            report["skipped"] = [{"kind": kind, "count": n, "reason": RUNNER_REASON} for kind, n in skipped.items()]
+        terminal.print_json(report)
     elif not total:
         terminal.out.print("No job was retried." if skipped else "No failed jobs like that.")
     else:
