@@ -1,16 +1,16 @@
-"""Links in the pages lead somewhere, and the pages the README promises exist."""
+"""Links in the pages resolve, tables render, and every decision record is in the index."""
 
 import re
 from pathlib import Path
 
-import pytest
+from tests.pages import ROOT, name_of
+from tests.tidy.files import assert_none, files
 
-ROOT = Path(__file__).parents[2]
-PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("bench/*.md")])
+PAGES = ("*.md", "docs/**/*.md", "bench/*.md")
 
 
-def name_of(path: Path) -> str:
-    return str(path.relative_to(ROOT))
+def prose_of(page: Path) -> str:
+    return re.sub(r"```.*?```", "", page.read_text(), flags=re.DOTALL)
 
 
 def anchor_of(heading: str) -> str:
@@ -19,50 +19,67 @@ def anchor_of(heading: str) -> str:
     return kept.replace(" ", "-")
 
 
-def anchors(path: Path) -> set[str]:
-    without_code = re.sub(r"```.*?```", "", path.read_text(), flags=re.DOTALL)
-    return {anchor_of(heading.strip()) for heading in re.findall(r"^#+ (.+)$", without_code, flags=re.MULTILINE)}
+def anchors(page: Path) -> set[str]:
+    return {anchor_of(heading.strip()) for heading in re.findall(r"^#+ (.+)$", prose_of(page), flags=re.MULTILINE)}
 
 
-@pytest.mark.parametrize("page", PAGES, ids=name_of)
-def test_each_link_leads_somewhere(page: Path) -> None:
-    for target in re.findall(r"(?<!\!)\[[^\]]*\]\(([^)\s]+)\)", page.read_text()):
-        if re.match(r"[a-z]+:", target):
-            continue
+def test_each_link_leads_somewhere() -> None:
+    links = [
+        (page, target)
+        for page in files(*PAGES)
+        for target in re.findall(r"(?<!\!)\[[^\]]*\]\(([^)\s]+)\)", page.read_text())
+        if not re.match(r"[a-z]+:", target)
+    ]
+    assert links
+    offenders = []
+    for page, target in links:
         file, _, anchor = target.partition("#")
-        path = page if not file else (page.parent / file).resolve()
-        assert path.exists(), f"{name_of(page)} links to {target}"
-        if anchor and path.suffix == ".md":
-            assert anchor in anchors(path), f"{name_of(page)} links to {target}"
+        path = (page.parent / file).resolve() if file else page
+        if not path.exists() or (anchor and path.suffix == ".md" and anchor not in anchors(path)):
+            offenders.append(f"{name_of(page)}: {target}")
+    assert_none("Broken links", offenders)
 
 
-@pytest.mark.parametrize("page", PAGES, ids=name_of)
-def test_each_line_of_a_table_is_shown_in_one(page: Path) -> None:
-    """A line that stands behind an empty one, or has other cells than its heading, is shown as text or cut."""
-    text = re.sub(r"```.*?```", "", page.read_text(), flags=re.DOTALL)
-    for block in re.findall(r"(?:^\|.*\n?)+", text, flags=re.MULTILINE):
-        head, *rows = [len(re.findall(r"(?<!\\)\|", line)) for line in block.splitlines()]
-        assert re.fullmatch(r"\|(?::?-+:?\|)+", block.splitlines()[1] if rows else ""), f"no heading: {block[:80]}"
-        assert set(rows) == {head}, f"a line with other cells than its heading: {block[:80]}"
+def test_each_table_has_a_heading_and_rows_of_its_width() -> None:
+    """A row after an empty line is rendered as text, and surplus cells are cut off."""
+    tables = [
+        (page, block.splitlines())
+        for page in files(*PAGES)
+        for block in re.findall(r"(?:^\|.*\n?)+", prose_of(page), flags=re.MULTILINE)
+    ]
+    assert tables
+    offenders = [
+        f"{name_of(page)}: {lines[0][:80]}"
+        for page, lines in tables
+        if not re.fullmatch(r"\|(?::?-+:?\|)+", "".join(lines[1:2]))
+        or len({len(re.findall(r"(?<!\\)\|", line)) for line in lines}) > 1
+    ]
+    assert_none("Malformed tables", offenders)
 
 
-@pytest.mark.parametrize(
-    "page",
-    [
+def test_the_main_pages_exist() -> None:
+    pages = [
         "README.md", "CHANGELOG.md", "LICENSE", "docs/ARCHITECTURE.md", "docs/GLOSSARY.md", "docs/STYLE.md",
         "docs/HACKING.md", "docs/OPERATING.md", "docs/guide/first-job.md", "docs/guide/deploying.md",
         "docs/adr/README.md", "bench/README.md",
-    ],
-)  # fmt: skip
-def test_each_page_is_there(page: str) -> None:
-    assert (ROOT / page).is_file()
+    ]  # fmt: skip
+    assert_none("Missing pages", [page for page in pages if not (ROOT / page).is_file()])
 
 
 def test_each_decision_is_in_the_index() -> None:
     index = (ROOT / "docs/adr/README.md").read_text()
     numbers = re.findall(r"^\| (\d{4}) \|", index, flags=re.MULTILINE)
     assert numbers == [f"{number:04}" for number in range(1, len(numbers) + 1)]
-    for page in (ROOT / "docs/adr").glob("[0-9]*.md"):
-        assert f"({page.name})" in index, f"{page.name} is not in the index"
-        for heading in ("Status", "Context", "Decision", "Consequences", "Alternatives"):
-            assert re.search(rf"^## {heading}", page.read_text(), flags=re.MULTILINE), f"{page.name}: {heading}"
+    assert_none(
+        "Not in the index", [page.name for page in files("docs/adr/[0-9]*.md") if f"({page.name})" not in index]
+    )
+
+
+def test_each_decision_has_the_usual_sections() -> None:
+    offenders = [
+        f"{page.name}: {heading}"
+        for page in files("docs/adr/[0-9]*.md")
+        for heading in ("Status", "Context", "Decision", "Consequences", "Alternatives")
+        if not re.search(rf"^## {heading}", page.read_text(), flags=re.MULTILINE)
+    ]
+    assert_none("Missing sections", offenders)

@@ -6,10 +6,8 @@ import re
 import subprocess
 from collections.abc import Callable, Iterator
 from dataclasses import fields
-from pathlib import Path
 from typing import Final
 
-import pytest
 from typer.testing import CliRunner
 
 import rota
@@ -17,6 +15,7 @@ from rota.cli import main
 from rota.queue.job import NEXT_STATES
 from rota.settings import CHECKS, Settings
 from tests.pages import PAGES, ROOT, SOURCE, blocks_of, name_of
+from tests.tidy.files import assert_none
 
 KNOWN_VARIABLES: Final = frozenset(
     {
@@ -42,8 +41,7 @@ def test_the_readme_names_the_two_commands() -> None:
     assert all(re.search(rf"^  {command.split()[1]} ", usage, flags=re.MULTILINE) for command in commands)
 
 
-@pytest.mark.parametrize("page", PAGES, ids=name_of)
-def test_python_speaks_of_names_that_exist(page: Path) -> None:
+def test_python_blocks_use_names_that_exist() -> None:
     app = rota.App()
     known: dict[str, Callable[[str], bool]] = {
         "rota": lambda name: hasattr(rota, name),
@@ -51,21 +49,34 @@ def test_python_speaks_of_names_that_exist(page: Path) -> None:
         "ctx": lambda name: hasattr(rota.Context, name),
         "worker": lambda name: hasattr(rota.Worker, name) or name in inspect.getsource(rota.Worker.__init__),
     }
-    for block in blocks_of(page):
-        if block.language != "python":
-            continue
+    blocks = [(page, block) for page in PAGES for block in blocks_of(page) if block.language == "python"]
+    assert blocks
+    offenders = []
+    for page, block in blocks:
         where = f"{name_of(page)}:{block.line}"
-        tree = compile(block.text, where, "exec", ast.PyCF_ONLY_AST | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+        try:
+            tree = compile(block.text, where, "exec", ast.PyCF_ONLY_AST | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+        except SyntaxError as error:
+            offenders.append(f"{where}: {error.msg}")
+            continue
         for node in ast.walk(tree):
-            if isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name) and node.value.id in known:
-                assert known[node.value.id](node.attr), f"{where} has {node.value.id}.{node.attr}"
+            match node:
+                case ast.Attribute(ast.Name(owner), name) if owner in known and not known[owner](name):
+                    offenders.append(f"{where}: {owner}.{name}")
+    assert_none("Python blocks that do not compile or use unknown names", offenders)
 
 
-@pytest.mark.parametrize("page", PAGES, ids=name_of)
-def test_variables_are_settings(page: Path) -> None:
+def test_variables_are_settings() -> None:
     known = {"ROTA_" + name.upper() for name in CHECKS} | KNOWN_VARIABLES
-    named = set(re.findall(r"\bROTA_[A-Z_]*[A-Z]\b", page.read_text()))
-    assert not [name for name in named if name not in known and not name.startswith("ROTA_LIMIT_")]
+    named = {(name_of(page), name) for page in PAGES for name in re.findall(r"\bROTA_[A-Z_]*[A-Z]\b", page.read_text())}
+    assert named
+    offenders = [
+        f"{page}: {name}"
+        for page, name in sorted(named)
+        # Kubernetes sets variables such as ROTA_WORKER_SERVICE_HOST for a Service called rota-worker.
+        if name not in known and not re.fullmatch(r"ROTA_LIMIT_\w+|\w+_SERVICE_(HOST|PORT)|ROTA_WORKER_PORT", name)
+    ]
+    assert_none("Unknown variables", offenders)
 
 
 def test_commands_exist() -> None:
@@ -79,9 +90,12 @@ def test_commands_exist() -> None:
     }
     commands = {line for line in said if line.split()[-1] not in ("commands", "command", "with")}
     assert {"worker", "dev", "demo", "migrate up", "migrate status", "jobs list", "jobs show"} <= commands
-    for command in sorted(commands):
-        done = CliRunner().invoke(main.app, [*command.split(), "--help"])
-        assert done.exit_code == 0, f"rota {command}\n{done.output}"
+    offenders = [
+        f"rota {command}"
+        for command in sorted(commands)
+        if CliRunner().invoke(main.app, [*command.split(), "--help"]).exit_code != 0
+    ]
+    assert_none("Unknown commands", offenders)
 
 
 # Tables
@@ -138,7 +152,7 @@ def test_the_table_of_events_is_that_of_the_code() -> None:
     page = (ROOT / "docs/OPERATING.md").read_text()
     section = page.partition("\n## Logs\n")[2].partition("\n## ")[0]
     shown = dict(re.findall(r"^\| `([^`]+)` \| (\w+) \|", section, flags=re.MULTILINE))
-    assert shown == dict(logged())
+    assert shown and shown == dict(logged())
 
 
 def logged() -> Iterator[tuple[str, str]]:
@@ -157,4 +171,4 @@ def logged() -> Iterator[tuple[str, str]]:
 def test_the_drawing_of_states_is_the_table_of_states() -> None:
     page = (ROOT / "docs/guide/handlers.md").read_text()
     drawn = set(re.findall(r"^  (\w+) --> (\w+)", page, flags=re.MULTILINE))
-    assert drawn == {(str(one), str(other)) for one, others in NEXT_STATES.items() for other in others}
+    assert drawn and drawn == {(str(one), str(other)) for one, others in NEXT_STATES.items() for other in others}
