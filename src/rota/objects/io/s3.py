@@ -98,6 +98,9 @@ class S3ObjectStore:
         except FileNotFoundError:
             raise ObjectNotFound(f"There is no object {source!r}.") from None
         except Exception as error:
+            # Some servers, such as SeaweedFS 4.18, answer 400 and not 404 when the source is missing.
+            if not isinstance(error, ObjectError) and await self.head(source) is None:
+                raise ObjectNotFound(f"There is no object {source!r}.") from None
             raise _wrong(error) from None
 
     async def delete(self, key: str) -> None:
