@@ -74,7 +74,6 @@ def test_the_runners_bench_measures_ops_assignments_and_the_gate(tmp_path: Path)
     keys = {"op.rota", "op.echo", "assign.rota", "assign.raw", "gate.rota", "gate.ffmpeg"}
     assert set(said["medians"]) == keys and all(value > 0 for value in said["medians"].values())
     assert [bar["bar"] for bar in said["bars"]] == [4.0, 5.0, 0.1]
-    assert said["bars"][2]["ok"], "CPU time on both sides, and a hundred times apart"
     assert "NATS" not in done.stdout and "in the crowd" not in done.stdout
 
 

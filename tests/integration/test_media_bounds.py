@@ -24,12 +24,12 @@ from rota.runners.io.walls import find_walls
 from rota.runners.isolation import Isolation
 from rota.runners.messages import OpError, Part
 from tests.integration.object_stands import raw_server, small_disk
-from tests.runners.sessions import Found, found_tools
+from tests.runners.sessions import Found, can, found_tools
 
 MIB = 1024 * 1024
 LIMIT_S = 60.0
 TOOLS = found_tools()
-pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here: pip install 'rota[media]'")
+pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")
 EACH = pytest.mark.parametrize("found", sorted({TOOLS[0], TOOLS[-1]}) if TOOLS else [], ids=lambda found: found.name)
 
 
@@ -81,6 +81,24 @@ def film(tmp_path_factory: pytest.TempPathFactory) -> bytes:
 
 def box(kind: bytes, content: bytes) -> bytes:
     return struct.pack(">I4s", len(content) + 8, kind) + content
+
+
+def grey_jpeg(width: int, height: int) -> bytes:
+    """A grey JPEG of any size that is a multiple of 16. Each block takes two zero bits: no change, end of block."""
+
+    def segment(marker: int, body: bytes) -> bytes:
+        return struct.pack(">BBH", 0xFF, marker, len(body) + 2) + body
+
+    one_code = bytes([1, *[0] * 15, 0])
+    return b"".join([
+        b"\xff\xd8",
+        segment(0xDB, bytes([0, *[1] * 64])),
+        segment(0xC0, struct.pack(">BHHB", 8, height, width, 1) + bytes([1, 0x11, 0])),
+        segment(0xC4, b"\x00" + one_code + b"\x10" + one_code),
+        segment(0xDA, bytes([1, 1, 0, 0, 63, 0])),
+        bytes(width * height // 256),
+        b"\xff\xd9",
+    ])  # fmt: skip
 
 
 def picture(width: int, height: int) -> bytes:
@@ -171,19 +189,25 @@ async def test_a_film_that_is_cut_anywhere_ends_with_a_status(found: Found, film
 
 
 @EACH
-async def test_a_filter_or_a_picture_that_eats_memory_is_stopped(found: Found, film: bytes, tmp_path: Path) -> None:
+@pytest.mark.parametrize("eater", ["filter", "picture"])
+async def test_a_filter_or_a_picture_that_eats_memory_is_stopped(
+    found: Found, eater: str, film: bytes, tmp_path: Path
+) -> None:
     async with stand_of(found, tmp_path / "session", memory_bytes_max=150 * MIB) as stand:
         (stand.folder / "in.mp4").write_bytes(film)
-        (stand.folder / "in.png").write_bytes(picture(16_000, 16_000))
-        for argv in (
-            ["-stream_loop", "-1", "-i", "in.mp4", "-an", "-vf", "scale=1920:-2,reverse", "out.mp4"],
-            ["-loop", "1", "-i", "in.png", "-vf", "scale=160:-2", "out.mp4"],
-        ):
-            answer = await stand.ffmpeg(*argv)
-            assert isinstance(answer, OpError) and answer.code == OpCode.OUT_OF_MEMORY, (argv, answer)
-            assert "150 are allowed" in answer.message and not answer.retryable
-            assert stand.files() == {"in.mp4", "in.png"}
-            assert ffmpegs_of(stand) == []
+        if eater == "filter":
+            argv = ["-stream_loop", "-1", "-i", "in.mp4", "-an", "-vf", "scale=1920:-2,reverse", "out.mp4"]
+        else:
+            # Not every build decodes PNG; all decode JPEG.
+            name, content = ("in.png", picture) if "png" in can(found.ffmpeg) else ("in.jpg", grey_jpeg)
+            (stand.folder / name).write_bytes(content(16_000, 16_000))
+            argv = ["-loop", "1", "-i", name, "-vf", "scale=160:-2", "out.mp4"]
+        inputs = stand.files()
+        answer = await stand.ffmpeg(*argv)
+        assert isinstance(answer, OpError) and answer.code == OpCode.OUT_OF_MEMORY, answer
+        assert "150 are allowed" in answer.message and not answer.retryable
+        assert stand.files() == inputs
+        assert ffmpegs_of(stand) == []
         answer = await stand.ffmpeg("-i", "in.mp4", "-c", "copy", "out.mp4")
         assert isinstance(answer, ops.FfmpegResult) and answer.exit_code == 0
 

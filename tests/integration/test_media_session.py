@@ -204,11 +204,12 @@ async def test_a_long_run_is_ended_with_its_tree(stand: Stand, film: bytes, how:
 
 
 def of_session(folder: Path) -> list[int]:
-    """The processes that were started for a session."""
+    """ffmpeg and its sandbox. They are found by their working folder: only a sandbox names it in its arguments."""
     found = []
     for process in psutil.process_iter():
-        with contextlib.suppress(psutil.Error):
-            if str(folder) in " ".join(process.cmdline()) and process.status() != psutil.STATUS_ZOMBIE:
+        with contextlib.suppress(psutil.Error, OSError):
+            link = Path(f"/proc/{process.pid}/cwd")
+            if "-progress" in process.cmdline() and folder.samefile(link if psutil.LINUX else process.cwd()):
                 found.append(process.pid)
     return found
 

@@ -2,7 +2,6 @@
 
 import contextlib
 import functools
-import importlib.util
 import os
 import re
 import socket
@@ -145,23 +144,18 @@ class Found(NamedTuple):
 
 @functools.cache
 def found_tools() -> tuple[Found, ...]:
-    """The ffmpegs to run on, the oldest first: Debian's, the media extra's, the one on PATH, and those of the
-    folders in ROTA_DEV_FFMPEG or, without any, that of `imageio-ffmpeg`.
+    """The ffmpegs to run on, the oldest first: the one on PATH, the media extra's if it is installed, and those in
+    the folders of ROTA_DEV_FFMPEG.
 
     Debian's 5.1 and a new one behave differently in many ways that matter here; CI has both.
     """
     folders = [Path(folder) for folder in os.environ.get("ROTA_DEV_FFMPEG", "").split(os.pathsep) if folder]
-    tools = {folder / "ffmpeg": folder / "ffprobe" for folder in [Path("/usr/bin"), *folders]}
+    tools = {folder / "ffmpeg": folder / "ffprobe" for folder in folders}
     for path in (os.environ.get("PATH", ""), ""):  # without a PATH the package's is found
         with contextlib.suppress(MediaError), pytest.MonkeyPatch.context() as patch:
             patch.setenv("PATH", path)
             found = find_tools()
             tools[found.ffmpeg] = found.ffprobe
-    probes = [ffprobe for ffprobe in tools.values() if ffprobe.exists()]
-    spec = None if folders else importlib.util.find_spec("imageio_ffmpeg")
-    for folder in map(Path, (spec.submodule_search_locations or ()) if spec and probes else ()):
-        # It has no ffprobe: another's reads what it made.
-        tools |= {ffmpeg: probes[-1] for ffmpeg in (folder / "binaries").glob("ffmpeg-*")}
     made = {
         os.path.realpath(ffmpeg): Found(version_of(ffmpeg), ffmpeg, ffprobe)
         for ffmpeg, ffprobe in tools.items()

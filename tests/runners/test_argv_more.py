@@ -25,7 +25,7 @@ MORE = [
 ]
 ALLOWED = [line for line in MORE if line.expect == "allow"]
 TOOLS = found_tools()
-media = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here: pip install 'rota[media]'")
+media = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")
 
 LACKING = re.compile(
     rb"No such filter|Unknown encoder|Unrecognized option|Error selecting an encoder|Option not found|Unknown decoder"

@@ -13,7 +13,7 @@ from tests.runners.sessions import SECRET, Found, Samples, can, found_tools, hea
 from tests.runners.test_argv_corpus import ALLOWED, REFUSED, Line
 
 TOOLS = found_tools()
-pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here: pip install 'rota[media]'")
+pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")
 EACH = pytest.mark.parametrize("found", TOOLS, ids=lambda found: found.name)
 
 # What the builds between the oldest and the newest run: lines whose pins differ from the usual ones.

@@ -18,7 +18,7 @@ from tests.postgres_servers import unavailable
 from tests.runners.sessions import SECRET, Found, Samples, can, found_tools, heard, listener, run
 
 TOOLS = found_tools()
-pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here: pip install 'rota[media]'")
+pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")
 EACH = pytest.mark.parametrize("found", TOOLS, ids=lambda found: found.name)
 WORDS = "#EXTM3U\n#EXT-X-VERSION:3\n#EXT-X-TARGETDURATION:5\n"
 TO_NULL = ["-f", "null", "-"]

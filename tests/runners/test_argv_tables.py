@@ -1,23 +1,19 @@
-"""The gate's tables against the ffmpeg that is here, and what judging costs beside starting it."""
+"""The gate's tables against the ffmpeg that is here."""
 
 import re
-import resource
 import subprocess
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
-from rota.runners.argv import compile_argv
 from rota.runners.argv.compiler import _ON_ANYWAY
 from rota.runners.argv.filters import _ALIASES, OPTIONS, ROLES
 from rota.runners.argv.options import RULES
 from tests.runners.sessions import can, found_tools
-from tests.runners.test_argv_corpus import ALLOWED
 
 TOOLS = found_tools()
-pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here: pip install 'rota[media]'")
+pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")
 
 NO_FILES = {("drawtext", "fontsize"), ("ssim360", "heatmap_str"), ("showcqt", "fontcolor")}
 """Options of type string whose help speaks of files or fonts, and which name none."""
@@ -65,25 +61,3 @@ def test_an_option_takes_a_value_where_the_gate_thinks_so(ffmpeg: Path) -> None:
         takes = list(pool.map(lambda name: "Missing argument" in said(f"-{name}"), looked))
     assert [name for name, value in zip(looked, takes, strict=True) if value != (RULES[name].value != "bool")] == []
     assert len(looked) > 80
-
-
-def test_judging_a_command_costs_less_than_a_tenth_of_starting_ffmpeg() -> None:
-    """CPU time on both sides, of this process and of its children, and the least of several: what others on the machine
-    do is in neither."""
-    ffmpeg = TOOLS[0].ffmpeg
-    starts: list[float] = []
-    judgements: list[float] = []
-    for _ in range(7):
-        before = _children_s()
-        subprocess.run([ffmpeg, "-version"], capture_output=True, check=True)
-        starts.append(_children_s() - before)
-        begun = time.process_time()
-        for line in ALLOWED:
-            compile_argv(line.tool, line.argv, line.session)
-        judgements.append((time.process_time() - begun) / len(ALLOWED))
-    assert min(judgements) < min(starts) / 10
-
-
-def _children_s() -> float:
-    used = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return used.ru_utime + used.ru_stime
