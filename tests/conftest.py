@@ -1,8 +1,8 @@
 """Fixtures for all tests: databases on real PostgreSQL servers.
 
-dsn            a fresh, empty database on PostgreSQL 18 (the embedded wheel)
+dsn            a fresh, empty database on the default server: the PostgreSQL that Rota itself would choose
 migrated_dsn   the same with Rota's schema
-any_dsn, any_migrated_dsn   the same on each server this machine has: 18, and Debian's 15
+any_dsn, any_migrated_dsn   the same on each major version of PostgreSQL that this machine has
 psql           runs SQL at an address and gives the rows as lines
 """
 
@@ -29,6 +29,7 @@ from tests.postgres_servers import (
     run_psql,
     server_binaries,
 )
+from tests.quick import is_quick
 
 # A shell starts programs in the background with SIGINT ignored, nohup with SIGHUP ignored, and what they start inherits
 # that: the programs under test, which have to hear both. Nothing inherits a handler.
@@ -46,6 +47,17 @@ PROCESSES_MIN = 4
 """Tests wait for programs and servers more than they work: few cores carry more processes than cores."""
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--quick", action="store_true", help="only the tests for the edit loop; see tests/quick.py")
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """A quick run does not even import the other files. Files named on the command line always run."""
+    if config.option.quick and collection_path.match("test_*.py") and collection_path.is_relative_to(HERE):
+        return not is_quick(collection_path.relative_to(HERE).as_posix()) or None
+    return None
+
+
 def pytest_configure(config: pytest.Config) -> None:
     """Leaves the order of files to `tests.order`: pytest-xdist's own is by the number of tests, long or not."""
     config.option.loadscopereorder = False
@@ -57,9 +69,18 @@ def pytest_xdist_auto_num_workers() -> int:
     return max(PROCESSES_MIN, psutil.cpu_count(logical=False) or 1)
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Files that take long come first."""
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Files that take long come first. A quick run leaves out slow tests and all servers but the default."""
+    if config.option.quick:
+        config.hook.pytest_deselected(items=[item for item in items if is_slow(item)])
+        items[:] = [item for item in items if not is_slow(item)]
     items.sort(key=lambda item: rank(item.path.relative_to(HERE).as_posix()))
+
+
+def is_slow(item: pytest.Item) -> bool:
+    values = item.callspec.params.values() if hasattr(item, "callspec") else ()
+    on_other_server = any(isinstance(value, str) and value in ALL_SERVERS[1:] for value in values)
+    return on_other_server or item.get_closest_marker("slow") is not None
 
 
 def pytest_collection_finish() -> None:
@@ -97,7 +118,7 @@ def server(request: pytest.FixtureRequest, postgres_servers: PostgresServers) ->
 
 @pytest.fixture(scope="session")
 def default_server(postgres_servers: PostgresServers) -> Server:
-    """PostgreSQL 18."""
+    """The PostgreSQL that Rota itself would choose: any version from 14 on, installed or from the wheel."""
     return postgres_servers.get(DEFAULT_SERVER)
 
 
@@ -110,7 +131,7 @@ def psql() -> Psql:
 
 @pytest.fixture
 def dsn(default_server: Server) -> Iterator[str]:
-    """A fresh, empty database on PostgreSQL 18."""
+    """A fresh, empty database on the default server."""
     with default_server.database() as address:
         yield address
 
@@ -124,7 +145,7 @@ def any_dsn(server: Server) -> Iterator[str]:
 
 @pytest.fixture
 def migrated_dsn(default_server: Server) -> Iterator[str]:
-    """A fresh database on PostgreSQL 18 with Rota's schema."""
+    """A fresh database on the default server with Rota's schema."""
     with default_server.database(template=default_server.template()) as address:
         yield address
 

@@ -33,6 +33,7 @@ LONG: Final = (
 FOLDERS: Final = (
     "faults",
     "integration",
+    "compat",
     "conformance",
     "runners",
     "simulation",

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import json
+import shutil
 import socket
 import subprocess
 import sys
@@ -20,6 +21,7 @@ from rota.demo.balancers import free_port
 from rota.objects.io.folder import FolderStore
 from rota.objects.io.folder_server import FolderServer
 from rota.objects.io.s3 import S3Settings
+from tests.postgres_servers import unavailable
 
 START_S_MAX = 60.0
 
@@ -110,7 +112,13 @@ class S3Server:
     """SeaweedFS with one bucket, `media`."""
 
     def __init__(self, folder: Path) -> None:
-        program = Path(sys.executable).with_name("weed")
+        # Where `./dev test` installs conda-forge's build, then PATH.
+        program = shutil.which("weed", path=Path(sys.prefix, "seaweedfs", "bin")) or shutil.which("weed")
+        if program is None:
+            unavailable("s3", "SeaweedFS is missing: put `weed` on PATH, or micromamba for `./dev test` to install it")
+        # Each port of this version is set, since the defaults would collide with another server.
+        usage = subprocess.run([program, "mini", "-h"], capture_output=True, text=True, check=False)
+        known = set((usage.stdout + usage.stderr).split())
         keys = {"accessKey": "FIXTUREKEY", "secretKey": "fixture-secret"}
         config = folder / "s3.json"
         config.write_text(
@@ -137,7 +145,7 @@ class S3Server:
                     program, "-logtostderr", "mini", "-dir", folder / "data",
                     "-ip", "127.0.0.1", "-ip.bind", "127.0.0.1", "-master.telemetry=false",
                     "-s3.config", config, "-s3.port", str(port), "-webdav=false", "-admin.ui=false", "-s3.iam=false",
-                    *(word for name in names for word in (f"-{name}", str(next(ports)))),
+                    *(word for name in names if f"-{name}" in known for word in (f"-{name}", str(next(ports)))),
                 ],
                 stdout=log, stderr=log, stdin=subprocess.DEVNULL, cwd=folder,
             )  # fmt: skip

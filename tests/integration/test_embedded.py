@@ -6,6 +6,7 @@ and they start fast. Each test gets a folder of its own (`place`), and fails if 
 
 import asyncio
 import fcntl
+import itertools
 import os
 import shutil
 import signal
@@ -28,7 +29,7 @@ from rota.errors import EmbeddedError
 from rota.io import embedded_binaries, embedded_data, embedded_folder, embedded_probe
 from rota.io.embedded import EmbeddedPostgres, clone_template, find_binaries, make_template
 from rota.io.embedded_binaries import launch_command, server_user
-from tests.postgres_servers import DEBIAN_15, Psql, server_binaries, unavailable
+from tests.postgres_servers import ALL_SERVERS, BINARIES, DEFAULT_SERVER, Psql, server_binaries, unavailable
 
 NOBODY = 65534
 WAIT_S = 60.0  # generous: only a failing test waits that long
@@ -109,7 +110,7 @@ def plain_user_python() -> str | None:
 
 def plain_user_binaries() -> Path | None:
     """Finds PostgreSQL's programs that an ordinary user can run."""
-    for binaries in (find_binaries(), DEBIAN_15):
+    for binaries in BINARIES.values():
         check = ["sh", "-c", 'exec "$0" --version', str(binaries / "postgres")]
         if subprocess.run([*as_plain_user(), *check], capture_output=True, check=False).returncode == 0:
             return binaries
@@ -167,7 +168,7 @@ def source_tree(fast_place: Path) -> Path:
     (tree / "rota" / "__init__.py").touch()
     (tree / "rota" / "io" / "__init__.py").touch()
     shutil.copy(here.parent / "errors.py", tree / "rota")
-    for file in here.glob("embedded*.py"):
+    for file in (*here.glob("embedded*.py"), here / "install_hint.py"):
         shutil.copy(file, tree / "rota" / "io")
     return tree
 
@@ -240,8 +241,8 @@ def templates(fast_place: Path) -> Callable[[str], Path]:
 
 @pytest.fixture
 def made(folder: Path, templates: Callable[[str], Path]) -> Path:
-    """A folder with PostgreSQL 18 data, not running."""
-    clone_template(templates("postgres18"), folder=folder)
+    """A folder with data of the default PostgreSQL, not running."""
+    clone_template(templates(DEFAULT_SERVER), folder=folder)
     return folder
 
 
@@ -252,7 +253,7 @@ def rows(psql: Psql, dsn: str) -> str:
 # The life of a server
 
 
-@pytest.mark.parametrize("name", ["postgres18", "postgres15"])
+@pytest.mark.parametrize("name", ALL_SERVERS)
 def test_data_outlives_a_stop(place: Path, psql: Psql, name: str) -> None:
     binaries = server_binaries(name)
     with EmbeddedPostgres(place / "pg", binaries=binaries) as server:
@@ -266,6 +267,15 @@ def test_data_outlives_a_stop(place: Path, psql: Psql, name: str) -> None:
         assert rows(psql, server.dsn) == "a"
         assert server.pid != first_pid
     assert {path.name for path in (place / "pg").iterdir()} == {"data", "lock", "postgres.log", "postgres.log.1"}
+
+
+@pytest.mark.parametrize("name", ALL_SERVERS)
+def test_existing_data_is_opened_by_its_own_major_version(
+    place: Path, templates: Callable[[str], Path], psql: Psql, name: str
+) -> None:
+    clone_template(templates(name), folder=place / "pg")
+    with EmbeddedPostgres(place / "pg") as server:
+        assert psql(server.dsn, "SHOW server_version").startswith(name.removeprefix("postgres"))
 
 
 def test_server_is_private_and_set_up(made: Path, psql: Psql) -> None:
@@ -574,7 +584,7 @@ def test_foreign_server_on_the_data_is_left_alone(made: Path, sockets: str, monk
 # Folders that cannot be used
 
 
-@pytest.mark.parametrize(("data", "programs"), [("postgres15", "postgres18"), ("postgres18", "postgres15")])
+@pytest.mark.parametrize(("data", "programs"), list(itertools.permutations(ALL_SERVERS, 2)))
 def test_data_of_another_version(place: Path, templates: Callable[[str], Path], data: str, programs: str) -> None:
     binaries = server_binaries(programs)
     clone_template(templates(data), folder=place / "pg")
@@ -636,7 +646,7 @@ def test_full_disk_leaves_nothing_half_made(place: Path, templates: Callable[[st
         with pytest.raises(EmbeddedError, match=r"(?s)could not make its data.*No space left on device"):
             EmbeddedPostgres(disk / "pg").start()
         with pytest.raises(EmbeddedError, match=r"cannot be copied: .*No space left on device"):
-            clone_template(templates("postgres18"), folder=disk / "pg")
+            clone_template(templates(DEFAULT_SERVER), folder=disk / "pg")
         assert {path.name for path in (disk / "pg").iterdir()} == {"lock"}
     finally:
         subprocess.run(["umount", disk], check=True)
@@ -649,7 +659,7 @@ def test_server_that_ends_at_its_start_says_why(made: Path) -> None:
 
 def test_server_that_is_late_is_stopped(made: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "ask", lambda _: embedded_probe.Answer(embedded_probe.State.STARTING))
-    with pytest.raises(EmbeddedError, match=r"(?s)was not ready within 0\.3 s:\n.*starting PostgreSQL 18"):
+    with pytest.raises(EmbeddedError, match=r"(?s)was not ready within 0\.3 s:\n.*starting PostgreSQL \d"):
         EmbeddedPostgres(made, timeout_s=0.3).start()
     assert processes_in(made) == []
 
@@ -692,7 +702,7 @@ def test_paths_and_drivers(
     psycopg = pytest.importorskip("psycopg")
     sqlalchemy = pytest.importorskip("sqlalchemy")
     folder = place / name
-    clone_template(templates("postgres18"), folder=folder)
+    clone_template(templates(DEFAULT_SERVER), folder=folder)
     query = "SELECT current_setting('data_directory')"
 
     async def by_asyncpg() -> str:
@@ -722,7 +732,7 @@ def test_paths_and_drivers(
 
 def test_path_of_bytes_that_are_no_text(place: Path, psql: Psql, templates: Callable[[str], Path]) -> None:
     folder = place / os.fsdecode(b"\xff\xfe")
-    clone_template(templates("postgres18"), folder=folder)
+    clone_template(templates(DEFAULT_SERVER), folder=folder)
     with EmbeddedPostgres(folder) as server:
         assert psql(server.dsn, "SELECT 1") == "1"
 
@@ -785,7 +795,7 @@ def test_root_takes_the_owner_of_the_folder(place: Path, templates: Callable[[st
     folder = place / "pg"
     folder.mkdir()
     os.chown(folder, NOBODY, NOBODY)
-    clone_template(templates("postgres18"), folder=folder)
+    clone_template(templates(DEFAULT_SERVER), folder=folder)
     with EmbeddedPostgres(folder) as server:
         assert psutil.Process(server.pid).uids().real == NOBODY
         assert psql(server.dsn, "SELECT 1") == "1"

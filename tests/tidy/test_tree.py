@@ -105,6 +105,13 @@ def test_nothing_is_left_for_later() -> None:
     assert_none("Unfinished work", offenders)
 
 
+def test_nothing_suggests_installing_rota_from_an_index() -> None:
+    """Rota is in no index: such a command fails, or installs a stranger's package."""
+    by_name = re.compile(r"(?:pip3? install|uv add|poetry add) +(?:-\S+ +)*['\"]?rota(?![\w/.-])|\brota\[\w")
+    texts = files(MODULES, "docs/**/*.md", "*.md", "dev", where=lambda path: path.name != "CHANGELOG.md")
+    assert_none("Install Rota by path", [name_of(path) for path in texts if by_name.search(path.read_text())])
+
+
 def test_no_module_has_a_meaningless_name() -> None:
     bad = {"utils", "util", "helpers", "helper", "common", "misc", "base", "manager"}
     assert_none("Name a module after its concept", [name_of(path) for path in files(MODULES) if path.stem in bad])

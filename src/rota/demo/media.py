@@ -310,7 +310,7 @@ def read_loudness(stderr: str) -> LoudnessResult:
 
 
 def png(rgba: bytes, *, width: int) -> bytes:
-    """Pack raw pixels as a PNG. Written here because the ffmpeg of `rota[media]` is built without zlib.
+    """Pack raw pixels as a PNG. Written here because the ffmpeg of the `media` extra is built without zlib.
 
     Args:
         rgba: Rows of 4 bytes a pixel.
@@ -349,7 +349,7 @@ async def pick_video_encoder(tools: Tools) -> tuple[str, Sequence[str]]:
     for name, options in _VIDEO_ENCODERS.items():
         if name in _encoders_of[tools.ffmpeg]:
             return name, options
-    raise MediaError(f"{tools.ffmpeg} has no H.264 or MPEG-4 encoder: use another one, `pip install 'rota[media]'`.")
+    raise MediaError(f"{tools.ffmpeg} has no H.264 or MPEG-4 encoder: name another ffmpeg in ROTA_FFMPEG.")
 
 
 async def _picture(source: Path, tools: Tools, index: int, cell: tuple[int, int], at_s: float) -> bytes | None:

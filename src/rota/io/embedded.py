@@ -23,7 +23,7 @@ from typing import Self
 from rota.errors import EmbeddedError
 from rota.io import embedded_binaries
 from rota.io.embedded_binaries import ENVIRONMENT, ServerUser, find_binaries, launch_command, server_user, watch_command
-from rota.io.embedded_data import clone_template, make_data, make_template, refuse_other_version
+from rota.io.embedded_data import binaries_for, clone_template, make_data, make_template
 from rota.io.embedded_folder import Folder, dsn_of
 from rota.io.embedded_probe import DATABASE, PORT, State, ask
 
@@ -74,7 +74,8 @@ class EmbeddedPostgres:
 
         Args:
             folder: holds data, log and lock; made on the first start, kept on stop.
-            binaries: the folder of PostgreSQL's programs; found by `find_binaries` if not given.
+            binaries: the folder of PostgreSQL's programs. If not given: those of the data's major version, or for a
+                new folder those that `find_binaries` finds.
             settings: server settings by name, which win over Rota's; addresses and paths are refused.
             fsync: False only for data that may be lost: a power cut then destroys it.
             timeout_s: how long `start` may take, without the first making of data.
@@ -205,9 +206,8 @@ class EmbeddedPostgres:
                 "An embedded PostgreSQL ends with the thread that starts it: start it in the program's main thread."
             )
         folder = self._folder
-        binaries = find_binaries(self._binaries)
+        binaries = binaries_for(folder, explicit=self._binaries)
         user = server_user(folder.path)
-        refuse_other_version(folder, binaries=binaries)
         if folder.major() is None:
             make_data(folder, binaries=binaries, user=user, lock=lock, fsync=self._fsync)
         folder.clear_stale()

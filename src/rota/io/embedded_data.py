@@ -16,9 +16,11 @@ from pathlib import Path
 from rota.errors import EmbeddedError
 from rota.io.embedded_binaries import (
     ENVIRONMENT,
+    MAJOR_MIN,
     ServerUser,
     binaries_of,
     find_binaries,
+    how_to_install,
     launch_command,
     major_of,
     server_user,
@@ -108,15 +110,34 @@ def make_data(folder: Folder, *, binaries: Path, user: ServerUser, lock: int, fs
         _run(launch_command(user, *single), folder=folder, lock=lock, stdin=f"CREATE DATABASE {DATABASE}\n")
 
 
-def refuse_other_version(folder: Folder, *, binaries: Path) -> None:
-    """Compares the version of the data, if there is any, with the version of the programs.
+def binaries_for(folder: Folder, *, explicit: Path | None) -> Path:
+    """Chooses the programs for a folder. PostgreSQL only reads data of its own major version.
+
+    Args:
+        folder: with or without data.
+        explicit: programs to use and no others.
 
     Raises:
-        EmbeddedError: they differ; the message names both and the ways out.
+        EmbeddedError: no programs fit the data; the message says what to install.
     """
-    data, programs = folder.major(), major_of(binaries)
-    if data is None or data == programs:
-        return
+    data = folder.major()
+    if data is None:
+        return find_binaries(explicit)
+    if data < MAJOR_MIN:
+        raise EmbeddedError(
+            f"{folder.path} has data of PostgreSQL {data}, and Rota needs {MAJOR_MIN} or later: "
+            "upgrade the data with pg_upgrade, or choose another folder."
+        )
+    if explicit is None:
+        if found := binaries_of(data):
+            return found
+        raise EmbeddedError(
+            f"{folder.path} has data of PostgreSQL {data}, which is not on this machine: {how_to_install(data)}. "
+            "To start without this data, choose another folder."
+        )
+    binaries = find_binaries(explicit)
+    if (programs := major_of(binaries)) == data:
+        return binaries
     place = f" (such as {found})" if (found := binaries_of(data)) else ""
     raise EmbeddedError(
         f"{folder.path} has data of PostgreSQL {data}, which PostgreSQL {programs} (in {binaries}) cannot read. "
