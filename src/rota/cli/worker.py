@@ -29,7 +29,7 @@ KILL_AFTER_S = 20.0
 
 
 def worker(  # noqa: PLR0917 - the options of a command
-    program: Annotated[str, typer.Argument(help="module:attribute of your rota.App, such as shop:app", metavar="APP")],
+    program: Annotated[str, typer.Argument(help="Your rota.App, as shop:app, shop.py:app or shop.py", metavar="APP")],
     processes: Annotated[int, typer.Option("--processes", min=1, max=64, help="Worker processes.", metavar="N")] = 1,
     alone: Annotated[
         bool, typer.Option("--alone", help="One worker in this very process, for a supervisor of your own.")

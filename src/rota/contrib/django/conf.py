@@ -19,12 +19,12 @@ def alias() -> str:
 
 
 def program() -> str:
-    """Where the project's rota.App is: module:attribute.
+    """Where the project's rota.App is: a module or a file, optionally followed by `:attribute`.
 
     Raises: SettingsError if the project does not say.
     """
     named = getattr(settings, "ROTA_APP", None)
-    if not isinstance(named, str) or ":" not in named:
+    if not isinstance(named, str) or not named.strip():
         raise SettingsError('Set ROTA_APP in the Django settings to where your rota.App is, such as "shop.jobs:app".')
     return named
 

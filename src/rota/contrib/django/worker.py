@@ -3,22 +3,16 @@
 rota worker rota.contrib.django.worker:app
 """
 
-import importlib
-
 import django
 
 from rota.app import App
 from rota.contrib.django import conf
-from rota.errors import SettingsError
+from rota.io.importing import import_app
 
 
 def _load() -> App:
     django.setup()
-    module, _, attribute = conf.program().partition(":")
-    found = getattr(importlib.import_module(module), attribute, None)
-    if not isinstance(found, App):
-        raise SettingsError(f"ROTA_APP names {module}:{attribute}, and that is no rota.App.")
-    return found
+    return import_app(conf.program(), App)
 
 
 app = _load()
