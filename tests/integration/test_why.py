@@ -89,7 +89,7 @@ async def test_full_servers_are_named_with_what_they_run(shop: Shop) -> None:
     (full,) = (await shop.why(await shop.add())).gates
     assert full.code == "server_limit"
     assert [line.split("   ")[:2] for line in full.details] == [["web-1:1:aa", "2 of 2"], ["web-2:1:aa", "1 of 1"]]
-    assert f"oldest {str(first)[:18]} runs" in full.details[0] and "last progress" in full.details[0]
+    assert f"oldest {first} runs" in full.details[0] and "last progress" in full.details[0]
 
 
 async def test_the_place_in_line_is_that_of_the_claim(shop: Shop) -> None:
@@ -130,7 +130,7 @@ async def test_limits_over_all_servers_are_seen_as_the_servers_have_them(shop: S
     await shop.claim(holder)
     second = await shop.add(tenant="a")
     (gate,) = (await shop.why(second)).gates
-    assert gate.code == "tenant_limit" and gate.details[0].startswith(f"{str(first)[:18]} runs ")
+    assert gate.code == "tenant_limit" and gate.details[0].startswith(f"{first} runs ")
     await shop.add(tenant="b")
     third = await shop.add(tenant="b")
     assert "turn" in await shop.gates(third)

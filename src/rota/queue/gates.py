@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from typing import Final
 
 from rota.durations import duration
-from rota.ids import SHORT_ID
 from rota.queue.checks import PRIORITY_MAX
 from rota.queue.job import JobRow
 from rota.queue.why_facts import Facts, PauseFacts, Taker, ago
@@ -114,7 +113,7 @@ def _server_line(taker: Taker) -> str:
         return f"{taker.holder}   is stopping"
     words = f"{taker.holder}   {taker.running} of {taker.limit}"
     if taker.oldest_s is not None and taker.progress_s is not None:
-        oldest = "oldest" if taker.oldest_id is None else f"oldest {taker.oldest_id[:SHORT_ID]}"
+        oldest = "oldest" if taker.oldest_id is None else f"oldest {taker.oldest_id}"
         words += f"   {oldest} runs {duration(taker.oldest_s)}, last progress {duration(taker.progress_s)} ago"
         if taker.lease_left_s is not None and taker.lease_left_s < taker.progress_s:
             # More than half of its lease went by without progress.
@@ -162,7 +161,7 @@ def _cpus_taken(job: JobRow, takers: Sequence[Taker]) -> Gate:
         kept_words = f", {kept} kept for urgent jobs" if kept else ""
         details.append(f"{taker.holder}   {taker.cpus_taken} of {taker.facts.cpus} taken{kept_words}")
         details += [
-            f"  {one.job_id[:SHORT_ID]} of kind {one.kind} runs {duration(one.runs_s)}, "
+            f"  {one.job_id} of kind {one.kind} runs {duration(one.runs_s)}, "
             f"last progress {duration(one.progress_s)} ago"
             for one in taker.cpu_jobs
         ]
@@ -187,7 +186,7 @@ def _fleet_gates(facts: Facts) -> Iterator[Gate]:
             f"Tenant {job.tenant} is at its limit in kind {job.kind}: "
             f"{fleet.tenant_running} of {fleet.tenant_limit} run.",
             [
-                f"{one.job_id[:SHORT_ID]} runs {duration(one.runs_s)} on {one.holder}, "
+                f"{one.job_id} runs {duration(one.runs_s)} on {one.holder}, "
                 f"last progress {duration(one.progress_s)} ago"
                 for one in fleet.tenant_jobs
             ],

@@ -71,7 +71,7 @@ def test_a_full_kind_is_explained_as_in_the_sketch() -> None:
     (full,) = found.gates
     assert full.words == "Kind thumbnail is at its limit on every server that takes it:"
     assert full.details == [
-        "web-1   4 of 4   oldest 0197c0de-0000-7000 runs 3 min, last progress 2 s ago",
+        "web-1   4 of 4   oldest 0197c0de-0000-7000-8000-000000000001 runs 3 min, last progress 2 s ago",
         "web-2   4 of 4   oldest runs 11 min, last progress 9 min ago   ← stalls in 60 s",
     ]
     assert full.opens == (
@@ -192,7 +192,7 @@ def test_a_limit_over_all_servers_says_which_setting_it_is() -> None:
 def test_a_tenants_limit_names_the_jobs_that_use_it() -> None:
     jobs = [RunningJob(str(ID), "web-1:7:aa", 200, 3)]
     found = gate(job(tenant="acme"), fleet=FleetFacts(tenant_limit=1, tenant_running=1, tenant_jobs=jobs))
-    assert found.details == ["0197c0de-0000-7000 runs 3 min on web-1:7:aa, last progress 3 s ago"]
+    assert found.details == ["0197c0de-0000-7000-8000-000000000001 runs 3 min on web-1:7:aa, last progress 3 s ago"]
 
 
 def test_limits_that_are_not_reached_hold_nothing() -> None:
@@ -314,7 +314,7 @@ def test_the_slots_for_the_cpu_are_taken_and_by_whom() -> None:
     assert found.code == "cpus"
     assert found.details == [
         "web-1:7:aa   3 of 4 taken, 1 kept for urgent jobs",
-        "  0197c0de-0000-7000 of kind hash runs 90 s, last progress 2 s ago",
+        "  0197c0de-0000-7000-8000-000000000009 of kind hash runs 90 s, last progress 2 s ago",
     ]
     assert gate(job(priority=50), takers=[taker]).code == "free", "an urgent job may have what is kept"
     all_taken = replace(taker, held={"hash": 4})
