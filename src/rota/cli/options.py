@@ -13,7 +13,9 @@ from rota.units import parse_duration
 
 Dsn = Annotated[
     str | None,
-    typer.Option("--dsn", help="The database, or embedded:FOLDER. Else ROTA_DSN or rota.toml.", metavar="DSN"),
+    typer.Option(
+        "--dsn", help="The database, or embedded:FOLDER. Else ROTA_DSN, rota.toml, DATABASE_URL or PG*.", metavar="DSN"
+    ),
 ]
 Schema = Annotated[str | None, typer.Option("--schema", help="Where Rota's tables live (rota).", metavar="NAME")]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON.")]
