@@ -214,6 +214,14 @@ def test_a_logger_with_its_own_handler_is_not_written_again(shop):
     shop.once_for_each_job("try failed")
 
 
+def test_a_handler_that_both_worker_and_child_add_later_writes_each_line_once(shop):
+    add = "log.handlers or log.addHandler(logging.StreamHandler(sys.stdout))\n"
+    shop.run(add + LOG_AND_FAIL, setup=in_main(add + BASIC), argv=EMBEDDED)
+    assert sorted(shop.out.splitlines()) == sorted(f"own line of {kind}" for kind in ISOLATIONS)
+    assert shop.err.count("own line") == 3
+    assert "child.py" not in shop.err
+
+
 @pytest.mark.parametrize("debug", [False, True])
 def test_djangos_default_handlers_neither_hide_nor_repeat_its_errors(shop, debug):
     setup = f"import django, django.conf; django.conf.settings.configure(DEBUG={debug}, SECRET_KEY='k'); django.setup()"

@@ -37,18 +37,18 @@ class RemoteError:
     explicit: bool
 
     @classmethod
-    def of(cls, error: BaseException, depth: int = 1) -> "RemoteError":
-        """Describes an exception, whatever its own methods do."""
+    def of(cls, error: BaseException, entry: TracebackType | None, depth: int = 1) -> "RemoteError":
+        """Describes an exception with this traceback, whatever its own methods do."""
         message, pickled = "<exception str() failed>", None
         with contextlib.suppress(BaseException):
             message = str(error)[:CHARS_MAX]
             pickled = data if len(data := pickle.dumps(error)) <= CHARS_MAX else None
         frames = tuple(
             (str(frame.f_globals.get("__name__")), frame.f_code.co_filename, line or 0, frame.f_code.co_name)
-            for frame, line in traceback.walk_tb(traceback_of(error))
+            for frame, line in traceback.walk_tb(entry)
         )
         before = error.__cause__ if error.__suppress_context__ else error.__context__
-        cause = None if before is None or depth >= CHAIN_MAX else cls.of(before, depth + 1)
+        cause = None if before is None or depth >= CHAIN_MAX else cls.of(before, traceback_of(before), depth + 1)
         kind = type(error)
         return cls(kind.__module__, kind.__qualname__, message, pickled, frames, cause, error.__cause__ is not None)
 

@@ -36,9 +36,9 @@ def test_a_rebuilt_exception_has_the_same_traceback(error):
 
     with pytest.raises(type(error)):
         fail()
-    assert printed(pickle.loads(pickle.dumps(RemoteError.of(error))).rebuilt()) == printed(error)
+    assert printed(pickle.loads(pickle.dumps(RemoteError.of(error, error.__traceback__))).rebuilt()) == printed(error)
 
 
 def test_an_exception_that_survives_pickling_keeps_its_class():
-    rebuilt = RemoteError.of(FileNotFoundError(2, "No such file")).rebuilt()
+    rebuilt = RemoteError.of(FileNotFoundError(2, "No such file"), None).rebuilt()
     assert (type(rebuilt), rebuilt.errno) == (FileNotFoundError, 2)

@@ -50,10 +50,7 @@ def _parts() -> frozenset[str]:
     for logger in all_loggers():
         parts |= {f"{logger.name} filter {_name(one)}" for one in logger.filters if not _name(one).startswith("rota.")}
         for handler in filter(is_programs, logger.handlers):
-            formatter, filters = handler.formatter, [_name(one) for one in handler.filters]
-            target = getattr(handler, "baseFilename", None) or getattr(getattr(handler, "stream", None), "name", None)
-            style = _name(formatter), getattr(formatter, "_fmt", None)
-            parts.add(f"{logger.name} {logger.propagate} {_name(handler)} {handler.level} {target} {style} {filters}")
+            parts.add(f"{logger.name} {logger.propagate} {_handler_name(handler)}")
     if _is_hooked():
         parts.add(_HOOK)
     structlog = log.configured_structlog()
@@ -61,6 +58,12 @@ def _parts() -> frozenset[str]:
         chain = [_name(one) for one in (*config["processors"], config["wrapper_class"], config["logger_factory"])]
         parts |= {_STRUCTLOG, f"{_STRUCTLOG} {chain}"}
     return frozenset(parts)
+
+
+def _handler_name(handler: logging.Handler) -> str:
+    target = getattr(handler, "baseFilename", None) or getattr(getattr(handler, "stream", None), "name", None)
+    style = _name(handler.formatter), getattr(handler.formatter, "_fmt", None)
+    return f"{_name(handler)} {handler.level} {target} {style} {[_name(one) for one in handler.filters]}"
 
 
 def _name(thing: Any) -> str:
@@ -135,7 +138,9 @@ class ChildLogs:
         exc_info = exc_info_of(record.exc_info) if record.exc_info and record.exc_info[1] is not None else None
         if exc_info is not None:
             attributes["exc_text"] = (record.exc_text or traceback_text(exc_info))[-MESSAGE_CHARS_MAX:]
-        self._forward("record", (attributes, _is_hooked()), exc_info)
+        # Handlers that a job has added here.
+        done = {_handler_name(one) for one in handlers_of(logging.getLogger(record.name)) if is_programs(one)}
+        self._forward("record", (attributes, _is_hooked(), done), exc_info)
 
     def _event(self, name: str, level: int, event: str, fields: Mapping[str, Any], exc_info: ExcInfo | None) -> None:
         self._forward("event", (name, level, event, fields), exc_info)
@@ -147,7 +152,7 @@ class ChildLogs:
         raise sys.modules["structlog"].DropEvent
 
     def _forward(self, source: str, parts: tuple[Any, ...], exc_info: ExcInfo | None) -> None:
-        error = None if exc_info is None else RemoteError.of(exc_info[1])
+        error = None if exc_info is None else RemoteError.of(exc_info[1], exc_info[2])
         if os.getpid() != self._pid:
             # A process that the handler has forked must not write to the worker's socket.
             sys.stderr.write(f"{log.redacted(parts[0]['msg'] if source == 'record' else parts[2])}\n")
@@ -198,15 +203,18 @@ def replay(logged: Logged, job: ClaimedJob) -> None:
         report(logging.makeLogRecord({"msg": "a log line of a child process"}), error)
 
 
-def _replay_record(attributes: dict[str, Any], hooked: bool, *, exc_info: ExcInfo | None) -> None:
+def _replay_record(attributes: dict[str, Any], hooked: bool, done: set[str], *, exc_info: ExcInfo | None) -> None:
+    """`hooked`: a hook has seen the record in the child. `done`: the handlers that have written it there."""
     record = logging.makeLogRecord({**attributes, "exc_info": exc_info})
     logger = logging.getLogger(record.name)
     if not logger.isEnabledFor(record.levelno):
         return
-    if not hooked:
+    if not hooked and not done:
         logger.handle(record)
     elif logger.filter(record):
-        # The hook has seen this record in the child.
-        for handler in list(handlers_of(logger)) or filter(None, [logging.lastResort]):
+        handlers = list(handlers_of(logger)) or list(filter(None, [logging.lastResort]))
+        if done:
+            handlers = [one for one in filter(is_programs, handlers_of(logger)) if _handler_name(one) not in done]
+        for handler in handlers:
             if record.levelno >= handler.level:
                 handler.handle(record)
