@@ -15,7 +15,7 @@ PROGRAM = """
 import asyncio, json, logging, logging.config, os, signal, sys
 import structlog
 import rota
-from rota.io.log_records import JobLogFilter
+from rota import JobLogFilter
 
 app = rota.App()
 log = logging.getLogger("shop.orders")
@@ -161,7 +161,7 @@ FORMAT = "OWN %(levelname)s %(name)s %(job_id)s %(message)s"
 CONFIG = {
     "version": 1,
     "formatters": {"own": {"format": FORMAT}},
-    "filters": {"job": {"()": "rota.io.log_records.JobLogFilter"}},
+    "filters": {"job": {"()": "rota.JobLogFilter"}},
     "handlers": {"own": {"class": "logging.StreamHandler", "formatter": "own", "filters": ["job"]}},
     "root": {"handlers": ["own"], "level": "INFO"},
     "loggers": {"shop": {}},

@@ -5,7 +5,7 @@ import logging
 import pytest
 
 import rota
-from rota.io.log_records import JobLogFilter
+from rota import JobLogFilter
 from rota.testing import Logged, in_memory
 
 
