@@ -2,9 +2,10 @@
 
 import rota
 from rota.ids import Holder
+from rota.queue.io.store import Store
 from rota.queue.job import Ask, State
 from tests.integration.test_runner_why import checks, told
-from tests.integration.test_worker import made_bench, working
+from tests.integration.test_worker import made_bench, until, working
 
 
 def declare(app: rota.App) -> None:
@@ -15,7 +16,16 @@ def declare(app: rota.App) -> None:
     async def mail() -> None: ...
 
 
-async def test_the_job_is_reported_until_a_server_of_its_role_fails_it(migrated_dsn: str) -> None:
+async def test_the_job_is_reported_until_a_server_of_its_role_fails_it(migrated_dsn: str, monkeypatch) -> None:
+    polls = []
+    poll = Store.poll
+
+    async def recorded(self, *args, **options):
+        seen = await poll(self, *args, **options)
+        polls.append(seen.expired)
+        return seen
+
+    monkeypatch.setattr(Store, "poll", recorded)
     async with made_bench(migrated_dsn, role=("api",)) as api, made_bench(migrated_dsn, role=("worker",)) as builder:
         declare(api.app)
         declare(builder.app)
@@ -24,6 +34,9 @@ async def test_the_job_is_reported_until_a_server_of_its_role_fails_it(migrated_
         async with working(api.app):
             assert (await api.ends(mail)).state is State.FAILED
             assert (await api.row(build)).state is State.LEASED
+            polls.clear()
+            await until(lambda: len(polls) >= 3, what="the server polls")
+            assert not any(polls[1:]), "it does not sweep in vain at every poll"
 
             (gate,) = (await told(migrated_dsn, "jobs", "why", str(build)))["gates"]
             assert gate["code"] == "overdue"

@@ -48,12 +48,16 @@ class JobAdmin(admin.ModelAdmin):
         self.message_user(request, f"{back} of {len(queryset)} jobs are back in the queue.")
         if "held" in outcomes:
             self.message_user(request, "Some stay: another job has their dedupe key.", messages.WARNING)
+        if "runner" in outcomes:
+            self.message_user(request, "Some stay: a runner job has one terminal state.", messages.WARNING)
 
     @admin.action(description="Cancel", permissions=["operate"])
     def cancel(self, request: HttpRequest, queryset: Any) -> None:
         """Cancels open jobs; a running one is asked to stop."""
+        reason = f"Cancelled by {request.user} in the admin"
+        # One statement for each job: one that waits for a row while it holds others can deadlock with an enqueue.
         ids = sorted(str(job.pk) for job in queryset)
-        states = [row["state"] for row in _run("cancel.sql", ids, f"Cancelled by {request.user} in the admin", None)]
+        states = [row["state"] for job_id in ids for row in _run("cancel.sql", [job_id], reason, None)]
         self.message_user(
             request,
             f"{states.count('cancelled')} jobs are cancelled, {states.count('leased')} were asked to stop.",

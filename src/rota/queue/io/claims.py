@@ -65,7 +65,9 @@ class Claims:
                 self._turns[ask.kind] = last_turn((job.tenant for job in jobs if job.kind == ask.kind), after=ask.after)
         return jobs
 
-    async def look(self, kinds: Sequence[str], *, full: Sequence[Full], grace_s: float) -> Poll:
+    async def look(
+        self, kinds: Sequence[str], *, full: Sequence[Full], grace_s: float, takes: Iterable[str] | None = None
+    ) -> Poll:
         """Asks what a worker needs to know; `Store.poll` has the arguments. From time to time it looks at all of it,
         else at what is new."""
         sent_at = lease_clock()
@@ -78,6 +80,7 @@ class Claims:
             grace_s=grace_s,
             marks=() if whole else self._marks.all([*kinds, *(one.kind for one in full)], now=sent_at),
             none_expired_s=none_expired_s,
+            takes=None if takes is None else list(takes),
         )
         if whole:
             self._looks.was(sent_at=sent_at, took_s=lease_clock() - sent_at)

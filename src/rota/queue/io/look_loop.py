@@ -110,7 +110,7 @@ class LookLoop:
         free = self._slots.free_kinds()
         # A job makes no room for one that nobody may claim.
         full = self._crew.full([*free, *self._slots.paused_kinds()])
-        seen = await self._claims.look(free, full=full, grace_s=self._unanswered_s)
+        seen = await self._claims.look(free, full=full, grace_s=self._unanswered_s, takes=self._kinds)
         self._ready.set()
         self._crew.make_room(seen.urgent)
         for job_id in seen.cancels:
