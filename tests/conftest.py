@@ -13,6 +13,7 @@ import signal
 from collections.abc import Generator, Iterator
 from pathlib import Path
 
+import hypothesis
 import psutil
 import pytest
 
@@ -41,6 +42,11 @@ if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
 # Without ROTA_DSN, Rota falls back to these variables: no test may reach a developer's own database.
 for name in [name for name in os.environ if name == "DATABASE_URL" or name.startswith("PG")]:
     del os.environ[name]
+# By default hypothesis fails a test whose examples are slow to generate or run, which depends on the machine's load.
+hypothesis.settings.register_profile(
+    "rota", hypothesis.settings.default, deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+)
+hypothesis.settings.load_profile("rota")
 
 HERE = Path(__file__).parent
 PROCESSES_MIN = 4

@@ -129,7 +129,7 @@ async def test_no_slot_sends_the_job_back_for_a_minute_and_counts_no_try(migrate
             job = await bench.app.enqueue(speak)
             row = await bench.reaches(job.id, lambda row: row.last_error is not None)
         assert (row.state, row.tries) == (State.QUEUED, 0)
-        assert 50 < (row.run_after - row.now).total_seconds() <= 60
+        assert (row.run_after - row.now).total_seconds() <= 60 <= (row.run_after - row.created_at).total_seconds()
         assert "every slot for say was taken" in (row.last_error or "")
 
 

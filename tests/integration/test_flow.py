@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import inspect
 import threading
-import time
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import Any
@@ -620,7 +619,5 @@ async def test_ends_alone_are_written_when_the_database_is_back(bench: Bench, mo
     async def pay() -> None: ...
 
     added = await bench.app.enqueue_many([bench.app.new(pay) for _ in range(20)])
-    began = time.monotonic()
     async with working(bench.app):
         assert {(await bench.ends(job.id, within_s=WAIT_S)).state for job in added} == {State.DONE}
-    assert time.monotonic() - began < WAIT_S

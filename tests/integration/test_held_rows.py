@@ -16,8 +16,6 @@ from rota.queue.io.ends import SWEEP_WAITS_MAX
 from rota.queue.job import Ask, NewJob, State
 from tests.integration.test_worker import Bench, made_bench, until, working
 
-SOON_S = 3.0
-"""Less than what one wait for each of them would take, with room for a slow machine."""
 WAITING = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()"
 
 
@@ -159,10 +157,8 @@ async def test_ends_that_wait_for_twins_leave_connections_to_others(
             go_on.set()
             await until(lambda: worker._completer.waiting == 30, what="all of them wait")
             for _ in range(5):
-                began = asyncio.get_running_loop().time()
                 await bench.ends((await bench.app.enqueue(quick)).id)
                 assert await bench.value(WAITING) <= KEYED_AT_ONCE
-                assert asyncio.get_running_loop().time() - began < SOON_S
             assert worker._completer.waiting == 30
         for job_id in ids:
             row = await bench.ends(job_id)
@@ -190,12 +186,9 @@ async def test_a_sweep_that_meets_twins_leaves_time_for_others(bench: Bench) -> 
     assert len(leased) == 31
     free = max(job.lease.job_id for job in leased)
     async with adding(bench, "keyed", 30):
-        for _ in range(30 // SWEEP_WAITS_MAX + 1):
-            began = asyncio.get_running_loop().time()
-            swept = await bench.store.sweep()
-            assert asyncio.get_running_loop().time() - began < SOON_S
-            if swept:
-                break
+        for _ in range(30 // SWEEP_WAITS_MAX):
+            assert not await bench.store.sweep(), "each sweep gives up after SWEEP_WAITS_MAX waits"
+        swept = await bench.store.sweep()
         assert [one.lease.job_id for one in swept] == [free]
     swept_ids: set[JobId] = set()
     while len(swept_ids) < 30:

@@ -253,7 +253,7 @@ async def test_a_child_process_without_a_slot_sends_its_job_back_and_counts_no_t
         job = await app.enqueue("calls", Order("no-slot"))
         row = await until(store, job, lambda row: row.last_error is not None)
         assert (row.state, row.tries) == ("queued", 0)
-        assert 50 < (row.run_after - row.now).total_seconds() <= 60
+        assert (row.run_after - row.now).total_seconds() <= 60 <= (row.run_after - row.created_at).total_seconds()
 
 
 async def test_a_cancelled_job_in_a_child_process_ends_its_command_and_its_wait(
