@@ -116,21 +116,24 @@ async def test_a_connection_that_the_server_ended_while_at_hand_costs_no_error(d
 
 
 @pytest.mark.parametrize("pooler", ["none", "transaction"])
-async def test_what_somebody_set_for_the_role_or_the_database_changes_nothing(dsn: str, pooler: Pooler) -> None:
+async def test_what_somebody_set_for_the_role_or_the_database_changes_nothing(any_dsn: str, pooler: Pooler) -> None:
     """Under a stricter isolation two enqueues with one key would not wait for each other, and one would be refused."""
-    name = dsn.partition("?")[0].rpartition("/")[2]
-    target = Target(dsn, pooler=pooler)
+    name = any_dsn.partition("?")[0].rpartition("/")[2]
+    target = Target(any_dsn, pooler=pooler)
     database = Database(target, size=3)
+    since_17 = await database.fetch("SELECT FROM pg_settings WHERE name = 'transaction_timeout'")
     await database.fetch(f"ALTER DATABASE {name} SET default_transaction_isolation = 'serializable'")
     await database.fetch(f"ALTER DATABASE {name} SET idle_session_timeout = '1h'")
-    await database.fetch(f"ALTER DATABASE {name} SET transaction_timeout = '1h'")
+    if since_17:
+        await database.fetch(f"ALTER DATABASE {name} SET transaction_timeout = '1h'")
     await database.stop()
     level = "SELECT current_setting('transaction_isolation') AS level"
     assert (await database.fetch(level))[0]["level"] == "read committed"
     async with database.transaction() as conn:
         assert (await database.fetch(level, conn=conn))[0]["level"] == "read committed"
-    (row,) = await database.fetch("SELECT current_setting('transaction_timeout') AS limit")
-    assert row["limit"] == "0"
+    if since_17:
+        (row,) = await database.fetch("SELECT current_setting('transaction_timeout') AS limit")
+        assert row["limit"] == "0"
     if pooler == "none":
         (row,) = await database.fetch("SELECT current_setting('idle_session_timeout') AS limit")
         assert row["limit"] == "0"
