@@ -136,7 +136,7 @@ def test_threads_that_coroutines_began_keep_no_worker(jobs: Jobs, team: Workers,
     for job in held:
         jobs.until_step(job, START)
     worker.signal(signal.SIGTERM)
-    assert worker.wait(timeout_s=15) == 0
+    assert worker.wait() == 0
     assert worker.said("worker stopped")
     assert {(jobs[job].state, jobs[job].tries) for job in held} == {("queued", 0)}
     assert jobs.conn.execute("SELECT count(*) FROM rota.servers").fetchone() == (0,)

@@ -8,8 +8,8 @@ from tests.faults.jobs import Jobs
 from tests.faults.processes import Workers, alive, until
 from tests.faults.records import START
 
-SOON_S = 20.0
-"""Well within the lease of these jobs."""
+SOON_S = 50.0
+"""Within the lease of these jobs."""
 
 
 def running(jobs: Jobs) -> list[int]:

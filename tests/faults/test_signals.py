@@ -16,10 +16,10 @@ from tests.faults.records import MOVE
 BELOW_A_PARENT = ("--processes", "1")
 
 
-def busy(jobs: Jobs, team: Workers, *options: str) -> tuple[WorkerProcess, UUID]:
+def busy(jobs: Jobs, team: Workers, *options: str, **environ: str) -> tuple[WorkerProcess, UUID]:
     """A worker that runs a job, which ends once it is let go."""
-    job = jobs.add("work", until="go")
-    worker = team.start(*options)
+    job = jobs.add("long_work", until="go")
+    worker = team.start(*options, **environ)
     jobs.until_step(job, MOVE)
     return worker, job
 
@@ -95,7 +95,7 @@ def test_a_signal_that_reaches_parent_and_children_lets_jobs_end(jobs: Jobs, tea
 
 
 def test_a_second_signal_to_the_parent_gives_back_at_once(jobs: Jobs, team: Workers) -> None:
-    worker, job = busy(jobs, team, *BELOW_A_PARENT)
+    worker, job = busy(jobs, team, *BELOW_A_PARENT, ROTA_STOP_GRACE_S="600")
     worker.signal(signal.SIGTERM)
     until(lambda: worker.said("worker stops"), what="it says that it stops")
     worker.signal(signal.SIGTERM)

@@ -102,7 +102,7 @@ def test_a_parent_that_kills_what_its_worker_left_behind_lets_the_warden_finish(
     warden = next(child.pid for child in psutil.Process(worker).children() if str(PROGRAM) in child.cmdline())
     jobs.until_step(other, START, count=2)
     assert jobs[other].tries == 1
-    assert parent.said("were given back")
+    until(lambda: parent.said("were given back"), what="the warden says so, after the job may have begun again")
     until(lambda: not psutil.pid_exists(warden), what="the warden is gone, and no zombie")
     jobs.let_go("go")
     assert jobs.wait(other, "done").tries == 1
@@ -163,7 +163,7 @@ def test_a_thread_that_holds_the_interpreter_at_a_stop_does_not_outlast_it(jobs:
 def test_a_warden_that_ends_has_a_successor_and_none_outlives_its_worker(jobs: Jobs, team: Workers) -> None:
     worker = ready(team.start())
     before = until(lambda: warden_of(worker), what="the worker has a warden")
-    other = jobs.add("work", until="go")
+    other = jobs.add("long_work", until="go")
     jobs.until_step(other, MOVE)
     psutil.Process(before).kill()
     after = until(lambda: warden_of(worker) not in (0, before) and warden_of(worker), what="it has another")

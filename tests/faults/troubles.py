@@ -32,7 +32,7 @@ HEARTBEAT_S = 0.5
 FENCED_S = 6.0
 """A lease with half a second at its end for last words, on a busy machine."""
 CALM_S = 20.0
-"""A lease with time at its end to give back what else ran in its process."""
+"""A lease that is long enough for the warden to see which thread computes."""
 CALM_ASLEEP_S = 14
 """The warden looks who computes in the eighteenth second of it."""
 LONG_S = 60.0
@@ -275,16 +275,16 @@ def plain_calm_hog(ctx: rota.Context) -> None:
     hold(ctx, asleep_s=CALM_ASLEEP_S)
 
 
-@app.job(limit=5, lease_s=CALM_S, heartbeat_s=CALM_S / 2.5, max_tries=5, retry=SOON)
+@app.job(limit=5, lease_s=2 * LONG_S, max_tries=5, retry=SOON)
 async def calm(ctx: rota.Context, job: Work) -> None:
-    """Waits under such a lease."""
+    """Waits under a lease that outlasts that of a hog, however long the warden takes to give it back."""
     recorder.note(START, ctx.job)
     began = time.monotonic()
     while not job.done(began):
         await asyncio.sleep(STEP_S)
 
 
-@app.job(limit=5, lease_s=CALM_S, heartbeat_s=CALM_S / 2.5, max_tries=5, retry=SOON)
+@app.job(limit=5, lease_s=2 * LONG_S, max_tries=5, retry=SOON)
 def plain_calm(ctx: rota.Context, job: Work) -> None:
     """The same in a thread."""
     recorder.note(START, ctx.job)
@@ -328,7 +328,7 @@ async def tiny(ctx: rota.Context) -> None:
 async def waits_for_a_thread(ctx: rota.Context) -> None:
     """A coroutine that waits for a thread of its event loop, of which there are few."""
     recorder.note(START, ctx.job)
-    await asyncio.to_thread(time.sleep, LONG_S)
+    await asyncio.to_thread(time.sleep, 10 * LONG_S)
 
 
 @dataclass(frozen=True)
