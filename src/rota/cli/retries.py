@@ -50,16 +50,7 @@ async def retry_many(
         for kind, count in skipped.items():
             terminal.out.print(terminal.plain(f"{kind}: {count:,} skipped: {RUNNER_REASON}"), soft_wrap=True)
     if total and not yes:
-        unasked = SettingsError(f"{total:,} failed jobs would run again: add --yes to retry them.")
-        if as_json:
-            raise unasked
-        try:
-            agreed = typer.confirm(f"Retry {total:,} jobs?")
-        except typer.Abort:
-            # Nobody is there to answer.
-            raise unasked from None
-        if not agreed:
-            raise typer.Exit(1)
+        _confirm(total, as_json=as_json)
     queued, held = await _retry_pages(store, kinds, since_s)
     if as_json:
         report = {"failed": counts, "queued": queued, "held": [_plain(one) for one in held]}
@@ -73,6 +64,19 @@ async def retry_many(
         for answer in held:
             terminal.out.print(terminal.plain(f"{answer.id} {_words(answer)}"), soft_wrap=True)
     if held:
+        raise typer.Exit(1)
+
+
+def _confirm(total: int, *, as_json: bool) -> None:
+    unasked = SettingsError(f"{total:,} failed jobs would run again: add --yes to retry them.")
+    if as_json:
+        raise unasked
+    try:
+        agreed = typer.confirm(f"Retry {total:,} jobs?")
+    except typer.Abort:
+        # Nobody is there to answer.
+        raise unasked from None
+    if not agreed:
         raise typer.Exit(1)
 
 
