@@ -1,7 +1,6 @@
 """A Django project with Rota in it, through its own front doors: manage.py, views, the admin."""
 
 import json
-import os
 import re
 import signal
 import subprocess
@@ -17,42 +16,12 @@ from psycopg.conninfo import conninfo_to_dict
 from rota.io import migrate
 from rota.io.postgres import Target, connect
 from tests.faults.processes import until
-from tests.postgres_servers import Server
+from tests.integration import django_project
+from tests.integration.django_project import SITE, environment, run
 
 pytest.importorskip("django")
-SITE = Path(__file__).parent / "django_site"
+shop, shop_template = django_project.shop, django_project.shop_template
 STEPS = Path(migrate.__file__).parents[1] / "contrib" / "django" / "migrations"
-
-
-def environment(dsn: str, **more: object) -> dict[str, str]:
-    parts = conninfo_to_dict(dsn)
-    words = {"NAME": "dbname", "USER": "user", "PASSWORD": "password", "HOST": "host", "PORT": "port"}
-    database = {word: parts.get(part) or "" for word, part in words.items()} | more
-    clean = {name: value for name, value in os.environ.items() if not name.startswith("ROTA_")}
-    return {**clean, "SHOP_DATABASE": json.dumps(database), "DJANGO_SETTINGS_MODULE": "shop.settings"}
-
-
-def run(dsn: str, *args: str, **variables: str) -> str:
-    env = environment(dsn) | variables
-    done = subprocess.run(
-        [sys.executable, *args], cwd=SITE, env=env, capture_output=True, text=True, timeout=60, check=False
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
-@pytest.fixture(scope="module")
-def shop_template(default_server: Server) -> Iterator[str]:
-    with default_server.database() as dsn:
-        run(dsn, "manage.py", "migrate", "-v", "0")
-        yield str(conninfo_to_dict(dsn)["dbname"])
-
-
-@pytest.fixture
-def shop(default_server: Server, shop_template: str) -> Iterator[str]:
-    """A fresh database as `manage.py migrate` leaves it."""
-    with default_server.database(template=shop_template) as dsn:
-        yield dsn
 
 
 @contextmanager

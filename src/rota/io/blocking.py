@@ -9,8 +9,10 @@ import atexit
 import contextlib
 import os
 import threading
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
+
+from rota.io import gevent_support
 
 IDLE_S: Final = 1.0
 """The loop ends between one and two of these after the last call: within the five seconds that DROP DATABASE waits for
@@ -21,17 +23,25 @@ EXIT_S: Final = 2.0
 T = TypeVar("T")
 
 
+class _LoopThread(threading.Thread):
+    """A new event loop in a thread; `serve` runs it there, and closes it."""
+
+    def __init__(self, serve: Callable[[asyncio.AbstractEventLoop], None]) -> None:
+        self.loop = asyncio.new_event_loop()
+        super().__init__(target=serve, args=(self.loop,), name="rota-sync", daemon=True)
+        self.start()
+
+
 class _Loop:
     """The loop and its thread, from the first call until nobody calls."""
 
     def __init__(self) -> None:
-        self.loop = asyncio.new_event_loop()
         self.calls = 0
         self.called = False
         self.open = True
         self._exits = asyncio.Event()
-        self._thread = threading.Thread(target=self._serve, name="rota-sync", daemon=True)
-        self._thread.start()
+        self._thread = (gevent_support.LoopThread if gevent_support.is_patched() else _LoopThread)(self._serve)
+        self.loop = self._thread.loop
 
     def exit(self) -> None:
         """Ends it now, unless somebody is in a call."""
@@ -39,11 +49,11 @@ class _Loop:
             self.loop.call_soon_threadsafe(self._exits.set)
         self._thread.join(EXIT_S)
 
-    def _serve(self) -> None:
+    def _serve(self, loop: asyncio.AbstractEventLoop) -> None:
         # Not asyncio.run: its end starts a thread, which a process that exits may not.
-        with contextlib.closing(self.loop):
-            self.loop.run_until_complete(self._until_idle())
-            self.loop.run_until_complete(self.loop.shutdown_asyncgens())
+        with contextlib.closing(loop):
+            loop.run_until_complete(self._until_idle())
+            loop.run_until_complete(loop.shutdown_asyncgens())
 
     async def _until_idle(self) -> None:
         while self.open:
@@ -59,13 +69,13 @@ class _Loop:
 class _Process:
     """What this process has; `lock` guards it and the loop's count of calls."""
 
-    lock = threading.Lock()
+    lock = gevent_support.native_lock()
     serving: _Loop | None = None
 
     @classmethod
     def forked(cls) -> None:
         """The thread is not here, and may have held the lock."""
-        cls.lock, cls.serving = threading.Lock(), None
+        cls.lock, cls.serving = gevent_support.native_lock(), None
 
     @classmethod
     def exits(cls) -> None:
@@ -88,10 +98,14 @@ def wait_for(work: Coroutine[Any, Any, T]) -> T:
         if serving is None or not serving.open:
             serving = _Process.serving = _Loop()
         serving.calls, serving.called = serving.calls + 1, True
-    future = asyncio.run_coroutine_threadsafe(work, serving.loop)
     try:
-        return future.result()
+        if gevent_support.is_patched():
+            return gevent_support.wait_for(work, serving.loop)
+        future = asyncio.run_coroutine_threadsafe(work, serving.loop)
+        try:
+            return future.result()
+        finally:
+            future.cancel()
     finally:
-        future.cancel()
         with _Process.lock:
             serving.calls -= 1
