@@ -14,8 +14,9 @@
     # a view, inside transaction.atomic(): the job exists if and when that commits, with no on_commit
     app.sync.enqueue(thumbnail, {"path": "a.mp4"}, conn=connection)
 
-Settings of the project: `ROTA_APP`; `ROTA_DATABASE`, the alias of the database that holds the jobs ("default"); and
-`ROTA_SCHEMA` ("rota"). All else is set as in every program: `rota.toml` and ROTA_* in the environment.
+Settings of the project: `ROTA_APP`; `ROTA_DATABASE`, the alias of the database that holds the jobs ("default");
+`ROTA_SCHEMA` ("rota"); and `ROTA_USE_TEST_DATABASE` (True). All else is set as in every program: `rota.toml` and ROTA_*
+in the environment.
 """
 
 from rota.contrib.django.program import make_app

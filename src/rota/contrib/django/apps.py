@@ -1,6 +1,12 @@
 """Rota as an app of a Django project."""
 
 from django.apps import AppConfig
+from django.db import router
+from django.db.backends.signals import connection_created
+from django.db.models.signals import post_migrate
+
+from rota.contrib.django import cleanup, isolation
+from rota.contrib.django.router import JobRouter
 
 
 class RotaConfig(AppConfig):
@@ -10,3 +16,13 @@ class RotaConfig(AppConfig):
     label = "rota"
     verbose_name = "Background work"
     default_auto_field = "django.db.models.BigAutoField"
+
+    def ready(self) -> None:
+        """Installs the router, and the hooks that keep tests away from the real database."""
+        if not any(isinstance(installed, JobRouter) for installed in router.routers):
+            router.routers.insert(0, JobRouter())
+        isolation.DATABASES.record_real_names()
+        isolation.install()
+        connection_created.connect(cleanup.prepare)
+        post_migrate.connect(cleanup.on_post_migrate, sender=self)
+        cleanup.prepare()

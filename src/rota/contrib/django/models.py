@@ -2,9 +2,9 @@
 
 from typing import Any, ClassVar
 
-from django.db import models
+from django.db import connections, models
 
-from rota.contrib.django import conf
+from rota.contrib.django import conf, fixtures
 from rota.queue.payload import readable
 
 
@@ -50,6 +50,9 @@ class Job(models.Model):
     lease_until = models.DateTimeField(null=True)
     last_error = models.TextField(null=True)
     dedupe_key = models.TextField(null=True)
+    dedupe_scope = models.TextField(null=True)
+    place = models.TextField(default="worker")
+    parent_id = models.UUIDField(null=True)
     payload = Stored()
     progress = Stored(null=True)
     result = Stored(null=True)
@@ -70,6 +73,18 @@ class Job(models.Model):
     def save(self, *_args: Any, **_options: Any) -> None:
         """Refuses. Raises: TypeError."""
         raise TypeError("A job is added with app.sync.enqueue(…), and changed by Rota alone.")
+
+    def _save_table(  # noqa: PLR0917 - as Django calls it
+        self,
+        raw: bool = False,
+        cls: Any = None,
+        force_insert: bool = False,
+        force_update: bool = False,
+        using: str | None = None,
+        update_fields: Any = None,
+    ) -> bool:
+        """`loaddata` bypasses `save` and ends up here. Returns: whether the job was there already."""
+        return not fixtures.restore(self, connections[using])
 
     def delete(self, *_args: Any, **_options: Any) -> Any:
         """Refuses. Raises: TypeError."""

@@ -5,7 +5,7 @@ from typing import Any
 from django.db import router
 from django.db.migrations.operations.base import Operation
 
-from rota.contrib.django import conf
+from rota.contrib.django import conf, tables
 from rota.io import migrate
 
 
@@ -31,17 +31,12 @@ class RotaStep(Operation):
         if connection.alias != conf.alias() or not router.allow_migrate(connection.alias, app_label):
             return
         conf.connection()
-        begin, done, step, record = migrate.step_sql(conf.schema(), self.number)
         if schema_editor.collect_sql:
+            begin, _done, step, record = migrate.step_sql(conf.schema(), self.number)
             for statement in (begin, step, record):
                 schema_editor.execute(statement, params=None)
             return
-        with connection.cursor() as cursor:
-            cursor.execute(begin)
-            cursor.execute(done)
-            if cursor.fetchone() is None:
-                cursor.execute(step)
-                cursor.execute(record)
+        tables.apply_migration(connection, self.number)
 
     def database_backwards(self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any) -> None:
         """Leaves the tables: they hold work. `DROP SCHEMA rota CASCADE` takes them away for good."""

@@ -1,26 +1,21 @@
 """The rota.App of a Django project: it works on the project's own database, and its handlers mind Django's
 connections."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import replace
-from functools import cached_property
-from typing import Any, Final
-from urllib.parse import quote, urlencode
+from typing import Any
 
 from asgiref.sync import SyncToAsync
 from django.db import connections
 
 from rota.app import App
-from rota.contrib.django import conf
+from rota.contrib.django import conf, isolation
+from rota.contrib.django.dsn import OPTIONS, dsn_of, project_dsn
 from rota.errors import SettingsError
 from rota.queue.handler import AROUND
 from rota.settings import Settings
 
-OPTIONS: Final = (
-    "service", "passfile", "target_session_attrs", "sslmode", "sslrootcert", "sslcert", "sslkey", "sslpassword",
-    "sslcrl", "sslnegotiation", "ssl_min_protocol_version", "ssl_max_protocol_version", "krbsrvname", "gsslib", "role",
-)  # fmt: skip
-"""Those of a database's OPTIONS that asyncpg reads too, and `role`: it takes any other for a setting of the server."""
+__all__ = ["OPTIONS", "dsn_of", "make_app"]
 
 
 def make_app(**options: Any) -> App:
@@ -31,36 +26,46 @@ def make_app(**options: Any) -> App:
     which is replaced when it is broken.
 
     Args:
-        options: as for `rota.App`; a `dsn` here, in ROTA_DSN or in rota.toml goes before Django's settings.
+        options: as for `rota.App`; a `dsn` here, in ROTA_DSN or in rota.toml goes before Django's settings, except
+            during tests. DATABASE_URL and the PG* variables do not.
 
     Raises: SettingsError if the database is no PostgreSQL.
     """
+    isolation.install()
     return _DjangoApp(**options)
 
 
 class _DjangoApp(App):
     """Reads Django's settings when it is first needed, because a module of handlers may be imported before them."""
 
-    @cached_property
-    def settings(self) -> Any:
-        found = App.settings.func(self)  # type: ignore[attr-defined]
+    @property
+    def settings(self) -> Settings:
+        # Cached under this name, which `override` resets.
+        found: Settings | None = self.__dict__.get("settings")
+        if found is None:
+            found = self.__dict__["settings"] = self._read_settings()
+        databases = isolation.DATABASES
+        if databases.is_redirected() and connections[conf.alias()].vendor == "postgresql":
+            return replace(found, dsn=databases.address())
+        return found
+
+    @settings.setter
+    def settings(self, settings: Settings) -> None:
+        self.__dict__["settings"] = settings
+
+    def _read_settings(self) -> Settings:
+        found: Settings = App.settings.func(self)  # type: ignore[attr-defined]
         if found.schema not in (Settings().schema, conf.schema()):
             raise SettingsError(
                 f"Rota's schema is set to {found.schema!r}, and Django's migrations and admin use {conf.schema()!r}. "
                 f"Set ROTA_SCHEMA = {found.schema!r} in the Django settings."
             )
-        return replace(found, dsn=found.dsn or _projects_dsn(), schema=conf.schema())
+        return replace(found, dsn=found.dsn or project_dsn(), schema=conf.schema())
 
     def _declared(self, function: Callable[..., Any]) -> None:
         super()._declared(function)
         # A method shows the attributes of its function, and takes none.
         setattr(getattr(function, "__func__", function), AROUND, _minding_connections)
-
-
-def _projects_dsn() -> str:
-    connection = conf.connection()
-    role = connection.settings_dict["OPTIONS"].get("assume_role")
-    return dsn_of(connection.get_connection_params() | {"role": role})
 
 
 def _minding_connections(function: Callable[..., Any], *, is_async: bool) -> Callable[..., Any]:
@@ -95,19 +100,3 @@ def _close_old_connections() -> None:
         # One that is in a transaction is that of a TestCase which runs the handler in line.
         if not connection.in_atomic_block:
             connection.close_if_unusable_or_obsolete()
-
-
-def dsn_of(params: Mapping[str, Any]) -> str:
-    """The address that libpq's words for these parameters make; what says nothing of where and how is left out."""
-    said = {name: str(value) for name, value in params.items() if value}
-    user, password, database = (quote(said.get(name, ""), safe="") for name in ("user", "password", "dbname"))
-    who = f"{user}:{password}@" if password else f"{user}@" if user else ""
-    query: dict[str, str] = {name: said[name] for name in OPTIONS if name in said}
-    place = said.get("host", "")
-    if not place or place.startswith("/") or "," in place:
-        place, query = "", {name: said[name] for name in ("host", "port") if name in said} | query
-    else:
-        place = (f"[{place}]" if ":" in place else place) + (f":{said['port']}" if "port" in said else "")
-    # A bare slash would be a database without a name, before the one that a service names.
-    path = f"/{database}" if database else ""
-    return f"postgresql://{who}{place}{path}" + (f"?{urlencode(query, quote_via=quote)}" if query else "")

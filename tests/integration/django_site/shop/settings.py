@@ -49,4 +49,6 @@ if "SHOP_APART" in os.environ:
         "jobs": DATABASES["default"],
     }
     ROTA_DATABASE = "jobs"
-    ROTA_SCHEMA = "work"
+INSTALLED_APPS += json.loads(os.environ.get("SHOP_MORE_APPS", "[]"))
+DATABASE_ROUTERS = json.loads(os.environ.get("SHOP_ROUTERS", "[]"))
+ROTA_SCHEMA = os.environ.get("SHOP_SCHEMA", "work" if "SHOP_APART" in os.environ else "rota")

@@ -8,6 +8,7 @@ from typing import Any, ClassVar
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from rota.contrib.django import conf
+from rota.contrib.django.isolation import DATABASES
 from rota.errors import RotaError
 
 
@@ -29,6 +30,7 @@ class Command(BaseCommand):
         """
         try:
             conf.program()
+            DATABASES.export()
         except RotaError as error:
             raise CommandError(str(error)) from error
         argv = [sys.executable, "-m", "rota.cli.main", "worker", "rota.contrib.django.worker:app"]

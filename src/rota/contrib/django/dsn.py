@@ -1,0 +1,39 @@
+"""Builds Rota's DSN from an entry of Django's DATABASES."""
+
+from collections.abc import Mapping
+from typing import Any, Final
+from urllib.parse import quote, urlencode
+
+from rota.contrib.django import conf
+
+OPTIONS: Final = (
+    "service", "passfile", "target_session_attrs", "sslmode", "sslrootcert", "sslcert", "sslkey", "sslpassword",
+    "sslcrl", "sslnegotiation", "ssl_min_protocol_version", "ssl_max_protocol_version", "krbsrvname", "gsslib", "role",
+)  # fmt: skip
+"""Those of a database's OPTIONS that asyncpg reads too, and `role`: it takes any other for a setting of the server."""
+
+
+def project_dsn(**overrides: str) -> str:
+    """Returns the DSN of the database that ROTA_DATABASE names, with these libpq parameters replaced.
+
+    Raises: SettingsError if that database is not PostgreSQL.
+    """
+    connection = conf.connection()
+    role = connection.settings_dict["OPTIONS"].get("assume_role")
+    return dsn_of(connection.get_connection_params() | {"role": role} | overrides)
+
+
+def dsn_of(params: Mapping[str, Any]) -> str:
+    """The address that libpq's words for these parameters make; what says nothing of where and how is left out."""
+    said = {name: str(value) for name, value in params.items() if value}
+    user, password, database = (quote(said.get(name, ""), safe="") for name in ("user", "password", "dbname"))
+    who = f"{user}:{password}@" if password else f"{user}@" if user else ""
+    query: dict[str, str] = {name: said[name] for name in OPTIONS if name in said}
+    place = said.get("host", "")
+    if not place or place.startswith("/") or "," in place:
+        place, query = "", {name: said[name] for name in ("host", "port") if name in said} | query
+    else:
+        place = (f"[{place}]" if ":" in place else place) + (f":{said['port']}" if "port" in said else "")
+    # A bare slash would be a database without a name, before the one that a service names.
+    path = f"/{database}" if database else ""
+    return f"postgresql://{who}{place}{path}" + (f"?{urlencode(query, quote_via=quote)}" if query else "")

@@ -1,0 +1,115 @@
+"""Sends Rota to Django's test database while tests run, whatever DSN is configured.
+
+Django switches to a test database by changing NAME in its settings, and sends no signal. So the names are recorded at
+start, and compared whenever an app uses its pool.
+"""
+
+import json
+import os
+import sys
+from typing import Final
+
+from django.conf import settings
+from django.db import connections
+
+from rota.contrib.django import conf
+from rota.contrib.django.dsn import project_dsn
+from rota.errors import SettingsError
+from rota.io import database_redirect
+
+VARIABLE: Final = "_ROTA_DJANGO_TEST_DATABASES"
+"""Passes the test databases to child processes, such as workers: JSON of {alias: [real name, test name]}."""
+
+
+class TestDatabases:
+    """The test databases of this process; a `database_redirect.Redirect`.
+
+    Attributes:
+        uses: grows whenever an app may have written to the test database on a connection of its own.
+    """
+
+    def __init__(self) -> None:
+        self.uses = 0
+        self._real_names: dict[str, str] = {}
+        self._inherited: dict[str, list[str]] | None = json.loads(os.environ.get(VARIABLE, "null"))
+
+    def record_real_names(self) -> None:
+        """Runs once, before Django creates test databases. In a child of a test it switches to those of the test."""
+        if self._real_names:
+            return
+        self._real_names = {alias: database["NAME"] for alias, database in connections.settings.items()}
+        for alias, (real_name, test_name) in (self._inherited or {}).items():
+            if self._real_names.get(alias) == real_name:
+                connections[alias].close()
+                connections.settings[alias]["NAME"] = test_name
+
+    def is_testing(self) -> bool:
+        """Whether Django's test runner, `testserver` or pytest-django runs in this process, or started it."""
+        modules = sys.modules
+        return (
+            self._inherited is not None
+            or "pytest_django.plugin" in modules
+            or "django.core.management.commands.testserver" in modules
+            # setup_test_environment() sets this. `mail.outbox` is public, but also appears outside of tests.
+            or hasattr(getattr(modules.get("django.test.utils"), "_TestState", None), "saved_data")
+        )
+
+    def is_redirected(self) -> bool:
+        """Whether tests are running, and the project has not opted out."""
+        return self.is_testing() and bool(getattr(settings, "ROTA_USE_TEST_DATABASE", True))
+
+    def exists(self) -> bool:
+        """Whether Django's connection to Rota's database goes to a test database."""
+        if self._inherited is not None:
+            self.record_real_names()
+        database = connections.settings[conf.alias()]
+        name: str | None = database["NAME"]
+        return name != self._real_names.get(conf.alias()) or bool(name and name == database["TEST"]["NAME"])
+
+    def address(self) -> str:
+        """Returns the DSN of the test database, also before Django has created it.
+
+        Raises: SettingsError if it is not PostgreSQL.
+        """
+        if self.exists():
+            return project_dsn()
+        return project_dsn(dbname=conf.connection().creation._get_test_db_name())
+
+    def export(self) -> None:
+        """Makes the child processes that start from now on use the current test databases."""
+        if not self.is_redirected():
+            os.environ.pop(VARIABLE, None)
+            os.environ.pop(database_redirect.VARIABLE, None)
+            return
+        if connections[conf.alias()].vendor == "postgresql":
+            os.environ[database_redirect.VARIABLE] = self.address()
+        names = {alias: [real, connections.settings[alias]["NAME"]] for alias, real in self._real_names.items()}
+        os.environ[VARIABLE] = json.dumps(names)
+
+    def dsn(self) -> str | None:
+        """See `database_redirect.Redirect`."""
+        self.export()
+        if not self.is_redirected():
+            return None
+        self.uses += 1
+        return self.address()
+
+    def before_use(self) -> bool:
+        """See `database_redirect.Redirect`."""
+        if not self.is_testing():
+            return False
+        if self.is_redirected() and not self.exists():
+            raise SettingsError(
+                f"Rota does not use the real database during tests, and Django has not created a test database for "
+                f"{conf.alias()!r}. Make this call inside a TestCase or TransactionTestCase whose `databases` include "
+                f"{conf.alias()!r} (with pytest-django: the django_db mark), or use rota.testing.in_memory(app)."
+            )
+        return True
+
+
+DATABASES: Final = TestDatabases()
+
+
+def install() -> None:
+    """Makes every rota.App of this process follow Django's test database."""
+    database_redirect.current = DATABASES

@@ -1,0 +1,24 @@
+"""`manage.py flush`, which Django also runs after each TransactionTestCase test."""
+
+from typing import Any
+
+from django.core.management.commands import flush
+from django.db import connections
+
+from rota.contrib.django import tables
+
+
+class Command(flush.Command):
+    """Empties Rota's tables too: a job that survived would refer to rows that are gone, or to new ones with the same
+    primary key."""
+
+    def handle(self, **options: Any) -> None:
+        """Adds Rota's statements to Django's, after its confirmation and in its transaction."""
+        connection = connections[options["database"]]
+        execute = connection.ops.execute_sql_flush
+        # Django sends no signal for a flush, and post_migrate cannot tell one from a migration.
+        connection.ops.execute_sql_flush = lambda statements: execute([*statements, *tables.flush_sql(connection)])
+        try:
+            super().handle(**options)
+        finally:
+            connection.ops.execute_sql_flush = execute

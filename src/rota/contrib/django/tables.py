@@ -1,0 +1,45 @@
+"""Creates and empties Rota's tables on a Django connection."""
+
+import functools
+import re
+from typing import Any
+
+from rota.contrib.django import conf
+from rota.io import migrate
+
+
+def holds_jobs(connection: Any) -> bool:
+    """Whether this connection is to the database that ROTA_DATABASE names, and that is PostgreSQL."""
+    return bool(connection.alias == conf.alias() and connection.vendor == "postgresql")
+
+
+def apply_migration(connection: Any, number: int) -> None:
+    """Applies one of Rota's migrations in the caller's transaction, unless the database has it already."""
+    begin, done, step, record = migrate.step_sql(conf.schema(), number)
+    with connection.cursor() as cursor:
+        cursor.execute(begin)
+        cursor.execute(done)
+        if cursor.fetchone() is None:
+            cursor.execute(step)
+            cursor.execute(record)
+
+
+def existing(connection: Any) -> list[str]:
+    """Returns the quoted names of Rota's tables in this database, without the table that records its migrations."""
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT tablename FROM pg_catalog.pg_tables WHERE schemaname = %s", [conf.schema()])
+        found = {name for (name,) in cursor.fetchall()}
+    return [f'"{conf.schema()}"."{name}"' for name in _names() if name in found]
+
+
+def flush_sql(connection: Any) -> list[str]:
+    """Returns the statements that empty Rota's tables; none for another database."""
+    # TRUNCATE would lock the tables one after the other, and could deadlock with a running worker.
+    return [f"DELETE FROM {table};" for table in existing(connection)] if holds_jobs(connection) else []  # noqa: S608
+
+
+@functools.cache
+def _names() -> list[str]:
+    # The schema may be shared with the project's own tables, so the names come from the migrations.
+    text = "\n".join(step.text for step in migrate.migrations("rota"))
+    return re.findall(r'CREATE (?:UNLOGGED )?TABLE (?:IF NOT EXISTS )?"rota"\.(\w+)', text)
