@@ -99,9 +99,12 @@ def test_the_worker_connects_as_django_does(host: str) -> None:
     said = {
         "host": host, "port": "6543", "user": "a@b", "password": "p/?@ +", "dbname": "shop", "sslmode": "verify-full",
         "sslrootcert": "/etc/our ca.pem", "sslcert": "me.pem", "sslkey": "me.key", "passfile": ".pass",
-        "target_session_attrs": "read-write",
+        "target_session_attrs": "read-write", "channel_binding": "require", "options": "-c a=b+c", "keepalives": "0",
     }  # fmt: skip
-    assert conninfo_to_dict(dsn_of({**said, "cursor_factory": object(), "client_encoding": "UTF8"})) == said
+    assert (
+        conninfo_to_dict(dsn_of({**said, "keepalives": 0, "cursor_factory": object(), "client_encoding": "UTF8"}))
+        == said
+    )
 
 
 async def test_a_service_names_the_database(dsn: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -5,12 +5,11 @@ from typing import Any, Final
 from urllib.parse import quote, urlencode
 
 from rota.contrib.django import conf
+from rota.dsn import VARIABLES
 
-OPTIONS: Final = (
-    "service", "passfile", "target_session_attrs", "sslmode", "sslrootcert", "sslcert", "sslkey", "sslpassword",
-    "sslcrl", "sslnegotiation", "ssl_min_protocol_version", "ssl_max_protocol_version", "krbsrvname", "gsslib", "role",
-)  # fmt: skip
-"""Those of a database's OPTIONS that asyncpg reads too, and `role`: it takes any other for a setting of the server."""
+_NOT_IN_QUERY: Final = ("host", "port", "user", "password", "dbname", "client_encoding")
+OPTIONS: Final = (*(name for name in VARIABLES if name not in _NOT_IN_QUERY), "role")
+"""The OPTIONS that carry over: libpq's parameters, and the role to assume. The others are for Django's driver."""
 
 
 def project_dsn(**overrides: str) -> str:
@@ -24,8 +23,8 @@ def project_dsn(**overrides: str) -> str:
 
 
 def dsn_of(params: Mapping[str, Any]) -> str:
-    """The address that libpq's words for these parameters make; what says nothing of where and how is left out."""
-    said = {name: str(value) for name, value in params.items() if value}
+    """Returns the URL for these libpq parameters; other keys are left out."""
+    said = {name: str(value) for name, value in params.items() if value not in (None, "")}
     user, password, database = (quote(said.get(name, ""), safe="") for name in ("user", "password", "dbname"))
     who = f"{user}:{password}@" if password else f"{user}@" if user else ""
     query: dict[str, str] = {name: said[name] for name in OPTIONS if name in said}
