@@ -13,11 +13,12 @@ from pathlib import Path
 import pytest
 
 from tests.faults.processes import until
-from tests.integration import django_project
+from tests.integration import django_project, test_connection_strings
 from tests.integration.django_project import SITE, environment, run
 
 pytest.importorskip("django")
 shop, shop_template = django_project.shop, django_project.shop_template
+tls = test_connection_strings.tls
 
 WAIT_S = 120
 
@@ -101,3 +102,21 @@ except KeyError as error:
     print(error, blocking.wait_for(resolve()), asyncio._get_running_loop())
 """
     assert run(dsn, "-c", script).strip() == "'inside' 127.0.0.1 None"
+
+
+def test_tls_works_when_gevent_patches_after_rota_was_imported(tls, dsn: str) -> None:
+    """That is the order under `gunicorn --preload`."""
+    script = f"""
+from rota.io import blocking, postgres
+from gevent import monkey; monkey.patch_all()
+
+async def uses_tls():
+    conn = await postgres.connect(postgres.Target({tls.url("sslmode=require")!r}))
+    try:
+        return await conn.fetchval({test_connection_strings.USES_TLS!r})
+    finally:
+        await conn.close()
+
+print(blocking.wait_for(uses_tls()))
+"""
+    assert run(dsn, "-c", script).strip() == "True"

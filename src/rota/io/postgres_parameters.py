@@ -96,13 +96,15 @@ def password_for(host: Host, parameters: Mapping[str, str]) -> str:
     return ""
 
 
-class _NamedContext(ssl.SSLContext):
-    """Sends and verifies the name in `host`, also when the connection goes to `hostaddr`."""
+def _named_context(host_name: str) -> ssl.SSLContext:
+    """Returns a context that sends and verifies the name in `host`, also when the connection goes to `hostaddr`."""
 
-    host_name: str
+    # Not defined at import: gevent may replace ssl.SSLContext later, and the original's setters then recurse forever.
+    class NamedContext(ssl.SSLContext):
+        def wrap_bio(self, incoming: Any, outgoing: Any, *_: Any, **__: Any) -> ssl.SSLObject:
+            return super().wrap_bio(incoming, outgoing, server_hostname=host_name)
 
-    def wrap_bio(self, incoming: Any, outgoing: Any, *_: Any, **__: Any) -> ssl.SSLObject:
-        return super().wrap_bio(incoming, outgoing, server_hostname=self.host_name)
+    return NamedContext(ssl.PROTOCOL_TLS_CLIENT)
 
 
 def tls_context(host: Host, parameters: Mapping[str, str]) -> ssl.SSLContext:
@@ -110,8 +112,7 @@ def tls_context(host: Host, parameters: Mapping[str, str]) -> ssl.SSLContext:
 
     Raises: SettingsError that names the parameter and the file.
     """
-    context = _NamedContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.host_name = host.name
+    context = _named_context(host.name)
     context.check_hostname = parameters["sslmode"] == "verify-full"
     context.minimum_version = ssl.TLSVersion[parameters.get("ssl_min_protocol_version", "TLSv1.2").replace(".", "_")]
     if "ssl_max_protocol_version" in parameters:
