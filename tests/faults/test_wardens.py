@@ -109,6 +109,18 @@ def test_a_parent_that_kills_what_its_worker_left_behind_lets_the_warden_finish(
     jobs.check_runs()
 
 
+def test_the_program_that_gives_back_jobs_is_started_before_the_worker_is_killed(jobs: Jobs, team: Workers) -> None:
+    """On a busy machine it takes longer to start than leases have left after the kill."""
+    worker = ready(team.start())
+    warden = psutil.Process(until(lambda: warden_of(worker), what="the worker has a warden"))
+    jobs.until_step(jobs.add("calm_hog", max_tries=1), START)
+    (program,) = until(warden.children, what="the warden starts its program")
+    assert not worker.said(SAID)
+    assert worker.wait() == -signal.SIGKILL
+    until(lambda: worker.said("were given back"), what="the program has done its work")
+    until(lambda: not alive(program.pid), what="it ends")
+
+
 def test_a_child_process_whose_interpreter_is_held_ends_with_its_lease_while_its_worker_stands_still(
     jobs: Jobs, team: Workers
 ) -> None:

@@ -38,6 +38,11 @@ GONE_S: Final = 5.0
 """How long a killed process may take to be gone; its memory may be large."""
 PROGRAM_S: Final = 15.0
 """How long giving back may take, with the start of its program."""
+PREPARE_SHARE: Final = 0.2
+PREPARE_MIN_S: Final = 1.0
+PREPARE_MAX_S: Final = 8.0
+"""How long before the worker has to end that program is started: a share of the time since the worker's last word. A
+healthy worker has renewed the lease or stopped its job by then. Below the minimum it is not started ahead."""
 SAMPLE_S: Final = 1.0
 """How long before the worker has to end the warden looks what each of its threads has taken of the CPU by then."""
 BUSY_TICKS: Final = 5
@@ -53,10 +58,10 @@ SLATE_BYTES: Final = UNNOTED_AT + UNNOTED.size
 """The slate: the id of the job whose step runs, the jobs apart, and how many of these had no room. Zeros: none."""
 PROGRAM: Final = """
 import json, sys
-told = json.load(sys.stdin)
-sys.path[:] = told.pop("path")
+sys.path[:] = sys.argv[1:]
 from rota.queue.io.orphans import main
-main(told)
+if told := sys.stdin.read():
+    main(json.loads(told))
 """
 EVENT: Final = "a handler held the interpreter until its lease was about to end; its process is killed"
 
@@ -113,6 +118,12 @@ class Watch:
         self.look_by, self._excused_until = look_by, 0.0
 
 
+def prepares_at(look_by: float, *, heard_at: float) -> float:
+    """When to start the program that gives back jobs, if no further word comes; inf: only after a kill."""
+    lead_s = min(PREPARE_MAX_S, PREPARE_SHARE * (look_by - heard_at))
+    return look_by - lead_s if lead_s >= PREPARE_MIN_S else inf
+
+
 def main(pipe: int, slate: int, worker: int, log_format: str) -> None:
     """Watches until the worker ends, or has to."""
     said_at_start = sys.stdin.read()
@@ -120,8 +131,16 @@ def main(pipe: int, slate: int, worker: int, log_format: str) -> None:
         return  # the worker was killed before it could say anything
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
-    watch, sample = Watch(), dict[int, int]()
+    with contextlib.closing(GiveBack(json.loads(said_at_start))) as give_back:
+        keep_watch(pipe, slate, worker, log_format, give_back)
+
+
+def keep_watch(pipe: int, slate: int, worker: int, log_format: str, give_back: "GiveBack") -> None:
+    """The loop of `main`."""
+    watch, sample, prepare_at = Watch(), dict[int, int](), inf
     while os.getppid() == worker:
+        if prepare_at <= time.clock_gettime(CLOCK) < watch.look_by:
+            give_back.prepare()
         asked_at = time.clock_gettime(CLOCK)
         wait_s = watch.wait_s(now=asked_at)
         told, _, _ = select.select([pipe], [], [], wait_s)
@@ -131,6 +150,8 @@ def main(pipe: int, slate: int, worker: int, log_format: str) -> None:
             if not said:
                 return
             watch.heard(FORM.unpack(said[-FORM.size :])[0])
+            prepare_at = prepares_at(watch.look_by, heard_at=now)
+            give_back.close()
             sample = ticks_of(worker) if watch.must_sample(now=now) else {}
         elif watch.must_sample(now=now):
             sample = ticks_of(worker)
@@ -144,7 +165,7 @@ def main(pipe: int, slate: int, worker: int, log_format: str) -> None:
                 noted = Noted.of(memory[:])
             suspects = noted.suspects(busy, main=worker)
             if suspects and is_gone(worker):
-                give_back({**json.loads(said_at_start), "suspects": sorted(suspects), "apart": noted.children})
+                give_back.run(suspects=suspects, apart=noted.children)
             return
 
 
@@ -219,13 +240,41 @@ def is_gone(worker: int) -> bool:
     return True
 
 
-def give_back(told: dict[str, Any]) -> None:
-    """Has the jobs given back that are neither suspects nor apart. If that cannot be done, their leases run out."""
-    with contextlib.suppress(OSError, subprocess.TimeoutExpired):
-        subprocess.run(  # noqa: S603 - this very Python
-            [sys.executable, "-I", "-c", PROGRAM],
-            input=json.dumps(told).encode(), stdout=subprocess.DEVNULL, timeout=PROGRAM_S, check=False,
-        )  # fmt: skip
+class GiveBack:
+    """The program that gives back jobs. It can be started ahead: on a busy machine its imports take longer than the
+    leases have left once the worker is killed.
+
+    Args:
+        told: what the worker said at the start.
+    """
+
+    def __init__(self, told: dict[str, Any]) -> None:
+        self._told = told
+        self._process: subprocess.Popen[bytes] | None = None
+
+    def prepare(self) -> None:
+        """Starts it, unless it is started; it waits for `run`."""
+        if self._process is None:
+            with contextlib.suppress(OSError):
+                self._process = subprocess.Popen(  # noqa: S603 - this very Python
+                    [sys.executable, "-I", "-c", PROGRAM, *self._told["path"]],
+                    stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
+                )  # fmt: skip
+
+    def run(self, *, suspects: set[str], apart: list[str]) -> None:
+        """Gives back the jobs that are neither suspects nor apart. If that cannot be done, their leases run out."""
+        self.prepare()
+        if self._process is not None:
+            told = {**self._told, "suspects": sorted(suspects), "apart": apart}
+            with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+                self._process.communicate(json.dumps(told).encode(), timeout=PROGRAM_S)
+
+    def close(self) -> None:
+        """Ends it, if it is started."""
+        process, self._process = self._process, None
+        if process is not None:
+            with process:
+                process.kill()
 
 
 def process_of(pid: int) -> Process:
