@@ -31,4 +31,5 @@ def test_a_killed_runner_and_a_sleeping_one_cost_a_try_each_and_all_films_are_cu
         ("CloudPool", "done", 1, "films/1.mp4"), ("OrgRunner", "done", 1, "films/2.mp4"),
         ("CloudPool", "done", 2, "films/3.mp4"), ("OrgRunner", "done", 2, "films/4.mp4"),
     ]  # fmt: skip
+    assert "SessionLost" in (tmp_path / "rota-demo/runners/worker.log").read_text()
     nothing_runs(tmp_path)

@@ -6,12 +6,13 @@ put to sleep for longer than its lease. Both jobs are taken again elsewhere, and
 
 import asyncio
 import contextlib
+import logging
 import os
 import secrets
 import shutil
 import signal
 import sys
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -111,7 +112,7 @@ async def run(*, folder: Path, console: Console, ffmpeg: str | None, kill: bool)
         shutil.rmtree(folder / left, ignore_errors=True)
     folder.mkdir(parents=True, exist_ok=True)
     (film,) = await make_samples(folder.parent / "samples", count=1, tools=tools)
-    with EmbeddedPostgres(folder / "postgres") as server:
+    with EmbeddedPostgres(folder / "postgres") as server, _log_to(folder / "worker.log"):
         url = f"http://127.0.0.1:{free_port()}"
         settings = Settings(
             dsn=server.dsn, gateway_url=url, gateway_token=secrets.token_hex(16), gateway_wait_s=TIMEOUT_S,
@@ -123,6 +124,18 @@ async def run(*, folder: Path, console: Console, ffmpeg: str | None, kill: bool)
         await migrate.up(App(settings=settings).target)
         async with make_app(settings) as app:
             return await _Show(place, app, store, console).run(kill=kill)
+
+
+@contextlib.contextmanager
+def _log_to(path: Path) -> Iterator[None]:
+    """Writes this process's log beside those of the other programs: the demo makes tries fail on purpose."""
+    logger, handler = logging.getLogger("rota"), logging.FileHandler(path, encoding="utf-8")
+    logger.addHandler(handler)
+    try:
+        yield
+    finally:
+        logger.removeHandler(handler)
+        handler.close()
 
 
 class _Show:
