@@ -28,6 +28,8 @@ LONG: Final = (
     "integration/test_cli_programs.py",
     "integration/test_runners_whole.py",
     "integration/test_cli_exec.py",
+    "integration/test_django_test_database.py",
+    "integration/test_django.py",
 )
 """Those that take longest, by CPU and by waiting, the longest first. One that is missing costs time, nothing else."""
 FOLDERS: Final = (

@@ -16,7 +16,7 @@ PATTERNS: Final = (
     # One end-to-end path through each thing that every user touches.
     "integration/test_app.py",
     "integration/test_cli.py",
-    "integration/test_django*.py",
+    "integration/test_django.py",
     "integration/test_migrate*.py",
     "integration/test_smoke.py",
     "integration/test_testing.py",

@@ -140,4 +140,4 @@ def test_refused_lines_stay_refused_on_real_folders(samples: Samples, session: P
 @pytest.mark.parametrize(("part", "oldest", "newest"), [("ffmpeg5", 5, 5), ("ffmpeg8", 8, 99)])
 def test_an_old_and_a_new_ffmpeg_are_here(part: str, oldest: int, newest: int) -> None:
     if not [found for found in TOOLS if oldest <= found.major <= newest]:
-        unavailable(part, f"no ffmpeg of version {oldest} or later is here, only {[found.name for found in TOOLS]}")
+        unavailable(part, f"no ffmpeg of version {oldest} to {newest} is here, only {[found.name for found in TOOLS]}")
