@@ -6,7 +6,6 @@ put to sleep for longer than its lease. Both jobs are taken again elsewhere, and
 
 import asyncio
 import contextlib
-import logging
 import os
 import secrets
 import shutil
@@ -27,7 +26,7 @@ from rota.demo.samples import make_samples
 from rota.durations import measured
 from rota.errors import MediaError
 from rota.ids import JobId
-from rota.io import migrate
+from rota.io import log, migrate
 from rota.io.clock import lease_clock
 from rota.io.embedded import EmbeddedPostgres
 from rota.io.ffmpeg import Tools, find_tools
@@ -129,13 +128,10 @@ async def run(*, folder: Path, console: Console, ffmpeg: str | None, kill: bool)
 @contextlib.contextmanager
 def _log_to(path: Path) -> Iterator[None]:
     """Writes this process's log beside those of the other programs: the demo makes tries fail on purpose."""
-    logger, handler = logging.getLogger("rota"), logging.FileHandler(path, encoding="utf-8")
-    logger.addHandler(handler)
-    try:
+    with path.open("a", encoding="utf-8") as file:
+        with contextlib.redirect_stderr(file):  # the log keeps the stream that is standard error at its set-up
+            log.setup_as("text", "info")
         yield
-    finally:
-        logger.removeHandler(handler)
-        handler.close()
 
 
 class _Show:
