@@ -115,7 +115,7 @@ def test_a_program_has_all_statements_once_it_has_one(monkeypatch: pytest.Monkey
         (asyncpg.ReadOnlySQLTransactionError("no"), DatabaseAway, "is read-only now (a failover?)."),
         (asyncpg.AdminShutdownError("terminating"), DatabaseAway, "does not answer: terminating."),
         (asyncpg.CannotConnectNowError("starting up"), DatabaseAway, "does not answer: starting up."),
-        (asyncpg.TooManyConnectionsError("full"), DatabaseAway, "does not answer: full."),
+        (asyncpg.TooManyConnectionsError("full"), DatabaseAway, "has no free connection: full."),
         (asyncpg.QueryCanceledError("timeout"), DatabaseAway, "does not answer: timeout."),
         (asyncpg.LockNotAvailableError("locked"), DatabaseAway, "does not answer: locked."),
         (asyncpg.DeadlockDetectedError("deadlock"), DatabaseAway, "does not answer: deadlock."),

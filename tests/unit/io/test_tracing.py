@@ -29,7 +29,7 @@ def spans(monkeypatch: pytest.MonkeyPatch) -> InMemorySpanExporter:
 def begun(*, traceparent: str | None = PARENT, tries: int = 1) -> tracing.RunSpan:
     tracer = tracing.tracer()
     assert tracer is not None
-    return tracer.begin("film", traceparent=traceparent, tries=tries, facts={"rota.epoch": 4})
+    return tracer.begin("film", trace=traceparent, tries=tries, facts={"rota.epoch": 4})
 
 
 def ended(spans: InMemorySpanExporter) -> Any:
@@ -75,7 +75,7 @@ def test_without_a_usable_parent_a_try_begins_a_trace(spans: InMemorySpanExporte
 def test_what_runs_with_the_variables_stands_in_the_span(spans: InMemorySpanExporter) -> None:
     span, variables = begun(), copy_context()
     span.around(variables)
-    assert variables.run(tracing.current) == span.traceparent
+    assert variables.run(tracing.current) == span.trace
     assert tracing.current() is None, "and nothing else does"
     elsewhere = copy_context()
     tracing.stand_in(PARENT, elsewhere)

@@ -158,7 +158,8 @@ def test_no_refusal_and_no_repr_shows_a_secret() -> None:
     auth = PoolAuth(credential="very-secret", worker_name="w")
     assert "very-secret" not in repr(hello(auth))
     assert signed().sig not in repr(hello(signed()))
-    assert handshake.credential_digest("very-secret") != handshake.credential_digest("very-secret ")
+    assert handshake.credential_digest("very-secret") != handshake.credential_digest("very-secreT")
+    assert handshake.credential_digest("very-secret") == handshake.credential_digest("very-secret\n")
     assert len(handshake.credential_digest("very-secret")) == 32
 
 

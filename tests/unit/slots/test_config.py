@@ -69,7 +69,7 @@ def test_a_limit_is_switched_off_by_false() -> None:
         ('[server]\nlisten = "here"\n' + LEAST, r"server\.listen: give an address and a port"),
         ('[server]\ntls_cert = "x"\n' + LEAST, "tls_cert and tls_key belong together"),
         ("[server]\ndrain_s = -1\n" + LEAST, r"server\.drain_s: give seconds from 0"),
-        ("[server]\nfast_reserve = 2\n" + LEAST, r"server\.fast_reserve: give true or false"),
+        ("[server]\nfast_reserve = 2\n" + LEAST, r"server\.fast_reserve: use true or false"),
         ("[server.weights]\na = 0\n" + LEAST, r"server\.weights\.a: give a whole number"),
         ('[server]\ntoken = "p\u00e4ss"\n' + LEAST, r"server\.token: give letters, digits and signs of ASCII"),
         ('[server]\nlisten = "127.0.0.1:\u00b2"\n' + LEAST, r"server\.listen: give an address and a port"),
