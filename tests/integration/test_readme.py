@@ -37,13 +37,13 @@ WALKED: Final = frozenset({"README.md", "docs/guide/first-job.md"})
 ELSEWHERE: Final = frozenset(
     f"docs/guide/{name}.md"
     for name in (
-        "argv-gate", "django", "exec-calls", "exec-servers", "load-balancers", "object-stores", "runner-machines",
-        "runners", "sizing-slots",
+        "argv-gate", "command-line", "django", "exec-calls", "exec-servers", "load-balancers", "object-stores",
+        "runner-machines", "runners", "sizing-slots",
     )
 )  # fmt: skip
 """Guides that are tested elsewhere: one needs a project around it (`test_django.py`), some exec servers
-(`test_exec_jobs.py`, `test_exec_guide.py`, `test_balancers.py`), one shows a command
-(`tests/runners/test_check_argv.py`), two need a gateway (`test_runner_command.py`,
+(`test_exec_jobs.py`, `test_exec_guide.py`, `test_balancers.py`), two show commands
+(`tests/runners/test_check_argv.py`, `test_cli_input.py`), two need a gateway (`test_runner_command.py`,
 `test_runners_whole.py`)."""
 
 COMMAND_S_MAX: Final = 60.0
