@@ -36,10 +36,8 @@ FIVE = ["probe", "contact_sheet", "loudness", "transcode", "waveform"]
 
 @pytest.fixture(scope="module")
 def tools() -> Tools:
-    """Those of the media extra, as on a fresh machine; the demo's own tests take the system's, where there are any."""
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("PATH", "")
-        return find_tools(os.environ.get("ROTA_FFMPEG"))
+    """The installed ffmpeg, or that of the media extra where there is none."""
+    return find_tools(os.environ.get("ROTA_FFMPEG"))
 
 
 @pytest.fixture(scope="module")
