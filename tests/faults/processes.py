@@ -61,7 +61,8 @@ class WorkerProcess:
         """Makes it stand still (SIGSTOP), and returns when all of its threads do."""
         self.signal(signal.SIGSTOP)
         self.stopped = True
-        os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        if self.popen.returncode is None:  # sending a signal reaps a process that has just exited
+            os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def go_on(self) -> None:
         """Ends what `stop` began (SIGCONT)."""
