@@ -743,20 +743,22 @@ async def test_progress_is_what_was_said_whatever_becomes_of_its_facts(bench: Be
 
 
 async def test_a_lease_without_progress_ends_the_try(bench: Bench) -> None:
+    stopped_at = []
+
     # Told to stop well before the end: a heart that finds this process late there would end it, with all its tests.
     @bench.app.job(lease_s=4.0, heartbeat_s=2.0, max_tries=1)
     async def idle(ctx: rota.Context) -> None:
         try:
             await asyncio.sleep(NEVER_S)
         finally:
-            bench.ran.append(str((await bench.row(ctx.id)).lease_until > (await bench.row(ctx.id)).now))
+            stopped_at.append(time.time())  # no await: a stalled handler is cancelled repeatedly
 
     job = await bench.app.enqueue(idle)
     async with working(bench.app):
         row = await bench.ends(job.id)
     assert (row.state, row.tries) == (State.FAILED, 1)
     assert row.last_error == "The job made no progress for the lease time (4 s); its worker stopped it"
-    assert bench.ran == ["True"], "the handler was stopped while it still had its lease"
+    assert stopped_at[0] < row.started_at.timestamp() + 4.0, "the handler was stopped while it still had its lease"
 
 
 # The life of a worker
