@@ -97,11 +97,11 @@ async def test_a_heartbeat_that_could_not_be_written(shop: Shop) -> None:
 
 
 async def test_a_lease_that_ran_out_on_the_last_try(shop: Shop) -> None:
-    job_id = await shop.conn.fetchval("SELECT id FROM rota.enqueue('elsewhere')")
+    job_id = await shop.conn.fetchval("SELECT id FROM rota.enqueue('idle', delay_s => 3600)")
     await shop.conn.execute(
         "UPDATE rota.open_jobs SET state = 'leased', leased_by = 'gone:1:a', lease_epoch = 3, tries = 3, "
         "max_tries = 3, lease_until = now() - interval '1 s', started_at = now() - interval '9 s' WHERE id = $1",
         job_id,
     )
     fields = await shop.warned("job failed: its lease ran out on its last try")
-    assert fields == {"job_id": str(job_id), "kind": "elsewhere", "epoch": "3", "holder": "gone:1:a"}
+    assert fields == {"job_id": str(job_id), "kind": "idle", "epoch": "3", "holder": "gone:1:a"}
