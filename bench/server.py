@@ -15,7 +15,7 @@ from urllib.parse import urlsplit, urlunsplit
 
 import asyncpg
 
-from rota.io.embedded import EmbeddedPostgres
+from rota.io.postgres.embedded.server import EmbeddedPostgres
 
 SETTINGS: Final[Mapping[str, str]] = MappingProxyType(
     {

@@ -17,8 +17,8 @@ import hypothesis
 import psutil
 import pytest
 
-from rota.io.migrate import up
-from rota.io.postgres import Target
+from rota.io.postgres.database import Target
+from rota.io.postgres.migrate import up
 from tests.order import rank
 from tests.postgres_servers import (
     ALL_SERVERS,

@@ -25,8 +25,8 @@ import psutil
 import psycopg
 import pytest
 
-from rota.io.embedded import EmbeddedPostgres, find_binaries
-from rota.io.embedded_binaries import all_binaries, major_of
+from rota.io.postgres.embedded.binaries import all_binaries, major_of
+from rota.io.postgres.embedded.server import EmbeddedPostgres, find_binaries
 
 Psql = Callable[[str, str], str]
 Prepare = Callable[[str], None]

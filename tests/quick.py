@@ -14,12 +14,12 @@ PATTERNS: Final = (
     "compat/*",
     "tidy/*",
     # One end-to-end path through each thing that every user touches.
-    "integration/test_app.py",
-    "integration/test_cli.py",
-    "integration/test_django.py",
-    "integration/test_migrate*.py",
-    "integration/test_smoke.py",
-    "integration/test_testing.py",
+    "integration/queue/test_app.py",
+    "integration/cli/test_cli.py",
+    "integration/contrib/test_django.py",
+    "integration/io/test_migrate*.py",
+    "integration/project/test_smoke.py",
+    "integration/contrib/test_testing.py",
 )
 
 

@@ -11,8 +11,8 @@ from typing import Final
 from bench.machine import Bystanders
 from bench.report import NotMeasured, Sample
 from rota.errors import MediaError
-from rota.io.ffmpeg import find_tools
 from rota.runners.argv import Listing, compile_argv
+from rota.runners.media.io.tools import find_tools
 
 FILES: Final = Listing(["in.mp4", "b.mp4", "logo.png", "voice.wav", "fonts/Inter.ttf"])
 LINES: Final = (

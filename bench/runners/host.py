@@ -21,11 +21,11 @@ from starlette.routing import WebSocketRoute
 from starlette.websockets import WebSocket
 
 from bench.runners.crowd import Crowd, Facts, Told
-from rota.io.open_files import raise_limit
-from rota.io.postgres import Target
-from rota.io.serving import Place, Serving
+from rota.io.net.server import Place, Serving
+from rota.io.postgres.database import Target
+from rota.io.process.open_files import raise_limit
 from rota.runners.frames import SUBPROTOCOL
-from rota.runners.io.replica import Replica
+from rota.runners.gateway.io.main import Replica
 from rota.settings import Settings
 
 LAG_EVERY_S: Final = 0.01

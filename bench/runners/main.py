@@ -13,7 +13,7 @@ from bench.report import Bar, Line, Sample
 from bench.rounds import OTHERS_MAX, Measurement, Rounds
 from bench.runners import gate, peers, storm, works
 from bench.server import Server, private_server
-from rota.io.open_files import limit, raise_limit
+from rota.io.process.open_files import limit, raise_limit
 
 WORKS: Final = ("op", "assign", "gate", "crowd")
 DESCRIPTORS_EACH: Final = 2

@@ -21,10 +21,10 @@ from bench.machine import Bystanders
 from bench.report import Sample
 from bench.runners.children import Child, child, until
 from bench.runners.host import TOKEN
-from rota.io.migrate import up
-from rota.io.postgres import Database, Target
-from rota.runners.io.devices import Devices
-from rota.runners.io.gateway_client import GatewayClient
+from rota.io.postgres.database import Database, Target
+from rota.io.postgres.migrate import up
+from rota.runners.client.io.http import GatewayClient
+from rota.runners.gateway.io.devices import Devices
 from rota.runners.messages import HEARTBEAT_S
 
 CROWDS: Final = 2

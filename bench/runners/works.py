@@ -21,11 +21,11 @@ from starlette.websockets import WebSocket
 from websockets.asyncio.client import ClientConnection, connect
 
 from bench.report import Sample, quantile
-from rota.io.migrate import up
-from rota.io.postgres import Target
-from rota.io.serving import Place, Serving
-from rota.runners.io.gateway_client import GatewayClient
-from rota.runners.io.replica import Replica
+from rota.io.net.server import Place, Serving
+from rota.io.postgres.database import Target
+from rota.io.postgres.migrate import up
+from rota.runners.client.io.http import GatewayClient
+from rota.runners.gateway.io.main import Replica
 from rota.settings import Settings
 
 TOKEN = "a token of the bench"

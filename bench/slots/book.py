@@ -12,7 +12,7 @@ from typing import Final
 
 from bench.machine import Bystanders
 from bench.report import Sample
-from rota.slots.wantbook import Parked, WantBook
+from rota.slots.server.wantbook import Parked, WantBook
 
 SIZES: Final = {"small": (1000, 10), "large": (100_000, 1000)}
 """Wants and connections."""

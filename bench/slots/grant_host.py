@@ -11,11 +11,11 @@ import uvloop
 from starlette.routing import WebSocketRoute
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from rota.slots.broker import Broker
-from rota.slots.io.server import ExecServer, Listen
-from rota.slots.load import Load
 from rota.slots.messages import Receipt, Work
-from rota.slots.rules import Rules
+from rota.slots.runtimes import Load
+from rota.slots.server.broker import Broker
+from rota.slots.server.io.server import ExecServer, Listen
+from rota.slots.server.policy import Rules
 
 RECEIPT = Receipt(ended_by="exit", exit=0, duration_s=0.001)
 

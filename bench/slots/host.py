@@ -7,9 +7,9 @@ from typing import Final
 
 import uvloop
 
-from rota.slots.config import read_exec_config
-from rota.slots.io.commands import Commands
 from rota.slots.messages import Done, Job, Receipt, encode, from_client
+from rota.slots.server.config import read_exec_config
+from rota.slots.server.io.commands import Commands
 
 CONFIG: Final = '[services.cat]\ncommand = ["/bin/cat"]\n'
 

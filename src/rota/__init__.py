@@ -1,7 +1,6 @@
 """Rota: background work for services that already run PostgreSQL. The public names; everything else may change."""
 
 from rota.app import App
-from rota.commands import Completed
 from rota.errors import (
     BatchNotFound,
     DatabaseAway,
@@ -41,9 +40,8 @@ from rota.errors import (
     VerificationFailed,
 )
 from rota.ids import BatchId, JobId
-from rota.io.log_records import JobLogFilter
-from rota.queue.io.context import Context
-from rota.queue.io.worker import Worker
+from rota.interfaces.commands import Completed
+from rota.io.logs.records import JobLogFilter
 from rota.queue.job import (
     BatchCounts,
     BatchStatus,
@@ -60,14 +58,16 @@ from rota.queue.job import (
     throttle_key,
 )
 from rota.queue.limits import Rate
+from rota.queue.monitor.overview import Viewer
 from rota.queue.outcomes import Again, Cancelled, Fail, GiveBack, Retry, Snooze, Yield
 from rota.queue.pause import Pause
 from rota.queue.periodic import PassRun
 from rota.queue.retry import Exponential, Fixed
-from rota.queue.watching import Viewer
-from rota.runners.expectation import Media
+from rota.runners.media.expectation import Media
 from rota.settings import Settings
 from rota.version import __version__
+from rota.worker.io.execution.context import Context
+from rota.worker.io.worker import Worker
 
 __all__ = [
     "Again",

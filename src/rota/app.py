@@ -20,32 +20,32 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
 from uuid import uuid4
 
 from rota import settings as settings_module
-from rota.commands import Args, Call, Completed, ExecServers, Options, Place, Run, Stdin
 from rota.declarations import Declarations, KindOrHandler
 from rota.errors import EnqueueError, SettingsError
 from rota.ids import BatchId, JobId
-from rota.io import database_redirect
-from rota.io.commands import run_whole
-from rota.io.embedded import EmbeddedPostgres
-from rota.io.per_loop import PerLoop
-from rota.io.person import here
-from rota.io.postgres import Database, Target
-from rota.queue.io.batches import Batch
-from rota.queue.io.desk import DatabaseDesk, Desk
-from rota.queue.io.metering import Metering
+from rota.interfaces.commands import Args, Call, Completed, ExecServers, Options, Place, Run, Stdin
+from rota.interfaces.sessions import Session, SessionAsk, SessionOptions, Sessions, org_of
+from rota.interfaces.sessions import Target as RunnerTarget
+from rota.io.actor import here
+from rota.io.loop_local import PerLoop
+from rota.io.postgres import redirect
+from rota.io.postgres.database import Database, Target
+from rota.io.postgres.embedded.server import EmbeddedPostgres
+from rota.io.run_command import run_whole
+from rota.metrics import ExecTally
+from rota.queue.client.io.backend import DatabaseDesk, Desk
+from rota.queue.client.io.batches import Batch
 from rota.queue.io.store import Store
-from rota.queue.io.watch import Watch
-from rota.queue.io.worker import Worker, WorkerOptions
 from rota.queue.job import BatchStatus, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
+from rota.queue.monitor.io.queries import Watch
+from rota.queue.monitor.io.recorder import Metering
+from rota.queue.monitor.overview import Viewer
 from rota.queue.new_job import batch_id_of, check_priority, check_times, checked, job_id_of
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.pause import check as check_pause
-from rota.queue.payload import check_text
-from rota.queue.watching import Viewer
-from rota.sessions import Session, SessionAsk, SessionOptions, Sessions, org_of
-from rota.sessions import Target as RunnerTarget
+from rota.queue.payloads.codec import check_text
 from rota.settings import Settings, path_of
-from rota.tallies import ExecTally
+from rota.worker.io.worker import Worker, WorkerOptions
 
 EMBEDDED = "embedded:"
 Then = NewJob | tuple[KindOrHandler, Any]
@@ -87,7 +87,7 @@ class App(Declarations):
 
         Raises: SettingsError, EmbeddedError.
         """
-        dsn = database_redirect.dsn() or self.settings.require_dsn()
+        dsn = redirect.dsn() or self.settings.require_dsn()
         if dsn.startswith(EMBEDDED):
             if self._embedded is None:
                 self._embedded = EmbeddedPostgres(path_of(dsn.removeprefix(EMBEDDED)))
@@ -101,7 +101,7 @@ class App(Declarations):
         """
         if self._desk is not self._own_desk:
             raise SettingsError("The queue of this app is not in a database now: it was replaced with app.use_queue.")
-        if database_redirect.before_use() and self._database.get().target != self.target:
+        if redirect.before_use() and self._database.get().target != self.target:
             # The pool was opened before the test database took over.
             await self._database.stop()
         database = self._database.get()
@@ -340,7 +340,7 @@ class App(Declarations):
         return self._own_exec_servers.get() if self._exec_servers is None else self._exec_servers
 
     def _new_exec_servers(self) -> ExecServers:
-        from rota.slots.io.from_settings import client_of  # noqa: PLC0415 - its HTTP and websockets cost a start
+        from rota.slots.client.io.from_settings import client_of  # noqa: PLC0415 - its HTTP and websockets cost a start
 
         return client_of(self.settings)
 
@@ -376,7 +376,7 @@ class App(Declarations):
         return self._own_sessions.get() if self._sessions is None else self._sessions
 
     def _new_sessions(self) -> Sessions:
-        from rota.runners.io.engine_settings import engine_of  # noqa: PLC0415 - as those of the exec servers
+        from rota.runners.client.io.from_settings import engine_of  # noqa: PLC0415 - as those of the exec servers
 
         return engine_of(self.settings)
 

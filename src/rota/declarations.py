@@ -20,21 +20,21 @@ from rota import settings as settings_module
 from rota.errors import EnqueueError, SettingsError
 from rota.ids import JobId
 from rota.io import tracing
-from rota.io.cpus import cpu_count
-from rota.queue.checks import PRIORITY_MAX, is_number
-from rota.queue.handler import PAYLOAD_TYPE, Handler, make_handler, payload_type_of
+from rota.io.host import cpu_count
 from rota.queue.job import Dedupe, NewJob
 from rota.queue.kind import EXEC_LIMIT, Isolation, Kind
 from rota.queue.limits import Limits, Rate
 from rota.queue.new_job import KIND_NAME, PAYLOAD_TYPES, describe
-from rota.queue.payload import check_text, decoder
+from rota.queue.payloads.codec import check_text, decoder
+from rota.queue.payloads.round_trip import PayloadType
 from rota.queue.periodic import INTERVAL_S_MAX, Declared, Every, Schedule, cron_schedule
 from rota.queue.periodic import check as check_schedule
 from rota.queue.retry import Fixed, RetryWaits
 from rota.queue.role import kinds_of
-from rota.queue.round_trip import PayloadType
-from rota.queue.signatures import signature_warning
+from rota.queue.validation import PRIORITY_MAX, is_number
 from rota.settings import LIMIT_TABLES, Settings
+from rota.worker.handler import PAYLOAD_TYPE, Handler, make_handler, payload_type_of
+from rota.worker.signatures import signature_warning
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 KindOrHandler = str | Callable[..., Any]

@@ -7,8 +7,8 @@ from random import Random
 
 import pytest
 
-from rota.io.migrate import up
-from rota.io.postgres import Database, Target
+from rota.io.postgres.database import Database, Target
+from rota.io.postgres.migrate import up
 from rota.queue.io.store import Store
 from tests.conformance.queues import Queue, empty
 from tests.postgres_servers import ALL_SERVERS, PostgresServers

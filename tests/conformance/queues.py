@@ -14,7 +14,7 @@ from msgspec import structs
 
 from rota.errors import EnqueueError
 from rota.ids import BatchId, Holder, JobId
-from rota.io.postgres import Database, channel
+from rota.io.postgres.database import Database, channel
 from rota.lease import Lease, Renewal
 from rota.queue.history import KeptLine, LogLine, Stopped, Try
 from rota.queue.io.store import Store
@@ -36,7 +36,7 @@ from rota.queue.job import (
     State,
     Swept,
 )
-from rota.queue.reference import Reference
+from rota.queue.memory.store import Reference
 from rota.queue.retention import Keep, Pruned, Rule
 
 LEASE_S = 300.0

@@ -12,12 +12,12 @@ from typing import Any
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from rota.io.postgres import Database, Target
+from rota.io.postgres.database import Database, Target
 from rota.lease import Lease
 from rota.queue.io.store import Store
 from rota.queue.job import Ask, ClaimedJob, Finish, Outcome
+from rota.queue.memory.store import Reference
 from rota.queue.periodic import Declared, Mark, PassRow, Put, latest, reconcile
-from rota.queue.reference import Reference
 from tests.conformance.queues import FIRST_ID, HOLDER, LAST_ID, empty, plain
 
 START = datetime(2026, 3, 28, 22, 30, tzinfo=UTC)
@@ -81,7 +81,7 @@ class Told:
                 return sorted((swept.kind, swept.state) for swept in self.call("sweep", now=now))
 
     def tend(self, code: dict[str, Declared], gone_s: float, now: datetime) -> Any:
-        """What a server with this code does, as `rota.queue.io.registry` has it."""
+        """What a server with this code does, as `rota.worker.io.registration` has it."""
         todo = reconcile(self.passes(now), declared=latest([(now, "h", code)]), now=now, gone_s=gone_s)
         for step in todo:
             if isinstance(step, Put):

@@ -7,10 +7,10 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from rota.errors import DeviceNotFound, PairingError
-from rota.io.postgres import Database, Target
+from rota.io.postgres.database import Database, Target
 from rota.runners import pairing
+from rota.runners.gateway.io.devices import Devices
 from rota.runners.handshake import credential_digest
-from rota.runners.io.devices import Devices
 from rota.runners.pairing import Code, read_code
 from rota.runners.records import AuditNote
 

@@ -6,9 +6,9 @@ import pytest
 
 from rota.errors import JobNotFound
 from rota.lease import Lease
-from rota.runners.io.devices import Devices
-from rota.runners.io.retention import Retention
-from rota.runners.io.usage import UsageBook
+from rota.runners.gateway.io.devices import Devices
+from rota.runners.gateway.io.retention import Retention
+from rota.runners.gateway.io.usage import UsageBook
 from rota.runners.records import AuditNote, End, RunnerJob
 from tests.conformance.test_runner_store import Fleet, fleet
 

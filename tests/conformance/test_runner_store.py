@@ -9,10 +9,10 @@ from uuid import UUID, uuid4
 import pytest
 
 from rota.errors import JobNotFound, OrganisationDisabled
-from rota.io.postgres import Database, Target
+from rota.io.postgres.database import Database, Target
 from rota.lease import Lease
-from rota.runners.io.devices import Devices
-from rota.runners.io.store import RunnerStore
+from rota.runners.gateway.io.devices import Devices
+from rota.runners.gateway.io.store import RunnerStore
 from rota.runners.records import (
     DESKTOP,
     OUTPUT_BYTES_OTHER,

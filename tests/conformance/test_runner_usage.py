@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from rota.runners.io.usage import UsageBook
+from rota.runners.gateway.io.usage import UsageBook
 from rota.runners.records import DESKTOP, End
 from tests.conformance.test_runner_store import Fleet, fleet
 

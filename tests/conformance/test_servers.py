@@ -2,11 +2,11 @@
 
 from dataclasses import replace
 
-from rota.commands import CallInLine, KindShare, Place, Standing
 from rota.ids import Holder
+from rota.interfaces.commands import CallInLine, KindShare, Place, Standing
+from rota.queue.capacity_report import ServerFacts
 from rota.queue.periodic import Declared, Put
-from rota.queue.server import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
-from rota.queue.standing import ServerFacts
+from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 from tests.conformance.queues import HOLDER, OTHER, Queue
 
 HERE = Server(

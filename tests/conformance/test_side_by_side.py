@@ -15,8 +15,9 @@ from msgspec import structs
 
 from rota.errors import JobNotFound
 from rota.ids import JobId
-from rota.io.postgres import Database, Target
+from rota.io.postgres.database import Database, Target
 from rota.lease import Lease, Renewal
+from rota.queue.claim_cursor import Mark
 from rota.queue.history import Stopped
 from rota.queue.io.store import Store
 from rota.queue.job import (
@@ -40,8 +41,7 @@ from rota.queue.job import (
     throttle_key,
 )
 from rota.queue.limits import Limits, Rate
-from rota.queue.marks import Mark
-from rota.queue.reference import Reference
+from rota.queue.memory.store import Reference
 from rota.queue.retention import Rule
 from tests.conformance.queues import FIRST_ID, HOLDER, LAST_ID, NOBODY, OTHER, empty, plain
 

@@ -267,7 +267,7 @@ async def test_kinds_have_rates_of_their_own(queue: Queue) -> None:
     assert sorted(job.kind for job in claimed) == ["play", "play", "work", "work"]
 
 
-# Claims that know where the line begins: see also tests/unit/queue/test_marks.py
+# Claims that know where the line begins: see also tests/unit/queue/test_claim_cursor.py
 
 
 async def test_a_claim_takes_no_job_below_the_lowest_priority(queue: Queue) -> None:

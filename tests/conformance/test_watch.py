@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from rota.lease import Lease
-from rota.queue.io.watch import Watch
 from rota.queue.job import NewJob, Outcome, Scope, State, forever_key, open_key, queued_key
-from rota.queue.watching import EVERYTHING, EndedCount, JobCount, KeyHolder, Viewer, WatchedReference
+from rota.queue.monitor.io.queries import Watch
+from rota.queue.monitor.overview import EVERYTHING, EndedCount, JobCount, KeyHolder, Viewer, WatchedReference
 from tests.conformance.queues import LEASE_S, Queue
 
 

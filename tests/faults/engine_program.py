@@ -17,7 +17,7 @@ import msgspec
 from aiohttp import web
 
 from rota.errors import RotaError
-from rota.runners.io.gateway_client import GatewayClient
+from rota.runners.client.io.http import GatewayClient
 
 CONTENT = b"of an object"
 SOCKET = "engine.sock"

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import msgspec
 
-from rota.slots.io.commands import Commands
 from rota.slots.messages import Done, Job, Receipt, from_client
-from tests.integration.exec_bench import SERVICES, read_exec_config
+from rota.slots.server.io.commands import Commands
+from tests.integration.slots.exec_bench import SERVICES, read_exec_config
 
 
 def say(job_id: str, receipt: Receipt) -> None:

@@ -9,7 +9,7 @@ from uuid import UUID
 import psycopg
 from psycopg.rows import namedtuple_row
 
-from rota.io.postgres import statement
+from rota.io.postgres.database import statement
 from tests.faults.processes import WAIT_S, until
 from tests.faults.records import Faults, Step, excuse_steps_under_way, faults_of, read_steps, runs_of
 

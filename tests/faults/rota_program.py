@@ -12,7 +12,9 @@ import time
 from pathlib import Path
 
 from rota.cli.main import main
-from rota.slots.io import execserver, links, server
+from rota.slots.client.io import connection
+from rota.slots.server.io import main as execserver
+from rota.slots.server.io import server
 
 
 def run() -> None:
@@ -22,10 +24,10 @@ def run() -> None:
         while not Path(gate).exists():
             time.sleep(0.02)
     if ping_s := os.environ.get("FAULTS_PING_S"):
-        links.PING_EVERY_S = links.PING_TIMEOUT_S = float(ping_s)  # type: ignore[misc]
+        connection.PING_EVERY_S = connection.PING_TIMEOUT_S = float(ping_s)  # type: ignore[misc]
         execserver.Listen = functools.partial(server.Listen, ping_s=float(ping_s))  # type: ignore[misc, assignment]
     if os.environ.get("FAULTS_OLD"):
-        from tests.integration.real_exec_server import OldExecServer
+        from tests.integration.slots.real_exec_server import OldExecServer
 
         execserver.ExecServer = OldExecServer  # type: ignore[misc]
     if lease_s := os.environ.get("FAULTS_LEASE_S"):

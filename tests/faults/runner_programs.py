@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import psutil
 
-from rota.runners.io.ringlog import FILE_NAME
+from rota.io.logs.rotating import FILE_NAME
 from tests.faults.together import eventually
 from tests.integration.programs import Program
 

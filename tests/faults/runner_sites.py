@@ -19,9 +19,9 @@ from uuid import uuid4
 import aiohttp
 
 from rota.demo.balancers import free_port
-from rota.io.postgres import Database
-from rota.runners.io.devices import Devices
-from rota.runners.io.identity import Identity, new_key, write_identity
+from rota.io.postgres.database import Database
+from rota.runners.agent.io.identity import Identity, new_key, write_identity
+from rota.runners.gateway.io.devices import Devices
 from tests.faults.engine_program import SOCKET
 from tests.faults.processes import ROOT
 from tests.faults.runner_programs import TOKEN, Agent, Gateway, Place, here

@@ -8,22 +8,25 @@ import functools
 import sys
 from typing import Any
 
-from rota.demo import runners as demo
-from rota.runners import agent, agent_jobs, gateway_dealing, gateway_jobs, gateway_ops, gateway_outgoing, messages
-from rota.runners.io import internal_api, replica
-from rota.runners.io.store import RunnerStore
+from rota.demo.runners import run as demo
+from rota.runners import messages
+from rota.runners.agent import jobs, machine
+from rota.runners.gateway.core import assignment, ops, outbox
+from rota.runners.gateway.core import jobs as gateway_jobs
+from rota.runners.gateway.io import internal_api, main
+from rota.runners.gateway.io.store import RunnerStore
 
 WHOLE_S = messages.DEAD_AFTER_S
 _SHARES: dict[Any, dict[str, float]] = {
     messages: {"HEARTBEAT_S": 0.5, "DEAD_AFTER_S": 1},
-    agent_jobs: {"UNCONFIRMED_S": 1},
-    agent: {"LEASE_S": 1, "SILENCE_S": 0.6, "SLEPT_S": 1.5, "REFUSED_S": 0.5, "HURRIED_S": 2},
+    jobs: {"UNCONFIRMED_S": 1},
+    machine: {"LEASE_S": 1, "SILENCE_S": 0.6, "SLEPT_S": 1.5, "REFUSED_S": 0.5, "HURRIED_S": 2},
     internal_api: {"FORWARD_LOOK_S": 1},
     demo: {"SLEEP_S": 1},
     gateway_jobs: {"LEASE_S": 1},
-    gateway_dealing: {"ACCEPT_S": 1, "DECLINED_S": 1},
-    gateway_outgoing: {"GRACE_S": 1},
-    gateway_ops: {"AWAY_S": 7},
+    assignment: {"ACCEPT_S": 1, "DECLINED_S": 1},
+    outbox: {"GRACE_S": 1},
+    ops: {"AWAY_S": 7},
 }
 _OF_STORE = {"claim": "lease_s", "renew": "lease_s", "resume": "lease_s", "reap": "grace_s"}
 _WHOLE = ("HEARTBEAT_S", "DEAD_AFTER_S", "GRACE_S")
@@ -41,4 +44,4 @@ def shorten(lease_s: float) -> None:
         defaults = getattr(RunnerStore, name).__kwdefaults__
         defaults[of_time] *= share
     demo.ROTA = (sys.executable, "-P", "-m", "tests.faults.rota_program")  # type: ignore[misc]  # what it starts, too
-    replica.Pace = functools.partial(replica.Pace, look_s=0.3, reap_s=0.5)  # type: ignore[misc, assignment]
+    main.Pace = functools.partial(main.Pace, look_s=0.3, reap_s=0.5)  # type: ignore[misc, assignment]

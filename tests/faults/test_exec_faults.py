@@ -12,9 +12,9 @@ import psutil
 import pytest
 
 from rota.errors import PipeError
-from rota.slots.io.pipes import Pipes
+from rota.slots.io.pipe_server import Pipes
 from rota.slots.messages import Done, Job, Receipt, Work, encode, from_server
-from rota.slots.poison import CRASHES_MAX
+from rota.slots.server.poison import CRASHES_MAX
 from tests.faults.processes import ROOT, WAIT_S, until
 
 

@@ -19,7 +19,7 @@ import aiohttp
 import pytest
 
 from rota.demo.balancers import NAMES, Balancer, Name, find
-from rota.io.postgres import Database, Target
+from rota.io.postgres.database import Database, Target
 from tests.faults.processes import ROOT
 from tests.faults.runner_programs import TOKEN, Agent, Gateway
 from tests.faults.runner_sites import CallFailed, Op, RunnerSite, Session

@@ -19,10 +19,10 @@ import psutil
 import pytest
 from websockets.asyncio.client import ClientConnection, connect
 
-from rota.commands import Call
-from rota.io.commands import run_whole
-from rota.slots.address import Address
-from rota.slots.io.client import ClientOptions, SlotClient
+from rota.interfaces.commands import Call
+from rota.io.run_command import run_whole
+from rota.slots.client.address import Address
+from rota.slots.client.io.client import ClientOptions, SlotClient
 from rota.slots.messages import Done, Job, Offer, Want, Work, encode, from_server
 from tests.faults.processes import ROOT
 from tests.faults.slot_sites import slot_site

@@ -23,10 +23,10 @@ import pytest
 
 import rota
 from rota.ids import JobId
-from rota.io import migrate
-from rota.io.embedded import EmbeddedPostgres
-from rota.queue.io.heart import FENCE_EXIT
+from rota.io.postgres import migrate
+from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.queue.job import NewJob
+from rota.worker.io.leases.heartbeat import FENCE_EXIT
 from tests.faults.conftest import refuse_bugs
 from tests.faults.processes import WorkerProcess, Workers, until, workers
 from tests.faults.records import END, Faults, Pause, Run, excuse_steps_under_way, faults_of, read_steps, runs_of

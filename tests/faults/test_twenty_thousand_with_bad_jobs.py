@@ -21,11 +21,11 @@ import pytest
 from msgspec import structs
 
 import rota
-from rota.io import migrate
-from rota.io.embedded import EmbeddedPostgres
-from rota.io.postgres import statement
-from rota.queue.io.heart import FENCE_EXIT
-from rota.queue.io.warden_process import EVENT
+from rota.io.postgres import migrate
+from rota.io.postgres.database import statement
+from rota.io.postgres.embedded.server import EmbeddedPostgres
+from rota.worker.io.leases.heartbeat import FENCE_EXIT
+from rota.worker.io.leases.watchdog_process import EVENT
 from tests.faults import test_twenty_thousand as whole
 from tests.faults.conftest import refuse_bugs
 from tests.faults.processes import WorkerProcess, until, workers

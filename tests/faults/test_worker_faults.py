@@ -15,8 +15,8 @@ import psutil
 import psycopg
 import pytest
 
-from rota.io import migrate
-from rota.io.embedded import EmbeddedPostgres
+from rota.io.postgres import migrate
+from rota.io.postgres.embedded.server import EmbeddedPostgres
 from tests.faults.conftest import PROGRAM, refuse_bugs
 from tests.faults.jobs import Jobs
 from tests.faults.processes import WAIT_S, WorkerProcess, Workers, alive, ready, until, workers

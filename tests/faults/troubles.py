@@ -22,9 +22,11 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import rota
-from rota.io import clock, postgres
-from rota.queue.io import crew, heart
+from rota.io import clock
+from rota.io.postgres import database
 from rota.queue.io.store import Store
+from rota.worker.io.execution import executor
+from rota.worker.io.leases import heartbeat
 from tests.faults.records import END, MOVE, PULSE, START, STOPPED, Recorder
 
 LEASE_S = 2.0
@@ -47,12 +49,12 @@ recorder = Recorder(folder)
 
 if "FAULTS_TIMEOUT_S" in os.environ:
     # How long a line may be dead before a worker gives it up: a test does not wait for the real time.
-    postgres.COMMAND_TIMEOUT_S = float(os.environ["FAULTS_TIMEOUT_S"])
-    postgres.CONNECT_TIMEOUT_S = float(os.environ["FAULTS_TIMEOUT_S"])
+    database.COMMAND_TIMEOUT_S = float(os.environ["FAULTS_TIMEOUT_S"])
+    database.CONNECT_TIMEOUT_S = float(os.environ["FAULTS_TIMEOUT_S"])
 
 if "FAULTS_GRACE_S" in os.environ:
     # How long a job may take to stop, beside what somebody may set.
-    crew.KILL_GRACE_S = heart.TAKEN_GRACE_S = float(os.environ["FAULTS_GRACE_S"])  # type: ignore[attr-defined, misc]
+    executor.KILL_GRACE_S = heartbeat.TAKEN_GRACE_S = float(os.environ["FAULTS_GRACE_S"])  # type: ignore[attr-defined, misc]
 
 if "FAULTS_STAND_STILL" in os.environ:
     # A process that is stopped (SIGSTOP) between its last words and its end, and goes on before it ends. The clock of

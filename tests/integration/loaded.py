@@ -23,11 +23,18 @@ from pathlib import Path
 
 ENTRIES = {"rota.cli.main": "main", "tests.faults.rota_program": "run"}
 """The modules that can be run so, and their functions."""
-SHORT = ("rota.cli.jobs", "rota.cli.why", "rota.cli.passes", "rota.cli.pause", "rota.cli.admin", "rota.cli.doctor")
+SHORT = (
+    "rota.cli.queue.jobs",
+    "rota.cli.queue.why",
+    "rota.cli.queue.passes",
+    "rota.cli.queue.pause",
+    "rota.cli.queue.admin",
+    "rota.cli.doctor",
+)
 LOADS = {
     **dict.fromkeys(("jobs", "passes", "pause", "resume", "admin", "doctor", "migrate"), (*SHORT, "rota.cli.migrate")),
     **{name: (f"rota.cli.{name}", "structlog", "uvloop") for name in ("worker", "execserver", "gateway", "runner")},
-    "exec": ("rota.cli.exec",),
+    "exec": ("rota.cli.slots.exec",),
 }
 """The commands, and what each loads."""
 OWN = ("ROTA_", "FAULTS_", "PYTEST_")

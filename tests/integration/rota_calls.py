@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import pytest
 
-from rota.io.postgres import Database, Target
+from rota.io.postgres.database import Database, Target
 from rota.queue.io.store import Store
 from tests.integration.programs import (
     ROTA,

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rota.runners.credentials import NAMES, find_credential
+from rota.runners.gateway.secret_scan import NAMES, find_credential
 
 OWN = ("the token of the internal API", "k" * 32)
 HEX = st.text("0123456789abcdef", min_size=24, max_size=64)

@@ -8,8 +8,8 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from rota.slots import demand as demands
-from rota.slots.demand import Demand
+from rota.slots.client import demand as demands
+from rota.slots.client.demand import Demand
 from rota.slots.messages import Cancel, Decline, ErrorCode, Query, Receipt, Unwant, Want
 
 SLOTS = 2

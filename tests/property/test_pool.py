@@ -6,7 +6,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from rota.slots.pool import (
+from rota.slots.client.pool import (
     GROW_EVERY_S,
     REDIAL_MAX_S,
     REPROBE_S,

@@ -16,15 +16,15 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from rota.runners import agent_events as at_agent
-from rota.runners import gateway_events as at_gateway
 from rota.runners import handshake, messages
-from rota.runners.agent import Agent, Phase
-from rota.runners.agent_events import Answer
+from rota.runners.agent import events as at_agent
+from rota.runners.agent.events import Answer
+from rota.runners.agent.machine import Agent, Phase
 from rota.runners.frames import Frame, encode, from_gateway, from_runner
-from rota.runners.gateway import Gateway
-from rota.runners.gateway_admission import Rules
-from rota.runners.gateway_events import Lease
+from rota.runners.gateway.core import events as at_gateway
+from rota.runners.gateway.core.admission import Rules
+from rota.runners.gateway.core.events import Lease
+from rota.runners.gateway.core.machine import Gateway
 from rota.runners.matching import Target
 from rota.runners.token import TokenKeys
 from tests.simulation.runner_store import ENDED, Row, RunnerStore, capabilities_of, identity_of, needs_of

@@ -11,12 +11,12 @@ from hypothesis import strategies as st
 from rota.errors import ProtocolError
 from rota.runners import handshake
 from rota.runners.frames import Frame, encode, from_gateway, from_runner
-from rota.runners.gateway import Gateway
-from rota.runners.gateway_admission import Rules
-from rota.runners.gateway_events import Garbled, Opened, Received, Tick, Verified
+from rota.runners.gateway.core.admission import Rules
+from rota.runners.gateway.core.events import Garbled, Opened, Received, Tick, Verified
+from rota.runners.gateway.core.machine import Gateway
+from rota.runners.gateway.core.op_gate import ANSWERS_KEPT, OpLog, Repeat
+from rota.runners.gateway.core.timers import Timers
 from rota.runners.matching import Queued, RunnerKind, Target, belongs, choose, lacks
-from rota.runners.session import ANSWERS_KEPT, OpLog, Repeat
-from rota.runners.timers import Timers
 from rota.runners.token import TokenKeys
 from tests.protocol.test_runners_messages import FIXTURES, of_gateway, read
 from tests.simulation.runner_store import capabilities_of, identity_of, needs_of

@@ -8,8 +8,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from rota.slots import place
-from rota.slots.wantbook import Parked, WantBook
+from rota.slots.server import position as place
+from rota.slots.server.wantbook import Parked, WantBook
 
 PARTIES = st.sampled_from(["ann", "bob", "cy", "dee"])
 SERVICES = st.sampled_from(["cut", "mix", "print"])

@@ -15,7 +15,7 @@ from typing import NamedTuple
 import pytest
 
 from rota.errors import MediaError
-from rota.io.ffmpeg import find_tools
+from rota.runners.media.io.tools import find_tools
 
 SECRET = "s3cret-canary"
 

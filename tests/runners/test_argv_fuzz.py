@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv import Listing, compile_argv
-from rota.runners.argv.graph import emit, parse, parse_options
-from rota.runners.argv.tokens import Cursor, escape, take
+from rota.runners.argv.syntax.graph import emit, parse, parse_options
+from rota.runners.argv.syntax.tokens import Cursor, escape, take
 from tests.runners.sessions import found_tools, run
 
 SESSION = Listing(

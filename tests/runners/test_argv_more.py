@@ -15,7 +15,7 @@ import pytest
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv import Compiled, Listing, compile_argv
-from rota.runners.io.session_folder import SessionFolder
+from rota.runners.media.io.session_folder import SessionFolder
 from tests.runners.sessions import SECRET, Samples, found_tools, listener, run, stage
 from tests.runners.test_argv_corpus import CORPUS, Line, pins_before, unpinned
 

@@ -13,7 +13,7 @@ import pytest
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv import compile_argv
-from rota.runners.io.session_folder import SessionFolder
+from rota.runners.media.io.session_folder import SessionFolder
 from tests.postgres_servers import unavailable
 from tests.runners.sessions import SECRET, Found, Samples, can, found_tools, heard, listener, run
 

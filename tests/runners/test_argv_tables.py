@@ -9,7 +9,7 @@ import pytest
 
 from rota.runners.argv.compiler import _ON_ANYWAY
 from rota.runners.argv.filters import _ALIASES, OPTIONS, ROLES
-from rota.runners.argv.options import RULES
+from rota.runners.argv.tables.options import RULES
 from tests.runners.sessions import can, found_tools
 
 TOOLS = found_tools()

@@ -9,10 +9,10 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import Any, Final
 
-from rota.slots import place
-from rota.slots.calls import Call
-from rota.slots.events import Deal, Ended, Said, Send, Tick
 from rota.slots.messages import Cancel, Decline, Error, Job, Position, Unwant
+from rota.slots.server import position
+from rota.slots.server.events import Deal, Ended, Said, Send, Tick
+from rota.slots.server.state import Call
 from tests.simulation import fleet as fleets
 from tests.simulation.checks import Broken
 
@@ -49,7 +49,7 @@ class Checks:
             client = broker.clients.get(event.client)
             call = client.calls.get(event.message.job_id) if client is not None else None
             frees = call is not None and call.state != "waiting"
-        return list(place.replay(broker.groups["cpu"].book)) if frees else None
+        return list(position.replay(broker.groups["cpu"].book)) if frees else None
 
     def after(self, server: "fleets.Server", event: Any, commands: list[Any], expected: list[Any] | None) -> None:
         """Looks at what came of an event."""
@@ -102,7 +102,7 @@ class Checks:
                 if link is not None and link.up and not link.closed_here:
                     raise Broken(f"the offer of {job_id} was not answered, and its link is well")
             case Position(job_id, told):
-                line = place.replay(server.broker.groups["cpu"].book)
+                line = position.replay(server.broker.groups["cpu"].book)
                 names = [(call.client.number, call.job_id) for call in line if isinstance(call, Call)]
                 mine = (said.client, job_id)
                 if mine in names and names.index(mine) != told:

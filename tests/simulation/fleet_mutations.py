@@ -3,11 +3,11 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from rota.slots.broker import Broker
-from rota.slots.demand import Demand
-from rota.slots.ledger import Ledger
-from rota.slots.pool import Pool
-from rota.slots.wantbook import WantBook
+from rota.slots.client.demand import Demand
+from rota.slots.client.pool import Pool
+from rota.slots.server.broker import Broker
+from rota.slots.server.ledger import Ledger
+from rota.slots.server.wantbook import WantBook
 from tests.simulation.mutations import Mutation, Patch, around, method
 
 

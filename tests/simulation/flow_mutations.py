@@ -10,8 +10,8 @@ from msgspec import structs
 from rota.ids import JobId
 from rota.queue import periodic
 from rota.queue.job import Finish, JobRow, State
-from rota.queue.reference import Reference
-from rota.queue.reference_fleet import ReferenceFleet
+from rota.queue.memory.fleet import ReferenceFleet
+from rota.queue.memory.store import Reference
 from tests.simulation.mutations import Mutation, Patch, around, method
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from rota.lease import Held, Lease, LeaseBook, Loss, Renewal
 from rota.queue.job import JobRow, State
-from rota.queue.reference import Reference
+from rota.queue.memory.store import Reference
 from tests.simulation.server import Server
 
 Patch = Callable[[pytest.MonkeyPatch], None]

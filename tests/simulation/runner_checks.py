@@ -8,12 +8,12 @@ the end every execution has its result, nothing runs for a job that is over, and
 from collections import Counter
 from typing import Any, Final
 
-from rota.runners import agent_events as at_agent
-from rota.runners import gateway_events as at_gateway
 from rota.runners import messages
-from rota.runners.agent import Phase
+from rota.runners.agent import events as at_agent
+from rota.runners.agent.machine import Phase
+from rota.runners.gateway.core import events as at_gateway
+from rota.runners.gateway.core.state import State
 from rota.runners.matching import RunnerKind, Target
-from rota.runners.registry import State
 from tests.simulation import runner_fabric as fabrics
 from tests.simulation.checks import Broken
 from tests.simulation.fleet_checks import Told

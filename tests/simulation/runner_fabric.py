@@ -11,15 +11,15 @@ from random import Random
 from typing import Any, Final
 from uuid import UUID
 
-from rota.runners import agent_events as at_agent
-from rota.runners import gateway_events as at_gateway
 from rota.runners import handshake, messages
-from rota.runners.agent import Agent
-from rota.runners.agent_events import Answer
+from rota.runners.agent import events as at_agent
+from rota.runners.agent.events import Answer
+from rota.runners.agent.machine import Agent
 from rota.runners.frames import Frame
-from rota.runners.gateway import Gateway
-from rota.runners.gateway_admission import Rules
-from rota.runners.gateway_events import Identity
+from rota.runners.gateway.core import events as at_gateway
+from rota.runners.gateway.core.admission import Rules
+from rota.runners.gateway.core.events import Identity
+from rota.runners.gateway.core.machine import Gateway
 from rota.runners.matching import RunnerKind, Target
 from rota.runners.token import TokenKeys
 from tests.simulation.fleet import Time

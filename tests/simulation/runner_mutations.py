@@ -5,18 +5,19 @@ from typing import Any, Final
 
 import pytest
 
-from rota.runners import agent as agents
-from rota.runners import gateway_dealing, matching, messages
-from rota.runners import gateway_events as at_gateway
-from rota.runners.agent import Agent
-from rota.runners.agent_jobs import HeldJobs
-from rota.runners.gateway import Gateway
-from rota.runners.gateway_admission import Admission
-from rota.runners.gateway_dealing import Dealing
-from rota.runners.gateway_ends import Ends
-from rota.runners.gateway_jobs import LiveJobs
-from rota.runners.registry import Link
-from rota.runners.session import OpLog, Repeat
+from rota.runners import matching, messages
+from rota.runners.agent import machine as agents
+from rota.runners.agent.jobs import HeldJobs
+from rota.runners.agent.machine import Agent
+from rota.runners.gateway.core import assignment
+from rota.runners.gateway.core import events as at_gateway
+from rota.runners.gateway.core.admission import Admission
+from rota.runners.gateway.core.assignment import Dealing
+from rota.runners.gateway.core.jobs import LiveJobs
+from rota.runners.gateway.core.machine import Gateway
+from rota.runners.gateway.core.op_gate import OpLog, Repeat
+from rota.runners.gateway.core.state import Link
+from rota.runners.gateway.core.termination import Ends
 from tests.simulation.fleet_mutations import _without
 from tests.simulation.mutations import Mutation, Patch, around, method
 
@@ -80,7 +81,7 @@ def _stays_down(agent: Agent, _refused: int | None = None) -> None:
 
 
 def _anybodys(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (matching, gateway_dealing):
+    for module in (matching, assignment):
         monkeypatch.setattr(module, "belongs", lambda *_args, **_options: True)
 
 
@@ -99,7 +100,7 @@ MUTATIONS: Final = (
     Mutation("seed", "ops are not asked again after a reconnect", method(LiveJobs, "attach", _nothing)),
     Mutation("seed", "a disabled organisation stays connected", method(Ends, "forbidden", _nothing)),
     Mutation("seed", "the old connection stays", around(Admission, "verified", _keeps_old_link)),
-    Mutation("seed", "offers are never over", _value(gateway_dealing, "ACCEPT_S", inf)),
+    Mutation("seed", "offers are never over", _value(assignment, "ACCEPT_S", inf)),
     Mutation("S56", "a lost session leaves its waiters", around(LiveJobs, "forget", _forgets_waiters)),
     Mutation("seed", "the silence of a runner is not noticed", _value(messages, "DEAD_AFTER_S", inf)),
     Mutation("seed", "the silence of a gateway is not noticed", _value(agents, "SILENCE_S", inf)),

@@ -8,7 +8,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import Final
 
-from rota.runners.gateway_events import Identity, Job, Lease
+from rota.runners.gateway.core.events import Identity, Job, Lease
 from rota.runners.matching import Needs, Queued, RunnerKind, Target, choose
 from rota.runners.messages import Capabilities, Limits, Requires
 

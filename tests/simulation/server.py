@@ -15,11 +15,11 @@ from typing import Any
 from rota.errors import DatabaseAway
 from rota.ids import Holder, JobId
 from rota.lease import Held, Lease, LeaseBook, Loss, Renewal
-from rota.queue import dispatcher
-from rota.queue.dispatcher import Slots, Stop
 from rota.queue.job import ClaimedJob, Finish, Outcome, Release
 from rota.queue.pause import paused_of
 from rota.queue.periodic import Put, reconcile
+from rota.worker import transitions
+from rota.worker.transitions import Slots, Stop
 from tests.simulation.checks import Checks
 from tests.simulation.scripts import Program, Script
 from tests.simulation.world import World
@@ -294,9 +294,9 @@ class Server:
             if self._must_stop(run):
                 self._stopped(run)
                 return
-            self._ended(run, dispatcher.failed_try(run.job, kind=kind, error="raised", random=self._random))
+            self._ended(run, transitions.failed_try(run.job, kind=kind, error="raised", random=self._random))
         else:
-            self._ended(run, dispatcher.settle(run.job, kind=kind, returned=run.script.returned, random=self._random))
+            self._ended(run, transitions.settle(run.job, kind=kind, returned=run.script.returned, random=self._random))
 
     def _stop_run(self, run: Run) -> None:
         """The order to stop, on the loop: a coroutine ends at once, a thread when it asks."""
@@ -314,7 +314,7 @@ class Server:
             loss=run.loss, cancel_asked=run.cancel_asked, given_back=run.given_back,
             over=self._over(run), started=run.started,
         )  # fmt: skip
-        self._ended(run, dispatcher.stopped(run.job, kind=self._kinds[run.job.kind], why=why, random=self._random))
+        self._ended(run, transitions.stopped(run.job, kind=self._kinds[run.job.kind], why=why, random=self._random))
 
     def _ended(self, run: Run, write: Write | None) -> None:
         run.over = True
@@ -324,8 +324,8 @@ class Server:
         if write is None:
             self._book.drop(run.job.lease)
         else:
-            write = dispatcher.with_follow_ups(write, run.script.follow_ups)
-            self._pending.append(dispatcher.of_pass(write, self._kinds[run.job.kind]))
+            write = transitions.with_follow_ups(write, run.script.follow_ups)
+            self._pending.append(transitions.of_pass(write, self._kinds[run.job.kind]))
             self._write()
         self._claim()
 
@@ -443,9 +443,11 @@ class Server:
             if run.job.lease == lease and run.cancel_asked:
                 finishes.append(Finish(run.job.lease, Outcome.CANCELLED))
             elif run.job.lease == lease:
-                finishes.append(dispatcher.could_not_stop(run.job, kind=self._kinds[run.job.kind], random=self._random))
+                finishes.append(
+                    transitions.could_not_stop(run.job, kind=self._kinds[run.job.kind], random=self._random)
+                )
             else:
-                releases.append(dispatcher.give_back(run.job, wait_s=FENCE_WAIT_S))
+                releases.append(transitions.give_back(run.job, wait_s=FENCE_WAIT_S))
         self.world.call("release", releases, answer=lambda _: None)
         self.world.call("finish", finishes, answer=lambda _: None)
         if self._random.random() < STANDS_STILL:

@@ -14,7 +14,7 @@ from typing import Any
 from rota.errors import DatabaseAway
 from rota.ids import JobId
 from rota.queue.job import JobRow
-from rota.queue.reference import Reference
+from rota.queue.memory.store import Reference
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 

@@ -158,7 +158,12 @@ def test_the_table_of_events_is_that_of_the_code() -> None:
 
 def logged() -> Iterator[tuple[str, str]]:
     """Each event that the worker and its parent log, with its level."""
-    for path in [*SOURCE.glob("queue/**/*.py"), SOURCE / "io/processes.py", SOURCE / "io/postgres_parameters.py"]:
+    for path in [
+        *SOURCE.glob("queue/**/*.py"),
+        *SOURCE.glob("worker/**/*.py"),
+        SOURCE / "io/process/supervisor.py",
+        SOURCE / "io/postgres/parameters.py",
+    ]:
         for node in ast.walk(ast.parse(path.read_text())):
             match node:
                 case ast.Call(func=ast.Attribute(ast.Name("log"), level), args=[ast.Constant(str(event))]):

@@ -45,7 +45,7 @@ def test_each_module_has_a_docstring() -> None:
 
 def test_only_settings_reads_the_environment() -> None:
     """The other two files only pass Django's test database on to child processes."""
-    allowed = {"settings.py", "database_redirect.py", "isolation.py"}
+    allowed = {"settings.py", "redirect.py", "isolation.py"}
     offenders = [
         name_of(path)
         for path in files(MODULES, where=lambda path: path.name not in allowed)
@@ -158,7 +158,7 @@ def test_a_pure_module_imports_no_effects() -> None:
         offenders += [
             f"{name_of(path)}: {name}"
             for name in sorted(imported)
-            if name.split(".")[0] in EFFECTS or re.match(r"rota\.(\w+\.)?io(\.|$)", name)
+            if name.split(".")[0] in EFFECTS or re.match(r"rota\.(\w+\.)*io(\.|$)", name)
         ]
     assert_none("Pure modules import effects", offenders)
 
@@ -166,7 +166,7 @@ def test_a_pure_module_imports_no_effects() -> None:
 def test_json_keys_of_the_command_line_are_snake_case() -> None:
     offenders = [
         f"{name_of(path)}:{key.lineno}: {key.value}"
-        for path in files("src/rota/cli/*.py")
+        for path in files("src/rota/cli/**/*.py")
         for node in ast.walk(tree_of(path))
         if isinstance(node, ast.Dict)
         for key in node.keys

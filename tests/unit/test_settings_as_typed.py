@@ -3,10 +3,10 @@
 import pytest
 
 from rota.errors import SettingsError
+from rota.runners.agent.io.identity import Identity, new_key, read_identity, write_identity
 from rota.runners.handshake import credential_digest
-from rota.runners.io.identity import Identity, new_key, read_identity, write_identity
 from rota.settings import SECRET, Settings, digest, load, secrets_of
-from rota.slots.config import read_exec_config
+from rota.slots.server.config import read_exec_config
 
 URL = "postgresql://app:hunter2@db/shop"
 SERVICE = '[services.x]\ncommand = ["true"]\n'

@@ -9,7 +9,8 @@ from typing import Any
 
 from bench.queue.meter import Meter
 from rota import App, Context, Settings
-from rota.io import log, migrate
+from rota.io.logs import log
+from rota.io.postgres import migrate
 
 LIMIT = 2000
 """Jobs at once on one server: two full claims, so that one is handled while the next is on its way."""

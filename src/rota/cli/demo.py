@@ -10,10 +10,11 @@ import typer
 from typer.core import TyperGroup
 
 from rota.cli.options import Json, read_settings
-from rota.demo import slots_run
-from rota.demo.run import run
-from rota.demo.runners import run as run_runners
-from rota.io import log, terminal
+from rota.demo.queue.run import run
+from rota.demo.runners.run import run as run_runners
+from rota.demo.slots import run as slots_run
+from rota.io import terminal
+from rota.io.logs import log
 from rota.io.terminal import out
 
 DEFAULT_FOLDER = Path("rota-demo")

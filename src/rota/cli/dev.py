@@ -11,11 +11,11 @@ import typer
 
 from rota.app import EMBEDDED, App
 from rota.cli.options import load_app, read_settings
-from rota.cli.scrapes import meters_folder
 from rota.cli.worker import on_signals, run, setup_logging, supervise, worker_commands
+from rota.cli.worker_metrics import meters_folder
 from rota.dsn import secrets_in
-from rota.io import migrate
-from rota.io.embedded import EmbeddedPostgres
+from rota.io.postgres import migrate
+from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.io.terminal import out
 
 DEFAULT_FOLDER = ".rota"

@@ -10,11 +10,11 @@ from rich.text import Text
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.io import terminal
-from rota.queue.fleet_health import examine_fleet
-from rota.queue.health import Check, Level, examine, has_findings
-from rota.queue.io.health import read_fleet, read_health
-from rota.runners.health import examine_runners
-from rota.runners.io.survey import read_runners
+from rota.queue.monitor.fleet_health import examine_fleet
+from rota.queue.monitor.health import Check, Level, examine, has_findings
+from rota.queue.monitor.io.health import read_fleet, read_health
+from rota.runners.monitor.health import examine_runners
+from rota.runners.monitor.io.status import read_runners
 
 MARKS: Final = {
     Level.OK: ("ok", "green"),

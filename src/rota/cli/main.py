@@ -13,51 +13,51 @@ from typing import Annotated, Final, NoReturn
 import typer
 
 from rota.cli import messages
-from rota.cli.later import Entry, LaterGroup
+from rota.cli.lazy import Entry, LaterGroup
 from rota.errors import DatabaseAway, RotaError, SettingsError
-from rota.io import collecting
 from rota.io.importing import ProgramImportError
-from rota.io.init_process import fork_if_init
-from rota.io.redaction import redact_whole
+from rota.io.logs.redaction import redact_whole
+from rota.io.process import gc_tuning
+from rota.io.process.init import fork_if_init
 from rota.io.terminal import discard, write
 from rota.version import __version__
 
 COMMANDS: Final = {
     "worker": Entry("worker", "worker", "Run the jobs of a program until a signal stops it."),
     "dev": Entry("dev", "dev", "Run a program on an embedded PostgreSQL."),
-    "top": Entry("top", "top", "Show the queue as it is now."),
+    "top": Entry("queue.top", "top", "Show the queue as it is now."),
     "doctor": Entry("doctor", "doctor", "Say what is wrong with the database and the workers."),
-    "pause": Entry("pause", "pause", "Hold back a kind, a tenant or all; list what is paused."),
-    "resume": Entry("pause", "resume", "Let paused work go on."),
+    "pause": Entry("queue.pause", "pause", "Hold back a kind, a tenant or all; list what is paused."),
+    "resume": Entry("queue.pause", "resume", "Let paused work go on."),
     "exec": Entry(
-        "exec", "exec_command", "Run a declared command in a slot of an exec server.", takes_unknown_options=True
+        "slots.exec", "exec_command", "Run a declared command in a slot of an exec server.", takes_unknown_options=True
     ),
-    "slots": Entry("slots", "slots", "Show exec servers, who waits for them, and what runs."),
-    "execserver": Entry("execserver", "execserver", "Run declared commands for others, in slots."),
-    "gateway": Entry("gateway", "gateway", "Give runners their work: they dial in here."),
+    "slots": Entry("slots.status", "slots", "Show exec servers, who waits for them, and what runs."),
+    "execserver": Entry("slots.execserver", "execserver", "Run declared commands for others, in slots."),
+    "gateway": Entry("runners.gateway", "gateway", "Give runners their work: they dial in here."),
     "jobs": Entry(
-        "jobs", "app", "Look at jobs, and put them right.",
-        adds={"why": Entry("why", "why", "Say what holds a job, and what would open it.")},
+        "queue.jobs", "app", "Look at jobs, and put them right.",
+        adds={"why": Entry("queue.why", "why", "Say what holds a job, and what would open it.")},
     ),
-    "passes": Entry("passes", "app", "Look at passes, run them now, hold them back."),
-    "admin": Entry("admin", "app", "The queue as an administrator sees it."),
+    "passes": Entry("queue.passes", "app", "Look at passes, run them now, hold them back."),
+    "admin": Entry("queue.admin", "app", "The queue as an administrator sees it."),
     "migrate": Entry("migrate", "app", "Bring the schema up to date."),
-    "config": Entry("execserver", "config_app", "Configuration files."),
+    "config": Entry("slots.execserver", "config_app", "Configuration files."),
     "runner": Entry(
-        "runner", "app", "A runner: this machine works for a gateway, which it dials.",
+        "runners.runner", "app", "A runner: this machine works for a gateway, which it dials.",
         adds={
             "check-argv": Entry(
-                "check_argv", "check_argv", "Show what the argv gate makes of command lines.",
+                "runners.check_argv", "check_argv", "Show what the argv gate makes of command lines.",
                 takes_unknown_options=True,
             ),
-            "code": Entry("devices", "code", "Make a one-time code that pairs one device."),
-            "list": Entry("devices", "list_devices", "Show the paired devices."),
-            "rename": Entry("devices", "rename", "Give a device another name."),
-            "revoke": Entry("devices", "revoke", "Revoke a device for ever."),
-            "credential": Entry("devices", "credential", "Make a secret for workers of the pool."),
-            "disable": Entry("devices", "disable", "Cut an organisation off."),
-            "enable": Entry("devices", "enable", "Let a disabled organisation use runners again."),
-            "audit": Entry("devices", "audit", "Show what happened to an organisation's devices and jobs."),
+            "code": Entry("runners.devices", "code", "Make a one-time code that pairs one device."),
+            "list": Entry("runners.devices", "list_devices", "Show the paired devices."),
+            "rename": Entry("runners.devices", "rename", "Give a device another name."),
+            "revoke": Entry("runners.devices", "revoke", "Revoke a device for ever."),
+            "credential": Entry("runners.devices", "credential", "Make a secret for workers of the pool."),
+            "disable": Entry("runners.devices", "disable", "Cut an organisation off."),
+            "enable": Entry("runners.devices", "enable", "Let a disabled organisation use runners again."),
+            "audit": Entry("runners.devices", "audit", "Show what happened to an organisation's devices and jobs."),
         },
     ),
     "demo": Entry("demo", "app", "Run real work on media files in front of you."),
@@ -99,7 +99,7 @@ def _root(
 def main() -> None:
     """Entry point of the `rota` script."""
     fork_if_init()
-    collecting.begin()
+    gc_tuning.begin()
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             # A terminal that cannot show a character is no reason to end.

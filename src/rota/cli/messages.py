@@ -9,7 +9,7 @@ import sys
 from typing import NoReturn
 
 from rota.io import terminal
-from rota.io.visible import visible
+from rota.text import visible
 
 
 def fail(message: str, *, error_type: str, status: int, as_json: bool, traceback: str | None = None) -> NoReturn:

@@ -7,7 +7,7 @@ import typer
 
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, read_settings
-from rota.io import migrate as migrations
+from rota.io.postgres import migrate as migrations
 from rota.io.terminal import out, print_json, print_table, write
 
 app = typer.Typer(

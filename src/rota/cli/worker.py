@@ -14,13 +14,14 @@ import typer
 
 from rota.app import App
 from rota.cli.options import Dsn, Schema, load_app, read_settings
-from rota.cli.scrapes import metering_of, meters_folder, meters_of, scraped
-from rota.io import flushing, forks, log
-from rota.io.processes import READY_OPTION, Command, ProcessTree, stop_signals
-from rota.queue.io.metering import Metering
-from rota.queue.io.warden import PROGRAM
-from rota.queue.io.worker import Worker
+from rota.cli.worker_metrics import metering_of, meters_folder, meters_of, scraped
+from rota.io.logs import log
+from rota.io.process import flush, signals
+from rota.io.process.supervisor import READY_OPTION, Command, ProcessTree, stop_signals
+from rota.queue.monitor.io.recorder import Metering
 from rota.settings import Settings
+from rota.worker.io.leases.watchdog import PROGRAM
+from rota.worker.io.worker import Worker
 
 HURRY = signal.SIGINT
 """What a parent sends its workers for a second signal. They are in sessions of their own, so no Ctrl-C reaches them."""
@@ -53,7 +54,7 @@ def worker(  # noqa: PLR0917 - the options of a command
     Each worker is a process of its own that is started again when it ends by itself: it does so, before a lease of its
     can run out, when a thread or a blocked event loop cannot be stopped in any other way.
     """
-    flushing.by_lines()
+    flush.by_lines()
     if supervised:
         # What the parent runs on, also where the program names another database; a command line would show passwords.
         told = read_settings()
@@ -90,7 +91,7 @@ async def _to_the_end(working: Awaitable[int]) -> int:
 
 def _end(status: int) -> NoReturn:
     """Ends this process: a thread that does not stop must not keep it, as its jobs may start elsewhere in a moment."""
-    flushing.flush(wait_s=flushing.AT_EXIT_S)
+    flush.flush(wait_s=flush.AT_EXIT_S)
     os._exit(status)
 
 
@@ -120,7 +121,7 @@ async def work(
     """
     await app.start()
     running = app.worker(ends_process=True, metering=metering)
-    forks.hear_for_themselves()
+    signals.hear_for_themselves()
     (on_signals_of_parent if supervised else on_signals)(running.stop)
     says = asyncio.create_task(_say_ready(running, ready_to)) if ready_to is not None else None
     async with scraped(app, None if metering is None or metering.is_for_parent else metering.snapshot):

@@ -9,7 +9,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from rota.app import App
-from rota.queue.watching import Viewer
+from rota.queue.monitor.overview import Viewer
 
 HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"}
 """What jobs hold is the viewer's alone, and is never anything but data."""

@@ -17,12 +17,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from rota.demo.ffmpeg_run import OnProgress, ToolResult, run_tool
 from rota.demo.files import checked, publish, shown, write_whole, writing
 from rota.demo.probing import PROBE_TIMEOUT_S, describe, probe
 from rota.demo.results import LoudnessResult, ProbeResult, SheetResult, Skipped, TranscodeResult, WaveformResult
 from rota.errors import MediaError
-from rota.io.ffmpeg import Tools, ffmpeg_argv, find_tools, input_args, output_args
-from rota.io.ffmpeg_run import OnProgress, ToolResult, run_tool
+from rota.runners.media.io.tools import Tools, ffmpeg_argv, find_tools, input_args, output_args
 
 __all__ = [
     "LoudnessResult",

@@ -9,11 +9,11 @@ from typing import Final
 
 import msgspec
 
+from rota.demo.ffmpeg_run import OnProgress, run_tool
 from rota.demo.files import checked, shown, size_of
 from rota.demo.results import ProbeResult, StreamFacts
 from rota.errors import MediaError
-from rota.io.ffmpeg import Tools, ffprobe_argv, find_tools
-from rota.io.ffmpeg_run import OnProgress, run_tool
+from rota.runners.media.io.tools import Tools, ffprobe_argv, find_tools
 
 PROBE_TIMEOUT_S = 60.0  # it reads the start and the end of a file; more means a dead disk
 

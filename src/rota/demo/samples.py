@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from rota.demo.ffmpeg_run import OnProgress, run_tool
 from rota.demo.files import publish, writing
 from rota.demo.media import pick_video_encoder
-from rota.io.ffmpeg import Tools, ffmpeg_argv, find_tools, output_args
-from rota.io.ffmpeg_run import OnProgress, run_tool
+from rota.runners.media.io.tools import Tools, ffmpeg_argv, find_tools, output_args
 
 SAMPLE_TIMEOUT_S = 300.0  # each takes a second or two; this is for a machine that is busy with other things
 

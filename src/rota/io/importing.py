@@ -10,7 +10,7 @@ from types import ModuleType
 from typing import Final, TypeVar
 
 from rota.errors import RotaError, SettingsError
-from rota.io.redaction import redact_whole
+from rota.io.logs.redaction import redact_whole
 
 T = TypeVar("T")
 

@@ -11,7 +11,7 @@ from rich.console import Console
 from rich.text import Text
 
 from rota.durations import measured
-from rota.io.visible import visible
+from rota.text import visible
 from rota.units import parse_duration
 
 STATE_STYLES = {

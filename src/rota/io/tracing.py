@@ -14,7 +14,7 @@ from contextvars import Context as Variables
 from types import ModuleType
 from typing import Any, Final
 
-from rota.io.redaction import redact_whole
+from rota.io.logs.redaction import redact_whole
 
 TRACEPARENT: Final = "traceparent"
 """The name that W3C Trace Context gives the header, and propagators the key."""

@@ -15,7 +15,7 @@ from msgspec import Struct
 from rota.errors import PayloadError
 from rota.ids import JobId
 from rota.lease import Lease
-from rota.queue.payload import cut_text, encode
+from rota.queue.payloads.codec import cut_text, encode
 
 TRIES_KEPT: Final = 100
 """Runs of one job that are kept, for one that yields or snoozes for years."""

@@ -149,7 +149,7 @@ def throttle_key(key: str, *, window_s: float) -> Dedupe:
 
 
 class NewJob(Struct, frozen=True, gc=False):
-    """One job to add. `payload` is JSON text that `rota.queue.payload` has checked."""
+    """One job to add. `payload` is JSON text that `rota.queue.payloads.codec` has checked."""
 
     kind: str
     payload: str = "{}"

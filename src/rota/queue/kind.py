@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Literal
 
 from rota.errors import SettingsError
-from rota.queue.checks import PRIORITY_MAX, is_number
 from rota.queue.limits import NO_LIMITS, Limits
-from rota.queue.payload import check_text
+from rota.queue.payloads.codec import check_text
 from rota.queue.retry import Fixed, RetryWaits, policy_faults
 from rota.queue.role import ALL_ROLES, DEFAULT_ROLE, is_role
+from rota.queue.validation import PRIORITY_MAX, is_number
 
 Isolation = Literal["auto", "async", "thread", "process"]
 """Where a handler runs: in the worker's event loop, in a thread of it, or in a child process that can be killed."""

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from rota.queue.checks import is_number
+from rota.queue.validation import is_number
 
 FLEET_LIMIT_MAX: Final = 100_000
 """As many as one process may run of a kind."""

@@ -11,11 +11,11 @@ from typing import Any, Final
 
 from rota.errors import BatchNotFound, EnqueueError, JobNotFound
 from rota.ids import BatchId, JobId
-from rota.queue.checks import PRIORITY_MAX, as_uuid, is_number
 from rota.queue.job import Dedupe, Enqueued, NewJob, Scope, Twin
-from rota.queue.payload import check_text
-from rota.queue.round_trip import PayloadType, encode_for_unknown_handler
-from rota.queue.scalars import to_builtin
+from rota.queue.payloads.codec import check_text
+from rota.queue.payloads.round_trip import PayloadType, encode_for_unknown_handler
+from rota.queue.payloads.scalars import to_builtin
+from rota.queue.validation import PRIORITY_MAX, as_uuid, is_number
 
 KIND_NAME: Final = "__rota_kind__"
 """The attribute of a handler's function that keeps the name of its kind, so that a child process finds it."""

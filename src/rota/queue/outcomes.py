@@ -1,13 +1,13 @@
 """What a handler may return to say what becomes of its job. Pure.
 
-Any other value is the job's result, and an exception is a failed try. `rota.queue.dispatcher` makes of each what is
+Any other value is the job's result, and an exception is a failed try. `rota.worker.transitions` makes of each what is
 written.
 """
 
 from dataclasses import dataclass
 from typing import Any
 
-from rota.queue.scalars import to_builtin
+from rota.queue.payloads.scalars import to_builtin
 
 # What no worker could do is refused where the handler says it, and not only once a worker reads it.
 

@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import Final
 
 from rota.errors import EnqueueError
-from rota.queue.payload import check_text
+from rota.queue.payloads.codec import check_text
 
 FOR_S_MAX: Final = 315_576_000.0
 """Ten years; a pause without an end is said by leaving the time out."""

@@ -20,7 +20,7 @@ from cronsim import CronSim, CronSimError
 
 from rota.errors import SettingsError
 from rota.ids import JobId
-from rota.queue.cron_lines import normalize
+from rota.queue.cron import normalize
 
 INTERVAL_S_MIN: Final = 1.0
 """Workers look once a second."""

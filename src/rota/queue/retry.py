@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any, Final, Protocol, SupportsFloat
 
-from rota.queue.checks import is_number
+from rota.queue.validation import is_number
 
 WAIT_S_MAX: Final = 100 * 365.25 * 24 * 3600.0
 """A hundred years, as in `enqueue`. The database takes no wait without an end, and one would hold up its batch."""

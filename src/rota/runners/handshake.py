@@ -19,7 +19,7 @@ from typing import Final
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
-from rota.runners import clocks
+from rota.runners import timestamps
 from rota.runners.codes import CloseCode
 from rota.runners.messages import DeviceAuth, Hello
 
@@ -85,7 +85,7 @@ def check_hello(hello: Hello) -> Refusal | None:
 
 def check_proof(auth: DeviceAuth, where: str) -> Refusal | None:
     """The shape of a device's proof, which stands at `where`; None if all is well."""
-    if clocks.parse(auth.ts) is None:
+    if timestamps.parse(auth.ts) is None:
         return Refusal(
             CloseCode.UNSUPPORTED, f"{where}.ts must be an RFC 3339 time in UTC, such as 2026-01-02T03:04:05Z"
         )
@@ -110,7 +110,7 @@ def check_time(auth: DeviceAuth, *, wall: float) -> Refusal | None:
 
     Returns: a refusal that says by how much the clock is off, or None.
     """
-    then = clocks.parse(auth.ts)
+    then = timestamps.parse(auth.ts)
     if then is None:
         return Refusal(CloseCode.UNSUPPORTED, "hello.auth.ts is no time in UTC")
     ahead_s = then - wall
@@ -164,7 +164,7 @@ def sign_hello(
         nonce: 16 random bytes or more, never used before.
         next_key: as `signed_text` has it.
     """
-    ts, word = clocks.stamp(wall), encoded(nonce)
+    ts, word = timestamps.stamp(wall), encoded(nonce)
     text = signed_text(device_id=device_id, ts=ts, nonce=word, host=host, next_key=next_key)
     return DeviceAuth(
         device_id=device_id,

@@ -12,7 +12,7 @@ from typing import Any, Final, TypedDict
 from rota.ids import JobId
 from rota.queue.job import State
 from rota.queue.new_job import kind_of
-from rota.queue.payload import encode
+from rota.queue.payloads.codec import encode
 
 SHOWN_MAX: Final = 10
 """Jobs that a failed assertion lists."""

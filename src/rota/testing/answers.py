@@ -1,6 +1,7 @@
 """Exec calls answered by a test: no exec server, no process, and a record of what was asked.
 
-It stands on the protocol in `rota.commands`, so handlers speak to it as to exec servers, and the errors that they get
+It stands on the protocol in `rota.interfaces.commands`, so handlers speak to it as to exec servers, and the errors that
+they get
 are the errors of real receipts.
 """
 
@@ -9,12 +10,12 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any, Final
 
-from rota.commands import Args, Call, Place, Receipt, Standing, Stdin
-from rota.slots.io.exec_run import chunks_of, error_of
+from rota.interfaces.commands import Args, Call, Place, Receipt, Standing, Stdin
+from rota.metrics import ExecTally
+from rota.slots.client.io.call import chunks_of, error_of
 from rota.slots.messages import EndedBy
 from rota.slots.messages import Receipt as Report
-from rota.slots.output import digest_of
-from rota.tallies import ExecTally
+from rota.slots.server.output import digest_of
 
 ROOM: Final = 1000
 """Slots that there seem to be: none is ever short."""

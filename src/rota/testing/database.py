@@ -12,8 +12,8 @@ from typing import Any, Final, Unpack
 from rota.app import App
 from rota.declarations import KindOrHandler
 from rota.ids import Holder, JobId
-from rota.io.postgres import statement
-from rota.queue.io import callers
+from rota.io.postgres.database import statement
+from rota.queue.client.io import adapters
 from rota.queue.io.store import Store
 from rota.queue.job import JobFilter, State
 from rota.queue.new_job import kind_of
@@ -116,12 +116,12 @@ def assert_not_enqueued_on_sync(
 
 
 async def _on(conn: Any, kind: str | Callable[..., Any], schema: str) -> list[Added]:
-    rows = await callers.fetch_on(conn, _statement(schema), (kind_of(kind), SEEN_MAX), schema=schema)
+    rows = await adapters.fetch_on(conn, _statement(schema), (kind_of(kind), SEEN_MAX), schema=schema)
     return [_added(row) for row in rows]
 
 
 def _on_sync(conn: Any, kind: str | Callable[..., Any], schema: str) -> list[Added]:
-    rows = callers.fetch_on_sync(conn, _statement(schema), (kind_of(kind), SEEN_MAX), schema=schema)
+    rows = adapters.fetch_on_sync(conn, _statement(schema), (kind_of(kind), SEEN_MAX), schema=schema)
     return [_added(row) for row in rows]
 
 
@@ -129,7 +129,7 @@ def _statement(schema: str) -> str:
     return statement("rota.queue.io.sql", "jobs_of_kind.sql", schema)
 
 
-def _added(row: callers.Row) -> Added:
+def _added(row: adapters.Row) -> Added:
     return Added(
         JobId(row["id"]), row["kind"], row["tenant"], row["priority"], State(row["state"]),
         json.loads(row["payload"]), row["dedupe_key"], row["run_after"], row["created_at"],

@@ -1,6 +1,7 @@
 """A queue in memory for the tests of a program: what the app enqueues is there, and runs when the test says so.
 
-It is `rota.queue.reference`, the oracle that Rota's own SQL is tested against, with a clock that the test moves. Jobs
+It is `rota.queue.memory.store`, the oracle that Rota's own SQL is tested against, with a clock that the test moves.
+Jobs
 run one at a time in the test's own thread, and what becomes of them is decided by the rules of a worker. Nothing runs
 by itself, and nothing reaches a database, an exec server or another process.
 """
@@ -20,18 +21,18 @@ from rota.declarations import KindOrHandler
 from rota.errors import EnqueueError
 from rota.ids import JobId
 from rota.lease import Lease, Renewal
-from rota.queue.handler import Handler
 from rota.queue.job import ClaimedJob, Finish, JobRow, Release, State
+from rota.queue.memory.store import Reference
 from rota.queue.new_job import kind_of
-from rota.queue.payload import encode
+from rota.queue.payloads.codec import encode
 from rota.queue.periodic import Put, reconcile
-from rota.queue.reference import Reference
 from rota.testing.added import Added, Wanted, check_enqueued, check_not_enqueued
 from rota.testing.answers import Answers, Asked, NoAnswer, Output
+from rota.testing.backend import MemoryDesk
 from rota.testing.clock import FakeClock
-from rota.testing.desk import MemoryDesk
 from rota.testing.ran import Call, Ran, Seat, ran_of, run_handler, state_of
 from rota.testing.turns import Turns, rows_of
+from rota.worker.handler import Handler
 
 T = TypeVar("T")
 

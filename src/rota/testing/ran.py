@@ -1,6 +1,7 @@
 """One run of a handler in a test: what its context speaks to, and what became of it.
 
-It decides nothing: a handler's end is settled by `rota.queue.dispatcher`, as on a worker. What differs is who steps the
+It decides nothing: a handler's end is settled by `rota.worker.transitions`, as on a worker. What differs is who steps
+the
 handler: it runs in the test's own thread, whatever its isolation.
 """
 
@@ -13,22 +14,22 @@ from datetime import datetime, timedelta
 from random import Random
 from typing import Any
 
-from rota.commands import Call as ExecCall
-from rota.commands import Commands, Completed
 from rota.errors import NotNow, PayloadError, SettingsError
 from rota.ids import BatchId, Holder
-from rota.io.commands import run_whole
-from rota.io.log_records import in_job
+from rota.interfaces.commands import Call as ExecCall
+from rota.interfaces.commands import Commands, Completed
+from rota.interfaces.sessions import Sessions
+from rota.io.logs.records import in_job
+from rota.io.run_command import run_whole
 from rota.lease import Loss
-from rota.queue import dispatcher
-from rota.queue.child_calls import asks, call_of
-from rota.queue.handler import Handler
-from rota.queue.io.context import NO_SESSIONS_IN_A_CHILD, NOT_IN_A_CHILD, ONLY_IN_A_THREAD, Context, Yielded
-from rota.queue.io.job_events import log_failure
 from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, State
 from rota.queue.kind import Kind
 from rota.queue.outcomes import HandlerOutcome, Yield
-from rota.sessions import Sessions
+from rota.worker import transitions
+from rota.worker.child_calls import asks, call_of
+from rota.worker.handler import Handler
+from rota.worker.io.execution.context import NO_SESSIONS_IN_A_CHILD, NOT_IN_A_CHILD, ONLY_IN_A_THREAD, Context, Yielded
+from rota.worker.io.execution.job_logger import log_failure
 
 Call = Callable[[Coroutine[Any, Any, Any]], Awaitable[Any]]
 """How the coroutine of an async handler is run."""
@@ -190,7 +191,7 @@ async def run_handler(
     try:
         payload = handler.decode(job.payload)
     except PayloadError as unfit:
-        return dispatcher.of_pass(dispatcher.unfit(job, unfit), kind), None, unfit
+        return transitions.of_pass(transitions.unfit(job, unfit), kind), None, unfit
     returned: Any = None
     error: BaseException | None = None
     try:
@@ -204,15 +205,15 @@ async def run_handler(
         if not isinstance(error, NotNow) and not seat.must_stop():
             log_failure(job, error)
     write = _own_end(job, seat, error, random) or _settled(job, seat, returned, error, random)
-    write = dispatcher.with_follow_ups(write, seat.follow_ups)
-    return dispatcher.of_pass(write, kind), returned, error
+    write = transitions.with_follow_ups(write, seat.follow_ups)
+    return transitions.of_pass(write, kind), returned, error
 
 
 def _own_end(job: ClaimedJob, seat: Seat, error: BaseException | None, random: Random) -> Finish | Release | None:
     if seat.own_end is None or error is None:
         return seat.own_end
     # An error that leaves the handler has left its transaction, too.
-    return dispatcher.not_committed(job, kind=seat.kind, write=None, random=random)
+    return transitions.not_committed(job, kind=seat.kind, write=None, random=random)
 
 
 def _settled(
@@ -222,13 +223,13 @@ def _settled(
     ignored = error is not None or (seat.told and not isinstance(returned, HandlerOutcome))
     if seat.over or (ignored and seat.must_stop()):
         loss = Loss.STALLED if seat.over else None
-        why = dispatcher.Stop(loss=loss, cancel_asked=seat.cancel_asked())
-        stopped = dispatcher.stopped(job, kind=kind, why=why, random=random)
+        why = transitions.Stop(loss=loss, cancel_asked=seat.cancel_asked())
+        stopped = transitions.stopped(job, kind=kind, why=why, random=random)
         assert stopped is not None, "this lease is not taken"
         return stopped
     if error is not None:
-        return dispatcher.raised(job, kind=kind, error=error, random=random)
-    return dispatcher.settle(job, kind=kind, returned=returned, random=random)
+        return transitions.raised(job, kind=kind, error=error, random=random)
+    return transitions.settle(job, kind=kind, returned=returned, random=random)
 
 
 def ran_of(

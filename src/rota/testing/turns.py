@@ -1,7 +1,7 @@
 """Which job of a queue in memory runs next, and when the next one is due.
 
 One job at a time, in the queue's order over all kinds: priority, time, id. Pauses, limits and turns of tenants hold as
-on a worker: the claims are those of `rota.queue.reference`, and what may be asked for is said by `Slots`.
+on a worker: the claims are those of `rota.queue.memory.store`, and what may be asked for is said by `Slots`.
 """
 
 from collections.abc import Collection, Mapping
@@ -12,12 +12,12 @@ from uuid import UUID
 from msgspec import structs
 
 from rota.ids import Holder, JobId
-from rota.queue.dispatcher import Slots
-from rota.queue.handler import Handler
 from rota.queue.job import ClaimedJob, JobRow, State
 from rota.queue.limits import SLICES, last_turn
+from rota.queue.memory.store import Reference
 from rota.queue.pause import paused_of
-from rota.queue.reference import Reference
+from rota.worker.handler import Handler
+from rota.worker.transitions import Slots
 
 HOLDER: Final = Holder("rota.testing")
 ALL_JOBS: Final = (JobId(UUID(int=0)), JobId(UUID(int=2**128 - 1)))

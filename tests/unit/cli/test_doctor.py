@@ -9,7 +9,7 @@ from rich.console import Console
 
 from rota.cli import doctor as module
 from rota.io import terminal
-from rota.queue.health import Check, Health, Level
+from rota.queue.monitor.health import Check, Health, Level
 
 FULL = Check(
     "vacuum", Level.WARNING, "session 77 holds a snapshot for 7 min", "End it: SELECT pg_terminate_backend(77)"

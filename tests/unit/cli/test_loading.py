@@ -59,5 +59,5 @@ def test_a_command_does_not_load_what_others_need(words: tuple[str, ...]) -> Non
 
 def test_a_command_of_another_module_in_a_group_is_loaded_alone() -> None:
     modules = rota("runner", "check-argv", "--help")
-    assert "rota.cli.check_argv" in modules
-    assert "rota.cli.devices" not in modules
+    assert "rota.cli.runners.check_argv" in modules
+    assert "rota.cli.runners.devices" not in modules

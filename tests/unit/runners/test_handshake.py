@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from rota.runners import clocks, handshake
+from rota.runners import handshake, timestamps
 from rota.runners.messages import Capabilities, DeviceAuth, Hello, PoolAuth
 
 KEY = bytes(range(32))
@@ -51,7 +51,7 @@ def test_what_a_device_signs_is_good_for_its_key_and_host_only() -> None:
     assert not handshake.verify_device(auth, public_key=PUBLIC, host="other.invalid")
     assert not handshake.verify_device(auth, public_key=bytes(32), host="runner.invalid")
     assert not handshake.verify_device(auth, public_key=b"short", host="runner.invalid")
-    for field, value in (("device_id", "device-2"), ("ts", clocks.stamp(NOW + 1)), ("nonce", "bm9uY2U" * 4)):
+    for field, value in (("device_id", "device-2"), ("ts", timestamps.stamp(NOW + 1)), ("nonce", "bm9uY2U" * 4)):
         changed = msgspec.structs.replace(auth, **{field: value})
         assert not handshake.verify_device(changed, public_key=PUBLIC, host="runner.invalid")
 
@@ -165,13 +165,13 @@ def test_no_refusal_and_no_repr_shows_a_secret() -> None:
 
 @pytest.mark.parametrize("wall", [0.0, NOW, NOW + 0.123, 253_402_300_799.0])
 def test_a_time_is_read_as_it_was_written(wall: float) -> None:
-    assert clocks.parse(clocks.stamp(wall)) == pytest.approx(wall, abs=0.001)
+    assert timestamps.parse(timestamps.stamp(wall)) == pytest.approx(wall, abs=0.001)
 
 
 def test_a_leap_second_and_fine_fractions_are_times() -> None:
-    last = clocks.parse("2026-12-31T23:59:59Z")
+    last = timestamps.parse("2026-12-31T23:59:59Z")
     assert last is not None
-    assert clocks.parse("2026-12-31T23:59:60Z") == pytest.approx(last + 1, abs=0.01)
-    assert clocks.parse("2026-12-31t23:59:59.250000000000z") == last + 0.25
+    assert timestamps.parse("2026-12-31T23:59:60Z") == pytest.approx(last + 1, abs=0.01)
+    assert timestamps.parse("2026-12-31t23:59:59.250000000000z") == last + 0.25
     for text in ("2026-12-31T23:58:60Z", "2026-12-31T23:59:61Z", "2026-12-31T24:00:00Z", "2026-12-31T23:59:59.Z"):
-        assert clocks.parse(text) is None, text
+        assert timestamps.parse(text) is None, text

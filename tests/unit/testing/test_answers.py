@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import rota
-from rota.commands import Stdin
+from rota.interfaces.commands import Stdin
 from rota.settings import Settings
 from rota.testing import Answers, Memory, in_memory
 from rota.testing.answers import NoAnswer

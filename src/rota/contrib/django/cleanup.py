@@ -13,7 +13,7 @@ from django.db import connections, transaction
 
 from rota.contrib.django import conf, tables
 from rota.contrib.django.isolation import DATABASES
-from rota.io import migrate
+from rota.io.postgres import migrate
 
 
 def prepare(**_signal: Any) -> None:

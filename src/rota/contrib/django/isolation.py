@@ -15,7 +15,7 @@ from django.db import connections
 from rota.contrib.django import conf
 from rota.contrib.django.dsn import project_dsn
 from rota.errors import SettingsError
-from rota.io import database_redirect
+from rota.io.postgres import redirect
 
 VARIABLE: Final = "_ROTA_DJANGO_TEST_DATABASES"
 """Passes the test databases to child processes, such as workers: JSON of {alias: [real name, test name]}."""
@@ -79,10 +79,10 @@ class TestDatabases:
         """Makes the child processes that start from now on use the current test databases."""
         if not self.is_redirected():
             os.environ.pop(VARIABLE, None)
-            os.environ.pop(database_redirect.VARIABLE, None)
+            os.environ.pop(redirect.VARIABLE, None)
             return
         if connections[conf.alias()].vendor == "postgresql":
-            os.environ[database_redirect.VARIABLE] = self.address()
+            os.environ[redirect.VARIABLE] = self.address()
         names = {alias: [real, connections.settings[alias]["NAME"]] for alias, real in self._real_names.items()}
         os.environ[VARIABLE] = json.dumps(names)
 
@@ -112,4 +112,4 @@ DATABASES: Final = TestDatabases()
 
 def install() -> None:
     """Makes every rota.App of this process follow Django's test database."""
-    database_redirect.current = DATABASES
+    redirect.current = DATABASES

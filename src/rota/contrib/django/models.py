@@ -5,7 +5,7 @@ from typing import Any, ClassVar
 from django.db import connections, models
 
 from rota.contrib.django import conf, fixtures
-from rota.queue.payload import readable
+from rota.queue.payloads.codec import readable
 
 
 class Stored(models.JSONField):

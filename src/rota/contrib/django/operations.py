@@ -6,7 +6,7 @@ from django.db import router
 from django.db.migrations.operations.base import Operation
 
 from rota.contrib.django import conf, tables
-from rota.io import migrate
+from rota.io.postgres import migrate
 
 
 class RotaStep(Operation):

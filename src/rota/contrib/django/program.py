@@ -12,8 +12,8 @@ from rota.app import App
 from rota.contrib.django import conf, isolation
 from rota.contrib.django.dsn import OPTIONS, dsn_of, project_dsn
 from rota.errors import SettingsError
-from rota.queue.handler import AROUND
 from rota.settings import Settings
+from rota.worker.handler import AROUND
 
 __all__ = ["OPTIONS", "dsn_of", "make_app"]
 

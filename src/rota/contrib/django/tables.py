@@ -5,7 +5,7 @@ import re
 from typing import Any
 
 from rota.contrib.django import conf
-from rota.io import migrate
+from rota.io.postgres import migrate
 
 
 def holds_jobs(connection: Any) -> bool:

@@ -13,7 +13,7 @@ import obstore
 from obstore.store import S3Store
 
 from rota.errors import ObjectError, ObjectNotFound
-from rota.io.log import redact
+from rota.io.logs.log import redact
 from rota.objects.keys import check_key
 from rota.objects.sigv4 import Signer, presign_put
 from rota.objects.store import CONTENT_TYPE, GET_S, PUT_S, Head, check_content_type, check_expires_s

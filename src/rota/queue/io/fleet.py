@@ -1,7 +1,7 @@
 """The store's part for servers, passes and pauses: one method for each statement, as in `rota.queue.io.store`.
 
 The rules of passes are in `rota.queue.periodic`; here is only what is read and written. The same methods, over plain
-dicts, are in `rota.queue.reference_fleet`.
+dicts, are in `rota.queue.memory.fleet`.
 """
 
 import json
@@ -11,13 +11,13 @@ from datetime import datetime
 from typing import Any
 
 from rota.ids import Holder, JobId
-from rota.io.postgres import Connection
-from rota.queue.io.statements import Statements
+from rota.io.postgres.database import Connection
+from rota.io.postgres.statements import Statements
+from rota.queue.capacity_report import NO_FACTS, ServerFacts, heard, said
 from rota.queue.job import State
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.periodic import Declared, Mark, PassRow, Put
-from rota.queue.server import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
-from rota.queue.standing import NO_FACTS, ServerFacts, heard, said
+from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 
 
 class Fleet(Statements):

@@ -10,8 +10,8 @@ from typing import Any, Final
 
 from rota.ids import BatchId, Holder, JobId
 from rota.lease import Lease
+from rota.queue.claim_cursor import Mark
 from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept
-from rota.queue.marks import Mark
 
 STATES: Final = {state.value: state for state in State}
 

@@ -2,7 +2,7 @@
 
 It holds no rules: the statements do. Whoever reads `sql/claim.sql` and its siblings has read the queue. What adds jobs
 is in `adding.py`, what ends tries in `ends.py`; servers, passes and pauses are in `fleet.py`. The same methods, over
-plain dicts, are in `rota.queue.reference`; one conformance suite holds the two together.
+plain dicts, are in `rota.queue.memory.store`; one conformance suite holds the two together.
 
 Every method raises DatabaseAway if the database does not answer (the same call may go through later) and SchemaError
 if its schema is missing. `now` is for tests; without it the database's clock decides (I5).
@@ -15,10 +15,12 @@ from uuid import UUID
 
 from rota.errors import JobNotFound
 from rota.ids import Holder, JobId
-from rota.io.postgres import Connection
+from rota.io.postgres.database import Connection
 from rota.lease import Lease, Renewal
+from rota.queue.capacity_report import UNCLAIMED_MAX
+from rota.queue.claim_cursor import Mark
 from rota.queue.history import LOG_LINES_MAX, LOG_RUNS_KEPT, KeptLine, LogLine, Stopped, Try, TryEnd
-from rota.queue.io.ends import Ends
+from rota.queue.io.completion import Ends
 from rota.queue.io.rows import STATES, columns_of, in_order, many_ends, row_of
 from rota.queue.job import (
     CANCEL_GRACE_S,
@@ -35,11 +37,9 @@ from rota.queue.job import (
     Retried,
     State,
 )
-from rota.queue.marks import Mark
-from rota.queue.payload import encode
+from rota.queue.payloads.codec import encode
 from rota.queue.retention import LOOK_AT, Keep, Pruned, Rule
-from rota.queue.server import CLOCK_AHEAD_S
-from rota.queue.standing import UNCLAIMED_MAX
+from rota.queue.servers import CLOCK_AHEAD_S
 
 
 class Store(Ends):

@@ -13,18 +13,18 @@ from dataclasses import dataclass
 from typing import Literal
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv.codecs import DECODERS, ENCODER_OF_CODEC, ENCODERS
-from rota.runners.argv.commandline import CommandLine, File, Given, check_elements, parse
 from rota.runners.argv.encoders import KINDS, compile_parameters
 from rota.runners.argv.files import SessionFiles, Touched
 from rota.runners.argv.filters import compile_graph
 from rota.runners.argv.inputs import pinned_input
-from rota.runners.argv.options import INFORMATION
+from rota.runners.argv.output_patterns import beside, check_older_playlist, written_pattern
 from rota.runners.argv.outputs import pinned_output
 from rota.runners.argv.probe import compile_ffprobe
+from rota.runners.argv.syntax.commandline import CommandLine, File, Given, check_elements, parse
+from rota.runners.argv.tables.codecs import DECODERS, ENCODER_OF_CODEC, ENCODERS
+from rota.runners.argv.tables.options import INFORMATION
 from rota.runners.argv.tee import inside_format
 from rota.runners.argv.values import check_value
-from rota.runners.argv.written import beside, check_older_playlist, written_pattern
 
 Tool = Literal["ffmpeg", "ffprobe"]
 

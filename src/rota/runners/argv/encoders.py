@@ -11,7 +11,7 @@ from typing import Literal
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv.files import Touched
-from rota.runners.argv.words import words
+from rota.runners.argv.tables.words import words
 
 _VALUE = re.compile(r"[\w.,+\-/*()| ]*")
 _ZONE = re.compile(r"\d+,\d+(?P<parameters>(?:,[\w=.+-]+)*)", re.ASCII)

@@ -1,6 +1,7 @@
 """The session's files as the gate sees them, and what one command touches of them.
 
-`SessionFiles` is the view that the gate is given: `Listing` holds it in memory, `rota.runners.io.session_folder` reads
+`SessionFiles` is the view that the gate is given: `Listing` holds it in memory, `rota.runners.media.io.session_folder`
+reads
 it from a folder. `Touched` resolves each path of one command in that view and keeps what is read and written.
 
 Invariant: a path that `Touched` gives out lies in the session after every link on its way was followed.

@@ -11,15 +11,15 @@ from dataclasses import replace
 from typing import Literal
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv import filters_audio, filters_video
-from rota.runners.argv.commands import compile_commands
 from rota.runners.argv.files import Touched
-from rota.runners.argv.formats import DEMUXER_NAMES, DEMUXERS, PROBED, STILL_EXTENSIONS, extension
-from rota.runners.argv.graph import Filter, Graph, Option, emit, parse
+from rota.runners.argv.output_patterns import written_pattern
+from rota.runners.argv.sendcmd import compile_commands
 from rota.runners.argv.sniff import check_subtitles, demuxer_of
-from rota.runners.argv.tokens import Cursor, escape, take
+from rota.runners.argv.syntax.graph import Filter, Graph, Option, emit, parse
+from rota.runners.argv.syntax.tokens import Cursor, escape, take
+from rota.runners.argv.tables import filters_audio, filters_video
+from rota.runners.argv.tables.formats import DEMUXER_NAMES, DEMUXERS, PROBED, STILL_EXTENSIONS, extension
 from rota.runners.argv.values import check_value
-from rota.runners.argv.written import written_pattern
 
 Role = Literal[
     "read", "image", "media", "subtitles", "folder", "write", "numbered", "font", "charset", "models", "commands",

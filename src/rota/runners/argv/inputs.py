@@ -6,12 +6,12 @@ import re
 from collections.abc import Sequence
 
 from rota.errors import ArgvNotAllowed
+from rota.runners.argv.concat import check_list, is_list
 from rota.runners.argv.files import Touched
 from rota.runners.argv.filters import compile_graph
-from rota.runners.argv.formats import DEMUXER_NAMES, DEMUXERS, PROBED, STILL_EXTENSIONS, extension
-from rota.runners.argv.lists import check_list, is_list
-from rota.runners.argv.playlists import joined_segments
+from rota.runners.argv.hls import joined_segments
 from rota.runners.argv.sniff import demuxer_of, is_playlist
+from rota.runners.argv.tables.formats import DEMUXER_NAMES, DEMUXERS, PROBED, STILL_EXTENSIONS, extension
 
 PROTOCOLS = ("-protocol_whitelist", "file,pipe")
 

@@ -3,12 +3,12 @@
 import re
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv.commandline import Given
 from rota.runners.argv.files import Touched
-from rota.runners.argv.formats import MUXER_OF_EXTENSION, MUXERS, STILL_EXTENSIONS, extension
 from rota.runners.argv.inputs import PROTOCOLS
+from rota.runners.argv.output_patterns import MANY_FILES, written_files
+from rota.runners.argv.syntax.commandline import Given
+from rota.runners.argv.tables.formats import MUXER_OF_EXTENSION, MUXERS, STILL_EXTENSIONS, extension
 from rota.runners.argv.tee import inside_format, tee_outputs
-from rota.runners.argv.written import MANY_FILES, written_files
 
 _ENCRYPTED = ("-protocol_whitelist", "crypto,file,pipe")
 _NUMBERED = re.compile(r"%0?\d*d")

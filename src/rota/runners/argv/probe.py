@@ -4,13 +4,13 @@ import re
 from collections.abc import Mapping, Sequence
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv.codecs import DECODERS
-from rota.runners.argv.commandline import split_option
 from rota.runners.argv.files import Touched
 from rota.runners.argv.inputs import pinned_input
-from rota.runners.argv.options import REFUSED, RULES
+from rota.runners.argv.syntax.commandline import split_option
+from rota.runners.argv.tables.codecs import DECODERS
+from rota.runners.argv.tables.options import REFUSED, RULES
+from rota.runners.argv.tables.words import words
 from rota.runners.argv.values import check_value
-from rota.runners.argv.words import words
 
 _SWITCHES = words("""
     hide_banner unit prefix byte_binary_prefix sexagesimal pretty show_data show_error show_format show_frames

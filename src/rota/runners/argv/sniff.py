@@ -9,8 +9,8 @@ import re
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv.files import Entry, Touched
-from rota.runners.argv.formats import DEMUXER_OF_EXTENSION, SUBTITLES, extension
-from rota.runners.argv.words import words
+from rota.runners.argv.tables.formats import DEMUXER_OF_EXTENSION, SUBTITLES, extension
+from rota.runners.argv.tables.words import words
 
 _BOMS = (b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff")
 

@@ -8,10 +8,10 @@ import re
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv.files import Touched
-from rota.runners.argv.formats import MUXER_OF_EXTENSION, MUXERS, extension
-from rota.runners.argv.tokens import Cursor, escape, take
+from rota.runners.argv.output_patterns import written_files, written_pattern
+from rota.runners.argv.syntax.tokens import Cursor, escape, take
+from rota.runners.argv.tables.formats import MUXER_OF_EXTENSION, MUXERS, extension
 from rota.runners.argv.values import check_value
-from rota.runners.argv.written import written_files, written_pattern
 
 _KEY = re.compile(r"[ \t]*([A-Za-z0-9_/]+)[ \t]*=", re.ASCII)
 _STREAMS = re.compile(r"[\w:#,-]+", re.ASCII)

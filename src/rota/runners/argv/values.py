@@ -4,10 +4,10 @@ import re
 from collections.abc import Mapping
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv import options_numeric
-from rota.runners.argv.formats import BITSTREAM_FILTERS
-from rota.runners.argv.graph import parse_options
-from rota.runners.argv.tokens import Cursor, escape, take
+from rota.runners.argv.syntax.graph import parse_options
+from rota.runners.argv.syntax.tokens import Cursor, escape, take
+from rota.runners.argv.tables import options_numeric
+from rota.runners.argv.tables.formats import BITSTREAM_FILTERS
 
 VALUE_CHARACTERS_MAX = 64 * 1024
 """Some thousand times of key frames or segments."""

@@ -7,7 +7,7 @@ import pytest
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv import Entry, Listing, compile_argv
 from rota.runners.argv.sniff import by_head, demuxer_of
-from rota.runners.io.session_folder import SessionFolder
+from rota.runners.media.io.session_folder import SessionFolder
 
 
 def compiled(*argv: str, files: list[str], contents: dict[str, str] | None = None) -> list[str]:

@@ -4,9 +4,9 @@ import pytest
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv import Listing, compile_argv, files
-from rota.runners.argv.codecs import ENCODER_OF_CODEC, ENCODERS
 from rota.runners.argv.filters import _ALIASES, _PLACES, OPTIONS, ROLES
-from rota.runners.argv.options import REFUSED, RULES
+from rota.runners.argv.tables.codecs import ENCODER_OF_CODEC, ENCODERS
+from rota.runners.argv.tables.options import REFUSED, RULES
 
 SESSION = Listing(
     ["in.mp4", "q.txt", "old.m3u8"],

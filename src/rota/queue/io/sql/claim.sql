@@ -1,6 +1,6 @@
 -- Takes the next due jobs of each kind, one lease each (I2, I3): state, holder, epoch + 1, tries + 1, lease.
 -- Order within a kind: highest priority, oldest run_after, oldest job. The walk goes from priority to priority and
--- reads, in each, only rows that are due, so jobs of the future cost nothing. Where it is given a mark (queue/marks.py)
+-- reads, in each, only rows that are due, so jobs of the future cost nothing. Where it is given a mark (queue/claim_cursor.py)
 -- it begins there, so what is dead before it costs nothing either; other priorities are found as ever. Jobs of paused
 -- tenants are passed over.
 -- Parameters: $1 kinds text[], $2 free slots integer[], $3 lease_s float8[], $4 max_tries of the kind integer[],

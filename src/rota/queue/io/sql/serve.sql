@@ -3,7 +3,7 @@
 -- Parameters: $1 holder text, $2 host text, $3 pid integer, $4 version text, $5 role text, $6 settings digest text,
 --   $7 kinds jsonb (with limits), $8 running jsonb, $9 passes jsonb, $10 draining boolean,
 --   $11 limits jsonb (of kinds, over all servers), $12 stale_s float8 (how long a silent row stays),
---   $13 facts jsonb (what holds its jobs back, see rota.queue.standing), $14 now timestamptz or null.
+--   $13 facts jsonb (what holds its jobs back, see rota.queue.capacity_report), $14 now timestamptz or null.
 -- Rows: one: seen_at timestamptz, the database's clock.
 -- Locks: the process's own row; the removed rows, FOR UPDATE SKIP LOCKED.
 -- Index: servers_pkey; the stale are found by reading the table, one row for each process.

@@ -1,4 +1,4 @@
--- What holds a job: its surroundings at one moment, for rota.queue.explain. It changes nothing.
+-- What holds a job: its surroundings at one moment, for rota.queue.monitor.explain. It changes nothing.
 -- Parameters: $1 job uuid, $2 live_s float8 (how long ago a live server was seen at most), $3 jobs ahead that are
 --   counted at most integer, $4 ended jobs for the pace at most integer, $5 now timestamptz or null.
 -- Rows: one, none if there is no such job: takers jsonb (live servers that take the kind, with what they run of it, what

@@ -1,0 +1,59 @@
+"""The names of kinds and states as users type them: synonyms, and suggestions for misspellings."""
+
+import difflib
+from collections.abc import Iterable
+from typing import Final
+
+import typer
+
+from rota.cli.messages import warn
+from rota.io.postgres.database import Database
+from rota.queue.job import State
+from rota.queue.monitor.io.queries import Watch
+
+_SYNONYMS: Final = {
+    State.QUEUED: ("pending", "waiting", "enqueued", "todo"),
+    State.LEASED: ("running", "active", "started", "executing", "doing", "busy"),
+    State.DONE: ("succeeded", "success", "successful", "completed", "complete", "finished"),
+    State.FAILED: ("failure", "error", "errored", "dead", "discarded"),
+    State.CANCELLED: ("canceled", "revoked", "aborted"),
+    State.EXPIRED: (),
+}
+_STATES: Final = {word: state for state, words in _SYNONYMS.items() for word in (state.value, *words)}
+
+
+def parse_states(values: Iterable[str]) -> tuple[State, ...]:
+    """Reads the values of `--state`: names or synonyms of states, in any case, separated by commas.
+
+    Raises: typer.BadParameter for an unknown word.
+    """
+    states = []
+    for value in values:
+        for word in value.replace(",", " ").split() or [value]:
+            if word.lower() not in _STATES:
+                raise typer.BadParameter(
+                    f"{word!r} is not one of {', '.join(State)}.{suggestion(word, _STATES)}", param_hint="'--state'"
+                )
+            states.append(_STATES[word.lower()])
+    return tuple(dict.fromkeys(states))
+
+
+def suggestion(name: str, known: Iterable[str]) -> str:
+    """Returns ` Did you mean X?` for the closest known name, or an empty string if none is close."""
+    by_lower_case = {one.lower(): one for one in known}
+    # Celery names a task `module.function`.
+    for spelling in (name, name.rpartition(".")[2]):
+        if close := difflib.get_close_matches(spelling.lower(), by_lower_case, n=1):
+            return f" Did you mean {by_lower_case[close[0]]}?"
+    return ""
+
+
+async def warn_about_unknown_kinds(database: Database, kinds: Iterable[str], *, as_json: bool) -> None:
+    """Warns about each kind that is not in use. That is no error: its worker may not be deployed yet."""
+    if not (given := dict.fromkeys(kinds)):
+        return
+    known = await Watch(database).known_kinds()
+    for kind in given:
+        if kind not in known:
+            hint = suggestion(kind, known)
+            warn(f"Unknown kind {kind!r}: no worker, pass or recent job has it.{hint}", as_json=as_json)

@@ -1,0 +1,208 @@
+"""Logs as events with fields, such as `job stalled  kind=build epoch=3`, with their secrets removed.
+
+An event goes to the program's structlog if that is configured, and otherwise to the `logging` logger of the same name.
+An event with an exception always goes through `logging`, where error trackers look for it. `rota.io.logs.output` writes
+what the program has no set-up for.
+"""
+
+import contextlib
+import logging
+import sys
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field
+from types import ModuleType
+from typing import Any, Final
+
+from rota.io.logs.records import ExcInfo, event_record, exc_info_of, formatted, has_program_handler, redacted_traceback
+from rota.io.logs.redaction import CHARS_MAX, redact, redact_whole, redacted
+from rota.settings import Settings
+
+__all__ = [
+    "CHARS_MAX", "SILENT", "Events", "get_logger", "log_settings", "redact", "redact_whole", "redacted", "setup",
+    "setup_as", "setup_for_program",
+]  # fmt: skip
+
+SILENT: Final = logging.Logger("rota.silent", level=logging.CRITICAL + 1)
+"""For a library that would log what passes through it, at a level that a program may turn on: headers and frames of
+websockets hold tokens and signatures (I10)."""
+_ROTA: Final = logging.getLogger("rota")
+_UNWRITTEN: Final = logging.Logger("rota.unwritten")
+"""Passes a record through `logging`, whose dispatch Sentry hooks, without writing it anywhere."""
+_UNWRITTEN.addHandler(logging.NullHandler())
+
+Sink = Callable[[str, int, str, Mapping[str, Any], ExcInfo | None], None]
+"""Takes the logger name, level, text, fields and exception of an event."""
+
+
+@dataclass(slots=True)
+class State:
+    """How this process logs.
+
+    Attributes:
+        log_format: the format of Rota's own output; None in a process that the `rota` command did not start.
+        log_level: the configured level.
+        packages: the top-level packages of the user's program; None in a process without one.
+        output: Rota's own output, in a process without a user's program.
+        sink: takes every event in place of `deliver`, in a child process that logs through its worker.
+    """
+
+    log_format: str | None = None
+    log_level: str = "info"
+    packages: tuple[str, ...] | None = None
+    output: object = None
+    sink: Sink | None = None
+
+
+state: Final = State()
+
+
+def setup(settings: Settings) -> None:
+    """Sets up logging for a command that runs no user's program, such as the gateway."""
+    setup_as(settings.log_format, settings.log_level)
+
+
+def setup_as(log_format: str, log_level: str) -> None:
+    """The same as `setup`, by the names of a format and a level."""
+    from rota.io.logs import output as log_output  # noqa: PLC0415 - it loads structlog, which a program that logs elsewhere can spare
+
+    output = log_output.Output(log_format, getattr(logging, log_level.upper()))
+    state.log_format, state.log_level, state.packages, state.output = log_format, log_level, None, output
+    log_output.install_for_command(output)
+
+
+def setup_for_program(log_format: str, log_level: str, *, packages: Collection[str]) -> None:
+    """Sets up logging around a user's program, after its import. The program's own set-up is left as it is.
+
+    Args:
+        log_format: the format of the lines that the program has no handler for.
+        log_level: the level of Rota's loggers and of the program's, where the program has set none.
+        packages: the program's top-level packages.
+    """
+    from rota.io.logs import output as log_output  # noqa: PLC0415 - as above
+
+    state.log_format, state.log_level, state.packages = log_format, log_level, tuple(packages)
+    log_output.install_for_program(log_output.Output(log_format, getattr(logging, log_level.upper())), packages)
+
+
+def log_settings() -> tuple[str | None, str]:
+    """Format and level that this program was set up with, for its child processes; None: it was not."""
+    return state.log_format, state.log_level
+
+
+def configured_structlog() -> ModuleType | None:
+    """Returns structlog if it has been configured, without importing it."""
+    structlog = sys.modules.get("structlog")
+    return structlog if structlog is not None and structlog.is_configured() else None
+
+
+def deliver(name: str, level: int, event: str, fields: Mapping[str, Any], exc_info: ExcInfo | None) -> None:
+    """Hands a redacted event to structlog or to `logging`, so that it is written once."""
+    logger, structlog = _logger(name), configured_structlog()
+    if structlog is not None and state.output in structlog.get_config()["processors"]:
+        _to_structlog(structlog, name, level, event, fields, exc_info)
+    elif structlog is None or _prefers_logging(structlog, logger, has_exception=exc_info is not None):
+        if logger.isEnabledFor(level):
+            logger.handle(event_record(logger, level, event, fields, exc_info))
+    elif state.packages is None or logger.isEnabledFor(level):
+        _to_structlog(structlog, name, level, event, fields, exc_info)
+        if exc_info is not None and logger.isEnabledFor(level):
+            _UNWRITTEN.handle(event_record(logger, level, event, fields, exc_info))
+
+
+def _logger(name: str) -> logging.Logger:
+    logger = logging.getLogger(name)
+    if logger.disabled and _ROTA.disabled:
+        # By default `dictConfig` disables every logger that exists, which would hide the failures of jobs.
+        logger.disabled = False
+    return logger
+
+
+def _prefers_logging(structlog: ModuleType, logger: logging.Logger, *, has_exception: bool) -> bool:
+    """Returns whether an event goes straight to `logging` although the program has configured structlog."""
+    handled = has_program_handler(logger)
+    if isinstance(structlog.get_config()["logger_factory"], structlog.stdlib.LoggerFactory):
+        # Its processors would turn the exception into text, and Rota's output would render the line a second time.
+        return has_exception or (state.packages is not None and not handled)
+    return has_exception and handled
+
+
+def _to_structlog(  # noqa: PLR0917 - the parts of an event
+    structlog: ModuleType, name: str, level: int, event: str, fields: Mapping[str, Any], exc_info: ExcInfo | None
+) -> None:
+    if exc_info is not None:
+        text = redacted_traceback(exc_info)
+        fields = {**fields, "exc_info": exc_info} if text is None else {**fields, "exception": text}
+    # structlog knows the five standard levels only.
+    method = ("debug", "info", "warning", "error", "critical")[min(max(level // 10, 1), 5) - 1]
+    getattr(structlog.get_logger(name, logger_name=name), method)(event, **fields)
+
+
+_RESERVED: Final = frozenset({"event", "level", "self"})
+"""Field names that get a trailing underscore, because a line or a logger's method has its own."""
+
+
+@dataclass(frozen=True, slots=True)
+class Events:
+    """A logger of events with fields. It also takes `%` arguments, as the standard library's does, and never raises."""
+
+    name: str
+    fields: Mapping[str, Any] = field(default_factory=dict)
+
+    def bind(self, **fields: Any) -> "Events":
+        """The same logger with more fields."""
+        return Events(self.name, {**self.fields, **fields})
+
+    def log(self, level: int, event: Any, *args: Any, **fields: Any) -> None:
+        """Logs an event at a level of the standard library."""
+        self._log(level, (event, *args), fields)
+
+    def debug(self, /, *args: Any, **fields: Any) -> None:
+        """Logs a detail that helps to find a fault."""
+        self._log(logging.DEBUG, args, fields)
+
+    def info(self, /, *args: Any, **fields: Any) -> None:
+        """Logs a normal event."""
+        self._log(logging.INFO, args, fields)
+
+    def warning(self, /, *args: Any, **fields: Any) -> None:
+        """Logs something to look at when it repeats."""
+        self._log(logging.WARNING, args, fields)
+
+    warn = warning
+
+    def error(self, /, *args: Any, **fields: Any) -> None:
+        """Logs that something did not work."""
+        self._log(logging.ERROR, args, fields)
+
+    def critical(self, /, *args: Any, **fields: Any) -> None:
+        """Logs that the process cannot go on."""
+        self._log(logging.CRITICAL, args, fields)
+
+    def exception(self, /, *args: Any, **fields: Any) -> None:
+        """Logs an error with its traceback, from an `except` block."""
+        self._log(logging.ERROR, args, {"exc_info": True, **fields})
+
+    def _log(self, level: int, args: tuple[Any, ...], fields: dict[str, Any]) -> None:
+        event = args[0] if args else fields.pop("event", "")
+        try:
+            if level < logging.INFO and configured_structlog() is None and not _logger(self.name).isEnabledFor(level):
+                return
+            if args[1:]:
+                text = formatted(self.name, level, event, args[1:])
+                event, fields = (event, {**fields, "arguments": args[1:]}) if text is None else (text, fields)
+            self._emit(level, str(redacted(event)), fields)
+        except Exception as error:
+            # A processor or a handler of the program has raised.
+            with contextlib.suppress(Exception):
+                sys.stderr.write(f"{redacted(event)} (its line could not be made: {type(error).__name__})\n")
+
+    def _emit(self, level: int, event: str, fields: Mapping[str, Any]) -> None:
+        merged = {**self.fields, **fields}
+        exc_info = exc_info_of(merged.pop("exc_info", None))
+        clean = {f"{key}_" if key in _RESERVED else key: redacted(value) for key, value in merged.items()}
+        (state.sink or deliver)(self.name, level, event, clean, exc_info)
+
+
+def get_logger(name: str) -> Events:
+    """A logger whose lines carry this name; it exists before `setup`, and follows it afterwards."""
+    return Events(name)

@@ -1,0 +1,133 @@
+"""Opens a connection as libpq does: each host in turn, with its own timeout, password and TLS attempts.
+
+asyncpg gets one host and explicit arguments, so it reads neither the environment nor the home folder.
+"""
+
+import asyncio
+import contextlib
+import random
+import socket
+import ssl
+from collections.abc import Mapping
+from typing import Any, Final
+
+import asyncpg
+
+from rota import dsn
+from rota.dsn import Host
+from rota.io.postgres.parameters import password_for, tls_context
+
+HOST_TIMEOUT_S_MIN: Final = 2.0
+_TLS_ATTEMPTS: Final = {"disable": (False,), "allow": (False, True), "prefer": (True, False)}
+"""Whether each attempt uses TLS, by sslmode; the other modes make one attempt, with TLS."""
+_TCP_OPTIONS: Final = {
+    "keepalives_idle": "TCP_KEEPIDLE" if hasattr(socket, "TCP_KEEPIDLE") else "TCP_KEEPALIVE",
+    "keepalives_interval": "TCP_KEEPINTVL",
+    "keepalives_count": "TCP_KEEPCNT",
+    "tcp_user_timeout": "TCP_USER_TIMEOUT",
+}
+_NEXT_HOST: Final = (OSError, asyncpg.CannotConnectNowError, asyncpg.exceptions.TargetServerAttributeNotMatched)
+
+
+def host_timeout_s(parameters: Mapping[str, str], *, default_s: float) -> float:
+    """Returns how long one host may take: `connect_timeout`, else its share of the default. It is never unlimited."""
+    if (given := int(parameters.get("connect_timeout", 0))) > 0:
+        return given
+    return min(default_s, max(HOST_TIMEOUT_S_MIN, default_s / _tcp_hosts(parameters)))
+
+
+def total_timeout_s(parameters: Mapping[str, str], *, default_s: float) -> float:
+    """Returns how long it may take to try all hosts, and at least the default."""
+    return max(default_s, host_timeout_s(parameters, default_s=default_s) * _tcp_hosts(parameters))
+
+
+async def connect_to_any(parameters: Mapping[str, str], *, default_timeout_s: float, **options: Any) -> Any:
+    """Returns a connection to the first host that accepts one and matches `target_session_attrs`.
+
+    Args:
+        parameters: as `postgres_parameters.resolve` returns them.
+        default_timeout_s: for all hosts together, unless `connect_timeout` is set.
+        options: more arguments of `asyncpg.connect`.
+
+    Raises: the error of the last host; DsnError; SettingsError for a file that cannot be used.
+    """
+    hosts = dsn.hosts_of(parameters)
+    if parameters.get("load_balance_hosts") == "random" and "host" in parameters:
+        random.shuffle(hosts)
+    options["server_settings"] = dsn.server_settings(parameters, own=options.get("server_settings", {}))
+    timeout_s = host_timeout_s(parameters, default_s=default_timeout_s)
+    wanted = parameters.get("target_session_attrs", "any")
+    roles = ("standby", "any") if wanted == "prefer-standby" else (wanted,)
+    *earlier, last = [(host, role) for role in roles for host in hosts]
+
+    async def attempt(host: Host, role: str) -> Any:
+        try:
+            async with asyncio.timeout(timeout_s):
+                return await _connect(host, parameters, timeout=timeout_s, target_session_attrs=role, **options)
+        except (FileNotFoundError, PermissionError) as error:
+            if host.is_socket:
+                error.filename = f"{host.address}/.s.PGSQL.{host.port}"
+            raise
+
+    for host, role in earlier:
+        with contextlib.suppress(*_NEXT_HOST):
+            return await attempt(host, role)
+    return await attempt(*last)
+
+
+def declined_tls(error: BaseException) -> bool:
+    """Whether the server answered that it has no TLS; asyncpg has no class for this error."""
+    return isinstance(error, ConnectionError) and "rejected SSL upgrade" in str(error)
+
+
+async def _connect(host: Host, parameters: Mapping[str, str], **options: Any) -> Any:
+    async def attempt(with_tls: bool) -> Any:
+        conn = await asyncpg.connect(
+            host=host.address,
+            port=host.port,
+            user=parameters["user"],
+            password=password_for(host, parameters),
+            database=parameters["dbname"],
+            ssl=tls_context(host, parameters) if with_tls else False,
+            direct_tls=with_tls and parameters.get("sslnegotiation") == "direct",
+            krbsrvname=parameters.get("krbsrvname"),
+            gsslib=parameters.get("gsslib"),
+            **options,
+        )
+        if not host.is_socket:
+            _set_tcp_options(conn, parameters)
+        return conn
+
+    first, *second = (False,) if host.is_socket else _TLS_ATTEMPTS.get(parameters["sslmode"], (True,))
+    try:
+        return await attempt(first)
+    except (ssl.SSLError, ConnectionError, asyncpg.InvalidAuthorizationSpecificationError) as error:
+        if not second or isinstance(error, ConnectionRefusedError):
+            raise
+        first_error = error
+    try:
+        return await attempt(*second)
+    except (ConnectionError, asyncpg.InvalidAuthorizationSpecificationError) as error:
+        # A wrong password explains more than the refusal of the other transport does.
+        if declined_tls(error) or isinstance(first_error, asyncpg.InvalidPasswordError):
+            raise first_error from None
+        raise
+
+
+def _set_tcp_options(conn: Any, parameters: Mapping[str, str]) -> None:
+    """Turns TCP keepalives on, as libpq does by default. An option that the system lacks has no effect."""
+    # asyncpg has no public way to its socket.
+    sock = conn._transport.get_extra_info("socket")
+    if sock is None:
+        return
+    wanted = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, int(int(parameters.get("keepalives", 1)) != 0))]
+    for key, option in _TCP_OPTIONS.items():
+        if int(parameters.get(key, 0)) > 0 and hasattr(socket, option):
+            wanted.append((socket.IPPROTO_TCP, getattr(socket, option), int(parameters[key])))
+    for level, number, value in wanted:
+        with contextlib.suppress(OSError):
+            sock.setsockopt(level, number, value)
+
+
+def _tcp_hosts(parameters: Mapping[str, str]) -> int:
+    return max(1, sum(not host.is_socket for host in dsn.hosts_of(parameters)))

@@ -1,0 +1,399 @@
+"""Payloads and results as JSON: what may be stored, and how a stored one becomes the handler's type. Pure.
+
+PostgreSQL's jsonb holds neither U+0000 nor a lone surrogate, and JSON holds neither NaN nor infinity; a value with one
+of them is refused here, by the name of its field, before anything is sent. `rota.queue.payloads.round_trip` adds the
+check
+that a payload reaches its handler unchanged.
+
+Spec: job queue, "The table" (payload).
+"""
+
+import dataclasses
+import functools
+import inspect
+import json
+import math
+import re
+import types
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
+from decimal import Decimal
+from pathlib import PurePath
+from typing import Any, Final
+
+import msgspec
+
+from rota.errors import PayloadError
+from rota.queue.payloads.annotations import alternatives
+from rota.queue.payloads.scalars import from_json, to_builtin
+
+PAYLOAD_BYTES_MAX: Final = 16 * 1024 * 1024
+"""Bytes of JSON text in one payload or result. Larger things belong into an object store, and their address here."""
+
+TEXT_BYTES_MAX: Final = 8 * 1024
+"""Bytes of an error or a progress text; longer ones are cut."""
+
+DEPTH_MAX: Final = 500
+"""Levels of nesting in one payload, result or progress."""
+
+MASKED: Final = "is a secret, which Rota does not store: pass an id and load the secret in the handler, or use a str"
+
+_PYDANTIC_DEPTH_MAX: Final = 200
+"""Levels of nesting that the JSON parser of pydantic reads."""
+_TOO_DEEP: Final = f"is nested over {DEPTH_MAX} levels deep, or contains itself"
+_PATH_CHARS_MAX: Final = 120
+
+
+def is_model(value: Any) -> bool:
+    """Whether this is an instance of a pydantic model."""
+    return hasattr(value, "model_dump") and not isinstance(value, type)
+
+
+def is_secret(value: Any) -> bool:
+    """Whether this is a SecretStr, a SecretBytes or a similar wrapper."""
+    return hasattr(value, "get_secret_value")
+
+
+def _encodable(value: Any, **dump_options: bool) -> Any:
+    """Converts a value of a type that msgspec does not know."""
+    if is_model(value):
+        return value.model_dump(mode="json", **_fallback(value.__class__), **dump_options)
+    if isinstance(value, PurePath):
+        return str(value)
+    builtin = to_builtin(value)
+    if builtin is value:
+        raise TypeError(f"Encoding objects of type {type(value).__name__} is unsupported")
+    return builtin
+
+
+@functools.lru_cache(maxsize=1024)
+def _fallback(model: Any) -> Mapping[str, Any]:
+    """Since 2.11, pydantic can ask its caller about a value of an unknown type, such as a lazy string."""
+    return {"fallback": _encodable} if "fallback" in inspect.signature(model.model_dump).parameters else {}
+
+
+_encode: Final = msgspec.json.Encoder(enc_hook=_encodable).encode
+_encode_as_input: Final = msgspec.json.Encoder(
+    enc_hook=functools.partial(_encodable, round_trip=True, by_alias=False)
+).encode
+_decode: Final = msgspec.json.Decoder().decode
+_ENCODE_ERRORS: Final = (TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError)
+
+_may_have_exponent: Final = re.compile(r"e\+?\d\d\d?(?:[,\]}]|$)").search
+_STRING_OR_NUMBER: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"|[\d.]++(?:e-\d+|(?P<exponent>e\+?\d+))?')
+
+
+def encode(value: Any, *, what: str = "payload", bytes_max: int = PAYLOAD_BYTES_MAX, as_input: bool = False) -> str:
+    """Turns a value into JSON text that the database will take.
+
+    Args:
+        value: anything JSON can say, a dataclass, a TypedDict, a msgspec Struct, a pydantic model.
+        what: how to call it in an error.
+        bytes_max: the limit in bytes of UTF-8.
+        as_input: write pydantic models as input for their own class, without computed fields and aliases.
+
+    Returns: JSON text.
+
+    Raises: PayloadError with the field's path.
+    """
+    try:
+        data = _encode_as_input(value) if as_input else _encode(value)
+    except RecursionError:
+        raise _cannot_store(what, *_find_fault(value) or ("$", _TOO_DEEP)) from None
+    except _ENCODE_ERRORS as error:
+        raise _cannot_store(what, *_find_fault(value) or ("$", str(error))) from None
+    if len(data) > bytes_max:
+        raise PayloadError(
+            f"The {what} has {len(data):,} bytes of JSON; at most {bytes_max:,} are allowed. "
+            "Store the bytes elsewhere and put their address here."
+        )
+    # Searched as text: `in` takes eight times as long on short bytes.
+    text = data.decode()
+    if len(text) > 2 * DEPTH_MAX and _is_too_deep(text):
+        raise _cannot_store(what, "$", _TOO_DEEP)
+    # msgspec writes NaN as null and U+0000 as an escape: the slow search runs only where one of them may be.
+    if "\\u0000" in text or ("null" in text and not is_plain(value, text)):
+        fault = _find_fault(msgspec.to_builtins(value, str_keys=True, enc_hook=_encodable))
+        if fault is not None:
+            raise _cannot_store(what, *fault)
+    return _STRING_OR_NUMBER.sub(_without_exponent, text) if _may_have_exponent(text) else text
+
+
+def is_plain(value: Any, text: str) -> bool:
+    """Whether a value consists only of JSON values, so that its JSON text reads back as an equal one."""
+    if not isinstance(value, (dict, list)):
+        return value is None or isinstance(value, (str, int))
+    try:
+        return bool(_decode(text) == value)
+    except (msgspec.DecodeError, RecursionError):
+        return False
+
+
+def _without_exponent(token: re.Match[str]) -> str:
+    """jsonb turns 1e23 into an integer, which differs from that float. With a decimal place it stays a float."""
+    if not token["exponent"]:
+        return token[0]
+    digits = f"{Decimal(token[0]):f}"
+    return digits if "." in digits else f"{digits}.0"
+
+
+def _is_too_deep(text: str) -> bool:
+    if text.count("[") + text.count("{") <= DEPTH_MAX:
+        return False
+    try:
+        return _is_deeper(_decode(text), DEPTH_MAX)
+    except RecursionError:
+        return True
+    except msgspec.DecodeError:
+        return False
+
+
+def _is_deeper(value: Any, depth: int) -> bool:
+    """Whether a JSON value has more than so many levels of arrays and objects."""
+    level = [value] if isinstance(value, dict | list) else []
+    for _ in range(depth):
+        if not level:
+            break
+        below = [child for each in level for child in (each.values() if isinstance(each, dict) else each)]
+        level = [child for child in below if type(child) in (dict, list)]
+    return bool(level)
+
+
+def _cannot_store(what: str, path: str, reason: str) -> PayloadError:
+    if reason == _TOO_DEEP:
+        return PayloadError(f"The {what} {reason}.", path=path[:200])
+    return PayloadError(f"The {what} cannot be stored: {short_path(path)} {reason}.", path=path)
+
+
+def short_path(path: str) -> str:
+    """A field's path for a message: a long one loses its middle."""
+    half = _PATH_CHARS_MAX // 2
+    return path if len(path) <= _PATH_CHARS_MAX else f"{path[:half]}…{path[-half:]}"
+
+
+def check_text(name: str, text: str | None) -> None:
+    """Refuses text that PostgreSQL cannot hold, such as a tenant or a key with U+0000.
+
+    Raises: PayloadError that names it.
+    """
+    if text is None:
+        return
+    fault = _text_fault(text)
+    if fault is not None:
+        raise PayloadError(f"{name} cannot be stored: it {fault}.", path=name)
+
+
+def cut_text(text: str, *, bytes_max: int = TEXT_BYTES_MAX) -> str:
+    """Makes any text storable: cut by bytes at a code-point border, U+0000 and lone surrogates replaced."""
+    raw = text.replace("\0", "\N{REPLACEMENT CHARACTER}").encode("utf-8", "replace")
+    if len(raw) <= bytes_max:
+        return raw.decode()
+    return raw[: bytes_max - len("…".encode())].decode("utf-8", "ignore") + "…"
+
+
+def decoder(payload_type: Any, *, catches_all: bool = False) -> Callable[[str], Any]:
+    """Makes the function that turns stored JSON text into the handler's type; it raises PayloadError with the path.
+
+    Args:
+        payload_type: a dataclass, TypedDict, msgspec Struct, pydantic model, builtin type, or `Any`.
+        catches_all: also turn an unexpected exception of the type's own code into a PayloadError. A worker does not:
+            there it is a failed try, and the next one may succeed.
+
+    Raises: TypeError if this type cannot be decoded into at all.
+    """
+    if hasattr(payload_type, "model_validate_json"):
+        decode: Callable[[str], Any] = functools.partial(_validate_pydantic, payload_type)
+    else:
+        decode = msgspec.json.Decoder(payload_type, dec_hook=_decodable).decode
+
+    takes_none = accepts_none(payload_type)
+
+    def checked(text: str) -> Any:
+        try:
+            return decode(text)
+        except Exception as error:
+            # A job that was enqueued without a payload has `{}`.
+            if takes_none and text == "{}":
+                return None
+            if catches_all or isinstance(error, _Unfit | msgspec.DecodeError | RecursionError):
+                raise _decode_error(error) from None
+            raise
+
+    return checked
+
+
+def accepts_none(payload_type: Any) -> bool:
+    """Whether a type names None, as `int | None` does."""
+    return types.NoneType in alternatives(payload_type)
+
+
+def _decode_error(error: Exception) -> PayloadError:
+    if isinstance(error, RecursionError):
+        return PayloadError(f"The payload is nested over {DEPTH_MAX} levels deep.")
+    if isinstance(error, PayloadError):
+        return error
+    if isinstance(error, _Unfit):
+        return _does_not_fit(str(error), below=error.path)
+    if isinstance(error, msgspec.DecodeError):
+        inner = error.__cause__
+        return _does_not_fit(str(error), below=inner.path if isinstance(inner, _Unfit) else "")
+    return _does_not_fit(f"its own code raised {type(error).__name__}", below="")
+
+
+def readable(text: str) -> Any:
+    """The value of stored JSON text, for those who look at jobs; the text itself, where Python's json could not read or
+    write the value again: PostgreSQL keeps numbers of more digits, and what is nested deeper."""
+    try:
+        value = json.loads(text)
+    except (ValueError, RecursionError):
+        return text
+    return text if _is_deeper(value, DEPTH_MAX + 1) else value
+
+
+def _does_not_fit(reason: str, *, below: str) -> PayloadError:
+    match = re.search(r" - at `(.+)`$", reason)
+    path = (match.group(1) if match else "$") + below
+    said = reason[: match.start()] if match else reason
+    return PayloadError(f"The payload does not fit the handler's type: {short_path(path)}: {said}.", path=path)
+
+
+class _Unfit(ValueError):
+    """Why a pydantic model refuses a value, and the steps from the model to its place."""
+
+    def __init__(self, reason: str, *, path: str) -> None:
+        super().__init__(reason)
+        self.path = path
+
+
+def _decodable(wanted: Any, value: Any) -> Any:
+    """Converts to a type that msgspec does not know; msgspec refuses a result that is not of that type."""
+    if hasattr(wanted, "model_validate_json"):
+        return _validate_pydantic(wanted, _encode(value))
+    return from_json(wanted, value)
+
+
+@functools.cache
+def _by_name(model: Any) -> Mapping[str, bool]:
+    """A model is stored by the names of its fields, and reads its aliases alone unless told: since pydantic 2.11."""
+    return {"by_name": True} if "by_name" in inspect.signature(model.model_validate_json).parameters else {}
+
+
+def _validate_pydantic(model: Any, text: str | bytes) -> Any:
+    try:
+        return model.model_validate_json(text, **_by_name(model))
+    except ValueError as error:
+        details: Callable[[], Sequence[Mapping[str, Any]]] | None = getattr(error, "errors", None)
+        if details is None:
+            raise
+        first = details()[0]
+        if first["type"] == "json_invalid" and "recursion limit" in first["msg"]:
+            raise PayloadError(
+                f"The payload is nested over {_PYDANTIC_DEPTH_MAX} levels deep, the limit of pydantic."
+            ) from None
+        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
+        raise _Unfit(first["msg"], path=path) from None
+
+
+def _text_fault(text: str) -> str | None:
+    if "\0" in text:
+        return "has the character U+0000, which PostgreSQL cannot store"
+    try:
+        text.encode()
+    except UnicodeEncodeError as error:
+        return f"has a lone surrogate (U+{ord(text[error.start]):04X}), which is no Unicode text"
+    return None
+
+
+def _find_fault(root: Any) -> tuple[str, str] | None:
+    """The path and the reason of the first thing in a value that JSON in PostgreSQL cannot hold."""
+    # A loop, because the caller's stack may have no room for DEPTH_MAX more calls.
+    stack: list[tuple[str, Any, Iterator[tuple[str, Any]]]] = [("", [], iter([("$", root)]))]
+    while stack:
+        path, parent, rest = stack[-1]
+        for step, value in rest:
+            if not _is_tree(value):
+                if (reason := _scalar_fault(value)) is not None:
+                    return path + step, reason
+            elif len(stack) > DEPTH_MAX or any(value is above for _, above, _ in stack):
+                return path + step, _TOO_DEEP
+            elif isinstance(value, Mapping) and (reason := _key_fault(value)) is not None:
+                return path + step, reason
+            else:
+                stack.append((path + step, value, children(value)))
+                break
+        else:
+            stack.pop()
+            # All of its parts can be stored, but the container itself may be of an unsupported kind.
+            if type(parent) not in (dict, list, tuple) and (reason := _encode_fault(parent)) is not None:
+                return path, reason
+    return None
+
+
+def _scalar_fault(value: Any) -> str | None:
+    value = to_builtin(value)
+    if value is None:
+        return None
+    if type(value) is str or isinstance(value, PurePath):
+        return _text_fault(str(value))
+    if type(value) is float:
+        return None if math.isfinite(value) else f"is {value}, which JSON cannot hold"
+    if inspect.iscoroutine(value):
+        return "is a coroutine that nobody awaited: add `await`, or make the decorator around the handler async"
+    if isinstance(value, type):
+        return f"is the class {value.__name__}: give an instance, such as {value.__name__}(…)"
+    return _encode_fault(value)
+
+
+def _key_fault(mapping: Mapping[Any, Any]) -> str | None:
+    for key in mapping:
+        if isinstance(key, str):
+            if (fault := _text_fault(key)) is not None:
+                return f"has a key that {fault}"
+        elif _encode_fault({key: None}) is not None:
+            return f"has a key of type {type(key).__name__}, which JSON cannot hold: use strings as keys"
+    return None
+
+
+def _encode_fault(value: Any) -> str | None:
+    try:
+        _encode(value)
+    except RecursionError:
+        return _TOO_DEEP
+    except _ENCODE_ERRORS as error:
+        return MASKED if is_secret(value) else f"is a {type(value).__name__}: {error}"
+    return None
+
+
+def _is_tree(value: Any) -> bool:
+    return isinstance(value, Mapping | list | tuple | Set) or fields_of(value) is not None
+
+
+def fields_of(value: Any) -> dict[str, Any] | None:
+    """The fields of a dataclass, Struct, attrs or pydantic instance by name; None for any other value."""
+    cls = type(value)
+    if hasattr(cls, "__pydantic_fields_set__"):
+        stored = vars(value)
+        return {name: stored[name] for name in cls.model_fields if name in stored} | (value.model_extra or {})
+    if dataclasses.is_dataclass(cls):
+        names = [field.name for field in dataclasses.fields(cls)]
+    elif issubclass(cls, msgspec.Struct):
+        names = list(cls.__struct_fields__)
+    elif hasattr(cls, "__attrs_attrs__"):
+        names = [field.name for field in cls.__attrs_attrs__]
+    else:
+        return None
+    return {name: field for name in names if (field := getattr(value, name, msgspec.UNSET)) is not msgspec.UNSET}
+
+
+def children(value: Any) -> Iterator[tuple[str, Any]]:
+    """The values one level down, each with its step in a path."""
+    named = value if isinstance(value, Mapping) else fields_of(value)
+    if named is not None:
+        return ((key_step(key), child) for key, child in named.items())
+    if isinstance(value, list | tuple | Set):
+        return ((f"[{index}]", child) for index, child in enumerate(value))
+    return iter(())
+
+
+def key_step(key: Any) -> str:
+    """The step in a path that leads to the value of this key."""
+    return "." + cut_text(str(key), bytes_max=80)

@@ -1,1 +1,0 @@
-"""What the runner fabric does to the world."""

@@ -1,0 +1,167 @@
+"""The connection on which a worker renews its leases.
+
+It is opened before the first claim and kept open, because the database may have no connection to spare when the first
+renewal is due. If it does not answer, the renewal is also sent on a new connection and through the worker's pool. To
+send one twice is safe: a lease counts from before the first attempt.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable, Sequence
+from random import Random
+from typing import Final
+
+from rota.errors import RotaError
+from rota.ids import Holder, JobId
+from rota.io.backoff import Backoff
+from rota.io.clock import lease_clock
+from rota.io.logs.log import get_logger
+from rota.io.postgres.database import Database, Target
+from rota.lease import Renewal
+from rota.queue.io.store import Store
+
+CHECK_EVERY_S: Final = 0.5
+"""How often the connection is checked for having been closed; that sends nothing."""
+PING_EVERY_S: Final = 20.0
+"""How often an idle connection is used, so that no firewall drops it."""
+PATIENCE_SHARE: Final = 0.1
+PATIENCE_MIN_S: Final = 0.25
+PATIENCE_MAX_S: Final = 2.0
+"""How long an answer may take before another connection is tried: a share of the shortest lease, within bounds."""
+POOL_WAIT_S: Final = 5.0
+"""How long the worker's pool may take; a handler may be blocking its event loop."""
+
+Answers = dict[JobId, bool | None]
+"""What `Store.renew` returns."""
+
+log = get_logger("rota.worker")
+
+
+class RenewalConnection:
+    """Renews the leases of one worker. Use it from one event loop.
+
+    Args:
+        target: the database.
+        holder: who holds the leases.
+        through_pool: sends renewals on a connection of the worker's pool.
+        random: for the jitter of waits.
+    """
+
+    def __init__(
+        self,
+        target: Target,
+        *,
+        holder: Holder,
+        through_pool: Callable[[Sequence[Renewal]], Awaitable[Answers]],
+        random: Random,
+    ) -> None:
+        self._target = target
+        self._holder = holder
+        self._through_pool = through_pool
+        self._backoff = Backoff(random)
+        self._closing: set[asyncio.Task[None]] = set()
+        self._used_at = lease_clock()
+        self.store = self._new_store()
+        """The queue on the current connection."""
+
+    async def open(self) -> None:
+        """Opens the connection, unless it is open.
+
+        Raises: DatabaseError, SettingsError.
+        """
+        # One that has been lent stays open; the pool would close it after five idle minutes.
+        async with self.store.database.acquire():
+            pass
+
+    async def keep_open(self) -> None:
+        """Replaces the connection whenever it is lost, until cancelled."""
+        while True:
+            await asyncio.sleep(self._backoff.next_s() if self._backoff.failures else CHECK_EVERY_S)
+            try:
+                if lease_clock() - self._used_at >= PING_EVERY_S:
+                    await self._send([], patience_s=PATIENCE_MAX_S)
+                else:
+                    await self.open()
+            except Exception as error:
+                if not self._backoff.failures:
+                    log.warning("the connection for lease renewals is lost; trying again", error=str(error))
+                    self._backoff.next_s()
+            else:
+                self._backoff.reset()
+
+    async def renew(self, renewals: Sequence[Renewal]) -> Answers:
+        """See `Store.renew`; there has to be at least one renewal."""
+        lease_s = min(renewal.lease_s for renewal in renewals)
+        patience_s = min(PATIENCE_MAX_S, max(PATIENCE_MIN_S, PATIENCE_SHARE * lease_s))
+        own = asyncio.create_task(self._send(renewals, patience_s=patience_s))
+        try:
+            await asyncio.wait({own}, timeout=2 * patience_s)
+            if own.done() and own.exception() is None:
+                return own.result()
+            pooled = asyncio.create_task(self._send_through_pool(renewals))
+            try:
+                await asyncio.wait({own, pooled}, return_when=asyncio.FIRST_COMPLETED)
+                if own.done() and own.exception() is None:
+                    return own.result()
+                answers = await pooled
+                return await own if answers is None else answers
+            finally:
+                _abandon(pooled)
+        finally:
+            _abandon(own)
+
+    async def close(self) -> None:
+        """Closes the connection, and those that it has replaced."""
+        await asyncio.gather(self.store.database.stop(), *self._closing)
+
+    async def _send(self, renewals: Sequence[Renewal], *, patience_s: float) -> Answers:
+        """Sends on the current connection, and moves to a new one if that answers first."""
+        current = asyncio.create_task(self.store.renew(renewals))
+        new = asyncio.create_task(self._send_on_new_connection(renewals, after_s=patience_s))
+        try:
+            await asyncio.wait({current, new}, return_when=asyncio.FIRST_COMPLETED)
+            answers = (new if new.done() else current).result()
+            self._used_at = lease_clock()
+            return answers
+        finally:
+            _abandon(current)
+            _abandon(new)
+
+    async def _send_on_new_connection(self, renewals: Sequence[Renewal], *, after_s: float) -> Answers:
+        while True:
+            await asyncio.sleep(after_s)
+            unused = self._new_store()
+            try:
+                with contextlib.suppress(RotaError, OSError):
+                    answers = await unused.renew(renewals)
+                    if not _all_locked(answers):
+                        self.store, unused = unused, self.store
+                        return answers
+            finally:
+                closing = asyncio.create_task(unused.database.stop())
+                self._closing.add(closing)
+                closing.add_done_callback(self._closing.discard)
+            # A database that is slow, not unreachable, is not helped by one new connection after the other.
+            after_s *= 2
+
+    async def _send_through_pool(self, renewals: Sequence[Renewal]) -> Answers | None:
+        with contextlib.suppress(RotaError, OSError):
+            async with asyncio.timeout(POOL_WAIT_S):
+                answers = await self._through_pool(renewals)
+            if not _all_locked(answers):
+                return answers
+        return None
+
+    def _new_store(self) -> Store:
+        return Store(Database(self._target, size=1), holder=self._holder)
+
+
+def _all_locked(answers: Answers) -> bool:
+    """Whether every row was locked, most likely by the first attempt while it commits: then only its answer counts."""
+    return set(answers.values()) == {None}
+
+
+def _abandon(task: asyncio.Task[Answers] | asyncio.Task[Answers | None]) -> None:
+    """Cancels an attempt without waiting for it, which on a dead connection takes long, and drops its error."""
+    task.cancel()
+    task.add_done_callback(lambda done: done.cancelled() or done.exception())

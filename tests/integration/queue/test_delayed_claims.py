@@ -1,0 +1,69 @@
+"""What a worker does about its own leases when the database has answered late."""
+
+import asyncio
+
+import pytest
+
+import rota
+from rota.ids import Holder
+from rota.io.postgres.database import Database, Target
+from rota.queue.io.store import Store
+from rota.queue.job import Ask, NewJob, State
+from rota.worker.io import claim_loop, claimer
+from tests.integration.worker.test_worker import made_bench, working
+
+
+@pytest.fixture
+async def bench(migrated_dsn):
+    async with made_bench(migrated_dsn) as made:
+        yield made
+
+
+async def test_a_worker_puts_off_its_sweep_while_it_holds_an_expired_lease_but_not_for_ever(
+    migrated_dsn, psql, monkeypatch
+):
+    holder, now, holds_expired = Holder("host:1:late"), 100.0, True
+    monkeypatch.setattr(claimer, "lease_clock", lambda: now)
+    store = Store(Database(Target(migrated_dsn)), holder=holder)
+    queue = claimer.Claims(store, holder=holder, holds_expired=lambda: holds_expired)
+
+    async def sweeps():
+        return (await queue.look([], full=[], grace_s=10)).expired
+
+    try:
+        await store.enqueue(NewJob("one"))
+        await queue.take([Ask("one", 1, 600, 1)])
+        psql(migrated_dsn, "UPDATE rota.open_jobs SET lease_until = now() - interval '1 second'")
+        assert not await sweeps()
+        now += claimer.SWEEP_WAIT_S
+        assert await sweeps()
+
+        holds_expired = False
+        assert await sweeps()
+
+        # The answer to a claim is overdue: the expired lease may be one that it brings.
+        monkeypatch.setattr(store, "claim", lambda *_, **__: asyncio.Future())
+        unanswered = asyncio.create_task(queue.take([Ask("one", 1, 3, 1)]))
+        assert await sweeps()
+        now += 3
+        assert not await sweeps()
+        unanswered.cancel()
+    finally:
+        await store.database.stop()
+
+
+async def test_the_lease_of_a_job_that_begins_late_is_renewed_before_its_first_progress(bench, monkeypatch):
+    renewed = asyncio.Event()
+
+    @bench.app.job(lease_s=600, heartbeat_s=10)
+    async def send(ctx: rota.Context) -> None:
+        await renewed.wait()
+
+    clock = claim_loop.lease_clock
+    monkeypatch.setattr(claim_loop, "lease_clock", lambda: clock() - 200)
+    added = await bench.app.enqueue(send)
+    async with working(bench.app):
+        await bench.reaches(added.id, lambda row: row.state is State.LEASED and row.heartbeat_at > row.started_at)
+        renewed.set()
+        row = await bench.ends(added.id)
+    assert (row.state, row.tries) == (State.DONE, 1)

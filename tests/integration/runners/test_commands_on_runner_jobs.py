@@ -1,0 +1,79 @@
+"""`rota jobs retry`, `cancel` and `move` on the jobs of runners."""
+
+import asyncio
+from uuid import UUID
+
+import asyncpg
+import pytest
+
+from rota.ids import Holder
+from rota.lease import Lease
+from rota.queue.job import Ask, Finish, NewJob, Outcome, State
+from rota.runners.gateway.io.store import End
+from tests.integration.programs import run_rota
+from tests.integration.runners.gateways import Engine, connected, gateway, pair
+from tests.integration.runners.test_runner_why import told
+from tests.integration.worker.test_worker import made_bench, until
+
+
+async def ended(replica, engine, outcome: str) -> UUID:
+    """A runner job that a runner has taken, and that has ended."""
+    device = await pair(replica, engine)
+    job = await engine.create()
+    async with connected(replica, device.auth()) as runner:
+        await runner.take()
+        await engine.until(job, "Running")
+        job_id = UUID(job["jobId"])
+        assert await replica.exchange.store.end([End(Lease(job_id, 1), outcome)])
+    return job_id
+
+
+@pytest.mark.parametrize("outcome", ["done", "failed", "cancelled", "expired"])
+async def test_an_ended_runner_job_is_not_retried(migrated_dsn: str, outcome: str) -> None:
+    async with gateway(migrated_dsn) as replica, Engine(replica) as engine, made_bench(migrated_dsn) as bench:
+        job_id = await ended(replica, engine, outcome)
+        (answer,) = await told(migrated_dsn, "jobs", "retry", str(job_id))
+        assert answer["outcome"] == "runner" and "one terminal state" in answer["reason"]
+        assert await bench.store.retry_many([job_id]) == []
+        assert (await bench.row(job_id)).state == outcome
+
+
+async def test_a_retry_of_all_failed_jobs_skips_those_of_runners(migrated_dsn: str, tmp_path) -> None:
+    async def rota_jobs_retry(*words: str):
+        environ = {"ROTA_DSN": migrated_dsn}
+        return await asyncio.to_thread(run_rota, ["jobs", "retry", *words], folder=tmp_path, environ=environ)
+
+    async with gateway(migrated_dsn) as replica, Engine(replica) as engine, made_bench(migrated_dsn) as bench:
+        job_id = await ended(replica, engine, "failed")
+        await bench.store.enqueue(NewJob("mail"))
+        (mail,) = await bench.store.claim([Ask("mail", 1, 300.0, 1)], holder=Holder("here:1:aa"))
+        await bench.store.finish([Finish(mail.lease, Outcome.FAILED)])
+
+        answer = await told(migrated_dsn, "jobs", "retry", "--failed", "--yes")
+        assert (answer["failed"], answer["queued"]) == ({"mail": 1}, 1)
+        assert [(one["kind"], one["count"]) for one in answer["skipped"]] == [("video.compile", 1)]
+
+        by_filter = await rota_jobs_retry("--failed", "--kind", "video.compile", "--since", "1h", "--yes")
+        assert "video.compile: 1 skipped: a runner job has one terminal state" in by_filter.out
+        by_id = await rota_jobs_retry(str(job_id))
+        assert by_id.status == 1 and "was not retried: a runner job has one terminal state" in by_id.out
+        assert (await bench.row(job_id)).state is State.FAILED
+
+
+async def test_a_cancel_tells_the_gateways_at_once(migrated_dsn: str) -> None:
+    heard = []
+    listener = await asyncpg.connect(migrated_dsn)
+    await listener.add_listener("rota_runners", lambda *notice: heard.append(notice[-1]))
+    async with gateway(migrated_dsn) as replica, Engine(replica) as engine:
+        device = await pair(replica, engine)
+        running = await engine.create()
+        async with connected(replica, device.auth()) as runner:
+            await runner.take()
+            await engine.until(running, "Running")
+            queued = await engine.create(target="CloudPool")
+            await told(migrated_dsn, "jobs", "cancel", running["jobId"], queued["jobId"])
+            wanted = {f"cancel:{running['jobId']}", f"ended:{queued['jobId']}"}
+            await until(lambda: wanted <= set(heard), what="the gateways are told")
+            await runner.hear("cancel")
+            await engine.until(queued, "Cancelled")
+    await listener.close()

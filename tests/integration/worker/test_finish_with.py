@@ -1,0 +1,301 @@
+"""A job's success in the caller's own transaction, on a connection of every library that Rota takes."""
+
+import asyncio
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+from uuid import uuid4
+
+import psycopg
+import pytest
+from sqlalchemy.ext.asyncio import AsyncSession
+from sqlalchemy.orm import Session
+
+import rota
+from rota.ids import BatchId, Holder, JobId
+from rota.io.postgres.database import Database, Target
+from rota.lease import Lease
+from rota.queue.client.io import batches
+from rota.queue.io.store import Store
+from rota.queue.job import Ask, Finish, NewJob
+from rota.worker.io.execution.finish_with import FinishWith
+from tests.integration.queue.callers_libraries import (
+    CALLERS,
+    Caller,
+    Django,
+    Psycopg,
+    Psycopg2,
+    PsycopgAsync,
+    Sqlalchemy,
+    SqlalchemyAsync,
+)
+from tests.postgres_servers import Server
+
+HOLDER = Holder("here:1:aa")
+ALCHEMISTS = [one for one in CALLERS if issubclass(one, Sqlalchemy | SqlalchemyAsync)]
+
+
+class Ending:
+    """What runs the job, as this test's own object."""
+
+    schema = "rota"
+    holder = HOLDER
+
+    def __init__(self, *follow_ups: NewJob) -> None:
+        self.follow_ups: Sequence[NewJob] = follow_ups
+        self.said: list[bool] = []
+
+    def closing(self) -> bool:
+        return True
+
+    def takes(self, finish: Finish) -> bool:
+        return False
+
+    def ended(self, *, batch_id: BatchId | None, sure: bool) -> None:
+        self.said.append(sure)
+
+
+@pytest.fixture(scope="module")
+def shared_dsn(default_server: Server) -> Iterator[str]:
+    """One database for all tests here, with a table of the program's own."""
+    with default_server.database(template=default_server.template()) as address:
+        with psycopg.connect(address, autocommit=True) as conn:
+            conn.execute("CREATE TABLE data (what text)")
+        yield address
+
+
+@pytest.fixture(params=CALLERS, ids=lambda library: library.__name__)
+def caller(request: pytest.FixtureRequest, shared_dsn: str) -> Iterator[Caller]:
+    """A caller with each kind of connection in turn, on an empty database."""
+    made: Caller = request.param(shared_dsn)
+    yield made
+    made.close()
+    with psycopg.connect(shared_dsn, autocommit=True) as conn:
+        conn.execute("SET lock_timeout = '5s'")  # a caller that was not closed fails one test, and hangs none
+        conn.execute("TRUNCATE data, rota.open_jobs, rota.ended_jobs, rota.batches")
+
+
+def lease_on(dsn: str, **options: Any) -> Lease:
+    """Adds a job and claims it."""
+
+    async def claim() -> Lease:
+        database = Database(Target(dsn), size=1)
+        store = Store(database)
+        try:
+            await store.enqueue(NewJob("work", **options))
+            (job,) = await store.claim([Ask("work", 1, 300.0, 3)], holder=HOLDER)
+            return job.lease
+        finally:
+            await database.stop()
+
+    return asyncio.run(claim())
+
+
+def seen(dsn: str, text: str) -> list[Any]:
+    """What is committed."""
+    with psycopg.connect(dsn, autocommit=True) as conn:
+        return [row[0] for row in conn.execute(text).fetchall()]  # type: ignore[call-overload]
+
+
+def block(caller: Caller, end: FinishWith, work: Callable[[], Any]) -> None:
+    """Runs the block form."""
+    if not caller.is_async:
+        with end:
+            work()
+        return
+
+    async def enter() -> None:
+        await end.__aenter__()
+
+    run: Any = caller.run  # type: ignore[attr-defined]
+    run(enter())
+    try:
+        work()
+    except BaseException as error:
+        run(end.__aexit__(type(error), error, error.__traceback__))
+        raise
+    run(end.__aexit__(None, None, None))
+
+
+def insert(caller: Caller, what: str) -> None:
+    caller.execute(f"INSERT INTO data VALUES ('{what}')")
+
+
+def test_a_block_without_a_transaction_has_one_of_its_own(caller: Caller) -> None:
+    lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
+    end = FinishWith(caller.conn, lease=lease, ending=ending, result={"n": 1})
+    block(caller, end, lambda: insert(caller, "a"))
+    assert ending.said == [False, True], "written, and then committed"
+    assert seen(caller.dsn, "SELECT what FROM data") == ["a"]
+    assert seen(caller.dsn, "SELECT result FROM rota.ended_jobs WHERE state = 'done'") == [{"n": 1}]
+    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["next"]
+
+
+def test_a_block_that_raises_leaves_nothing(caller: Caller) -> None:
+    lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
+
+    def work() -> None:
+        insert(caller, "a")
+        raise ValueError("no")
+
+    with pytest.raises(ValueError, match="no"):
+        block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), work)
+    assert ending.said == []
+    assert seen(caller.dsn, "SELECT what FROM data") == []
+    assert seen(caller.dsn, "SELECT state FROM rota.open_jobs") == ["leased"]
+
+
+def test_a_refused_success_takes_the_data_with_it(caller: Caller) -> None:
+    """I3: an older epoch ends nothing, and what it wrote beside is not kept."""
+    lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
+    stale = Lease(lease.job_id, lease.epoch - 1)
+    with pytest.raises(rota.LeaseLost):
+        block(caller, FinishWith(caller.conn, lease=stale, ending=ending, result=None), lambda: insert(caller, "a"))
+    assert ending.said == []
+    assert seen(caller.dsn, "SELECT what FROM data") == []
+    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs WHERE state = 'leased'") == ["work"]
+
+
+def test_a_success_of_a_former_holder_is_refused(caller: Caller) -> None:
+    """After a failover that lost claims, an epoch may be another's."""
+    lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
+    ending.holder = Holder("there:2:bb")
+    with pytest.raises(rota.LeaseLost):
+        block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), lambda: insert(caller, "a"))
+    assert ending.said == []
+    assert seen(caller.dsn, "SELECT what FROM data") == []
+    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs WHERE state = 'leased'") == ["work"]
+
+
+def test_the_caller_s_own_transaction_decides(caller: Caller) -> None:
+    lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
+    for commits in (False, True):
+        caller.begin()
+        insert(caller, "a")
+        block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=1), lambda: None)
+        assert seen(caller.dsn, "SELECT what FROM data") == []
+        (caller.commit if commits else caller.rollback)()
+    assert ending.said == [False, False], "whether it was committed is not for the block to know"
+    assert seen(caller.dsn, "SELECT what FROM data") == ["a"]
+    assert seen(caller.dsn, "SELECT state FROM rota.ended_jobs") == ["done"]
+
+
+def add_batch(caller: Any, *kinds: str, then: str = "{}") -> None:
+    """Adds one job of each kind, and a follow-up with that payload."""
+    jobs, follow_up = [NewJob(kind) for kind in kinds], NewJob("then", then)
+    if caller.is_async:
+        caller.run(batches.add_on(caller.conn, jobs, then=follow_up, schema="rota"))
+    else:
+        batches.add_on_sync(caller.conn, jobs, then=follow_up, schema="rota")
+
+
+def write_now(caller: Any, end: FinishWith) -> None:
+    """Runs the form without a block."""
+
+    async def awaited() -> None:
+        await end
+
+    if caller.is_async:
+        caller.run(awaited())
+    else:
+        end.write()
+
+
+def test_a_batch_that_comes_first_in_a_transaction_goes_with_it(caller: Caller) -> None:
+    """Most libraries begin with the first statement, and until then look as if they had no transaction."""
+    for kind, end in (("taken back", caller.rollback), ("kept", caller.commit)):
+        caller.begin()
+        add_batch(caller, kind, kind)
+        end()
+    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["kept", "kept"]
+    assert seen(caller.dsn, "SELECT jobs FROM rota.batches") == [2]
+
+
+def test_a_success_that_comes_first_in_a_transaction_goes_with_it(caller: Caller) -> None:
+    lease = lease_on(caller.dsn)
+    caller.begin()
+    write_now(caller, FinishWith(caller.conn, lease=lease, ending=Ending(NewJob("next")), result=None))
+    caller.rollback()
+    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["work"]
+
+
+@pytest.mark.parametrize("caller", [Psycopg2], indirect=True)
+@pytest.mark.parametrize("autocommit", [False, True])
+def test_a_block_of_psycopg2_is_the_caller_s_transaction_before_its_first_statement(caller: Any, autocommit) -> None:
+    lease, ending = lease_on(caller.dsn), Ending()
+    caller.conn.autocommit = autocommit
+    with caller.conn:
+        add_batch(caller, "taken back")
+        caller.rollback()
+    with caller.conn:
+        block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), lambda: insert(caller, "a"))
+        assert seen(caller.dsn, "SELECT what FROM data") == []
+    assert ending.said == [False]
+    assert seen(caller.dsn, "SELECT state FROM rota.jobs") == ["done"]
+
+
+async def test_a_queue_in_memory_asks_nothing_of_the_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+    ending, lease, kept = Ending(), Lease(JobId(uuid4()), 1), []
+    monkeypatch.setattr(ending, "takes", lambda finish: kept.append(finish.result) is None)
+    FinishWith(Session(), lease=lease, ending=ending, result=1).write()
+    await FinishWith(AsyncSession(), lease=lease, ending=ending, result=2)
+    assert kept == ["1", "2"]
+
+
+@pytest.mark.parametrize("caller", [Psycopg, PsycopgAsync], indirect=True)
+def test_psycopgs_rollback_is_no_success(caller: Caller) -> None:
+    lease, ending = lease_on(caller.dsn), Ending()
+
+    def work() -> None:
+        raise psycopg.Rollback
+
+    with pytest.raises(psycopg.Rollback):
+        block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), work)
+    assert ending.said == []
+
+
+@pytest.mark.parametrize("caller", [Django], indirect=True)
+def test_django_without_autocommit_leaves_the_commit_to_the_caller(caller: Any) -> None:
+    lease, ending = lease_on(caller.dsn), Ending()
+    caller.conn.set_autocommit(False)
+    block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), lambda: None)
+    assert (ending.said, seen(caller.dsn, "SELECT state FROM rota.jobs")) == ([False], ["leased"])
+
+
+@pytest.mark.parametrize("caller", [one for one in CALLERS if one not in ALCHEMISTS], indirect=True)
+class TestWhereEachStatementCommits:
+    def test_a_batch_comes_whole_or_not_at_all(self, caller: Caller) -> None:
+        caller.autocommit()
+        with pytest.raises(rota.EnqueueError):
+            add_batch(caller, "good", "")
+        with pytest.raises(Exception, match="json"):
+            add_batch(caller, "good", then="{")
+        add_batch(caller, "one", "two")
+        assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs ORDER BY id") == ["one", "two"]
+        assert seen(caller.dsn, "SELECT jobs FROM rota.batches") == [2]
+
+    def test_a_block_is_one_transaction(self, caller: Caller) -> None:
+        caller.autocommit()
+        test_a_refused_success_takes_the_data_with_it(caller)
+
+    def test_no_success_is_kept_without_its_follow_ups(self, caller: Caller) -> None:
+        lease = lease_on(caller.dsn)
+        caller.autocommit()
+        with pytest.raises(rota.EnqueueError):
+            write_now(caller, FinishWith(caller.conn, lease=lease, ending=Ending(NewJob("")), result=None))
+        assert seen(caller.dsn, "SELECT state FROM rota.jobs") == ["leased"]
+        write_now(caller, FinishWith(caller.conn, lease=lease, ending=Ending(NewJob("next")), result=None))
+        assert seen(caller.dsn, "SELECT state FROM rota.jobs ORDER BY state") == ["done", "queued"]
+
+
+@pytest.mark.parametrize("caller", ALCHEMISTS, indirect=True)
+def test_sqlalchemy_in_autocommit_is_refused_before_anything_is_written(caller: Caller) -> None:
+    caller.autocommit()
+    end = FinishWith(caller.conn, lease=lease_on(caller.dsn), ending=Ending(NewJob("next")), result=None)
+    for write in (
+        lambda: block(caller, end, lambda: insert(caller, "a")),
+        lambda: write_now(caller, end),
+        lambda: add_batch(caller, "one"),
+    ):
+        with pytest.raises(rota.EnqueueError, match="AUTOCOMMIT"):
+            write()
+    assert seen(caller.dsn, "SELECT what FROM data UNION ALL SELECT state FROM rota.jobs") == ["leased"]

@@ -1,0 +1,27 @@
+"""Who answers scrapes, on a real database whose history takes for ever to count."""
+
+import asyncio
+
+import aiohttp
+
+from rota import App, Settings
+from rota.cli.worker_metrics import scraped
+from rota.demo.balancers import free_port
+from rota.queue.monitor.worker_stats import Meters
+from tests.postgres_servers import Psql
+
+ENDLESS_HISTORY = """
+    ALTER TABLE rota.ended_jobs RENAME TO aside;
+    CREATE VIEW rota.ended_jobs AS SELECT aside.* FROM pg_sleep(600) LEFT JOIN rota.aside ON true"""
+
+
+async def test_open_jobs_are_shown_while_the_history_is_counted(migrated_dsn: str, psql: Psql) -> None:
+    psql(migrated_dsn, f"SELECT rota.enqueue('film'); {ENDLESS_HISTORY}")
+    port = free_port()
+    async with (
+        asyncio.timeout(25),
+        scraped(App(settings=Settings(dsn=migrated_dsn, metrics_port=port)), Meters),
+        aiohttp.request("GET", f"http://127.0.0.1:{port}/metrics") as answer,
+    ):
+        shown = [line for line in (await answer.text()).splitlines() if line.startswith(("rota_jobs{", "rota_data"))]
+    assert shown == ['rota_jobs{kind="film",state="queued"} 1.0', "rota_database_up 1.0"]
