@@ -16,11 +16,11 @@ from bench.machine import Bystanders
 from bench.report import NotMeasured, Sample
 from bench.slots.wire import Wire, open_wire
 from rota.demo.balancers import free_port
+from rota.slots.digest import Digest
 from rota.slots.io.pipe_server import Pipes
 from rota.slots.messages import Done, Error, Job, Offer, Receipt, Want, Work, encode, from_server
 from rota.slots.server.config import read_exec_config
 from rota.slots.server.io.commands import Commands
-from rota.slots.server.output import Digest
 
 TRUE: Final = '[services.true]\ncommand = ["/bin/true"]\n'
 SLOTS: Final = 2

@@ -8,7 +8,8 @@ import pytest
 from rota.lease import Lease
 from rota.queue.job import NewJob, Outcome, Scope, State, forever_key, open_key, queued_key
 from rota.queue.monitor.io.queries import Watch
-from rota.queue.monitor.overview import EVERYTHING, EndedCount, JobCount, KeyHolder, Viewer, WatchedReference
+from rota.queue.monitor.memory import WatchedReference
+from rota.queue.monitor.overview import EVERYTHING, EndedCount, JobCount, KeyHolder, Viewer
 from tests.conformance.queues import LEASE_S, Queue
 
 

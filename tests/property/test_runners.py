@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 
 from rota.errors import ProtocolError
 from rota.runners import handshake
+from rota.runners.agent.op_cache import ANSWERS_KEPT, OpLog, Repeat
 from rota.runners.frames import Frame, encode, from_gateway, from_runner
 from rota.runners.gateway.core.admission import Rules
 from rota.runners.gateway.core.events import Garbled, Opened, Received, Tick, Verified
 from rota.runners.gateway.core.machine import Gateway
-from rota.runners.gateway.core.op_gate import ANSWERS_KEPT, OpLog, Repeat
 from rota.runners.gateway.core.timers import Timers
 from rota.runners.matching import Queued, RunnerKind, Target, belongs, choose, lacks
 from rota.runners.token import TokenKeys

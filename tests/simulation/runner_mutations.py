@@ -9,13 +9,13 @@ from rota.runners import matching, messages
 from rota.runners.agent import machine as agents
 from rota.runners.agent.jobs import HeldJobs
 from rota.runners.agent.machine import Agent
+from rota.runners.agent.op_cache import OpLog, Repeat
 from rota.runners.gateway.core import assignment
 from rota.runners.gateway.core import events as at_gateway
 from rota.runners.gateway.core.admission import Admission
 from rota.runners.gateway.core.assignment import Dealing
 from rota.runners.gateway.core.jobs import LiveJobs
 from rota.runners.gateway.core.machine import Gateway
-from rota.runners.gateway.core.op_gate import OpLog, Repeat
 from rota.runners.gateway.core.state import Link
 from rota.runners.gateway.core.termination import Ends
 from tests.simulation.fleet_mutations import _without

@@ -19,7 +19,8 @@ from rota.queue.job import ClaimedJob, Finish, Outcome, Release
 from rota.queue.pause import paused_of
 from rota.queue.periodic import Put, reconcile
 from rota.worker import transitions
-from rota.worker.transitions import Slots, Stop
+from rota.worker.capacity import Slots
+from rota.worker.transitions import Stop
 from tests.simulation.checks import Checks
 from tests.simulation.scripts import Program, Script
 from tests.simulation.world import World

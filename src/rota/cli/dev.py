@@ -11,7 +11,8 @@ import typer
 
 from rota.app import EMBEDDED, App
 from rota.cli.options import load_app, read_settings
-from rota.cli.worker import on_signals, run, setup_logging, supervise, worker_commands
+from rota.cli.runtime import on_signals, run
+from rota.cli.worker import setup_logging, supervise, worker_commands
 from rota.cli.worker_metrics import meters_folder
 from rota.dsn import secrets_in
 from rota.io.postgres import migrate

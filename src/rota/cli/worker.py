@@ -14,10 +14,11 @@ import typer
 
 from rota.app import App
 from rota.cli.options import Dsn, Schema, load_app, read_settings
+from rota.cli.runtime import on_signals, run
 from rota.cli.worker_metrics import metering_of, meters_folder, meters_of, scraped
 from rota.io.logs import log
 from rota.io.process import flush, signals
-from rota.io.process.supervisor import READY_OPTION, Command, ProcessTree, stop_signals
+from rota.io.process.supervisor import READY_OPTION, Command, ProcessTree
 from rota.queue.monitor.io.recorder import Metering
 from rota.settings import Settings
 from rota.worker.io.leases.watchdog import PROGRAM
@@ -147,24 +148,6 @@ async def supervise(app: App, commands: list[Command], *, meters: Path | None) -
         return await tree.run()
 
 
-def on_signals(stop: Callable[[], None]) -> None:
-    """Calls `stop` on SIGTERM and on Ctrl-C, each time, and on SIGHUP where it is the first of all.
-
-    A terminal that closes often sends SIGHUP twice, and service managers send it together with SIGTERM, in no order
-    that shows here: it never means impatience. Who started this with SIGHUP ignored (nohup) wants it to outlive the
-    terminal.
-    """
-    loop, heard = asyncio.get_running_loop(), set[signal.Signals]()
-
-    def on_signal(number: signal.Signals) -> None:
-        if not heard or (number is not signal.SIGHUP and heard != {signal.SIGHUP}):
-            stop()
-        heard.add(number)
-
-    for number in stop_signals():
-        loop.add_signal_handler(number, on_signal, number)
-
-
 def on_signals_of_parent(stop: Callable[..., None]) -> None:
     """Calls `stop` on the first SIGTERM, and `stop(now=True)` on HURRY, which the parent alone sends.
 
@@ -181,13 +164,3 @@ def on_signals_of_parent(stop: Callable[..., None]) -> None:
     loop.add_signal_handler(signal.SIGTERM, on_sigterm)
     loop.add_signal_handler(HURRY, lambda: stop(now=True))
     loop.add_signal_handler(signal.SIGHUP, lambda: None)
-
-
-def run(work: "asyncio._CoroutineLike[int]") -> int:
-    """Runs on uvloop where it is, and returns the exit status."""
-    try:
-        import uvloop  # noqa: PLC0415 - not on every platform
-    except ImportError:
-        return asyncio.run(work)  # type: ignore[arg-type]
-    status: int = uvloop.run(work)  # type: ignore[arg-type]
-    return status

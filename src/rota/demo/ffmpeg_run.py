@@ -19,6 +19,7 @@ from pathlib import Path
 
 from rota.errors import MediaError
 from rota.io.cancellation import to_the_end
+from rota.runners.media.ffmpeg_output import ProgressReader
 
 OnProgress = Callable[[float], Awaitable[None]]
 """Told how far a run is, 0.0 to 1.0, each time that it moved on. With no known length it is told 0.0 until the end."""
@@ -26,7 +27,6 @@ OnProgress = Callable[[float], Awaitable[None]]
 STDOUT_KEPT_BYTES_MAX = 8 * 1024 * 1024  # ffprobe's JSON of a file with thousands of chapters, or one raw picture
 STDERR_KEPT_BYTES_MAX = 256 * 1024  # a broken file makes one line per frame; the first and the last ones tell
 READ_BYTES = 64 * 1024  # what a pipe holds on Linux
-LINE_BYTES_MAX = 4 * 1024  # a line of ffmpeg's progress has about 30 bytes
 REASON_CHARS_MAX = 300  # a message is one or two sentences
 TERM_GRACE_S = 2.0  # after SIGTERM ffmpeg writes the end of its file; we throw that file away
 KILL_GRACE_S = 10.0  # only a process that hangs in the kernel (a dead network disk) outlives this
@@ -81,54 +81,6 @@ class ToolResult:
     def has_errors(self) -> bool:
         """True if the tool complained of an error and went on all the same, as ffmpeg does on damaged media."""
         return any(_SEVERE.match(line) for line in self.stderr.splitlines())
-
-
-class ProgressReader:
-    """Reads what `ffmpeg -progress` writes. Pure: bytes in, fractions out."""
-
-    def __init__(self, duration_s: float | None) -> None:
-        self.out_time_s: float | None = None
-        self._duration_s = duration_s
-        self._rest = b""
-        self._moved = False
-        self._counters: dict[bytes, bytes] = {}
-        self._fraction = 0.0
-
-    def feed(self, chunk: bytes) -> float | None:
-        """Take the next bytes, cut anywhere.
-
-        Args:
-            chunk: Bytes as they came.
-
-        Returns:
-            The newest fraction, 0.0 to 1.0 and never falling, if a report ended in these bytes and something moved;
-            else None.
-        """
-        *lines, rest = (self._rest + chunk).split(b"\n")
-        self._rest = rest[-LINE_BYTES_MAX:]
-        newest: float | None = None
-        for line in lines:
-            key, _, value = line.strip().partition(b"=")
-            if key == b"progress":
-                self._advance(ended=value == b"end")
-                if self._moved:
-                    newest = self._fraction
-                self._moved = False
-            elif key in (b"frame", b"total_size", b"out_time_us", b"out_time_ms"):
-                self._moved |= self._counters.get(key) != value
-                self._counters[key] = value
-        return newest
-
-    def _advance(self, *, ended: bool) -> None:
-        # out_time_ms counts microseconds too, by an old mistake that ffmpeg keeps.
-        with contextlib.suppress(ValueError, OverflowError):
-            micros = int(self._counters.get(b"out_time_us", self._counters.get(b"out_time_ms", b"")))
-            self.out_time_s = max(self.out_time_s or 0.0, micros / 1e6)
-        if ended:
-            self._moved = True
-            self._fraction = 1.0
-        elif self.out_time_s is not None and self._duration_s:
-            self._fraction = max(self._fraction, min(1.0, self.out_time_s / self._duration_s))
 
 
 def decisive_line(stderr: str) -> str:

@@ -13,9 +13,9 @@ from typing import Any, Final
 from rota.interfaces.commands import Args, Call, Place, Receipt, Standing, Stdin
 from rota.metrics import ExecTally
 from rota.slots.client.io.call import chunks_of, error_of
+from rota.slots.digest import digest_of
 from rota.slots.messages import EndedBy
 from rota.slots.messages import Receipt as Report
-from rota.slots.server.output import digest_of
 
 ROOM: Final = 1000
 """Slots that there seem to be: none is ever short."""

@@ -16,8 +16,8 @@ from rota.queue.job import ClaimedJob, JobRow, State
 from rota.queue.limits import SLICES, last_turn
 from rota.queue.memory.store import Reference
 from rota.queue.pause import paused_of
+from rota.worker.capacity import Slots
 from rota.worker.handler import Handler
-from rota.worker.transitions import Slots
 
 HOLDER: Final = Holder("rota.testing")
 ALL_JOBS: Final = (JobId(UUID(int=0)), JobId(UUID(int=2**128 - 1)))

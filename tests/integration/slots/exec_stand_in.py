@@ -11,6 +11,7 @@ from websockets.asyncio.server import Server, ServerConnection, serve
 from websockets.exceptions import ConnectionClosed
 from websockets.http11 import Request, Response
 
+from rota.slots.digest import digest_of
 from rota.slots.messages import (
     Cancel,
     Decline,
@@ -32,7 +33,6 @@ from rota.slots.messages import (
     encode,
     from_client,
 )  # fmt: skip
-from rota.slots.server.output import digest_of
 
 Command = Callable[["Streams", Any], Awaitable[Receipt | None]]
 

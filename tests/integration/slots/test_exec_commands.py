@@ -15,9 +15,9 @@ import psutil
 import pytest
 
 from rota.errors import SettingsError
+from rota.slots.digest import digest_of
 from rota.slots.messages import EndedBy
 from rota.slots.server.io.memory_limit import data_limit_stands
-from rota.slots.server.output import digest_of
 from tests.integration.slots.exec_bench import PATIENCE_S, SERVICES, bench, pieces, read_all
 
 

@@ -17,8 +17,8 @@ from rota.queue.monitor.explain import Explanation, explain
 from rota.queue.monitor.io.queries import Watch
 from rota.settings import Settings
 from rota.slots.client.claim_share import HEADROOM
+from rota.slots.digest import digest_of
 from rota.slots.messages import Cancel, EndedBy, Receipt, Want
-from rota.slots.server.output import digest_of
 from rota.worker.io import registration
 from tests.integration.slots.exec_stand_in import StandIn, Streams, cat, fail, hang, say
 from tests.integration.slots.real_exec_server import real_exec_server

@@ -16,9 +16,9 @@ import psutil
 import pytest
 
 from rota.errors import PipeError
+from rota.slots.digest import digest_of
 from rota.slots.io import pipe_server as pipes_module
 from rota.slots.io.pipe_server import HELD_BYTES_MAX, Pipes
-from rota.slots.server.output import digest_of
 from tests.integration.slots.exec_bench import PATIENCE_S, SERVICES, bench, pieces, read_all
 
 HOST = "127.0.0.1"

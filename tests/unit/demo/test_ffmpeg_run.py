@@ -2,7 +2,8 @@
 
 import pytest
 
-from rota.demo.ffmpeg_run import REASON_CHARS_MAX, ProgressReader, decisive_line
+from rota.demo.ffmpeg_run import REASON_CHARS_MAX, decisive_line
+from rota.runners.media.ffmpeg_output import ProgressReader
 
 
 def report(**values: object) -> bytes:

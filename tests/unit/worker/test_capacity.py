@@ -13,7 +13,8 @@ from rota.queue.job import Ask, ClaimedJob, Release
 from rota.queue.kind import Kind
 from rota.queue.limits import Limits, Rate
 from rota.queue.pause import Paused
-from rota.worker.transitions import CLAIM_MAX, Slots, begins_too_late, give_back_unbegun
+from rota.worker.capacity import CLAIM_MAX, Slots
+from rota.worker.transitions import begins_too_late, give_back_unbegun
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 

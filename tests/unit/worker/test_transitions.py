@@ -22,13 +22,12 @@ from rota.queue.outcomes import Again, Cancelled, Fail, GiveBack, Retry, Snooze,
 from rota.queue.pause import Paused
 from rota.queue.payloads.codec import TEXT_BYTES_MAX
 from rota.queue.retry import Exponential, Fixed
+from rota.worker.capacity import CLAIM_MAX, Slots
 from rota.worker.transitions import (
-    CLAIM_MAX,
     NOT_COMMITTED,
     STALLED,
     UNWRITTEN,
     WAIT_S_MAX,
-    Slots,
     Stop,
     completed,
     could_not_stop,

@@ -10,7 +10,7 @@ import typer
 
 from rota.app import App
 from rota.cli.options import Dsn, Schema, read_settings
-from rota.cli.worker import on_signals, run
+from rota.cli.runtime import on_signals, run
 from rota.ids import new_holder
 from rota.io import terminal
 from rota.io.logs import log

@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from rota.cli.options import Json, read_settings
-from rota.cli.worker import run as run_loop
+from rota.cli.runtime import run as run_loop
 from rota.errors import SettingsError
 from rota.io import terminal
 from rota.io.logs import log

@@ -15,7 +15,7 @@ from typing import IO, TYPE_CHECKING, Annotated, BinaryIO, Final
 import typer
 
 from rota.cli.options import duration_option, read_settings
-from rota.cli.worker import run as run_loop
+from rota.cli.runtime import run as run_loop
 from rota.durations import span
 from rota.errors import NoSlot, RotaError, SettingsError
 from rota.interfaces.commands import Call, Place, Run, Stdin

@@ -8,7 +8,7 @@ from typing import Annotated, Final
 import typer
 
 from rota.cli.options import Json, read_settings
-from rota.cli.worker import on_signals, run
+from rota.cli.runtime import on_signals, run
 from rota.errors import SettingsError
 from rota.io import terminal
 from rota.io.host import cpu_count

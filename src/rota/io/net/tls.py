@@ -11,8 +11,8 @@ from urllib.parse import unquote, urlsplit
 from urllib.request import getproxies, proxy_bypass
 
 from rota.errors import SettingsError
+from rota.hosts import is_here
 from rota.io.net.pem import ca_file
-from rota.runners.agent.address import is_here
 
 
 def trusted(ca: str | None) -> ssl.SSLContext:

@@ -7,7 +7,6 @@ else.
 Spec: runners, "Transport and envelope", "Connection handshake and authentication".
 """
 
-import ipaddress
 import re
 from dataclasses import dataclass
 from random import Random
@@ -15,6 +14,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from rota.errors import SettingsError
+from rota.hosts import is_here
 
 REDIAL_FIRST_S: Final = 1.0
 REDIAL_CAP_S: Final = 30.0
@@ -115,30 +115,6 @@ def redial_wait_s(
     if lease_left_s is None or lease_left_s <= 0:
         return wait_s
     return min(wait_s, max(REDIAL_FIRST_S, lease_left_s * LEASE_SHARE) * (0.5 + 0.5 * random.random()))
-
-
-def is_here(host: str) -> bool:
-    """Whether a name or an IP address means this machine.
-
-    Args:
-        host: without brackets, in lower case.
-    """
-    found = _address_of(host)
-    return found.is_loopback if found is not None else host == "localhost" or host.endswith(".localhost")
-
-
-def is_near(host: str) -> bool:
-    """Whether it means this machine or what only this machine can reach, such as the metadata of a cloud's machine."""
-    found = _address_of(host)
-    return is_here(host) or (found is not None and (found.is_link_local or found.is_unspecified))
-
-
-def _address_of(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
-    try:
-        found = ipaddress.ip_address(host.partition("%")[0])
-    except ValueError:
-        return None
-    return getattr(found, "ipv4_mapped", None) or found
 
 
 def _bad(text: str, why: str) -> SettingsError:

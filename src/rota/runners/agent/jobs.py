@@ -15,10 +15,10 @@ from typing import Final
 
 from rota.runners import messages
 from rota.runners.agent import events
+from rota.runners.agent.op_cache import OpLog
 from rota.runners.agent.outbox import Line
 from rota.runners.codes import CancelReason, FailureClass, Outcome, RejectReason
 from rota.runners.frames import Frame
-from rota.runners.gateway.core.op_gate import OpLog
 
 UNCONFIRMED_S: Final = 30.0
 """How long a job may run on its assignment alone: the lease, less the 10 seconds within which the gateway hears of its

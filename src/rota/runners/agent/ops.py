@@ -13,10 +13,10 @@ from rota.runners import messages, ops
 from rota.runners.agent import events
 from rota.runners.agent.events import Answer
 from rota.runners.agent.jobs import Held, HeldJobs, State
+from rota.runners.agent.op_cache import Repeat
 from rota.runners.agent.outbox import Line
 from rota.runners.codes import OpCode, Outcome
 from rota.runners.frames import Frame, encode
-from rota.runners.gateway.core.op_gate import Repeat
 from rota.runners.messages import OpError
 
 LARGE_RESULT_BYTES: Final = 256 * 1024

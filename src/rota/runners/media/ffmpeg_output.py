@@ -4,12 +4,13 @@ Its stderr may be anything: a million lines, one line of a megabyte, carriage re
 What is kept is bounded and valid. A fraction is for people and nothing rests on it.
 """
 
+import contextlib
 import re
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
-from rota.slots.server.output import lines_of
+from rota.text import lines_of
 
 TAIL_BYTES: Final = 64 * 1024
 TAIL_CHARACTERS: Final = 16_000
@@ -79,3 +80,54 @@ def _seconds(text: str) -> float | None:
         return None
     hours, minutes, seconds, unit = match.groups()
     return (int(hours or 0) * 3600 + int(minutes or 0) * 60 + float(seconds)) * _UNITS[unit or "s"]
+
+
+LINE_BYTES_MAX = 4 * 1024  # a line of ffmpeg's progress has about 30 bytes
+
+
+class ProgressReader:
+    """Reads what `ffmpeg -progress` writes. Pure: bytes in, fractions out."""
+
+    def __init__(self, duration_s: float | None) -> None:
+        self.out_time_s: float | None = None
+        self._duration_s = duration_s
+        self._rest = b""
+        self._moved = False
+        self._counters: dict[bytes, bytes] = {}
+        self._fraction = 0.0
+
+    def feed(self, chunk: bytes) -> float | None:
+        """Take the next bytes, cut anywhere.
+
+        Args:
+            chunk: Bytes as they came.
+
+        Returns:
+            The newest fraction, 0.0 to 1.0 and never falling, if a report ended in these bytes and something moved;
+            else None.
+        """
+        *lines, rest = (self._rest + chunk).split(b"\n")
+        self._rest = rest[-LINE_BYTES_MAX:]
+        newest: float | None = None
+        for line in lines:
+            key, _, value = line.strip().partition(b"=")
+            if key == b"progress":
+                self._advance(ended=value == b"end")
+                if self._moved:
+                    newest = self._fraction
+                self._moved = False
+            elif key in (b"frame", b"total_size", b"out_time_us", b"out_time_ms"):
+                self._moved |= self._counters.get(key) != value
+                self._counters[key] = value
+        return newest
+
+    def _advance(self, *, ended: bool) -> None:
+        # out_time_ms counts microseconds too, by an old mistake that ffmpeg keeps.
+        with contextlib.suppress(ValueError, OverflowError):
+            micros = int(self._counters.get(b"out_time_us", self._counters.get(b"out_time_ms", b"")))
+            self.out_time_s = max(self.out_time_s or 0.0, micros / 1e6)
+        if ended:
+            self._moved = True
+            self._fraction = 1.0
+        elif self.out_time_s is not None and self._duration_s:
+            self._fraction = max(self._fraction, min(1.0, self.out_time_s / self._duration_s))

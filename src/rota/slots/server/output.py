@@ -3,15 +3,13 @@
 import re
 from typing import Final, TypeVar
 
-from blake3 import blake3
-
+from rota.slots.digest import DIGEST_OF_NOTHING, Digest
 from rota.slots.messages import STDOUT_PREFIX_BYTES_MAX
+from rota.text import lines_of
 
 STDERR_HEAD_BYTES: Final = 4 * 1024
 STDERR_TAIL_BYTES: Final = 16 * 1024
 """Where the line that says what went wrong is looked for: at the end, then at the beginning."""
-LINE_LENGTH_MAX: Final = 500
-_DIGEST_PREFIX: Final = "blake3:"
 
 Data = TypeVar("Data", bytes, memoryview)
 
@@ -20,38 +18,6 @@ _TELLING: Final = re.compile(
     r"|killed|abort|unknown|unrecognized|unsupported|missing|out of memory",
     re.IGNORECASE,
 )
-_ESCAPES: Final = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]|\x1b\][^\x07]*\x07|[\x00-\x08\x0b-\x1f\x7f]")
-_BREAKS: Final = re.compile(r"[\r\n]+")
-
-
-class Digest:
-    """What a stream is summed up in on both of its sides: BLAKE3, which keeps up with a fast network."""
-
-    def __init__(self) -> None:
-        self._hash = blake3()
-
-    def update(self, data: bytes | memoryview) -> None:
-        """What has come."""
-        self._hash.update(data)
-
-    @property
-    def text(self) -> str:
-        """The name of the digest, a colon, and 64 hexadecimal digits."""
-        return _DIGEST_PREFIX + self._hash.hexdigest()
-
-    def denies(self, said: str | None) -> bool:
-        """Whether the other side tells of other bytes; what is another kind of digest denies nothing."""
-        return said is not None and said.startswith(_DIGEST_PREFIX) and said != self.text
-
-
-def digest_of(data: bytes) -> str:
-    """The digest of bytes that are all there, as `Digest.text`."""
-    digest = Digest()
-    digest.update(data)
-    return digest.text
-
-
-DIGEST_OF_NOTHING: Final = digest_of(b"")
 
 
 class Stdout:
@@ -138,13 +104,3 @@ class Stderr:
             or next((line for line in lines_of(bytes(self._head)) if _TELLING.search(line)), None)
             or (tail[-1] if tail else None)
         )
-
-
-def lines_of(data: bytes) -> list[str]:
-    """The lines that hold something, without escapes and cut to a bounded length; a carriage return ends one too."""
-    found = []
-    for line in _BREAKS.split(data.decode("utf-8", "replace")):
-        text = _ESCAPES.sub("", line).strip()
-        if text:
-            found.append(text[:LINE_LENGTH_MAX])
-    return found

@@ -17,12 +17,12 @@ from rota.io.clock import lease_clock
 from rota.queue.io.store import Store
 from rota.queue.job import Ask, ClaimedJob
 from rota.queue.monitor.io.recorder import Metering
+from rota.worker.capacity import Slots
 from rota.worker.io.claimer import Claims
 from rota.worker.io.completer import PENDING_MAX, Completer
 from rota.worker.io.execution.executor import Crew
 from rota.worker.io.leases.table import GuardedBook
 from rota.worker.io.tasks import Asides
-from rota.worker.transitions import Slots
 
 WAITING_S: Final = 30.0
 """How long a sleeping worker's wish to be woken stands; it is said again in good time."""

@@ -15,6 +15,7 @@ from rota.lease import Lease, Loss
 from rota.queue.history import TryEnd
 from rota.queue.job import Finish, Release, State
 from rota.queue.monitor.io.recorder import Metering
+from rota.worker.capacity import Slots
 from rota.worker.handler import Handler
 from rota.worker.io.claim_loop import ClaimLoop
 from rota.worker.io.claimer import Claims
@@ -22,7 +23,6 @@ from rota.worker.io.completer import Completer, Write
 from rota.worker.io.leases.heartbeat import Last
 from rota.worker.io.leases.overlap import Stops
 from rota.worker.io.leases.table import GuardedBook
-from rota.worker.transitions import Slots
 
 UNKNOWN: Final = ("", None)
 

@@ -21,11 +21,11 @@ from rota.queue.io.store import Store
 from rota.queue.job import State
 from rota.queue.monitor.io.recorder import Metering
 from rota.queue.pause import paused_of
+from rota.worker.capacity import Slots
 from rota.worker.io.claim_loop import ClaimLoop
 from rota.worker.io.claimer import Claims
 from rota.worker.io.execution.executor import Crew
 from rota.worker.io.registration import Registry
-from rota.worker.transitions import Slots
 
 BATCHES_EVERY_S: Final = 15.0
 """How often each worker looks for batches that nobody has closed."""

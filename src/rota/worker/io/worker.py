@@ -45,6 +45,7 @@ from rota.queue.role import ALL_ROLES
 from rota.queue.servers import Server
 from rota.version import __version__
 from rota.worker import transitions
+from rota.worker.capacity import Slots
 from rota.worker.handler import Handler
 from rota.worker.io.claim_loop import ClaimLoop
 from rota.worker.io.claimer import Claims
@@ -61,7 +62,6 @@ from rota.worker.io.poll_loop import LookLoop
 from rota.worker.io.pruner import Pruner
 from rota.worker.io.registration import Registry
 from rota.worker.io.tasks import Asides, supervised
-from rota.worker.transitions import Slots
 
 BUSY_CONNECTIONS: Final = 2
 """Of the pool, those that a busy worker uses all the time: one claims while the other writes ends."""

@@ -1,7 +1,8 @@
 import pytest
 from blake3 import blake3
 
-from rota.slots.server.output import STDERR_TAIL_BYTES, Stderr, Stdout, lines_of
+from rota.slots.server.output import STDERR_TAIL_BYTES, Stderr, Stdout
+from rota.text import lines_of
 
 
 def stderr(*chunks: bytes) -> Stderr:

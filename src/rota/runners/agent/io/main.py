@@ -14,12 +14,13 @@ from random import Random
 from typing import Final, TypeVar
 
 from rota.errors import SettingsError
+from rota.hosts import is_here
 from rota.io.host import memory_bytes
 from rota.io.logs.rotating import RingLog
 from rota.io.net.tls import trusted
 from rota.io.process.supervisor import stop_signals
 from rota.io.scratch import Scratch
-from rota.runners.agent.address import Gateway, is_here, parse_gateway
+from rota.runners.agent.address import Gateway, parse_gateway
 from rota.runners.agent.events import Tell
 from rota.runners.agent.io import auth
 from rota.runners.agent.io.capabilities import Ability

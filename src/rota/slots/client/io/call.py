@@ -14,9 +14,9 @@ from typing import Any, Final
 from rota.errors import ExecError, ExecFailed, ExecLost, ExecRefused, ExecStopped
 from rota.interfaces.commands import Call, Place, Stdin
 from rota.io.clock import lease_clock
+from rota.slots.digest import Digest
 from rota.slots.io.pipe_server import Pipe, PipeError
 from rota.slots.messages import EndedBy, Receipt, Work
-from rota.slots.server.output import Digest
 
 CHUNK_BYTES: Final = 256 * 1024
 """How much of a file or of bytes is fed at a time."""

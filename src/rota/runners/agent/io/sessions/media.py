@@ -17,7 +17,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from rota.demo.ffmpeg_run import ProgressReader
 from rota.errors import ArgvNotAllowed, ProtocolError
 from rota.io.cancellation import to_the_end
 from rota.runners import ops
@@ -28,7 +27,7 @@ from rota.runners.argv import Compiled, compile_argv
 from rota.runners.codes import JobType, OpCode
 from rota.runners.failures import OpFailure
 from rota.runners.frames import PAYLOAD_BYTES_MAX
-from rota.runners.media.ffmpeg_output import Complaints, expected_s
+from rota.runners.media.ffmpeg_output import Complaints, ProgressReader, expected_s
 from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.io.session_folder import SessionFolder
 from rota.runners.messages import OpError, Part

@@ -22,8 +22,8 @@ from aiohttp.abc import AbstractResolver, ResolveResult
 from yarl import URL
 
 from rota.errors import SettingsError
+from rota.hosts import is_here, is_near
 from rota.io.net.tls import proxy_to
-from rota.runners.agent.address import is_here, is_near
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
 from rota.runners.ops import Moved
