@@ -8,7 +8,7 @@ from typing import Any
 
 from rota.runners.codes import OpCode
 from rota.runners.messages import Assign, OpError, Part
-from rota.runners.ops import FfmpegResult, Moved, Nothing, ReadResult, StatResult
+from rota.runners.ops import FfmpegResult, Nothing, ReadResult, StatResult, TransferResult
 
 
 class SmallMedia:
@@ -35,7 +35,7 @@ class SmallMedia:
         if op == "stage":
             data = args["url"].encode()
             (self.folder / args["path"]).write_bytes(data)
-            return Moved(bytes=len(data), sha256=hashlib.sha256(data).hexdigest())
+            return TransferResult(bytes=len(data), sha256=hashlib.sha256(data).hexdigest())
         if op == "stat":
             path = self.folder / args["path"]
             return StatResult(exists=path.exists(), bytes=path.stat().st_size if path.exists() else 0)

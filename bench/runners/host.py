@@ -21,7 +21,7 @@ from starlette.routing import WebSocketRoute
 from starlette.websockets import WebSocket
 
 from bench.runners.crowd import Crowd, Facts, Told
-from rota.io.net.server import Place, Serving
+from rota.io.net.server import HttpServer, ListenAddress
 from rota.io.postgres.database import Target
 from rota.io.process.open_files import raise_limit
 from rota.runners.frames import SUBPROTOCOL
@@ -88,7 +88,9 @@ async def bare(_told: dict[str, Any]) -> tuple[dict[str, Any], Answers, Callable
             await websocket.send_text(text)
         connected -= 1
 
-    serving = Serving("The echo", Place(), ws_ping_interval=None, ws_ping_timeout=None, ws_per_message_deflate=False)
+    serving = HttpServer(
+        "The echo", ListenAddress(), ws_ping_interval=None, ws_ping_timeout=None, ws_per_message_deflate=False
+    )
     await serving.start(Starlette(routes=[WebSocketRoute("/v1/connect", hold)]))
     loop = Loop()
 

@@ -21,7 +21,7 @@ from starlette.websockets import WebSocket
 from websockets.asyncio.client import ClientConnection, connect
 
 from bench.report import Sample, quantile
-from rota.io.net.server import Place, Serving
+from rota.io.net.server import HttpServer, ListenAddress
 from rota.io.postgres.database import Target
 from rota.io.postgres.migrate import up
 from rota.runners.client.io.http import GatewayClient
@@ -160,7 +160,7 @@ async def echoes(times: int) -> list[Sample]:
         async for text in websocket.iter_text():
             answers.put_nowait(text)
 
-    serving = Serving("The echo", Place())
+    serving = HttpServer("The echo", ListenAddress())
     await serving.start(Starlette(routes=[Route("/echo", take, methods=["POST"]), WebSocketRoute("/hold", hold)]))
     body = json.dumps({"opId": "op-1", "op": "stat", "args": {"path": "in.mp4"}, "timeoutSec": 30})
 

@@ -24,21 +24,21 @@ from rota.declarations import Declarations, KindOrHandler
 from rota.errors import EnqueueError, SettingsError
 from rota.ids import BatchId, JobId
 from rota.interfaces.commands import Args, Call, Completed, ExecServers, Options, Place, Run, Stdin
-from rota.interfaces.sessions import Session, SessionAsk, SessionOptions, Sessions, org_of
+from rota.interfaces.sessions import Session, SessionOptions, SessionRequest, Sessions, org_of
 from rota.interfaces.sessions import Target as RunnerTarget
 from rota.io.actor import here
-from rota.io.loop_local import PerLoop
+from rota.io.loop_local import LoopLocal
 from rota.io.postgres import redirect
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.io.run_command import run_whole
-from rota.metrics import ExecTally
-from rota.queue.client.io.backend import DatabaseDesk, Desk
+from rota.metrics import ExecStats
+from rota.queue.client.io.backend import Backend, DatabaseBackend
 from rota.queue.client.io.batches import Batch
 from rota.queue.io.store import Store
 from rota.queue.job import BatchStatus, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
-from rota.queue.monitor.io.queries import Watch
-from rota.queue.monitor.io.recorder import Metering
+from rota.queue.monitor.io.queries import MonitorQueries
+from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.monitor.overview import Viewer
 from rota.queue.new_job import batch_id_of, check_priority, check_times, checked, job_id_of
 from rota.queue.pause import Pause, PauseScope
@@ -69,14 +69,14 @@ class App(Declarations):
 
     def __init__(self, *, dsn: str | None = None, schema: str | None = None, settings: Settings | None = None) -> None:
         super().__init__({"dsn": dsn, "schema": schema}, settings)
-        self._database = PerLoop(lambda: Database(self.target, size=self.settings.pool_size))
+        self._database = LoopLocal(lambda: Database(self.target, size=self.settings.pool_size))
         self._embedded: EmbeddedPostgres | None = None
-        self._own_exec_servers = PerLoop(self._new_exec_servers)
+        self._own_exec_servers = LoopLocal(self._new_exec_servers)
         self._exec_servers: ExecServers | None = None
-        self._own_sessions = PerLoop(self._new_sessions)
+        self._own_sessions = LoopLocal(self._new_sessions)
         self._sessions: Sessions | None = None
-        self._own_desk = DatabaseDesk(self.database, target=lambda: self.target, schema=lambda: self.settings.schema)
-        self._desk: Desk = self._own_desk
+        self._own_desk = DatabaseBackend(self.database, target=lambda: self.target, schema=lambda: self.settings.schema)
+        self._desk: Backend = self._own_desk
         self.sync = SyncApp(self)
 
     # The database
@@ -142,7 +142,7 @@ class App(Declarations):
     async def __aexit__(self, *_: object) -> None:
         await self.stop()
 
-    def use_queue(self, desk: Desk | None) -> Desk:
+    def use_queue(self, desk: Backend | None) -> Backend:
         """Has jobs added to another queue than the database of the settings, as `rota.testing.in_memory` does; None
         takes that back. Meanwhile nothing of the app reaches a database.
 
@@ -327,7 +327,7 @@ class App(Declarations):
 
         Raises: DatabaseAway and its kin.
         """
-        return (await Watch(await self.database()).overview(viewer)).plain()
+        return (await MonitorQueries(await self.database()).overview(viewer)).plain()
 
     # Commands on exec servers
 
@@ -406,7 +406,9 @@ class App(Declarations):
                 own. No queue job watches over it: if this program dies, the session ends when it has been idle.
         """
         return self.sessions.session(
-            SessionAsk(job_type, target, tenant or org_of(target), execution_id=execution_id or str(uuid4()), **options)
+            SessionRequest(
+                job_type, target, tenant or org_of(target), execution_id=execution_id or str(uuid4()), **options
+            )
         )
 
     # Holding back
@@ -461,7 +463,7 @@ class App(Declarations):
 
     # Working
 
-    def worker(self, *, ends_process: bool = False, metering: Metering | None = None) -> Worker:
+    def worker(self, *, ends_process: bool = False, metering: StatsRecorder | None = None) -> Worker:
         """A worker for this app's handlers; `await worker.run()` works until `worker.stop()`.
 
         Args:
@@ -500,7 +502,7 @@ class App(Declarations):
         self._bind_to_exec_servers(worker)
         return worker
 
-    def _exec_tally(self, loop: asyncio.AbstractEventLoop | None) -> ExecTally | None:
+    def _exec_tally(self, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:
         servers = self._exec_servers or (None if loop is None else self._own_exec_servers.of(loop))
         return None if servers is None else servers.tally()
 

@@ -57,7 +57,7 @@ class Renewal:
     progress: Any | None
 
 
-class Held(Struct, gc=False):
+class HeldLease(Struct, gc=False):
     """One lease as its holder keeps it. The book changes it; others read `deadline`."""
 
     lease: Lease
@@ -115,7 +115,7 @@ class Held(Struct, gc=False):
 
 @lru_cache(maxsize=64)
 def _ends_of(lease_s: float, heartbeat_s: float, margin_s: float) -> tuple[float, float, float, float]:
-    """`Held.rest_s`, `guard_s` and both notices: the same for all jobs of a kind, and asked for each."""
+    """`HeldLease.rest_s`, `guard_s` and both notices: the same for all jobs of a kind, and asked for each."""
     margin_s, beat_s = min(margin_s, lease_s / 4), min(heartbeat_s, lease_s / 2)
     rest_s = margin_s / 2
     # Well after a job that moved is told to stop: from then on somebody looks all the time, if anybody can.
@@ -124,7 +124,7 @@ def _ends_of(lease_s: float, heartbeat_s: float, margin_s: float) -> tuple[float
 
 
 @dataclass(slots=True)
-class LeaseBook:
+class LeaseTable:
     """The leases that one process holds.
 
     `margin_s` is kept between the moment a stop is asked for and the end of the lease where the heartbeat is longer
@@ -136,9 +136,9 @@ class LeaseBook:
     """The process is about to end: it gives back what it holds, so none of it is its own any more."""
     gone_by: float = inf
     """When the process has to be gone, because it gives back jobs that go on in it."""
-    _held: dict[JobId, Held] = field(default_factory=dict)
+    _held: dict[JobId, HeldLease] = field(default_factory=dict)
 
-    def grant(self, lease: Lease, *, lease_s: float, heartbeat_s: float, sent_at: float) -> Held | None:
+    def grant(self, lease: Lease, *, lease_s: float, heartbeat_s: float, sent_at: float) -> HeldLease | None:
         """Records a claimed lease.
 
         Args:
@@ -153,7 +153,9 @@ class LeaseBook:
         """
         deadline = 0.0 if self.abandoned else sent_at + lease_s
         rest_s, guard_s, stall_s, moved_s = _ends_of(lease_s, heartbeat_s, self.margin_s)
-        held = Held(lease, lease_s, heartbeat_s, deadline, sent_at + heartbeat_s, rest_s, guard_s, stall_s, moved_s)
+        held = HeldLease(
+            lease, lease_s, heartbeat_s, deadline, sent_at + heartbeat_s, rest_s, guard_s, stall_s, moved_s
+        )
         known = self._held.setdefault(lease.job_id, held)
         if known is not held:
             if known.lease == lease:
@@ -333,14 +335,14 @@ class LeaseBook:
         while nothing is held."""
         return min((held.heartbeat_s / 2 for held in self._held.values()), default=None)
 
-    def _look_at(self, held: Held) -> float:
+    def _look_at(self, held: HeldLease) -> float:
         if not held.runs:
             return inf
         if held.progressed and held.sent_at is None and not held.closing:
             return min(held.next_beat, self._stop_at(held))
         return self._stop_at(held)
 
-    def _stop_at(self, held: Held) -> float:
+    def _stop_at(self, held: HeldLease) -> float:
         if held.ends_at < inf:
             # It was told when it was cancelled; this is the end of its grace.
             return held.deadline - 2 * held.rest_s

@@ -51,7 +51,7 @@ class Histogram(Struct):
             self.total += other.total
 
 
-class ExecTally(Struct):
+class ExecStats(Struct):
     """What one client of exec servers, or several together, counted. Addresses come from settings, so they are few.
 
     Attributes:
@@ -72,7 +72,7 @@ class ExecTally(Struct):
     no_slot: int = 0
     reconnects: dict[str, int] = {}
 
-    def add(self, other: "ExecTally") -> None:
+    def add(self, other: "ExecStats") -> None:
         """Adds the numbers of another client."""
         for mine, theirs in (
             (self.connections, other.connections),

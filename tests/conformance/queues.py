@@ -16,13 +16,13 @@ from rota.errors import EnqueueError
 from rota.ids import BatchId, Holder, JobId
 from rota.io.postgres.database import Database, channel
 from rota.lease import Lease, Renewal
-from rota.queue.history import KeptLine, LogLine, Stopped, Try
+from rota.queue.history import LogEntry, OverlapReport, StoredLogEntry, Try
 from rota.queue.io.store import Store
 from rota.queue.job import (
     Answer,
-    Ask,
     BatchStatus,
     ClaimedJob,
+    ClaimRequest,
     Enqueued,
     FailedJob,
     Finish,
@@ -36,7 +36,7 @@ from rota.queue.job import (
     State,
     Swept,
 )
-from rota.queue.memory.store import Reference
+from rota.queue.memory.store import MemoryStore
 from rota.queue.retention import Keep, Pruned, Rule
 
 LEASE_S = 300.0
@@ -52,7 +52,7 @@ class Queue:
 
     def __init__(self, store: Store | None = None, *, dsn: str | None = None, random: Any = None) -> None:
         self.now = datetime.now(UTC).replace(microsecond=0)
-        self.reference = None if store is not None else Reference(clock=lambda: self.now, random=random)
+        self.reference = None if store is not None else MemoryStore(clock=lambda: self.now, random=random)
         self.inner: Any = store or self.reference
         self._dsn = dsn
         self._ears: asyncpg.Connection | None = None
@@ -95,7 +95,7 @@ class Queue:
             raise EnqueueError(str(error)) from error
         return answer if isinstance(answer, list) else [answer]
 
-    async def claim(self, *asks: Ask, holder: Holder = HOLDER, **one: Any) -> list[ClaimedJob]:
+    async def claim(self, *asks: ClaimRequest, holder: Holder = HOLDER, **one: Any) -> list[ClaimedJob]:
         """Claims by asks, or by the parts of one."""
         claimed: list[ClaimedJob] = await self.call("claim", asks or (ask(**one),), holder=holder, now=self.now)
         return claimed
@@ -198,7 +198,7 @@ class Queue:
         answer: list[Try] = await self.call("tries", ids, now=self.now)
         return answer
 
-    async def stopped(self, *stops: Stopped, holder: Holder = HOLDER) -> dict[Lease, float]:
+    async def stopped(self, *stops: OverlapReport, holder: Holder = HOLDER) -> dict[Lease, float]:
         answer: dict[Lease, float] = await self.call("stopped", stops, holder=holder, now=self.now)
         return answer
 
@@ -206,11 +206,11 @@ class Queue:
         answer: float = await self.call("overlap_s", now=self.now)
         return answer
 
-    async def log(self, *lines: LogLine, clock: float = 0.0) -> None:
+    async def log(self, *lines: LogEntry, clock: float = 0.0) -> None:
         await self.call("log", lines, clock=clock, now=self.now)
 
-    async def logs(self, *ids: JobId, **options: Any) -> list[KeptLine]:
-        lines: list[KeptLine] = await self.call("logs", ids, **options)
+    async def logs(self, *ids: JobId, **options: Any) -> list[StoredLogEntry]:
+        lines: list[StoredLogEntry] = await self.call("logs", ids, **options)
         return [replace(line, fields=plain(line.fields)) for line in lines]
 
     async def results(self, *ids: JobId) -> dict[JobId, Answer]:
@@ -285,9 +285,9 @@ class Queue:
         return sorted(word for word in heard if word != "end")
 
 
-def ask(kind: str = "work", *, free: int = 100, lease_s: float = LEASE_S, max_tries: int = MAX_TRIES) -> Ask:
+def ask(kind: str = "work", *, free: int = 100, lease_s: float = LEASE_S, max_tries: int = MAX_TRIES) -> ClaimRequest:
     """What a claim wants, with this suite's defaults."""
-    return Ask(kind, free, lease_s, max_tries)
+    return ClaimRequest(kind, free, lease_s, max_tries)
 
 
 def plain(text: str | None) -> str | None:

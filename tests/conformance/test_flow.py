@@ -5,7 +5,7 @@ import json
 import pytest
 
 from rota.lease import Lease
-from rota.queue.job import Finish, Full, NewJob, Outcome, Retried, State, open_key, queued_key
+from rota.queue.job import Finish, FullKind, NewJob, Outcome, Retried, State, open_key, queued_key
 from tests.conformance.queues import LEASE_S, NOBODY, OTHER, Queue, ask
 
 # Follow-ups
@@ -275,15 +275,18 @@ async def test_a_look_tells_what_is_more_urgent_than_what_fills_the_slots(queue:
     await queue.add(priority=20, delay_s=60.0)
     await queue.add("other", priority=7)
 
-    async def urgent(*full: Full) -> dict[str, list[int]]:
+    async def urgent(*full: FullKind) -> dict[str, list[int]]:
         return (await queue.poll("other", full=full)).urgent
 
     assert await urgent() == {}
-    assert await urgent(Full("work", running=2, lowest=1)) == {"work": [9, 5]}
-    assert await urgent(Full("work", running=9, lowest=1)) == {"work": [9, 5, 5]}
-    assert await urgent(Full("work", running=2, lowest=5)) == {"work": [9]}
-    assert await urgent(Full("work", running=2, lowest=9)) == {}
-    assert await urgent(Full("work", 1, 8), Full("other", 1, 0), Full("none", 1, 0)) == {"work": [9], "other": [7]}
+    assert await urgent(FullKind("work", running=2, lowest=1)) == {"work": [9, 5]}
+    assert await urgent(FullKind("work", running=9, lowest=1)) == {"work": [9, 5, 5]}
+    assert await urgent(FullKind("work", running=2, lowest=5)) == {"work": [9]}
+    assert await urgent(FullKind("work", running=2, lowest=9)) == {}
+    assert await urgent(FullKind("work", 1, 8), FullKind("other", 1, 0), FullKind("none", 1, 0)) == {
+        "work": [9],
+        "other": [7],
+    }
 
 
 # Batches

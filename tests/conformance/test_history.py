@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from rota.lease import Lease
-from rota.queue.history import LOG_RUNS_KEPT, TRIES_KEPT, LogLine, Stopped, Try, TryEnd
+from rota.queue.history import LOG_RUNS_KEPT, TRIES_KEPT, LogEntry, OverlapReport, Try, TryEnd
 from rota.queue.job import Answer, Finish, Outcome, Release, State, forever_key, open_key, queued_key
 from rota.queue.retention import Keep, Rule
 from tests.conformance.queues import HOLDER, LEASE_S, NOBODY, OTHER, Queue, plain
@@ -150,7 +150,7 @@ async def _taken_over(queue: Queue) -> Lease:
 async def test_a_holder_that_stopped_in_time_has_not_overlapped(queue: Queue) -> None:
     lease = await _taken_over(queue)
     assert await queue.overlap_s() == 0
-    assert await queue.stopped(Stopped(lease, 12.0)) == {lease: 0.0}
+    assert await queue.stopped(OverlapReport(lease, 12.0)) == {lease: 0.0}
     (one,) = await queue.tries(lease.job_id)
     assert (one.stopped_at, one.ended, one.overlap_s) == (queue.at(-12), TryEnd.LOST, 0.0)
     assert await queue.overlap_s() == 0
@@ -159,9 +159,9 @@ async def test_a_holder_that_stopped_in_time_has_not_overlapped(queue: Queue) ->
 async def test_a_holder_that_went_on_has_overlapped(queue: Queue) -> None:
     """The figure that has to stay 0 does move: beside a run that goes on, one that ended, and for as long as both."""
     lease = await _taken_over(queue)
-    assert await queue.stopped(Stopped(lease, 4.0)) == {lease: 6.0}
+    assert await queue.stopped(OverlapReport(lease, 4.0)) == {lease: 6.0}
     assert await queue.overlap_s() == 6
-    assert await queue.stopped(Stopped(lease, 0.0)) == {}, "the first word stands"
+    assert await queue.stopped(OverlapReport(lease, 0.0)) == {}, "the first word stands"
     await queue.end(Lease(lease.job_id, 2), Outcome.RETRY)
     assert await queue.overlap_s() == 6
     assert [one.overlap_s for one in await queue.tries(lease.job_id)] == [6, 0]
@@ -172,15 +172,15 @@ async def test_a_holder_that_went_on_has_overlapped(queue: Queue) -> None:
     other = await _taken_over(queue)
     await queue.end(Lease(other.job_id, 2))
     queue.later(100)
-    assert await queue.stopped(Stopped(other, 0.0)) == {other: 10.0}
+    assert await queue.stopped(OverlapReport(other, 0.0)) == {other: 10.0}
     assert await queue.overlap_s() == 16
 
 
 async def test_only_the_holder_says_when_it_stopped(queue: Queue) -> None:
     lease = await _taken_over(queue)
-    assert await queue.stopped(Stopped(lease, 0.0), holder=OTHER) == {}
-    assert await queue.stopped(Stopped(Lease(lease.job_id, 2), 0.0)) == {}
-    assert await queue.stopped(Stopped(Lease(NOBODY, 1), 0.0)) == {}
+    assert await queue.stopped(OverlapReport(lease, 0.0), holder=OTHER) == {}
+    assert await queue.stopped(OverlapReport(Lease(lease.job_id, 2), 0.0)) == {}
+    assert await queue.stopped(OverlapReport(Lease(NOBODY, 1), 0.0)) == {}
     assert await queue.stopped() == {}
     assert await queue.overlap_s() == 0
 
@@ -188,8 +188,10 @@ async def test_only_the_holder_says_when_it_stopped(queue: Queue) -> None:
 # Log lines
 
 
-def line(lease: Lease, number: int, event: str = "said", *, said_at: float = 0.0, fields: str | None = None) -> LogLine:
-    return LogLine(lease, number, said_at, "info", event, fields)
+def line(
+    lease: Lease, number: int, event: str = "said", *, said_at: float = 0.0, fields: str | None = None
+) -> LogEntry:
+    return LogEntry(lease, number, said_at, "info", event, fields)
 
 
 async def test_lines_are_kept_in_the_order_in_which_they_were_said(queue: Queue) -> None:

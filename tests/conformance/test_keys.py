@@ -13,10 +13,10 @@ from rota.errors import EnqueueError
 from rota.queue.job import (
     Dedupe,
     NewJob,
+    OnDuplicate,
     Outcome,
     Scope,
     State,
-    Twin,
     debounce_key,
     merge_key,
     queued_key,
@@ -182,10 +182,10 @@ async def test_a_person_s_retry_of_a_throttled_job_needs_no_window(queue: Queue)
     [
         (Dedupe("k", Scope.THROTTLE), "needs a dedupe_window_s"),
         (Dedupe("k", Scope.OPEN, window_s=3), "only throttle and debounce know"),
-        (Dedupe("k", Scope.QUEUED, Twin.REPLACE, window_s=3), "only throttle and debounce know"),
+        (Dedupe("k", Scope.QUEUED, OnDuplicate.REPLACE, window_s=3), "only throttle and debounce know"),
         (Dedupe("k", Scope.THROTTLE, window_s=0), "dedupe_window_s outside"),
-        (Dedupe("k", Scope.QUEUED, Twin.DEBOUNCE, window_s=-1), "dedupe_window_s outside"),
-        (Dedupe("", Scope.QUEUED, Twin.MERGE), "needs a dedupe_key"),
+        (Dedupe("k", Scope.QUEUED, OnDuplicate.DEBOUNCE, window_s=-1), "dedupe_window_s outside"),
+        (Dedupe("", Scope.QUEUED, OnDuplicate.MERGE), "needs a dedupe_key"),
     ],
 )
 async def test_what_is_no_key_is_refused(queue: Queue, dedupe: Dedupe, said: str) -> None:

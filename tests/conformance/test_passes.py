@@ -7,7 +7,7 @@ import pytest
 from rota.lease import Lease
 from rota.queue.job import Finish, JobRow, NewJob, Outcome, State
 from rota.queue.pause import PauseScope
-from rota.queue.periodic import Declared, Mark, PassRow, Put, key_of
+from rota.queue.periodic import Declared, MarkPass, PassRow, PutPass, key_of
 from tests.conformance.queues import HOLDER, LEASE_S, Queue, ask, plain
 
 NAME = "hourly"
@@ -23,7 +23,7 @@ async def the_pass(queue: Queue, name: str = NAME) -> PassRow:
 
 
 async def put(queue: Queue, due_at: datetime, declared: Declared = HOURLY, *, seen: PassRow | None = None) -> bool:
-    done: bool = await queue.call("put_pass", Put(NAME, declared, due_at, seen), now=queue.now)
+    done: bool = await queue.call("put_pass", PutPass(NAME, declared, due_at, seen), now=queue.now)
     return done
 
 
@@ -131,7 +131,7 @@ async def test_an_end_under_an_old_epoch_writes_nothing(queue: Queue) -> None:
 async def test_the_run_of_a_pass_that_was_removed_is_the_last(queue: Queue) -> None:
     await put(queue, queue.at(0))
     lease = await take(queue)
-    await queue.call("mark_pass", Mark(NAME, missing=True, removed=True), now=queue.now)
+    await queue.call("mark_pass", MarkPass(NAME, missing=True, removed=True), now=queue.now)
     assert await end(queue, lease) is State.DONE
     assert await runs(queue) == []
     assert (await the_pass(queue)).removed_at == queue.now
@@ -237,20 +237,20 @@ async def test_a_pass_without_a_run_gets_one(queue: Queue) -> None:
 async def test_missing_found_and_removed(queue: Queue) -> None:
     await put(queue, queue.at(HOUR))
     since = queue.now
-    await queue.call("mark_pass", Mark(NAME, missing=True), now=queue.now)
+    await queue.call("mark_pass", MarkPass(NAME, missing=True), now=queue.now)
     queue.later(60)
-    await queue.call("mark_pass", Mark(NAME, missing=True), now=queue.now)
+    await queue.call("mark_pass", MarkPass(NAME, missing=True), now=queue.now)
     row = await the_pass(queue)
     assert (row.missing_since, row.removed_at) == (since, None)
-    await queue.call("mark_pass", Mark(NAME, missing=False), now=queue.now)
+    await queue.call("mark_pass", MarkPass(NAME, missing=False), now=queue.now)
     assert (await the_pass(queue)).missing_since is None
-    await queue.call("mark_pass", Mark(NAME, missing=True, removed=True), now=queue.now)
+    await queue.call("mark_pass", MarkPass(NAME, missing=True, removed=True), now=queue.now)
     row = await the_pass(queue)
     assert (row.missing_since, row.removed_at) == (queue.now, queue.now)
     assert await put(queue, queue.at(HOUR), seen=row)
     row = await the_pass(queue)
     assert (row.missing_since, row.removed_at) == (None, None)
-    await queue.call("mark_pass", Mark("unknown", missing=True), now=queue.now)
+    await queue.call("mark_pass", MarkPass("unknown", missing=True), now=queue.now)
 
 
 # Runs that a person asks for
@@ -298,7 +298,7 @@ async def test_a_run_now_where_none_is_open(queue: Queue) -> None:
 async def test_no_run_of_what_is_no_pass(queue: Queue) -> None:
     assert await queue.call("run_pass", NAME, now=queue.now) is None
     await put(queue, queue.at(HOUR))
-    await queue.call("mark_pass", Mark(NAME, missing=True, removed=True), now=queue.now)
+    await queue.call("mark_pass", MarkPass(NAME, missing=True, removed=True), now=queue.now)
     assert await queue.call("run_pass", NAME, now=queue.now) is None
 
 

@@ -15,9 +15,9 @@ from hypothesis import strategies as st
 from rota.io.postgres.database import Database, Target
 from rota.lease import Lease
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, ClaimedJob, Finish, Outcome
-from rota.queue.memory.store import Reference
-from rota.queue.periodic import Declared, Mark, PassRow, Put, latest, reconcile
+from rota.queue.job import ClaimedJob, ClaimRequest, Finish, Outcome
+from rota.queue.memory.store import MemoryStore
+from rota.queue.periodic import Declared, MarkPass, PassRow, PutPass, latest, reconcile
 from tests.conformance.queues import FIRST_ID, HOLDER, LAST_ID, empty, plain
 
 START = datetime(2026, 3, 28, 22, 30, tzinfo=UTC)
@@ -59,7 +59,7 @@ class Told:
             case ("tend", code, gone_s):
                 return self.tend(CODE[code], gone_s, now)
             case ("claim",):
-                wanted = [Ask(kind, 1, 7200.0, 2) for kind in "abc"]
+                wanted = [ClaimRequest(kind, 1, 7200.0, 2) for kind in "abc"]
                 claimed: list[ClaimedJob] = self.call("claim", wanted, holder=HOLDER, now=now)
                 for job in claimed:
                     self.leases.setdefault(job.kind, []).append(job.lease)
@@ -84,12 +84,12 @@ class Told:
         """What a server with this code does, as `rota.worker.io.registration` has it."""
         todo = reconcile(self.passes(now), declared=latest([(now, "h", code)]), now=now, gone_s=gone_s)
         for step in todo:
-            if isinstance(step, Put):
+            if isinstance(step, PutPass):
                 assert self.call("put_pass", step, now=now)
             else:
                 self.call("mark_pass", step, now=now)
                 self.call("cancel", [step.cancels] if step.cancels else [], reason="gone", now=now)
-        return [replace(step, cancels=None) if isinstance(step, Mark) else step.due_at for step in todo]
+        return [replace(step, cancels=None) if isinstance(step, MarkPass) else step.due_at for step in todo]
 
     def passes(self, now: datetime) -> list[PassRow]:
         found: list[PassRow] = self.call("passes", now=now)
@@ -121,7 +121,7 @@ def test_passes_side_by_side(stored: Target) -> None:
             runner.run(empty(database))
             now = START
             store = Told(runner, Store(database))
-            reference = Told(runner, Reference(clock=lambda: now, random=Random(1)))
+            reference = Told(runner, MemoryStore(clock=lambda: now, random=Random(1)))
             for step in [("tend", "old", 0.0), *told]:
                 now += timedelta(milliseconds=1)
                 if step[0] == "later":

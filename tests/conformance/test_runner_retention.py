@@ -8,7 +8,7 @@ from rota.errors import JobNotFound
 from rota.lease import Lease
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.gateway.io.retention import Retention
-from rota.runners.gateway.io.usage import UsageBook
+from rota.runners.gateway.io.usage import UsageRecorder
 from rota.runners.records import AuditNote, End, RunnerJob
 from tests.conformance.test_runner_store import Fleet, fleet
 
@@ -42,7 +42,7 @@ async def test_ended_jobs_go_with_their_facts_and_sessions_and_usage_stays(fleet
     await fleet.store.database.fetch(
         "UPDATE rota.runner_jobs SET accepted_at = $1 WHERE job_id = $2", fleet.now, done.id
     )
-    await UsageBook(fleet.store.database).record(now=fleet.now)
+    await UsageRecorder(fleet.store.database).record(now=fleet.now)
     assert await retention.prune_jobs(now=fleet.now) == 1
     with pytest.raises(JobNotFound):
         await fleet.store.job(done.id)
@@ -59,7 +59,7 @@ async def test_ended_jobs_go_with_their_facts_and_sessions_and_usage_stays(fleet
 
 async def test_jobs_go_a_piece_at_a_time_the_oldest_first(fleet: Fleet, retention: Retention) -> None:
     jobs = [await ended(fleet) for _ in range(5)]
-    await UsageBook(fleet.store.database).record(now=fleet.now)
+    await UsageRecorder(fleet.store.database).record(now=fleet.now)
     fleet.later(8 * DAY_S)
     assert [await retention.prune_jobs(limit=2, now=fleet.now) for _ in range(4)] == [2, 2, 1, 0]
     assert len(jobs) == 5
@@ -67,7 +67,7 @@ async def test_jobs_go_a_piece_at_a_time_the_oldest_first(fleet: Fleet, retentio
 
 async def test_a_kind_with_a_rule_of_its_own_is_left_to_workers(fleet: Fleet, retention: Retention) -> None:
     job = await ended(fleet)
-    await UsageBook(fleet.store.database).record(now=fleet.now)
+    await UsageRecorder(fleet.store.database).record(now=fleet.now)
     await fleet.store.database.fetch("INSERT INTO rota.retention (kind, keep_s) VALUES ($1, 1)", job.job_type)
     fleet.later(400 * DAY_S)
     assert await retention.prune_jobs(now=fleet.now) == 0
@@ -111,7 +111,7 @@ async def test_a_round_removes_everything_that_is_due(fleet: Fleet, retention: R
     fetch = fleet.store.database.fetch
     fleet.later(-400 * DAY_S)
     jobs = [await ended(fleet) for _ in range(3)]
-    await UsageBook(fleet.store.database).record()
+    await UsageRecorder(fleet.store.database).record()
     # The ids of these jobs are of today, as nobody makes them with a clock of last year.
     for number, job in enumerate(jobs):
         old = f"01900000-0000-7000-8000-00000000000{number}"

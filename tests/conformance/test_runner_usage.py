@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from rota.runners.gateway.io.usage import UsageBook
+from rota.runners.gateway.io.usage import UsageRecorder
 from rota.runners.records import DESKTOP, End
 from tests.conformance.test_runner_store import Fleet, fleet
 
@@ -30,7 +30,7 @@ async def records(fleet: Fleet) -> dict[Any, Any]:
 
 
 async def test_each_job_that_ran_is_recorded_once(fleet: Fleet) -> None:
-    book = UsageBook(fleet.store.database)
+    book = UsageRecorder(fleet.store.database)
     done = await ran(fleet, "done")
     waits = await fleet.add(spec=FILM)
     assert await book.record(now=fleet.now) == 1
@@ -43,7 +43,7 @@ async def test_each_job_that_ran_is_recorded_once(fleet: Fleet) -> None:
 
 
 async def test_a_job_that_never_ran_costs_nothing_and_is_looked_at_once(fleet: Fleet) -> None:
-    book = UsageBook(fleet.store.database)
+    book = UsageRecorder(fleet.store.database)
     job = await fleet.add(spec=FILM)
     await fleet.store.cancel([job.id], now=fleet.now)
     assert await book.record(now=fleet.now) == 1
@@ -57,20 +57,20 @@ async def test_a_runner_cannot_change_what_is_charged(fleet: Fleet) -> None:
     claimed = await ran(fleet, "failed", failure_class="runner", claimed_class="platform")
     refunded = await ran(fleet, "failed", failure_class="platform")
     own = await ran(fleet, "done", desktop=True)
-    await UsageBook(fleet.store.database).record(now=fleet.now)
+    await UsageRecorder(fleet.store.database).record(now=fleet.now)
     found = {job: float(row["credits"]) for job, row in (await records(fleet)).items()}
     assert found == {plain: 3.0, boasting: 3.0, claimed: 3.0, refunded: 0.0, own: 0.0}
 
 
 async def test_replicas_beside_each_other_record_a_job_once(fleet: Fleet) -> None:
     jobs = [await ran(fleet, "done") for _ in range(5)]
-    await asyncio.gather(*(UsageBook(fleet.store.database).record(limit=3, now=fleet.now) for _ in range(4)))
-    await UsageBook(fleet.store.database).record(now=fleet.now)
+    await asyncio.gather(*(UsageRecorder(fleet.store.database).record(limit=3, now=fleet.now) for _ in range(4)))
+    await UsageRecorder(fleet.store.database).record(now=fleet.now)
     assert set(await records(fleet)) == set(jobs)
 
 
 @pytest.mark.parametrize("spec", [{}, {"requested": 7}, {"requested": {"durationSec": "x", "width": -1}}])
 async def test_a_spec_without_a_request_has_the_base_price(fleet: Fleet, spec: dict[str, Any]) -> None:
     job = await ran(fleet, "done", spec=spec)
-    await UsageBook(fleet.store.database).record(now=fleet.now)
+    await UsageRecorder(fleet.store.database).record(now=fleet.now)
     assert float((await records(fleet))[job]["credits"]) == 1.0

@@ -3,9 +3,9 @@
 from dataclasses import replace
 
 from rota.ids import Holder
-from rota.interfaces.commands import CallInLine, KindShare, Place, Standing
+from rota.interfaces.commands import ExecCapacity, KindShare, Place, QueuedCall
 from rota.queue.capacity_report import ServerFacts
-from rota.queue.periodic import Declared, Put
+from rota.queue.periodic import Declared, PutPass
 from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 from tests.conformance.queues import HOLDER, OTHER, Queue
 
@@ -60,11 +60,11 @@ async def test_saying_it_again_moves_what_changes(queue: Queue) -> None:
 
 FACTS = ServerFacts(
     cpus=4, cpus_kept=1, cpu_kinds={"work": 9, "more": None},
-    exec=Standing(
+    exec=ExecCapacity(
         2, {"film": KindShare(("cut", "mix"), ("cut", "mix", "probe"), 5)},
         (
-            CallInLine("0197c0de-0000-7000-8000-000000000001", "cut", 7, 1.5, Place(3, 2, 1.0, None, 1)),
-            CallInLine("0197c0de-0000-7000-8000-000000000002", "cut", 0, 2.5, None, True),
+            QueuedCall("0197c0de-0000-7000-8000-000000000001", "cut", 7, 1.5, Place(3, 2, 1.0, None, 1)),
+            QueuedCall("0197c0de-0000-7000-8000-000000000002", "cut", 0, 2.5, None, True),
         ), (("cut", 0, 12), ("cut", 7, 1)),
     ),
 )  # fmt: skip
@@ -132,7 +132,7 @@ async def test_work_that_runs_is_no_orphan(queue: Queue) -> None:
 
 async def test_a_pass_that_no_live_server_takes_is_told_before_it_is_due(queue: Queue) -> None:
     due_at = queue.at(3600)
-    await queue.call("put_pass", Put("nightly", Declared("cron 0 3 * * * UTC"), due_at, None), now=queue.now)
+    await queue.call("put_pass", PutPass("nightly", Declared("cron 0 3 * * * UTC"), due_at, None), now=queue.now)
     await serve(queue, HERE)
     assert await orphans(queue) == [OrphanKind("nightly", due_at, is_pass=True)]
     await serve(queue, replace(HERE, holder=OTHER, kinds={"nightly": 1}))

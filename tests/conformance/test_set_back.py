@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from rota.queue.job import Ask, NewJob, Outcome, State
+from rota.queue.job import ClaimRequest, NewJob, Outcome, State
 from rota.queue.limits import Limits, Rate
 from rota.queue.servers import LIVE_S
 from tests.conformance.queues import HOLDER, LEASE_S, MAX_TRIES, OTHER, Queue
@@ -70,7 +70,7 @@ async def test_a_job_that_went_back_keeps_its_time(queue: Queue) -> None:
 
 async def test_what_a_rate_counted_ahead_is_forgotten(queue: Queue) -> None:
     await queue.enqueue_many([NewJob("work") for _ in range(6)])
-    asked = Ask("work", 100, LEASE_S, MAX_TRIES, limits=Limits(rate=Rate(2, 60.0)))
+    asked = ClaimRequest("work", 100, LEASE_S, MAX_TRIES, limits=Limits(rate=Rate(2, 60.0)))
 
     async def started() -> int:
         return len(await queue.call("claim_turns", [asked], holder=HOLDER, now=queue.now))

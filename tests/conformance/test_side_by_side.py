@@ -17,14 +17,14 @@ from rota.errors import JobNotFound
 from rota.ids import JobId
 from rota.io.postgres.database import Database, Target
 from rota.lease import Lease, Renewal
-from rota.queue.claim_cursor import Mark
-from rota.queue.history import Stopped
+from rota.queue.claim_cursor import ClaimCursor
+from rota.queue.history import OverlapReport
 from rota.queue.io.store import Store
 from rota.queue.job import (
-    Ask,
+    ClaimRequest,
     Dedupe,
     Finish,
-    Full,
+    FullKind,
     JobFilter,
     JobRow,
     NewJob,
@@ -41,7 +41,7 @@ from rota.queue.job import (
     throttle_key,
 )
 from rota.queue.limits import Limits, Rate
-from rota.queue.memory.store import Reference
+from rota.queue.memory.store import MemoryStore
 from rota.queue.retention import Rule
 from tests.conformance.queues import FIRST_ID, HOLDER, LAST_ID, NOBODY, OTHER, empty, plain
 
@@ -81,7 +81,7 @@ new_jobs = st.builds(
 )
 asks = st.lists(
     st.builds(
-        Ask,
+        ClaimRequest,
         kind=st.sampled_from(KINDS),
         free=st.sampled_from([4, 2, 1, 0]),
         lease_s=lengths,
@@ -93,13 +93,13 @@ asks = st.lists(
 )
 marks = st.lists(
     st.builds(
-        Mark,
+        ClaimCursor,
         kind=st.sampled_from(KINDS),
         priority=st.sampled_from([0, 1, 5, 7]),
         age_s=st.sampled_from([0.0, 5.0, 40.0]),
     )
     | st.builds(
-        Mark,
+        ClaimCursor,
         kind=st.sampled_from(KINDS),
         priority=st.sampled_from([0, 1, 5]),
         run_after=st.sampled_from([START, START + timedelta(seconds=30), START + timedelta(seconds=60)]),
@@ -130,7 +130,7 @@ reasons = st.sampled_from([None, "why"])
 texts = st.sampled_from([None, "1", '{"n": 2}'])
 
 
-class Mirror(Reference):
+class Mirror(MemoryStore):
     """The reference, with the ids that PostgreSQL has given."""
 
     given: Sequence[JobId] = ()
@@ -235,7 +235,7 @@ class SideBySide(RuleBasedStateMachine):
         ]
         self.claimed("claim_turns", wanted, holder=data.draw(holders))
 
-    def claimed(self, name: str, wanted: list[Ask], **options: Any) -> None:
+    def claimed(self, name: str, wanted: list[ClaimRequest], **options: Any) -> None:
         told = self.runner.run(getattr(self.store, name)(wanted, now=self.now, **options))
         expected = getattr(self.mirror, name)(wanted, now=self.now, **options)
         assert [job.lease for job in told] == [job.lease for job in expected]
@@ -298,7 +298,7 @@ class SideBySide(RuleBasedStateMachine):
         self.both("disown", data.draw(holders), known=known, before=before)
 
     def stopped(self, data: st.DataObject) -> None:
-        stops = [Stopped(lease, data.draw(st.sampled_from([0.0, 1.0, 30.0]))) for lease in self.some_leases(data)]
+        stops = [OverlapReport(lease, data.draw(st.sampled_from([0.0, 1.0, 30.0]))) for lease in self.some_leases(data)]
         self.both("stopped", stops, holder=data.draw(holders))
 
     def retry_many(self, data: st.DataObject) -> None:
@@ -326,7 +326,7 @@ class SideBySide(RuleBasedStateMachine):
         options = {
             "holder": holder, "grace_s": GRACE_S, "now": self.now, "marks": data.draw(marks),
             "takes": data.draw(takes), "none_expired_s": data.draw(st.sampled_from([None, 3.0, 50.0])),
-            "full": [Full(kind, data.draw(st.integers(1, 3)), data.draw(st.integers(0, 1))) for kind in KINDS],
+            "full": [FullKind(kind, data.draw(st.integers(1, 3)), data.draw(st.integers(0, 1))) for kind in KINDS],
         }  # fmt: skip
         told = self.runner.run(self.store.poll(kinds, **options))
         expected = self.mirror.poll(kinds, **options)

@@ -3,7 +3,7 @@
 import pytest
 
 from rota.ids import JobId
-from rota.queue.job import Ask, ClaimedJob, NewJob, Outcome, Release, State
+from rota.queue.job import ClaimedJob, ClaimRequest, NewJob, Outcome, Release, State
 from rota.queue.limits import Limits, Rate, last_turn
 from tests.conformance.queues import HOLDER, LEASE_S, MAX_TRIES, OTHER, Queue
 
@@ -11,7 +11,7 @@ from tests.conformance.queues import HOLDER, LEASE_S, MAX_TRIES, OTHER, Queue
 async def turns(
     queue: Queue, limits: Limits, *, free: int = 100, after: str | None = None, **options: object
 ) -> list[ClaimedJob]:
-    ask = Ask("work", free, LEASE_S, MAX_TRIES, limits=limits, after=after)
+    ask = ClaimRequest("work", free, LEASE_S, MAX_TRIES, limits=limits, after=after)
     claimed: list[ClaimedJob] = await queue.call("claim_turns", [ask], now=queue.now, **{"holder": HOLDER, **options})
     return claimed
 
@@ -95,7 +95,7 @@ async def test_s18_a_job_of_the_future_takes_nobodys_turn(queue: Queue) -> None:
 async def test_only_jobs_of_the_lowest_priority_and_above(queue: Queue) -> None:
     ids = [await queue.add(tenant="a", priority=priority) for priority in (-3, 0, 4, 5)]
     for limits in (Limits(fleet=9), Limits(fair=True)):
-        ask = Ask("work", 9, LEASE_S, MAX_TRIES, lowest=4, limits=limits)
+        ask = ClaimRequest("work", 9, LEASE_S, MAX_TRIES, lowest=4, limits=limits)
         claimed = await queue.call("claim_turns", [ask], holder=HOLDER, now=queue.now)
         assert [job.id for job in claimed] == [ids[3], ids[2]]
         for job in claimed:
@@ -255,14 +255,14 @@ async def test_a_start_is_taken_back_once(queue: Queue) -> None:
 async def test_taking_back_a_start_that_was_not_counted_makes_no_room(queue: Queue) -> None:
     """The kind had no rate when the job was claimed."""
     await queue.enqueue_many([NewJob("work") for _ in range(9)])
-    (claimed,) = await queue.call("claim", [Ask("work", 1, LEASE_S, MAX_TRIES)], holder=HOLDER, now=queue.now)
+    (claimed,) = await queue.call("claim", [ClaimRequest("work", 1, LEASE_S, MAX_TRIES)], holder=HOLDER, now=queue.now)
     assert await queue.call("unstart", [claimed.lease], per_s=60.0) == [claimed.id]
     assert len(await turns(queue, Limits(rate=Rate(4, per_s=60)))) == 4
 
 
 async def test_kinds_have_rates_of_their_own(queue: Queue) -> None:
     await queue.enqueue_many([NewJob(kind) for kind in ("work", "play") for _ in range(3)])
-    asks = [Ask(kind, 9, LEASE_S, MAX_TRIES, limits=Limits(rate=Rate(2))) for kind in ("work", "play")]
+    asks = [ClaimRequest(kind, 9, LEASE_S, MAX_TRIES, limits=Limits(rate=Rate(2))) for kind in ("work", "play")]
     claimed = await queue.call("claim_turns", asks, holder=HOLDER, now=queue.now)
     assert sorted(job.kind for job in claimed) == ["play", "play", "work", "work"]
 
@@ -272,7 +272,9 @@ async def test_kinds_have_rates_of_their_own(queue: Queue) -> None:
 
 async def test_a_claim_takes_no_job_below_the_lowest_priority(queue: Queue) -> None:
     ids: list[JobId] = [await queue.add(priority=priority) for priority in (-3, 0, 4, 5)]
-    claimed = await queue.call("claim", [Ask("work", 9, LEASE_S, MAX_TRIES, lowest=4)], holder=HOLDER, now=queue.now)
+    claimed = await queue.call(
+        "claim", [ClaimRequest("work", 9, LEASE_S, MAX_TRIES, lowest=4)], holder=HOLDER, now=queue.now
+    )
     assert [job.id for job in claimed] == [ids[3], ids[2]]
 
 
@@ -280,6 +282,6 @@ async def test_a_claim_takes_no_job_below_the_lowest_priority(queue: Queue) -> N
 async def test_the_lowest_priority_may_be_any(queue: Queue, lowest: int | None) -> None:
     await queue.add(priority=2**31 - 1)
     claimed = await queue.call(
-        "claim", [Ask("work", 9, LEASE_S, MAX_TRIES, lowest=lowest)], holder=HOLDER, now=queue.now
+        "claim", [ClaimRequest("work", 9, LEASE_S, MAX_TRIES, lowest=lowest)], holder=HOLDER, now=queue.now
     )
     assert len(claimed) == 1

@@ -7,8 +7,8 @@ import pytest
 
 from rota.lease import Lease
 from rota.queue.job import NewJob, Outcome, Scope, State, forever_key, open_key, queued_key
-from rota.queue.monitor.io.queries import Watch
-from rota.queue.monitor.memory import WatchedReference
+from rota.queue.monitor.io.queries import MonitorQueries
+from rota.queue.monitor.memory import MemoryQueries
 from rota.queue.monitor.overview import EVERYTHING, EndedCount, JobCount, KeyHolder, Viewer
 from tests.conformance.queues import LEASE_S, Queue
 
@@ -18,7 +18,9 @@ class Watched:
 
     def __init__(self, queue: Queue) -> None:
         self.queue = queue
-        self._inner: Any = Watch(queue.inner.database) if queue.reference is None else WatchedReference(queue.reference)
+        self._inner: Any = (
+            MonitorQueries(queue.inner.database) if queue.reference is None else MemoryQueries(queue.reference)
+        )
 
     async def __call__(self, name: str, **options: Any) -> Any:
         answer = getattr(self._inner, name)(**options)

@@ -153,7 +153,7 @@ class Fleet(RuleBasedStateMachine):
             case ("offer", str(job_id)):
                 self.tell(demands.Offered(at, job_id))
             case ("done", str(job_id)):
-                self.tell(demands.Ended(at, job_id, Receipt(ended_by="exit", exit=0)))
+                self.tell(demands.CallEnded(at, job_id, Receipt(ended_by="exit", exit=0)))
             case ("refuse", str(job_id), ErrorCode() as code):
                 self.tell(demands.Refused(at, job_id, code, ""))
 

@@ -85,7 +85,7 @@ class RunnerEnd:
                 self._send(number, Frame(frame_id, hello))
             case at_agent.Send(number, frame):
                 self._send(number, frame)
-            case at_agent.Hang(number):
+            case at_agent.Disconnect(number):
                 if self.dials == number:
                     self.dials = None
                 elif self.wire is not None and self.wire.number == number:
@@ -110,7 +110,7 @@ class RunnerEnd:
                 if self.op is not None and self.op[0] == lease:
                     self.op = None
                 self.tell(at_agent.SessionEnded(job_id, epoch))
-            case at_agent.Tell() | at_agent.ForgetAnswer():
+            case at_agent.Notify() | at_agent.ForgetAnswer():
                 pass
             case _:
                 raise AssertionError(f"nobody carries out {command}")
@@ -162,7 +162,7 @@ class GatewayEnd:
                 jobs = tuple(store.held(identity, held, self.name, now))
                 self.tell(at_gateway.Kept(connection, jobs))
                 for job in jobs:
-                    world.other(self).words.append(at_gateway.Moved(job.lease))
+                    world.other(self).words.append(at_gateway.RunnerReconnectedElsewhere(job.lease))
             case at_gateway.Claim(connection, identity, _, _, capabilities, slots, without):
                 claimed = store.claim(identity, capabilities, slots, without=without, instance=self.name, now=now)
                 self.tell(at_gateway.Claimed(connection, tuple(claimed)))
@@ -287,7 +287,7 @@ class World(RuleBasedStateMachine):
     def _ask(self, gateway: GatewayEnd, ask: int, session_id: str, op_id: str) -> None:
         op = op_id.partition("-")[0]
         args = {"path": "a"} if op == "stat" else {}
-        gateway.tell(at_gateway.OpAsked(ask, session_id, op_id, op, args, 60))
+        gateway.tell(at_gateway.OpRequested(ask, session_id, op_id, op, args, 60))
 
     def seek(self, gateway: GatewayEnd, ask: int, op_id: str) -> None:
         """Forwarded once to the replica that the row names, as the internal API does."""

@@ -22,14 +22,14 @@ from rota.slots.server.broker import Broker
 from rota.slots.server.events import (
     Begin,
     Close,
+    CommandEnded,
+    ConfigReloaded,
     Connected,
     Deal,
     Drain,
     Dropped,
-    Ended,
     Kill,
-    Redeclared,
-    Said,
+    MessageReceived,
     Send,
     Tick,
 )
@@ -102,7 +102,7 @@ class Link:
         if to_client and not self.closed_here:
             self.client.hear(self, message)
         elif not to_client and not self.closed_there:
-            self.server.happens(Said(self.number_there, message))
+            self.server.happens(MessageReceived(self.number_there, message))
 
     def close(self) -> None:
         """The client ends it in good order: what it said before still arrives."""
@@ -211,7 +211,7 @@ class Server:
                 receipt = Receipt(
                     ended_by=ended_by, exit=0 if ended_by == "exit" else None, retryable=ended_by != "exit"
                 )
-                self.happens(Ended(job_id, receipt))
+                self.happens(CommandEnded(job_id, receipt))
 
         self.fleet.time.after(delay_s, dead)
 
@@ -232,8 +232,8 @@ class Server:
         if random.random() < 0.3:
             services = {name: services[name] for name in sorted(services)[:1]}
         slots = random.choice([1, 2, 5])
-        self.happens(Redeclared(replace(self.declared, services=services, waitgroups={"cpu": slots})))
-        self.fleet.time.after(random.uniform(0.5, 30), lambda: self.happens(Redeclared(self.declared)))
+        self.happens(ConfigReloaded(replace(self.declared, services=services, waitgroups={"cpu": slots})))
+        self.fleet.time.after(random.uniform(0.5, 30), lambda: self.happens(ConfigReloaded(self.declared)))
 
     def drain(self) -> None:
         """It ends in good order: a while for what runs, then the rest is handed back."""
@@ -245,7 +245,7 @@ class Server:
             return
         for job_id in list(self.alive):
             del self.alive[job_id]
-            self.happens(Ended(job_id, Receipt(ended_by="stopped", retryable=True)))
+            self.happens(CommandEnded(job_id, Receipt(ended_by="stopped", retryable=True)))
         self.up = False
         for link in list(self.links.values()):
             link.close_there()
@@ -301,7 +301,7 @@ class Client:
             case Offer(job_id):
                 self._tell(demands.Offered(link.number_here, job_id))
             case Done(job_id, receipt):
-                self._tell(demands.Ended(link.number_here, job_id, receipt))
+                self._tell(demands.CallEnded(link.number_here, job_id, receipt))
             case Error(code, words, job_id) if job_id is not None:
                 self._tell(demands.Refused(link.number_here, job_id, code, words))
 

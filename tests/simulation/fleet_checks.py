@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from rota.slots.messages import Cancel, Decline, Error, Job, Position, Unwant
 from rota.slots.server import position
-from rota.slots.server.events import Deal, Ended, Said, Send, Tick
+from rota.slots.server.events import CommandEnded, Deal, MessageReceived, Send, Tick
 from rota.slots.server.state import Call
 from tests.simulation import fleet as fleets
 from tests.simulation.checks import Broken
@@ -44,8 +44,8 @@ class Checks:
         broker = server.broker
         if broker.load.learns:
             return None  # the fast reserve lets quick services go earlier
-        frees = isinstance(event, Ended | Tick)
-        if isinstance(event, Said) and isinstance(event.message, Decline | Unwant | Cancel | Job):
+        frees = isinstance(event, CommandEnded | Tick)
+        if isinstance(event, MessageReceived) and isinstance(event.message, Decline | Unwant | Cancel | Job):
             client = broker.clients.get(event.client)
             call = client.calls.get(event.message.job_id) if client is not None else None
             frees = call is not None and call.state != "waiting"

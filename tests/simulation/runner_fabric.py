@@ -168,7 +168,7 @@ class GatewayHost(Host):
         if self.links.pop(link.there, None) is not None:
             self.happens(at_gateway.Lost(link.there))
 
-    def ask(self, event_of: Callable[[int], at_gateway.OpAsked], answered: Callable[[Any], None]) -> int:
+    def ask(self, event_of: Callable[[int], at_gateway.OpRequested], answered: Callable[[Any], None]) -> int:
         self._numbers += 1
         number = self._numbers
         self.asks[number] = answered
@@ -344,7 +344,7 @@ class Runner(Host):
             case at_agent.Send(number, frame):
                 if number in self.links and not self.links[number].closed_here:
                     self.links[number].to_gateway(frame)
-            case at_agent.Hang(number, _, _, at_once):
+            case at_agent.Disconnect(number, _, _, at_once):
                 link = self.links.pop(number, None)
                 if link is not None:
                     link.close_from_runner(at_once=at_once)
@@ -360,7 +360,7 @@ class Runner(Host):
                 answer = Answer(result)
                 took_s = random.expovariate(1 / 3) if random.random() < 0.97 else 80.0
                 if random.random() < 0.3:
-                    later(took_s / 2, at_agent.OpMoved(job_id, epoch, op_id, "ffmpeg", 50.0))
+                    later(took_s / 2, at_agent.OpProgressed(job_id, epoch, op_id, "ffmpeg", 50.0))
                 later(took_s, at_agent.OpEnded(job_id, epoch, op_id, answer), if_at=(job_id, epoch, op_id))
             case at_agent.KeepAnswer(job_id, epoch, op_id, answer):
                 self.kept[job_id, epoch, op_id] = answer
@@ -383,7 +383,7 @@ class Runner(Host):
                 time.after(takes_s, ended)
             case at_agent.Exit():
                 self._end()
-            case at_agent.Tell():
+            case at_agent.Notify():
                 return
             case _:
                 raise AssertionError(f"nobody carries out {command}")
@@ -626,7 +626,7 @@ class Fabric:
                     self.ask(owner, session_id, op_id, op, answer, forwarded=True)
 
         args = {"path": "a"} if op == "stat" else {}
-        gateway.ask(lambda ask: at_gateway.OpAsked(ask, session_id, op_id, op, args, 30), answered)
+        gateway.ask(lambda ask: at_gateway.OpRequested(ask, session_id, op_id, op, args, 30), answered)
 
     def ended(self, runner: Runner) -> None:
         """A runner's process is over; one that drained comes back as well."""
@@ -644,7 +644,7 @@ class Fabric:
             for row in self.store.rows.values():
                 for gateway in self.gateways:
                     if row.leased and row.instance != gateway.name and row.job_id in gateway.core.jobs:
-                        gateway.happens(at_gateway.Moved(row.lease))
+                        gateway.happens(at_gateway.RunnerReconnectedElsewhere(row.lease))
         self.time.after(10, self._reap)
 
     def _look(self) -> None:

@@ -13,11 +13,11 @@ from rota.runners.agent.op_cache import OpLog, Repeat
 from rota.runners.gateway.core import assignment
 from rota.runners.gateway.core import events as at_gateway
 from rota.runners.gateway.core.admission import Admission
-from rota.runners.gateway.core.assignment import Dealing
+from rota.runners.gateway.core.assignment import Assignment
 from rota.runners.gateway.core.jobs import LiveJobs
 from rota.runners.gateway.core.machine import Gateway
-from rota.runners.gateway.core.state import Link
-from rota.runners.gateway.core.termination import Ends
+from rota.runners.gateway.core.state import RunnerConnection
+from rota.runners.gateway.core.termination import Termination
 from tests.simulation.fleet_mutations import _without
 from tests.simulation.mutations import Mutation, Patch, around, method
 
@@ -62,7 +62,7 @@ def _holds_nothing(_jobs: HeldJobs) -> tuple[messages.Held, ...]:
     return ()
 
 
-def _all_slots(link: Link) -> int:
+def _all_slots(link: RunnerConnection) -> int:
     return link.slots if link.could_work and not link.claiming else 0
 
 
@@ -94,19 +94,19 @@ MUTATIONS: Final = (
     Mutation("S62", "a lost lease is not heard", method(HeldJobs, "end", _nothing)),
     Mutation("S63", "an op that was done runs again", around(OpLog, "ask", _runs_again)),
     Mutation("seed", "two ops at once", around(OpLog, "ask", _beside)),
-    Mutation("seed", "jobs beyond the free slots", _value(Link, "free", property(_all_slots))),
+    Mutation("seed", "jobs beyond the free slots", _value(RunnerConnection, "free", property(_all_slots))),
     Mutation("seed", "jobs of everybody for everybody", _anybodys),
     Mutation("seed", "what a runner still holds is not told", method(HeldJobs, "running", _holds_nothing)),
     Mutation("seed", "ops are not asked again after a reconnect", method(LiveJobs, "attach", _nothing)),
-    Mutation("seed", "a disabled organisation stays connected", method(Ends, "forbidden", _nothing)),
+    Mutation("seed", "a disabled organisation stays connected", method(Termination, "forbidden", _nothing)),
     Mutation("seed", "the old connection stays", around(Admission, "verified", _keeps_old_link)),
     Mutation("seed", "offers are never over", _value(assignment, "ACCEPT_S", inf)),
     Mutation("S56", "a lost session leaves its waiters", around(LiveJobs, "forget", _forgets_waiters)),
     Mutation("seed", "the silence of a runner is not noticed", _value(messages, "DEAD_AFTER_S", inf)),
     Mutation("seed", "the silence of a gateway is not noticed", _value(agents, "SILENCE_S", inf)),
     Mutation("seed", "a lost connection is not dialled again", method(Agent, "_down", _stays_down)),
-    Mutation("seed", "claims are not dealt", method(Dealing, "claimed", _nothing)),
-    Mutation("seed", "a queued job wakes nobody", method(Dealing, "demand", _nothing)),
+    Mutation("seed", "claims are not dealt", method(Assignment, "claimed", _nothing)),
+    Mutation("seed", "a queued job wakes nobody", method(Assignment, "demand", _nothing)),
     Mutation("seed", "ends are not stored", around(Gateway, "handle", _without("Succeed"))),
-    Mutation("seed", "the timers of jobs are not looked at", method(Ends, "due", _nothing)),
+    Mutation("seed", "the timers of jobs are not looked at", method(Termination, "due", _nothing)),
 )

@@ -1,6 +1,6 @@
 """A worker process in the simulation: the real rules, with virtual time in place of asyncio and threads.
 
-What to claim (`Slots`), what a holder may still do (`LeaseBook`) and what becomes of a job (`dispatcher`) are the
+What to claim (`Slots`), what a holder may still do (`LeaseTable`) and what becomes of a job (`dispatcher`) are the
 program's own. What stands here is the part of `claim_loop`, `look_loop`, `crew`, `completer` and `heart`:
 one loop that handlers can block, a heart beside it that they cannot, writes that are tried again until they are
 answered, and a process that ends itself when a job can be stopped in no other way.
@@ -14,10 +14,10 @@ from typing import Any
 
 from rota.errors import DatabaseAway
 from rota.ids import Holder, JobId
-from rota.lease import Held, Lease, LeaseBook, Loss, Renewal
+from rota.lease import HeldLease, Lease, LeaseTable, Loss, Renewal
 from rota.queue.job import ClaimedJob, Finish, Outcome, Release
 from rota.queue.pause import paused_of
-from rota.queue.periodic import Put, reconcile
+from rota.queue.periodic import PutPass, reconcile
 from rota.worker import transitions
 from rota.worker.capacity import Slots
 from rota.worker.transitions import Stop
@@ -50,7 +50,7 @@ class Run:
 
     job: ClaimedJob
     script: Script
-    held: Held
+    held: HeldLease
     started: bool = False
     loss: Loss | None = None
     cancel_asked: bool = False
@@ -82,7 +82,7 @@ class Server:
         self._kinds = program.kinds
         self._slots = Slots(program.kinds)
         self._limits_next = False
-        self._book = LeaseBook()
+        self._book = LeaseTable()
         self._runs: dict[JobId, Run] = {}
         self._blocked_until = 0.0
         self._pending: list[Write] = []
@@ -235,7 +235,7 @@ class Server:
             return
         now = rows[0].now if rows else self.world.clock()
         for step in reconcile(rows, declared=self._program.passes, now=now):
-            if isinstance(step, Put):
+            if isinstance(step, PutPass):
                 self.world.call("put_pass", step, answer=lambda _: None)
 
     # Running

@@ -14,7 +14,7 @@ from typing import Any
 from rota.errors import DatabaseAway
 from rota.ids import JobId
 from rota.queue.job import JobRow
-from rota.queue.memory.store import Reference
+from rota.queue.memory.store import MemoryStore
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 
@@ -65,12 +65,12 @@ class World:
     now_s: float = 0.0
     away_until_s: float = 0.0
     watchers: list[Watcher] = field(default_factory=list)
-    database: Reference = field(init=False)
+    database: MemoryStore = field(init=False)
     _events: list[tuple[float, int, Callable[[], None]]] = field(default_factory=list)
     _planned: int = 0
 
     def __post_init__(self) -> None:
-        self.database = Reference(clock=self.clock, random=self.random)
+        self.database = MemoryStore(clock=self.clock, random=self.random)
 
     def clock(self) -> datetime:
         """The database's clock."""

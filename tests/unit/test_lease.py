@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
 from rota.ids import JobId
-from rota.lease import Lease, LeaseBook, Loss, Renewal
+from rota.lease import Lease, LeaseTable, Loss, Renewal
 
 LEASE_S = 300.0
 BEAT_S = 30.0
@@ -25,14 +25,14 @@ def lease(number: int = 1, *, epoch: int = 1) -> Lease:
     return Lease(JobId(UUID(int=number)), epoch)
 
 
-def granted(*leases: Lease, sent_at: float = 0.0, lease_s: float = LEASE_S, heartbeat_s: float = BEAT_S) -> LeaseBook:
-    book = LeaseBook()
+def granted(*leases: Lease, sent_at: float = 0.0, lease_s: float = LEASE_S, heartbeat_s: float = BEAT_S) -> LeaseTable:
+    book = LeaseTable()
     for each in leases or (lease(),):
         book.grant(each, lease_s=lease_s, heartbeat_s=heartbeat_s, sent_at=sent_at)
     return book
 
 
-def renew(book: LeaseBook, *, now: float, answered_at: float | None = None) -> list[Lease]:
+def renew(book: LeaseTable, *, now: float, answered_at: float | None = None) -> list[Lease]:
     """Renews what is due, and gives what was renewed."""
     due = book.due(now=now)
     kept = [renewal.lease.job_id for renewal in due]
@@ -71,7 +71,7 @@ def test_a_dropped_lease_is_over() -> None:
 
 
 def test_a_lease_that_is_held_is_not_granted_a_second_time() -> None:
-    book = LeaseBook()
+    book = LeaseTable()
     first = book.grant(lease(), lease_s=LEASE_S, heartbeat_s=BEAT_S, sent_at=0.0)
     assert first is not None
     assert book.grant(lease(), lease_s=LEASE_S, heartbeat_s=BEAT_S, sent_at=50.0) is None
@@ -144,7 +144,7 @@ def test_progress_during_a_renewal_waits_for_the_next() -> None:
 
 
 def test_what_does_not_come_back_is_lost() -> None:
-    book = LeaseBook()
+    book = LeaseTable()
     first = book.grant(lease(1), lease_s=LEASE_S, heartbeat_s=BEAT_S, sent_at=0.0)
     book.grant(lease(2), lease_s=LEASE_S, heartbeat_s=BEAT_S, sent_at=0.0)
     for each in (lease(1), lease(2)):
@@ -261,7 +261,7 @@ def test_the_notice(
     lease_s: float, heartbeat_s: float, margin_s: float, stalled_at: float, unwritten_at: float
 ) -> None:
     for moved, at in ((False, stalled_at), (True, unwritten_at)):
-        book = LeaseBook(margin_s=margin_s)
+        book = LeaseTable(margin_s=margin_s)
         book.grant(lease(), lease_s=lease_s, heartbeat_s=heartbeat_s, sent_at=0.0)
         if moved:
             book.progressed(lease())
@@ -280,7 +280,7 @@ def test_the_last_moment_comes_before_the_end() -> None:
 
 
 def test_the_next_look() -> None:
-    book = LeaseBook()
+    book = LeaseTable()
     assert book.next_look() is None
     assert book.pace_s() is None
     book.grant(lease(1), lease_s=LEASE_S, heartbeat_s=BEAT_S, sent_at=0.0)
@@ -300,7 +300,7 @@ def test_the_next_look() -> None:
 
 def test_a_late_move_is_written_at_once() -> None:
     """The beats before it had nothing to write; the one that was due stays due."""
-    book = LeaseBook()
+    book = LeaseTable()
     book.grant(lease(), lease_s=LEASE_S, heartbeat_s=BEAT_S, sent_at=0.0)
     for now in range(30, 200, 30):
         assert book.due(now=now) == []
@@ -379,7 +379,7 @@ class Holding(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
         self.now = 0.0
-        self.book = LeaseBook()
+        self.book = LeaseTable()
         self.stored: dict[JobId, Stored] = {}
         self.on_its_way: list[OnItsWay] = []
         self.moved: set[Lease] = set()
@@ -497,7 +497,7 @@ def test_a_holder_against_a_database() -> None:
 
 
 def test_a_lease_whose_end_is_being_written_is_renewed_no_more() -> None:
-    book = LeaseBook()
+    book = LeaseTable()
     lease = Lease(JobId(UUID(int=1)), 1)
     book.grant(lease, lease_s=60, heartbeat_s=10, sent_at=0)
     assert book.progressed(lease)
@@ -510,7 +510,7 @@ def test_a_lease_whose_end_is_being_written_is_renewed_no_more() -> None:
 
 
 def test_a_cancelled_job_has_its_grace_whatever_its_lease_says() -> None:
-    book = LeaseBook(margin_s=1.0)
+    book = LeaseTable(margin_s=1.0)
     lease = Lease(JobId(UUID(int=1)), 1)
     held = book.grant(lease, lease_s=60, heartbeat_s=10, sent_at=0)
     book.progressed(lease)
@@ -528,7 +528,7 @@ def test_a_cancelled_job_has_its_grace_whatever_its_lease_says() -> None:
 
 
 def test_a_cancel_never_makes_a_lease_longer() -> None:
-    book = LeaseBook()
+    book = LeaseTable()
     lease = Lease(JobId(UUID(int=1)), 1)
     held = book.grant(lease, lease_s=60, heartbeat_s=10, sent_at=0)
     book.cancelled(lease.job_id, ends_at=100)
@@ -539,7 +539,7 @@ def test_a_cancel_never_makes_a_lease_longer() -> None:
 
 
 def test_a_process_that_ends_trusts_none_of_its_leases_any_more() -> None:
-    book = LeaseBook()
+    book = LeaseTable()
     lease, other, late = (Lease(JobId(UUID(int=number)), 1) for number in (1, 2, 3))
     held = book.grant(lease, lease_s=60, heartbeat_s=10, sent_at=0)
     book.progressed(lease)
@@ -558,7 +558,7 @@ def test_what_was_given_back_before_the_end_counts_as_stopped_then(
     deadline: float, abandoned_at: float, counts_until: float
 ) -> None:
     """It takes no step after that, also where its process stands still and goes on much later."""
-    book = LeaseBook()
+    book = LeaseTable()
     held = book.grant(Lease(JobId(UUID(int=1)), 1), lease_s=deadline, heartbeat_s=1, sent_at=0)
     book.abandon(now=abandoned_at)
     held.guarded = True
@@ -566,7 +566,7 @@ def test_what_was_given_back_before_the_end_counts_as_stopped_then(
 
 
 def test_a_cancel_that_is_told_twice_keeps_its_first_grace() -> None:
-    book = LeaseBook()
+    book = LeaseTable()
     lease = Lease(JobId(UUID(int=1)), 1)
     held = book.grant(lease, lease_s=60, heartbeat_s=10, sent_at=0)
     book.cancelled(lease.job_id, ends_at=20)
@@ -578,7 +578,7 @@ def test_a_cancel_that_is_told_twice_keeps_its_first_grace() -> None:
 
 
 def test_who_holds_nothing_need_not_look() -> None:
-    assert LeaseBook().look_by(now=5.0) == math.inf
+    assert LeaseTable().look_by(now=5.0) == math.inf
 
 
 def test_somebody_has_to_look_a_while_before_the_first_lease_ends() -> None:
@@ -598,7 +598,7 @@ def test_who_has_just_looked_gets_a_while_and_what_is_over_counts_no_more() -> N
 
 
 def test_a_run_that_has_ended_needs_nobody_to_look() -> None:
-    book = LeaseBook()
+    book = LeaseTable()
     held = book.grant(lease(), lease_s=LEASE_S, heartbeat_s=BEAT_S, sent_at=100.0)
     held.ends(now=150.0)
     assert book.look_by(now=150.0) == math.inf
@@ -623,7 +623,7 @@ def test_a_process_is_ended_a_part_of_a_heartbeat_before_its_lease_at_most_two_s
 
 
 def test_no_step_begins_when_its_holder_may_be_ending_the_process() -> None:
-    book = LeaseBook()
+    book = LeaseTable()
     held = book.grant(lease(), lease_s=LEASE_S, heartbeat_s=BEAT_S, sent_at=100.0)
     last = held.deadline - held.rest_s
     assert book.ending(now=last - 0.001) == []

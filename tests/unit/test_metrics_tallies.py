@@ -2,7 +2,7 @@
 
 import msgspec
 
-from rota.metrics import ExecTally, Histogram
+from rota.metrics import ExecStats, Histogram
 
 
 def test_a_histogram_counts_up_to_and_with_each_bound() -> None:
@@ -18,11 +18,11 @@ def test_what_a_clock_makes_negative_counts_as_nothing() -> None:
 
 
 def test_numbers_of_clients_are_added_and_what_has_ended_has_no_connections() -> None:
-    one = ExecTally({"a:1": 1}, 2, 3, {"taken": 4, "surplus": 1}, no_slot=1, reconnects={"a:1": 2})
+    one = ExecStats({"a:1": 1}, 2, 3, {"taken": 4, "surplus": 1}, no_slot=1, reconnects={"a:1": 2})
     one.grant.observe((0.3, 5000.0))
-    total = ExecTally()
+    total = ExecStats()
     total.add(one)
-    total.add(msgspec.json.decode(msgspec.json.encode(one), type=ExecTally))
+    total.add(msgspec.json.decode(msgspec.json.encode(one), type=ExecStats))
     assert total.connections == {"a:1": 2} and total.reconnects == {"a:1": 4}
     assert total.offers == {"taken": 8, "surplus": 2}
     assert (total.parked, total.running, total.no_slot) == (4, 6, 2)

@@ -46,11 +46,11 @@ class Entry:
         group = get_group(holder).commands[name]
         assert isinstance(group, TyperGroup), "a Typer in another one is a group"
         if self.adds:
-            group.commands = _Later(self.adds, own=group.commands)
+            group.commands = _LazyCommands(self.adds, own=group.commands)
         return group
 
 
-class _Later(dict[str, Any]):
+class _LazyCommands(dict[str, Any]):
     """Commands by name. Their names are there; whoever asks for one has it loaded."""
 
     def __init__(self, entries: Mapping[str, Entry], *, own: Mapping[str, Any] | None = None) -> None:
@@ -74,14 +74,14 @@ class _Later(dict[str, Any]):
         return [(name, self[name]) for name in self]
 
 
-class LaterGroup(TyperGroup):
+class LazyGroup(TyperGroup):
     """A group of the commands in `entries`."""
 
     entries: ClassVar[Mapping[str, Entry]] = {}
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
-        self.commands = _Later(self.entries)
+        self.commands = _LazyCommands(self.entries)
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         """Writes the list of commands without loading them."""

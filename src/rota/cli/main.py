@@ -13,7 +13,7 @@ from typing import Annotated, Final, NoReturn
 import typer
 
 from rota.cli import messages
-from rota.cli.lazy import Entry, LaterGroup
+from rota.cli.lazy import Entry, LazyGroup
 from rota.errors import DatabaseAway, RotaError, SettingsError
 from rota.io.importing import ProgramImportError
 from rota.io.logs.redaction import redact_whole
@@ -65,7 +65,7 @@ COMMANDS: Final = {
 """What `rota` can do, in the order of its help. Each is loaded when it is called: none pays for the others."""
 
 
-class _Root(LaterGroup):
+class _Root(LazyGroup):
     entries = COMMANDS
 
 

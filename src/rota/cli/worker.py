@@ -19,7 +19,7 @@ from rota.cli.worker_metrics import metering_of, meters_folder, meters_of, scrap
 from rota.io.logs import log
 from rota.io.process import flush, signals
 from rota.io.process.supervisor import READY_OPTION, Command, ProcessTree
-from rota.queue.monitor.io.recorder import Metering
+from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.settings import Settings
 from rota.worker.io.leases.watchdog import PROGRAM
 from rota.worker.io.worker import Worker
@@ -110,7 +110,7 @@ def _environ_of(settings: Settings) -> dict[str, str]:
 
 
 async def work(
-    app: App, *, supervised: bool = False, ready_to: int | None = None, metering: Metering | None = None
+    app: App, *, supervised: bool = False, ready_to: int | None = None, metering: StatsRecorder | None = None
 ) -> int:
     """Runs one worker in this process until a signal stops it.
 

@@ -10,10 +10,10 @@ from rota.app import App
 from rota.io.logs import log
 from rota.io.process.supervisor import ProcessTree
 from rota.queue.io.store import Store
-from rota.queue.monitor.io.metrics import MeterFolder, QueueMetrics, Standing
-from rota.queue.monitor.io.queries import Watch
-from rota.queue.monitor.io.recorder import Metering
-from rota.queue.monitor.worker_stats import Meters, add_up, zeros
+from rota.queue.monitor.io.metrics import QueueMetrics, QueueSnapshot, StatsFolder
+from rota.queue.monitor.io.queries import MonitorQueries
+from rota.queue.monitor.io.recorder import StatsRecorder
+from rota.queue.monitor.worker_stats import WorkerStats, add_up, zeros
 from rota.settings import Settings
 
 
@@ -27,15 +27,15 @@ def meters_folder(settings: Settings) -> Iterator[Path | None]:
             yield Path(folder)
 
 
-def metering_of(settings: Settings, *, folder: Path | None, alone: bool) -> Metering | None:
+def metering_of(settings: Settings, *, folder: Path | None, alone: bool) -> StatsRecorder | None:
     """What counts in this worker process: for its parent, for itself if it is alone, or nothing."""
     if folder is not None:
-        return Metering(MeterFolder.file(folder, os.getpid()))
-    return Metering() if alone and settings.metrics_port is not None else None
+        return StatsRecorder(StatsFolder.file(folder, os.getpid()))
+    return StatsRecorder() if alone and settings.metrics_port is not None else None
 
 
 @contextlib.asynccontextmanager
-async def scraped(app: App, meters: Callable[[], Meters] | None) -> AsyncIterator[None]:
+async def scraped(app: App, meters: Callable[[], WorkerStats] | None) -> AsyncIterator[None]:
     """Answers scrapes for as long as the block runs.
 
     Args:
@@ -48,10 +48,10 @@ async def scraped(app: App, meters: Callable[[], Meters] | None) -> AsyncIterato
     # A web server takes a moment to import, and most commands need none.
     from rota.io.net.prometheus import MetricsServer  # noqa: PLC0415
 
-    async def standing(ended: bool) -> Standing:
+    async def standing(ended: bool) -> QueueSnapshot:
         database = await app.database()
         orphans = await Store(database).orphan_kinds()
-        return Standing(await Watch(database).counts(ended=ended), [orphan.kind for orphan in orphans])
+        return QueueSnapshot(await MonitorQueries(database).counts(ended=ended), [orphan.kind for orphan in orphans])
 
     settings = app.settings
     declared = zeros(app.handlers, exec_calls=bool(settings.exec_addresses))
@@ -71,6 +71,6 @@ async def scraped(app: App, meters: Callable[[], Meters] | None) -> AsyncIterato
         await app.stop()
 
 
-def meters_of(tree: ProcessTree, folder: Path | None) -> Callable[[], Meters] | None:
+def meters_of(tree: ProcessTree, folder: Path | None) -> Callable[[], WorkerStats] | None:
     """What gives the numbers of a tree of worker processes."""
-    return None if folder is None else MeterFolder(folder, living=lambda: tree.pids).read
+    return None if folder is None else StatsFolder(folder, living=lambda: tree.pids).read

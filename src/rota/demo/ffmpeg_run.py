@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from rota.errors import MediaError
-from rota.io.cancellation import to_the_end
+from rota.io.cancellation import run_shielded
 from rota.runners.media.ffmpeg_output import ProgressReader
 
 OnProgress = Callable[[float], Awaitable[None]]
@@ -133,7 +133,7 @@ async def run_tool(
             reason.
     """
     started = time.monotonic()
-    process, cancelled = await to_the_end(_start(argv))
+    process, cancelled = await run_shielded(_start(argv))
     run = _Run(process, ProgressReader(duration_s))
     try:
         if cancelled:
@@ -146,7 +146,7 @@ async def run_tool(
             raise
         raise MediaError(f"{_what(argv, about)} did not end within {timeout_s:g} s and was stopped.") from None
     finally:
-        _, cancelled = await to_the_end(run.end())
+        _, cancelled = await run_shielded(run.end())
         if cancelled:
             raise asyncio.CancelledError
     stderr = run.stderr.text()

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import BinaryIO, Final, Protocol, TypedDict
 
-from rota.metrics import ExecTally
+from rota.metrics import ExecStats
 
 CALLS_TOLD: Final = 50
 """Calls of one process that are told of one by one; more are only counted."""
@@ -199,7 +199,7 @@ class KindShare:
 
 
 @dataclass(frozen=True, slots=True)
-class CallInLine:
+class QueuedCall:
     """A call of a job: it waits for a slot, or its command runs.
 
     Attributes:
@@ -220,7 +220,7 @@ class CallInLine:
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class ExecCapacity:
     """How a process stands with exec servers.
 
     Attributes:
@@ -233,7 +233,7 @@ class Standing:
 
     connected: int = 0
     kinds: Mapping[str, KindShare] = field(default_factory=dict)
-    calls: tuple[CallInLine, ...] = ()
+    calls: tuple[QueuedCall, ...] = ()
     parked: tuple[tuple[str, int, int], ...] = ()
     times: Mapping[str, tuple[float, float]] = field(default_factory=dict)
 
@@ -296,12 +296,12 @@ class ExecServers(Commands, Protocol):
         """Calls `changed` when `room` may answer otherwise; safe to repeat."""
         ...
 
-    def standing(self, services: Mapping[str, Sequence[str]]) -> Standing:
+    def standing(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
         """How things stand, for people; `services` of each kind that needs slots. Places in line are those that were
         last told, and asking has them told anew."""
         ...
 
-    def tally(self) -> ExecTally:
+    def tally(self) -> ExecStats:
         """What was counted so far; it belongs to whoever asks."""
         ...
 

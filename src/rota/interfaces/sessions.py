@@ -60,7 +60,7 @@ def _nothing() -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class SessionAsk:
+class SessionRequest:
     """One session that is wanted.
 
     Attributes:
@@ -90,7 +90,7 @@ class SessionAsk:
 
 
 @dataclass(frozen=True, slots=True)
-class Moved:
+class Transferred:
     """A file that went into or out of a session: its size and its SHA-256 in hexadecimal, as the runner says."""
 
     bytes: int
@@ -191,7 +191,7 @@ class Session(Protocol):
 
     def stage(
         self, path: str, *, source: str, sha256: str | None = None, bytes_max: int | None = None
-    ) -> Awaitable[Moved]:
+    ) -> Awaitable[Transferred]:
         """Brings an object into the session.
 
         Args:
@@ -256,7 +256,7 @@ class Session(Protocol):
 class Sessions(Protocol):
     """Who can open sessions on runners."""
 
-    def session(self, ask: SessionAsk) -> AbstractAsyncContextManager[Session]:
+    def session(self, ask: SessionRequest) -> AbstractAsyncContextManager[Session]:
         """Waits for a runner and opens a session; leaving the block closes it, or cancels it if the block raised.
 
         Raises, at the start of the block: NoRunner if none took it in time; GatewayAbsent if there is no gateway.

@@ -24,7 +24,7 @@ async def cancelled(tasks: Collection[asyncio.Task[None]]) -> None:
 Result = TypeVar("Result")
 
 
-async def to_the_end(work: Coroutine[None, None, Result]) -> tuple[Result, bool]:
+async def run_shielded(work: Coroutine[None, None, Result]) -> tuple[Result, bool]:
     """Runs `work` to its end though this task is cancelled meanwhile.
 
     Returns: its result, and whether the task was cancelled, for the caller to raise.

@@ -25,7 +25,7 @@ class Stoppable(Protocol):
 T = TypeVar("T", bound=Stoppable)
 
 
-class PerLoop(Generic[T]):
+class LoopLocal(Generic[T]):
     """One thing for each event loop of this process. Any thread may use it.
 
     Args:
@@ -80,7 +80,7 @@ class PerLoop(Generic[T]):
             self._kept = {}
 
 
-_ALL: Final[WeakSet[PerLoop[Any]]] = WeakSet()
+_ALL: Final[WeakSet[LoopLocal[Any]]] = WeakSet()
 
 
 def _forked() -> None:

@@ -14,7 +14,7 @@ from typing import Final
 
 import msgspec
 
-from rota.interfaces.commands import CallInLine, Place, Standing
+from rota.interfaces.commands import ExecCapacity, Place, QueuedCall
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +31,7 @@ class ServerFacts:
     cpus: int = 0
     cpus_kept: int = 0
     cpu_kinds: Mapping[str, int | None] = field(default_factory=dict)
-    exec: Standing | None = None
+    exec: ExecCapacity | None = None
 
 
 NO_FACTS: Final = ServerFacts()
@@ -90,7 +90,7 @@ def unclaimed_of(services: Iterable[str], due: Mapping[str, int], everybody: Ite
     return sum(due.get(kind, 0) for kind in kinds)
 
 
-def kinds_of(service: str, standing: Standing) -> list[str]:
+def kinds_of(service: str, standing: ExecCapacity) -> list[str]:
     """The kinds whose jobs draw from the slots that a service draws from."""
     pool = {service}.union(*(one.pool for one in standing.kinds.values() if service in one.pool))
     return sorted(name for name, one in standing.kinds.items() if pool.intersection(one.services))
@@ -102,7 +102,7 @@ def kinds_before(service: str, everybody: Iterable[ServerFacts]) -> list[str]:
     return sorted({kind for standing in told for kind in kinds_of(service, standing)})
 
 
-def calls_of(job_id: str, facts: ServerFacts | None, *, unclaimed: int) -> list[CallInLine]:
+def calls_of(job_id: str, facts: ServerFacts | None, *, unclaimed: int) -> list[QueuedCall]:
     """The calls of a job that its worker told of; those that wait also behind so many jobs that nobody has claimed."""
     if facts is None or facts.exec is None:
         return []
@@ -146,7 +146,7 @@ def place_of_queued(
     return Place(parked.total() + before, 0, low_s, high_s, before)
 
 
-def _times(told: Iterable[Standing]) -> dict[str, tuple[float, float]]:
+def _times(told: Iterable[ExecCapacity]) -> dict[str, tuple[float, float]]:
     """How long commands take, as wide as what any worker saw."""
     found: dict[str, tuple[float, float]] = {}
     for standing in told:

@@ -21,7 +21,7 @@ from typing import Final
 from msgspec import Struct
 
 from rota.ids import JobId
-from rota.queue.job import Ask, ClaimedJob
+from rota.queue.job import ClaimedJob, ClaimRequest
 
 MARGIN_S: Final = 1.0
 """A mark stays so far behind the database's clock: a job is due from the start of the transaction that adds it, and is
@@ -34,7 +34,7 @@ LEVELS_MAX: Final = 32
 """Marks of one kind; of more, those are forgotten that were reached the longest ago."""
 
 
-class Mark(Struct, frozen=True, gc=False):
+class ClaimCursor(Struct, frozen=True, gc=False):
     """Where to begin in one level: behind a job, or at what was due so many seconds ago."""
 
     kind: str
@@ -45,7 +45,7 @@ class Mark(Struct, frozen=True, gc=False):
 
 
 @dataclass(slots=True)
-class Wholes:
+class FullScans:
     """When to look at all of it again: not before a multiple of what that cost the last time."""
 
     at: float = float("-inf")
@@ -64,16 +64,16 @@ class Wholes:
 class _Line:
     levels: dict[int, ClaimedJob | float] = field(default_factory=dict)
     """For each priority the last job taken, or since when there is nothing due before; the last reached last."""
-    wholes: Wholes = field(default_factory=Wholes)
+    wholes: FullScans = field(default_factory=FullScans)
 
 
 @dataclass(slots=True)
-class Marks:
+class ClaimCursors:
     """What one worker remembers. Times are seconds of a clock that never steps."""
 
     _lines: dict[str, _Line] = field(default_factory=dict)
 
-    def of(self, kinds: Iterable[str], *, now: float) -> list[Mark]:
+    def of(self, kinds: Iterable[str], *, now: float) -> list[ClaimCursor]:
         """The marks to claim with; none for a kind that is due for a whole claim."""
         return [
             mark
@@ -82,12 +82,18 @@ class Marks:
             for mark in _marks(kind, line, now)
         ]
 
-    def all(self, kinds: Iterable[str], *, now: float) -> list[Mark]:
+    def all(self, kinds: Iterable[str], *, now: float) -> list[ClaimCursor]:
         """The marks to look with."""
         return [mark for kind in kinds if (line := self._lines.get(kind)) for mark in _marks(kind, line, now)]
 
     def claimed(
-        self, asks: Sequence[Ask], jobs: Iterable[ClaimedJob], *, marks: Sequence[Mark], sent_at: float, took_s: float
+        self,
+        asks: Sequence[ClaimRequest],
+        jobs: Iterable[ClaimedJob],
+        *,
+        marks: Sequence[ClaimCursor],
+        sent_at: float,
+        took_s: float,
     ) -> None:
         """Moves the marks to where a claim has come.
 
@@ -129,9 +135,9 @@ class Marks:
             self._lines.pop(kind, None)
 
 
-def _marks(kind: str, line: _Line, now: float) -> Iterable[Mark]:
+def _marks(kind: str, line: _Line, now: float) -> Iterable[ClaimCursor]:
     for priority, reached in line.levels.items():
         if isinstance(reached, float):
-            yield Mark(kind, priority, age_s=now - reached)
+            yield ClaimCursor(kind, priority, age_s=now - reached)
         else:
-            yield Mark(kind, priority, run_after=reached.run_after, job_id=reached.id)
+            yield ClaimCursor(kind, priority, run_after=reached.run_after, job_id=reached.id)

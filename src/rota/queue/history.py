@@ -89,14 +89,14 @@ class Try:
     overlap_s: float
 
 
-class Stopped(Struct, frozen=True, gc=False):
+class OverlapReport(Struct, frozen=True, gc=False):
     """What a holder says after it lost a lease: so many seconds ago the run really stopped."""
 
     lease: Lease
     ago_s: float
 
 
-class LogLine(Struct, frozen=True, gc=False):
+class LogEntry(Struct, frozen=True, gc=False):
     """A line that a handler logged. `fields` is JSON text; `said_at` is a time of the lease clock."""
 
     lease: Lease
@@ -108,7 +108,7 @@ class LogLine(Struct, frozen=True, gc=False):
 
 
 @dataclass(frozen=True, slots=True)
-class KeptLine:
+class StoredLogEntry:
     """A line as it is kept; `fields` is JSON text."""
 
     job_id: JobId
@@ -129,7 +129,7 @@ class JobLog:
     bytes: int = 0
     dropped: int = 0
 
-    def say(self, level: str, event: str, fields: Mapping[str, Any], *, now: float) -> LogLine | None:
+    def say(self, level: str, event: str, fields: Mapping[str, Any], *, now: float) -> LogEntry | None:
         """Takes a line.
 
         Args:
@@ -151,15 +151,15 @@ class JobLog:
         self.bytes += size
         return self._line(level, said, kept, now)
 
-    def close(self, *, now: float) -> LogLine | None:
+    def close(self, *, now: float) -> LogEntry | None:
         """The last line, if lines were dropped: how many."""
         if not self.dropped:
             return None
         return self._line("warning", DROPPED, encode({"dropped": self.dropped}), now)
 
-    def _line(self, level: str, event: str, fields: str | None, now: float) -> LogLine:
+    def _line(self, level: str, event: str, fields: str | None, now: float) -> LogEntry:
         self.lines += 1
-        return LogLine(self.lease, self.lines, now, level, event, fields)
+        return LogEntry(self.lease, self.lines, now, level, event, fields)
 
 
 def _fields(fields: Mapping[str, Any]) -> str:

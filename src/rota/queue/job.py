@@ -67,7 +67,7 @@ class Scope(StrEnum):
     """At most one new job for each key in a window of time, whatever became of the one before."""
 
 
-class Twin(StrEnum):
+class OnDuplicate(StrEnum):
     """What an enqueue does to the queued job that holds its queued-scope key."""
 
     KEEP = "keep"
@@ -97,14 +97,14 @@ class Dedupe:
 
     key: str
     scope: Scope
-    twin: Twin = Twin.KEEP
+    twin: OnDuplicate = OnDuplicate.KEEP
     window_s: float | None = None
     wait_s: float | None = None
 
     @property
     def word(self) -> str:
         """The dedupe_scope of the SQL functions, which is one word for both."""
-        return self.scope.value if self.twin is Twin.KEEP else self.twin.value
+        return self.scope.value if self.twin is OnDuplicate.KEEP else self.twin.value
 
 
 def open_key(key: str) -> Dedupe:
@@ -124,12 +124,12 @@ def forever_key(key: str) -> Dedupe:
 
 def replace_key(key: str) -> Dedupe:
     """A queued key; the new payload takes the place of the queued twin's."""
-    return Dedupe(key, Scope.QUEUED, Twin.REPLACE)
+    return Dedupe(key, Scope.QUEUED, OnDuplicate.REPLACE)
 
 
 def merge_key(key: str) -> Dedupe:
     """A queued key; arrays of the new payload are joined to those of the queued twin, other values are replaced."""
-    return Dedupe(key, Scope.QUEUED, Twin.MERGE)
+    return Dedupe(key, Scope.QUEUED, OnDuplicate.MERGE)
 
 
 def debounce_key(key: str, *, wait_s: float, at_most_s: float | None = None) -> Dedupe:
@@ -140,7 +140,7 @@ def debounce_key(key: str, *, wait_s: float, at_most_s: float | None = None) -> 
         wait_s: seconds from the last enqueue until the job is due.
         at_most_s: seconds from the first enqueue after which it is due however many follow; None: no bound.
     """
-    return Dedupe(key, Scope.QUEUED, Twin.DEBOUNCE, window_s=at_most_s, wait_s=wait_s)
+    return Dedupe(key, Scope.QUEUED, OnDuplicate.DEBOUNCE, window_s=at_most_s, wait_s=wait_s)
 
 
 def throttle_key(key: str, *, window_s: float) -> Dedupe:
@@ -178,7 +178,7 @@ class EnqueuedBatch(Struct, frozen=True):
     jobs: list[Enqueued]
 
 
-class Full(Struct, frozen=True, gc=False):
+class FullKind(Struct, frozen=True, gc=False):
     """A kind without a free slot, as a look asks about it: how many jobs run, and the lowest of their priorities."""
 
     kind: str
@@ -186,7 +186,7 @@ class Full(Struct, frozen=True, gc=False):
     lowest: int
 
 
-class Ask(Struct, frozen=True, gc=False):
+class ClaimRequest(Struct, frozen=True, gc=False):
     """What a claim wants of one kind. `lowest`: no job of a lower priority; `after`: the tenant whose turn was the
     last, where tenants take turns."""
 
@@ -198,7 +198,7 @@ class Ask(Struct, frozen=True, gc=False):
     limits: Limits = NO_LIMITS
     after: str | None = None
 
-    def behind(self, tenant: str | None) -> "Ask":
+    def behind(self, tenant: str | None) -> "ClaimRequest":
         """The same, behind that tenant's turn."""
         return structs.replace(self, after=tenant)
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from rota.errors import BatchNotFound, EnqueueError, JobNotFound
 from rota.ids import BatchId, JobId
-from rota.queue.job import Dedupe, Enqueued, NewJob, Scope, Twin
+from rota.queue.job import Dedupe, Enqueued, NewJob, OnDuplicate, Scope
 from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.round_trip import PayloadType, encode_for_unknown_handler
 from rota.queue.payloads.scalars import to_builtin
@@ -166,7 +166,7 @@ def _checked_dedupe(dedupe: object) -> Dedupe:
     key: object = dedupe.key
     if not isinstance(key, str):
         raise EnqueueError(f"A dedupe key must be a string, not {type(key).__name__}: use str(…).")
-    if dedupe.twin is Twin.DEBOUNCE and not is_number(dedupe.wait_s, 0, DELAY_S_MAX):
+    if dedupe.twin is OnDuplicate.DEBOUNCE and not is_number(dedupe.wait_s, 0, DELAY_S_MAX):
         raise EnqueueError(f"Invalid wait_s={dedupe.wait_s!r} of a debounce key: give 0 to {DELAY_S_MAX:,} seconds.")
     if dedupe.scope is Scope.THROTTLE and dedupe.window_s is None:
         raise EnqueueError("A throttle key needs window_s: give a number of seconds.")

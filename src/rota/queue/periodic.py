@@ -111,7 +111,7 @@ class PassRow:
 
 
 @dataclass(frozen=True, slots=True)
-class Put:
+class PutPass:
     """Write the pass so, and see that a run is open at `due_at`. `seen`: the row that this was decided on."""
 
     name: str
@@ -122,7 +122,7 @@ class Put:
 
 
 @dataclass(frozen=True, slots=True)
-class Mark:
+class MarkPass:
     """Note whether live code has the pass; of a `removed` one the queued run, `cancels`, is to be cancelled."""
 
     name: str
@@ -223,7 +223,7 @@ def following(row: PassRow) -> datetime:
     return next_due(parse(row.schedule), due_at=row.due_at, now=row.now)
 
 
-def next_runs(rows: Iterable[PassRow], *, ends: JobId) -> list[Put]:
+def next_runs(rows: Iterable[PassRow], *, ends: JobId) -> list[PutPass]:
     """What to write where a job of a pass's kind ends, with the passes as they were before.
 
     Nothing, if it was no run of the pass but a job that somebody added; and the next run of a pass that was removed, or
@@ -233,7 +233,7 @@ def next_runs(rows: Iterable[PassRow], *, ends: JobId) -> list[Put]:
     for row in rows:
         if row.open_id == ends and row.removed_at is None:
             with contextlib.suppress(ValueError):
-                runs.append(Put(row.name, Declared(row.schedule, row.priority), following(row), row))
+                runs.append(PutPass(row.name, Declared(row.schedule, row.priority), following(row), row))
     return runs
 
 
@@ -247,7 +247,7 @@ def changed_due(row: PassRow, schedule: Schedule) -> datetime:
 
 def reconcile(
     rows: Sequence[PassRow], *, declared: Mapping[str, Declared], now: datetime, gone_s: float = GONE_S
-) -> list[Put | Mark]:
+) -> list[PutPass | MarkPass]:
     """What to write, so that the table holds what live code says.
 
     Args:
@@ -259,13 +259,13 @@ def reconcile(
     Returns: what to do. Several servers may decide the same at once: each write stands only on what was seen.
     """
     known = {row.name: row for row in rows}
-    todo: list[Put | Mark] = []
+    todo: list[PutPass | MarkPass] = []
     for name, wanted in sorted(declared.items()):
         row = known.get(name)
         # A schedule that this version does not know is left to the servers that do.
         with contextlib.suppress(ValueError):
             if row is None:
-                todo.append(Put(name, wanted, first_due(wanted, now=now), None))
+                todo.append(PutPass(name, wanted, first_due(wanted, now=now), None))
             elif (step := _step(row, wanted)) is not None:
                 todo.append(step)
     for row in rows:
@@ -274,32 +274,32 @@ def reconcile(
     return todo
 
 
-def _mark(row: PassRow, *, now: datetime, gone_s: float) -> Mark | None:
+def _mark(row: PassRow, *, now: datetime, gone_s: float) -> MarkPass | None:
     """What becomes of a pass that no live code has."""
     queued = row.open_id if row.open_state == "queued" else None
     if row.removed_at is not None:
-        return Mark(row.name, missing=True, removed=True, cancels=queued) if queued else None
+        return MarkPass(row.name, missing=True, removed=True, cancels=queued) if queued else None
     if row.missing_since is None and gone_s > 0:
-        return Mark(row.name, missing=True)
+        return MarkPass(row.name, missing=True)
     if (now - (row.missing_since or now)).total_seconds() >= gone_s:
-        return Mark(row.name, missing=True, removed=True, cancels=queued)
+        return MarkPass(row.name, missing=True, removed=True, cancels=queued)
     return None
 
 
-def _step(row: PassRow, wanted: Declared) -> Put | Mark | None:
+def _step(row: PassRow, wanted: Declared) -> PutPass | MarkPass | None:
     same = (row.schedule, row.priority) == (wanted.schedule, wanted.priority)
     schedule = parse(wanted.schedule)
     if row.removed_at is not None:
-        return Put(row.name, wanted, next_due(schedule, due_at=row.due_at, now=row.now), row)
+        return PutPass(row.name, wanted, next_due(schedule, due_at=row.due_at, now=row.now), row)
     if row.open_state is None:
         due_at = following(row) if same else max(following(row), changed_due(row, schedule))
-        return Put(row.name, wanted, due_at, row)
+        return PutPass(row.name, wanted, due_at, row)
     if not same:
         # A run that has begun, or that is due, goes on as it is; its end goes by the new schedule.
         waits = row.open_state == "queued" and not row.open_tries and not row.extra and row.due_at > row.now
         moves = waits and row.schedule != wanted.schedule
-        return Put(row.name, wanted, changed_due(row, schedule) if moves else row.due_at, row, extra=row.extra)
-    return Mark(row.name, missing=False) if row.missing_since is not None else None
+        return PutPass(row.name, wanted, changed_due(row, schedule) if moves else row.due_at, row, extra=row.extra)
+    return MarkPass(row.name, missing=False) if row.missing_since is not None else None
 
 
 def latest(servers: Iterable[tuple[datetime, str, Mapping[str, Declared]]]) -> dict[str, Declared]:

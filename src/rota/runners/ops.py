@@ -40,7 +40,7 @@ class StageArgs(Part, frozen=True):
     sha256: Digest | None = None
 
 
-class Moved(Part, frozen=True):
+class TransferResult(Part, frozen=True):
     """So many bytes, and their SHA-256."""
 
     bytes: Count
@@ -226,25 +226,25 @@ class Op:
 
 MEDIA_OPS: Final[Mapping[str, Op]] = MappingProxyType(
     {
-        "stage": Op(StageArgs, Moved),
+        "stage": Op(StageArgs, TransferResult),
         "ffmpeg": Op(FfmpegArgs, FfmpegResult),
         "ffprobe": Op(FfmpegArgs, FfprobeResult),
         "read": Op(ReadArgs, ReadResult),
-        "publish": Op(PublishArgs, Moved),
+        "publish": Op(PublishArgs, TransferResult),
         "stat": Op(PathArgs, StatResult),
         "close": Op(Nothing, Nothing),
     }
 )
 WORKSPACE_OPS: Final[Mapping[str, Op]] = MappingProxyType(
     {
-        "writeFile": Op(WriteFileArgs, Moved),
+        "writeFile": Op(WriteFileArgs, TransferResult),
         "readFile": Op(ReadArgs, ReadFileResult),
         "listFiles": Op(ListFilesArgs, ListFilesResult),
         "deletePath": Op(PathArgs, DeletePathResult),
         "exec": Op(ExecArgs, ExecResult),
         "status": Op(Nothing, StatusResult),
-        "stage": Op(StageArgs, Moved),
-        "publish": Op(PublishArgs, Moved),
+        "stage": Op(StageArgs, TransferResult),
+        "publish": Op(PublishArgs, TransferResult),
         "render": Op(RenderArgs, RenderResult),
         "hydrate": Op(HydrateArgs, HydrateResult),
         "close": Op(Nothing, Nothing),

@@ -10,8 +10,8 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any, Final
 
-from rota.interfaces.commands import Args, Call, Place, Receipt, Standing, Stdin
-from rota.metrics import ExecTally
+from rota.interfaces.commands import Args, Call, ExecCapacity, Place, Receipt, Stdin
+from rota.metrics import ExecStats
 from rota.slots.client.io.call import chunks_of, error_of
 from rota.slots.digest import digest_of
 from rota.slots.messages import EndedBy
@@ -116,13 +116,13 @@ class Answers:
     def watch(self, changed: Callable[[], None]) -> None:
         """Nothing ever changes."""
 
-    def standing(self, services: Mapping[str, Sequence[str]]) -> Standing:
+    def standing(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
         """Nothing waits."""
-        return Standing()
+        return ExecCapacity()
 
-    def tally(self) -> ExecTally:
+    def tally(self) -> ExecStats:
         """Nothing is counted."""
-        return ExecTally()
+        return ExecStats()
 
     async def stop(self) -> None:
         """There is nothing to close."""

@@ -14,16 +14,16 @@ from rota.errors import ResultTimeout
 from rota.ids import BatchId, JobId
 from rota.interfaces.commands import Place
 from rota.io import sync_bridge
-from rota.queue.client.io.backend import Asked
+from rota.queue.client.io.backend import JobControl
 from rota.queue.client.io.results import result_of
 from rota.queue.job import ENDED, BatchStatus, Enqueued, EnqueuedBatch, NewJob, State
-from rota.queue.memory.store import Reference
+from rota.queue.memory.store import MemoryStore
 from rota.queue.pause import Pause, PauseScope
 
 T = TypeVar("T")
 
 
-class MemoryDesk:
+class MemoryBackend:
     """A desk over the queue in memory.
 
     Args:
@@ -33,7 +33,7 @@ class MemoryDesk:
     """
 
     def __init__(
-        self, reference: Reference, *, added: Callable[[], Awaitable[None]], added_sync: Callable[[], None]
+        self, reference: MemoryStore, *, added: Callable[[], Awaitable[None]], added_sync: Callable[[], None]
     ) -> None:
         self._reference = reference
         self._added = added
@@ -43,7 +43,7 @@ class MemoryDesk:
     async def start(self) -> None:
         """There is nothing to open."""
 
-    async def asked(self) -> Asked:
+    async def asked(self) -> JobControl:
         """It answers itself."""
         return self
 

@@ -22,13 +22,13 @@ from rota.errors import EnqueueError
 from rota.ids import JobId
 from rota.lease import Lease, Renewal
 from rota.queue.job import ClaimedJob, Finish, JobRow, Release, State
-from rota.queue.memory.store import Reference
+from rota.queue.memory.store import MemoryStore
 from rota.queue.new_job import kind_of
 from rota.queue.payloads.codec import encode
-from rota.queue.periodic import Put, reconcile
+from rota.queue.periodic import PutPass, reconcile
 from rota.testing.added import Added, Wanted, check_enqueued, check_not_enqueued
 from rota.testing.answers import Answers, Asked, NoAnswer, Output
-from rota.testing.backend import MemoryDesk
+from rota.testing.backend import MemoryBackend
 from rota.testing.clock import FakeClock
 from rota.testing.ran import Call, Ran, Seat, ran_of, run_handler, state_of
 from rota.testing.turns import Turns, rows_of
@@ -57,10 +57,10 @@ class Memory:
         self._app = app
         self._runs_at_once = runs_at_once
         self._random = Random(0)  # noqa: S311 - jitter, the same each time
-        self._reference = Reference(clock=clock, random=self._random)
+        self._reference = MemoryStore(clock=clock, random=self._random)
         self._turns = Turns(self._reference, app.handlers)
         self._draining = False
-        self.desk = MemoryDesk(self._reference, added=self._on_added, added_sync=self._on_added_sync)
+        self.desk = MemoryBackend(self._reference, added=self._on_added, added_sync=self._on_added_sync)
 
     # Running
 
@@ -184,7 +184,7 @@ class Memory:
     def add_passes(self) -> None:
         """Adds the passes of the app, as a worker does: the first run of each waits for its time."""
         for step in reconcile(self._reference.passes(), declared=self._app.passes, now=self.clock()):
-            if isinstance(step, Put):
+            if isinstance(step, PutPass):
                 self._reference.put_pass(step)
 
     # Parts

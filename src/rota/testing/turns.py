@@ -14,7 +14,7 @@ from msgspec import structs
 from rota.ids import Holder, JobId
 from rota.queue.job import ClaimedJob, JobRow, State
 from rota.queue.limits import SLICES, last_turn
-from rota.queue.memory.store import Reference
+from rota.queue.memory.store import MemoryStore
 from rota.queue.pause import paused_of
 from rota.worker.capacity import Slots
 from rota.worker.handler import Handler
@@ -32,7 +32,7 @@ class Turns:
         handlers: those of the kinds that may run.
     """
 
-    def __init__(self, reference: Reference, handlers: Mapping[str, Handler]) -> None:
+    def __init__(self, reference: MemoryStore, handlers: Mapping[str, Handler]) -> None:
         self._reference = reference
         self._handlers = handlers
         self._last: dict[str, str | None] = {}
@@ -71,6 +71,6 @@ class Turns:
         return [row for row in rows_of(self._reference) if row.state is State.QUEUED]
 
 
-def rows_of(reference: Reference) -> list[JobRow]:
+def rows_of(reference: MemoryStore) -> list[JobRow]:
     """All jobs, whole, in the order in which they were added."""
     return reference.show(*ALL_JOBS, limit=NO_LIMIT)[::-1]

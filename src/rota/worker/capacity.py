@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from rota.queue.job import Ask, ClaimedJob
+from rota.queue.job import ClaimedJob, ClaimRequest
 from rota.queue.kind import Kind
 from rota.queue.pause import NOTHING_PAUSED, Paused
 
@@ -42,7 +42,7 @@ class Slots:
     paused: Paused | None = NOTHING_PAUSED
     """What nobody may claim for now; None while that is not known."""
 
-    def asks(self, among: Collection[str] | None = None) -> list[Ask]:
+    def asks(self, among: Collection[str] | None = None) -> list[ClaimRequest]:
         """What to claim now: each kind with a free slot, in all about CLAIM_MAX jobs.
 
         Where the free slots are more than that, kinds with few get all of theirs and the others share the rest, so
@@ -58,7 +58,7 @@ class Slots:
         for number, (name, room) in enumerate(rooms):
             share = max(1, min(room.free, left // (len(rooms) - number)))
             kind = self.kinds[name]
-            asks.append(Ask(name, share, kind.lease_s, kind.max_tries, lowest=room.lowest, limits=kind.limits))
+            asks.append(ClaimRequest(name, share, kind.lease_s, kind.max_tries, lowest=room.lowest, limits=kind.limits))
             left = max(0, left - share)
         return asks
 
@@ -81,7 +81,7 @@ class Slots:
         """The kinds with a free slot."""
         return [name for name in self.kinds if self._free(name) > 0]
 
-    def answered(self, ask: Ask, count: int) -> None:
+    def answered(self, ask: ClaimRequest, count: int) -> None:
         """Notes how many jobs an ask brought."""
         if ask.lowest is not None and count < ask.free:
             self._calm.add(ask.kind)

@@ -33,7 +33,7 @@ FRAME_BYTES_MAX: Final = OUTPUT_BYTES_MAX + 1024 * 1024
 _LENGTH: Final = struct.Struct(">I")
 
 
-class Target(Struct, frozen=True):
+class HandlerPath(Struct, frozen=True):
     """Where a handler's function is: a module to import or, for a program's main file, its path."""
 
     module: str
@@ -69,7 +69,7 @@ class Begin(Struct, frozen=True, tag=True):
 class Run(Struct, frozen=True, tag=True):
     """To the child: run this job."""
 
-    target: Target
+    target: HandlerPath
     kind: str
     id: UUID
     epoch: int
@@ -120,13 +120,13 @@ class Ready(Struct, frozen=True, tag=True):
     pid: int
 
 
-class Moved(Struct, frozen=True, tag=True):
+class ProgressReported(Struct, frozen=True, tag=True):
     """To the worker: the job moved (I4)."""
 
     progress: dict[str, Any] | None = None
 
 
-class Said(Struct, frozen=True, tag=True):
+class LogWritten(Struct, frozen=True, tag=True):
     """To the worker: a line that the handler logged, as it is to be kept; see LogLine."""
 
     number: int
@@ -148,7 +148,7 @@ class Closing(Struct, frozen=True, tag=True):
     """To the worker: the handler begins to write the job's end in a transaction of its own."""
 
 
-class Ended(Struct, frozen=True, tag=True):
+class RunEnded(Struct, frozen=True, tag=True):
     """To the worker: how the handler ended. One of: a result (JSON text), an outcome, an error, or an error that no
     later try can change (`final`). `told`: it had seen that it should stop. `follow_ups`: what is added with a success.
     `written`: the handler has written the success itself; `sure`: and it is committed. `error_type`: the class of
@@ -167,7 +167,21 @@ class Ended(Struct, frozen=True, tag=True):
     batch_id: UUID | None = None
 
 
-Message = Begin | Run | Until | Stop | Waiting | Ready | Moved | Said | Logged | Closing | Ended | Asks | Answered
+Message = (
+    Begin
+    | Run
+    | Until
+    | Stop
+    | Waiting
+    | Ready
+    | ProgressReported
+    | LogWritten
+    | Logged
+    | Closing
+    | RunEnded
+    | Asks
+    | Answered
+)
 _encoder: Final = msgspec.msgpack.Encoder()
 _decoder: Final = msgspec.msgpack.Decoder(Message)
 _OUTCOMES: Final = {outcome.__name__: outcome for outcome in HandlerOutcome.__args__}
@@ -179,7 +193,7 @@ def frame(message: Message) -> bytes:
     return _LENGTH.pack(len(body)) + body
 
 
-def run_message(job: ClaimedJob, target: Target, *, deadline: float, schema: str, holder: Holder | None) -> Run:
+def run_message(job: ClaimedJob, target: HandlerPath, *, deadline: float, schema: str, holder: Holder | None) -> Run:
     """The order to run a job."""
     return Run(
         target, job.kind, job.id, job.lease.epoch, job.tenant, job.payload, job.priority, job.tries, job.max_tries,
@@ -187,7 +201,7 @@ def run_message(job: ClaimedJob, target: Target, *, deadline: float, schema: str
     )  # fmt: skip
 
 
-def last_frame(ended: Ended) -> bytes:
+def last_frame(ended: RunEnded) -> bytes:
     """The last message of a job as bytes on the wire, whatever its handler has put into it: what cannot be handed over
     fails the job for good, as a result does that cannot be stored."""
     try:
@@ -200,21 +214,21 @@ def last_frame(ended: Ended) -> bytes:
     return data
 
 
-def _refused(ended: Ended, error: str) -> Ended:
+def _refused(ended: RunEnded, error: str) -> RunEnded:
     # A success that the handler has written itself stands.
-    return Ended(
+    return RunEnded(
         error=cut_text(error), final=True, told=ended.told, written=ended.written, sure=ended.sure,
         batch_id=ended.batch_id,
     )  # fmt: skip
 
 
-def outcome_message(outcome: HandlerOutcome) -> Ended:
+def outcome_message(outcome: HandlerOutcome) -> RunEnded:
     """A handler's outcome as a message; its texts as a job keeps them."""
     facts = {name: cut_text(fact) if isinstance(fact, str) else fact for name, fact in asdict(outcome).items()}
-    return Ended(outcome=type(outcome).__name__, facts=facts)
+    return RunEnded(outcome=type(outcome).__name__, facts=facts)
 
 
-def outcome_of(ended: Ended) -> HandlerOutcome:
+def outcome_of(ended: RunEnded) -> HandlerOutcome:
     """The handler's outcome of a message that has one."""
     assert ended.outcome is not None, "asked for the outcome of a message without one"
     made: HandlerOutcome = _OUTCOMES[ended.outcome](**ended.facts)

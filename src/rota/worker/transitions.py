@@ -24,7 +24,7 @@ from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, Scope
 from rota.queue.kind import Kind
 from rota.queue.payloads.codec import TEXT_BYTES_MAX, cut_text, encode
 from rota.queue.retry import WAIT_S_MAX, Fixed, wait_after
-from rota.worker.child_messages import Ended, outcome_of
+from rota.worker.child_messages import RunEnded, outcome_of
 
 START_SHARE: Final = 0.5
 """A job begins only while so much of its lease is left."""
@@ -78,7 +78,7 @@ def settle(job: ClaimedJob, *, kind: Kind, returned: Any, random: Random) -> Fin
                 return Finish(job.lease, Outcome.FAILED, error=cut_text(str(error)))
 
 
-def settle_child(job: ClaimedJob, *, kind: Kind, ended: Ended, random: Random) -> Finish | Release:
+def settle_child(job: ClaimedJob, *, kind: Kind, ended: RunEnded, random: Random) -> Finish | Release:
     """Decides what becomes of a job that a child process ran, from what the child said at its end."""
     if ended.final:
         return Finish(job.lease, Outcome.FAILED, error=cut_text(ended.error or ""))

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from rota.queue.periodic import Declared, Put
+from rota.queue.periodic import Declared, PutPass
 from tests.integration.programs import until
 from tests.integration.rota_calls import Rota, at, refused, rota, shop_in
 from tests.postgres_servers import Psql
@@ -97,7 +97,7 @@ def test_passes_are_held_back_and_go_on(rota: Rota, psql: Psql) -> None:
 
 def test_passes_of_a_database_are_shown_without_their_program(rota: Rota) -> None:
     due_at = datetime.now(UTC) + timedelta(hours=1)
-    at(rota.dsn, lambda store: store.put_pass(Put("hourly", Declared("every 3600 s"), due_at, None)))
+    at(rota.dsn, lambda store: store.put_pass(PutPass("hourly", Declared("every 3600 s"), due_at, None)))
     (row,) = rota.json("passes", "list")
     assert (row["name"], row["taken"], row["open"]["state"]) == ("hourly", False, "queued")
     assert "no live server takes it" in rota("passes", "list").out

@@ -5,9 +5,9 @@ import pytest
 from rota.cli.queue import history
 from rota.ids import Holder, JobId
 from rota.lease import Lease
-from rota.queue.history import LogLine, Stopped, TryEnd
+from rota.queue.history import LogEntry, OverlapReport, TryEnd
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, Finish, NewJob, Outcome, Release, State, open_key
+from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, State, open_key
 from tests.conformance.queues import FIRST_ID, LAST_ID
 from tests.integration.programs import ROTA, run
 from tests.integration.rota_calls import Rota, at, folder, refused, rota
@@ -18,7 +18,7 @@ HOLDER, OTHER = Holder("web-1:7:aa"), Holder("web-2:9:bb")
 
 
 async def _claim(store: Store, *, holder: Holder = HOLDER, lease_s: float = 60) -> dict[JobId, Lease]:
-    claimed = await store.claim([Ask("mail", 100, lease_s, 3)], holder=holder)
+    claimed = await store.claim([ClaimRequest("mail", 100, lease_s, 3)], holder=holder)
     return {job.id: job.lease for job in claimed}
 
 
@@ -31,13 +31,13 @@ async def one_with_a_past(store: Store) -> JobId:
     while not await store.sweep():
         pass
     fourth = (await _claim(store, holder=OTHER))[job_id]
-    await store.stopped([Stopped(lost, 0.0)], holder=HOLDER)
+    await store.stopped([OverlapReport(lost, 0.0)], holder=HOLDER)
     await store.finish([Finish(fourth, Outcome.RETRY, error="It took too long", how=TryEnd.KILLED)])
     fifth = (await _claim(store))[job_id]
     lines = [
-        LogLine(fourth, 1, 0.0, "info", "began", '{"file": "a.mp4", "size": 7}'),
-        LogLine(fifth, 1, 0.0, "warning", "odd \x1b[31mname", None),
-        LogLine(fifth, 2, 0.0, "error", "it failed", '{"traceback": "Traceback …\\nValueError: no frame\\n"}'),
+        LogEntry(fourth, 1, 0.0, "info", "began", '{"file": "a.mp4", "size": 7}'),
+        LogEntry(fifth, 1, 0.0, "warning", "odd \x1b[31mname", None),
+        LogEntry(fifth, 2, 0.0, "error", "it failed", '{"traceback": "Traceback …\\nValueError: no frame\\n"}'),
     ]
     await store.log(lines, clock=0.0)
     return job_id
@@ -113,7 +113,7 @@ async def six_failed(store: Store) -> list[JobId]:
     keys = [None, None, open_key("free"), open_key("held")]
     added = [(await store.enqueue(NewJob("mail", dedupe=key))).id for key in keys]
     other = (await store.enqueue(NewJob("other"))).id
-    claimed = await store.claim([Ask("mail", 10, 60, 3), Ask("other", 1, 60, 3)], holder=HOLDER)
+    claimed = await store.claim([ClaimRequest("mail", 10, 60, 3), ClaimRequest("other", 1, 60, 3)], holder=HOLDER)
     await store.finish([Finish(job.lease, Outcome.FAILED, error="no") for job in claimed])
     await store.enqueue(NewJob("mail", dedupe=open_key("held")))
     return [*added, other]

@@ -15,7 +15,7 @@ from uuid import UUID
 
 from rota.ids import Holder, JobId
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, Finish, NewJob, Outcome, open_key
+from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, open_key
 from rota.queue.retention import Rule
 from tests.integration.programs import (
     ROTA,
@@ -58,10 +58,10 @@ async def six(store: Store) -> Six:
         await add("report", 10),
         await add("later", 1, delay_s=4 * 3600.0),
     )
-    (leased,) = await store.claim([Ask("build", 1, 300, 3)], holder=HOLDER)
+    (leased,) = await store.claim([ClaimRequest("build", 1, 300, 3)], holder=HOLDER)
     assert leased.id == ids.leased
-    (mail,) = await store.claim([Ask("mail", 1, 300, 3)], holder=HOLDER)
-    (scan,) = await store.claim([Ask("scan", 1, 300, 3)], holder=HOLDER)
+    (mail,) = await store.claim([ClaimRequest("mail", 1, 300, 3)], holder=HOLDER)
+    (scan,) = await store.claim([ClaimRequest("scan", 1, 300, 3)], holder=HOLDER)
     await store.finish(
         [
             Finish(mail.lease, Outcome.DONE, result='{"sent": [1, 2.5, null]}'),

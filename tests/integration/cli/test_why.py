@@ -13,9 +13,9 @@ import pytest
 from rota.ids import Holder, JobId
 from rota.io.postgres.database import Database, Target
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, Finish, NewJob, Outcome, forever_key, open_key, queued_key
+from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, forever_key, open_key, queued_key
 from rota.queue.monitor.explain import Explanation, explain
-from rota.queue.monitor.io.queries import Watch
+from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.pause import PauseScope
 from rota.queue.servers import Server
 from tests.integration.programs import ROTA, Done, run_rota, running
@@ -30,7 +30,7 @@ class Shop:
         self.dsn = dsn
         self.database = database
         self.store = Store(database)
-        self.watch = Watch(database)
+        self.watch = MonitorQueries(database)
 
     async def add(self, kind: str = "film", **options: Any) -> JobId:
         return (await self.store.enqueue(NewJob(kind, **options))).id
@@ -42,7 +42,7 @@ class Shop:
         return holder
 
     async def claim(self, holder: Holder, count: int = 1, kind: str = "film") -> list[Any]:
-        return await self.store.claim([Ask(kind, count, 300.0, 3)], holder=holder)
+        return await self.store.claim([ClaimRequest(kind, count, 300.0, 3)], holder=holder)
 
     async def why(self, job_id: JobId) -> Explanation:
         (row,) = await self.store.show(job_id)

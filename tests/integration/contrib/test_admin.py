@@ -13,7 +13,7 @@ import rota
 from rota.contrib.asgi import admin_jobs
 from rota.errors import SettingsError
 from rota.ids import Holder
-from rota.queue.job import Ask, Finish, Outcome
+from rota.queue.job import ClaimRequest, Finish, Outcome
 
 WHO = {"ann": rota.Viewer.of_tenant("a"), "root": rota.Viewer.everything()}
 
@@ -29,7 +29,7 @@ async def client(migrated_dsn: str) -> AsyncIterator[httpx.AsyncClient]:
         store = await app.store()
         for tenant in ("a", "b", None):
             await app.enqueue("film", tenant=tenant)
-            (job,) = await store.claim([Ask("film", 1, 60, 1)], holder=Holder("here:1:a"))
+            (job,) = await store.claim([ClaimRequest("film", 1, 60, 1)], holder=Holder("here:1:a"))
             error = f"<script>alert('{tenant}')</script>" + "x" * 600
             await store.finish([Finish(job.lease, Outcome.FAILED, error=error)])
         await app.enqueue("only of b", tenant="b")

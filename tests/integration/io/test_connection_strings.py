@@ -16,7 +16,7 @@ import uvloop
 from starlette.applications import Starlette
 
 from rota.errors import DatabaseAway, DatabaseError, SettingsError
-from rota.io.net.server import Place, Serving
+from rota.io.net.server import HttpServer, ListenAddress
 from rota.io.net.tls import trusted, trusted_gateways
 from rota.io.postgres import database as postgres
 from rota.io.postgres.database import Database, Target, connect
@@ -215,7 +215,7 @@ async def test_certificates_service_and_password_files_work_in_any_encoding(tls,
     assert await ask("service=shop", "SELECT current_user") == "app"
     assert Target("service=shop").shown == f"postgresql://127.0.0.1:{tls.port}/postgres"
 
-    serving = Serving("The server", Place(tls_cert=cert, tls_key=key))
+    serving = HttpServer("The server", ListenAddress(tls_cert=cert, tls_key=key))
     await serving.start(Starlette())
     try:
         exec_tls = options_of(Settings(exec_addresses=serving.address, exec_ca=ca)).tls

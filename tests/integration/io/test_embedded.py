@@ -660,7 +660,7 @@ def test_server_that_ends_at_its_start_says_why(made: Path) -> None:
 
 
 def test_server_that_is_late_is_stopped(made: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "ask", lambda _: probe.Answer(probe.State.STARTING))
+    monkeypatch.setattr(module, "ask", lambda _: probe.ProbeResult(probe.State.STARTING))
     with pytest.raises(EmbeddedError, match=r"(?s)was not ready within 0\.3 s:\n.*starting PostgreSQL \d"):
         EmbeddedPostgres(made, timeout_s=0.3).start()
     assert processes_in(made) == []

@@ -12,7 +12,7 @@ from rota.ids import Holder
 from rota.io.postgres.database import Database, Target, channel
 from rota.io.postgres.migrate import Migration, migrations, require_current, script, status, up
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, Finish, NewJob, Outcome, State
+from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State
 from tests.postgres_servers import Server, run_psql
 
 HOLDER = Holder("here:1:aa")
@@ -124,8 +124,8 @@ async def test_another_schema_holds_the_same_and_works_beside(any_dsn: str) -> N
         stores = [Store(database) for database in databases]
         added = await stores[1].enqueue(NewJob("work"))
         assert (await stores[0].poll(["work"], holder=HOLDER)).next_due_s is None
-        assert await stores[0].claim([Ask("work", 9, 60.0, 3)], holder=HOLDER) == []
-        (job,) = await stores[1].claim([Ask("work", 9, 60.0, 3)], holder=HOLDER)
+        assert await stores[0].claim([ClaimRequest("work", 9, 60.0, 3)], holder=HOLDER) == []
+        (job,) = await stores[1].claim([ClaimRequest("work", 9, 60.0, 3)], holder=HOLDER)
         assert await stores[1].finish([Finish(job.lease, Outcome.DONE)]) == {added.id: State.DONE}
     finally:
         for database in databases:
@@ -150,7 +150,7 @@ async def test_a_missing_schema_is_named(dsn: str) -> None:
         store = Store(database)
         for act in (
             store.enqueue(NewJob("work")),
-            store.claim([Ask("work", 1, 60.0, 3)], holder=HOLDER),
+            store.claim([ClaimRequest("work", 1, 60.0, 3)], holder=HOLDER),
             store.poll(["work"], holder=HOLDER),
         ):
             with pytest.raises(

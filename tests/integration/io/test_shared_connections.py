@@ -11,7 +11,7 @@ from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
 from rota.lease import Renewal
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, NewJob
+from rota.queue.job import ClaimRequest, NewJob
 from rota.worker.io.leases.renewals import RenewalConnection
 
 SLOW_PID = "SELECT pg_backend_pid() AS pid, pg_sleep(0.01)"
@@ -61,7 +61,7 @@ async def test_a_slow_renewal_is_not_overtaken_by_attempts_that_find_its_rows_lo
     connection = RenewalConnection(target, holder=holder, through_pool=store.renew, random=Random(1))
     try:
         await store.enqueue(NewJob("one"))
-        (job,) = await store.claim([Ask("one", 1, 600, 1)], holder=holder)
+        (job,) = await store.claim([ClaimRequest("one", 1, 600, 1)], holder=holder)
         psql(migrated_dsn, SLOW_UPDATES)
         await connection.open()
         assert await connection.renew([Renewal(job.lease, 5, None)]) == {job.id: False}

@@ -9,11 +9,11 @@ import psutil
 import pytest
 
 from rota.io.process.subreaper import apart
-from rota.io.process.subreaper_pool import Keepers
+from rota.io.process.subreaper_pool import SubreaperPool
 
 
 async def test_who_is_cancelled_while_a_keeper_starts_leaves_none_behind() -> None:
-    keepers = Keepers()
+    keepers = SubreaperPool()
     try:
         async with asyncio.timeout(60):
             taking = asyncio.create_task(keepers.take())

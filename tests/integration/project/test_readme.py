@@ -24,7 +24,7 @@ import asyncpg
 import pytest
 
 from rota.runners.gateway.io.retention import Retention
-from rota.runners.gateway.io.usage import UsageBook
+from rota.runners.gateway.io.usage import UsageRecorder
 from rota.runners.monitor.io.status import read_runners
 from rota.settings import Settings
 from tests.integration.runners.gateways import Engine, connected, gateway, pair
@@ -285,7 +285,7 @@ async def test_the_gateways_grants_are_enough(granted: Callable[[str], str]) -> 
         assert await devices.enable_org("acme")
         await devices.revoke(device.device_id)
         await exchange.store.reap()
-        await UsageBook(exchange.store.database).record()
+        await UsageRecorder(exchange.store.database).record()
         retention = Retention(exchange.store.database, keep_s=0, keep_failed_s=0, audit_s=0)
         await retention.remove()
         settings = Settings(dsn=granted("rota_gateway"))

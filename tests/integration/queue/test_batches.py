@@ -15,7 +15,7 @@ from rota.ids import Holder
 from rota.io.postgres.database import Database, Target, statement
 from rota.queue.io.rows import one_end
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, ClaimedJob, Finish, Outcome, State
+from rota.queue.job import ClaimedJob, ClaimRequest, Finish, Outcome, State
 from rota.worker.io import poll_loop
 from tests.integration.worker.test_worker import Bench, made_bench, until, working
 
@@ -42,7 +42,7 @@ async def follow_ups(bench: Bench) -> int:
 
 
 async def claimed(store: Store, count: int) -> list[ClaimedJob]:
-    jobs = await store.claim([Ask("work", count, 300.0, 1)], holder=HOLDER)
+    jobs = await store.claim([ClaimRequest("work", count, 300.0, 1)], holder=HOLDER)
     assert len(jobs) == count
     return jobs
 

@@ -12,7 +12,7 @@ from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
 from rota.queue.io import completion
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, Dedupe, Finish, NewJob, Outcome, Release, State
+from rota.queue.job import ClaimRequest, Dedupe, Finish, NewJob, Outcome, Release, State
 from tests.integration.queue.test_lock_order import BLOCKED, MODES
 from tests.integration.worker.test_worker import made_bench, until, working
 
@@ -29,7 +29,7 @@ class Contended(Store):
     async def _fetch(self, name, *args, conn=None):
         if name not in ("release.sql", "sweep.sql"):
             return await super()._fetch(name, *args, conn=conn)
-        await self.claim([Ask("duplicate", 1, 1e6, 3)], holder=HOLDER, now=LATER)
+        await self.claim([ClaimRequest("duplicate", 1, 1e6, 3)], holder=HOLDER, now=LATER)
         async with self.producer.transaction():
             await self.enqueue(NewJob("duplicate", dedupe=self.key), conn=self.producer)
             attempt = asyncio.create_task(super()._fetch(name, *args, conn=conn))
@@ -76,7 +76,7 @@ async def test_a_job_ends_done_when_each_attempt_meets_a_new_duplicate(store: Co
         store.key = MODES[mode](mode)
         await store.database.fetch("DELETE FROM rota.open_jobs WHERE kind = 'duplicate'")
         await store.enqueue(NewJob("work", dedupe=rota.queued_key(mode)))
-        (job,) = await store.claim([Ask("work", 1, 300.0, 3)], holder=HOLDER)
+        (job,) = await store.claim([ClaimRequest("work", 1, 300.0, 3)], holder=HOLDER)
         await WAYS_BACK[way](store, job.lease)
         assert (await store.show(job.id))[0].state is State.DONE, mode
     follow_ups = await store.database.fetch("SELECT id FROM rota.open_jobs WHERE kind = 'next'")

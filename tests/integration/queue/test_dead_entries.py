@@ -9,11 +9,11 @@ import pytest
 
 from rota.ids import Holder
 from rota.io.postgres.database import Connection, Database, Target, statement
-from rota.queue.claim_cursor import Mark
+from rota.queue.claim_cursor import ClaimCursor
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, ClaimedJob, Finish, NewJob, Outcome, Poll
+from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Poll
 from rota.worker.io import claimer as claims_module
-from rota.worker.io.claimer import Claims
+from rota.worker.io.claimer import Claimer
 
 HOLDER = Holder("here:1:aa")
 DEAD = 20_000
@@ -81,8 +81,8 @@ async def test_s13_a_claim_and_a_look_stay_flat(store: Watched, monkeypatch: pyt
     """S13: at the begin they read a few pages, with 20,000 dead entries many, and with marks a few."""
     clock = [1000.0]
     monkeypatch.setattr(claims_module, "lease_clock", lambda: clock[0])
-    claims = Claims(store, holder=HOLDER)
-    ask = Ask("work", 1, 300.0, 3)
+    claims = Claimer(store, holder=HOLDER)
+    ask = ClaimRequest("work", 1, 300.0, 3)
 
     async def take() -> int:
         await store.enqueue(NewJob("work"))
@@ -124,8 +124,8 @@ async def test_the_levels_of_a_mark_do_not_hide_each_other(store: Watched) -> No
     for priority in (0, 5):
         await come_and_go(store, priority=priority)
     added = [(await store.enqueue(NewJob("work", priority=priority))).id for priority in (5, 3, 0, -1)]
-    marks = [Mark("work", priority, age_s=1.0) for priority in (0, 5)]
-    jobs = await store.claim([Ask("work", 9, 300.0, 3)], holder=HOLDER, marks=marks)
+    marks = [ClaimCursor("work", priority, age_s=1.0) for priority in (0, 5)]
+    jobs = await store.claim([ClaimRequest("work", 9, 300.0, 3)], holder=HOLDER, marks=marks)
     assert [job.id for job in jobs] == added
     assert store.pages < 3 * PAGES_MAX
 

@@ -8,7 +8,7 @@ import rota
 from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, NewJob, State
+from rota.queue.job import ClaimRequest, NewJob, State
 from rota.worker.io import claim_loop, claimer
 from tests.integration.worker.test_worker import made_bench, working
 
@@ -25,14 +25,14 @@ async def test_a_worker_puts_off_its_sweep_while_it_holds_an_expired_lease_but_n
     holder, now, holds_expired = Holder("host:1:late"), 100.0, True
     monkeypatch.setattr(claimer, "lease_clock", lambda: now)
     store = Store(Database(Target(migrated_dsn)), holder=holder)
-    queue = claimer.Claims(store, holder=holder, holds_expired=lambda: holds_expired)
+    queue = claimer.Claimer(store, holder=holder, holds_expired=lambda: holds_expired)
 
     async def sweeps():
         return (await queue.look([], full=[], grace_s=10)).expired
 
     try:
         await store.enqueue(NewJob("one"))
-        await queue.take([Ask("one", 1, 600, 1)])
+        await queue.take([ClaimRequest("one", 1, 600, 1)])
         psql(migrated_dsn, "UPDATE rota.open_jobs SET lease_until = now() - interval '1 second'")
         assert not await sweeps()
         now += claimer.SWEEP_WAIT_S
@@ -43,7 +43,7 @@ async def test_a_worker_puts_off_its_sweep_while_it_holds_an_expired_lease_but_n
 
         # The answer to a claim is overdue: the expired lease may be one that it brings.
         monkeypatch.setattr(store, "claim", lambda *_, **__: asyncio.Future())
-        unanswered = asyncio.create_task(queue.take([Ask("one", 1, 3, 1)]))
+        unanswered = asyncio.create_task(queue.take([ClaimRequest("one", 1, 3, 1)]))
         assert await sweeps()
         now += 3
         assert not await sweeps()

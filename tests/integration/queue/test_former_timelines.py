@@ -15,7 +15,7 @@ from rota.ids import Holder, JobId
 from rota.io.postgres.database import Database, Pooler, Target
 from rota.lease import Lease, Renewal
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, Finish, JobFilter, NewJob, Outcome, Release, State
+from rota.queue.job import ClaimRequest, Finish, JobFilter, NewJob, Outcome, Release, State
 from tests.integration.worker.test_worker import Bench, bench, until, working
 
 __all__ = ["bench"]
@@ -44,7 +44,7 @@ async def fork(any_migrated_dsn: str, request: pytest.FixtureRequest) -> AsyncIt
     database = Database(Target(any_migrated_dsn, pooler=pooler), size=2)
     former, new = Store(database, holder=FORMER), Store(database, holder=NEW)
     job_id = (await new.enqueue(NewJob("work"))).id
-    ask = Ask("work", 1, 60.0, 3)
+    ask = ClaimRequest("work", 1, 60.0, 3)
     (first,) = await former.claim([ask], holder=FORMER)
     await database.fetch(LOSE, job_id)
     (second,) = await new.claim([ask], holder=NEW)

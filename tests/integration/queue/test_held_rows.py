@@ -12,7 +12,7 @@ import rota
 from rota.ids import Holder, JobId
 from rota.io.postgres import database
 from rota.queue.io.completion import SWEEP_WAITS_MAX
-from rota.queue.job import Ask, NewJob, State
+from rota.queue.job import ClaimRequest, NewJob, State
 from rota.worker.io.completer import KEYED_AT_ONCE
 from tests.integration.worker.test_worker import Bench, made_bench, until, working
 
@@ -171,7 +171,7 @@ async def test_a_sweep_that_met_nobody_begins_with_the_first_the_next_time(bench
         await bench.store.enqueue_many(
             [NewJob("keyed", dedupe=rota.queued_key(f"k{n}")) for n in range(1 if count == 2 else 3, count + 1)]
         )
-        leased = await bench.store.claim([Ask("keyed", 9, 0.001, 9)], holder=Holder("gone:1:aa"))
+        leased = await bench.store.claim([ClaimRequest("keyed", 9, 0.001, 9)], holder=Holder("gone:1:aa"))
         swept = [one.lease.job_id for one in await bench.store.sweep(now=datetime.now(UTC) + timedelta(hours=1))]
         assert swept == sorted(job.lease.job_id for job in leased)
         assert len(swept) == count
@@ -182,7 +182,7 @@ async def test_a_sweep_that_meets_twins_leaves_time_for_others(bench: Bench) -> 
     holder = Holder("gone:1:aa")
     for n in range(1, 32):
         await bench.store.enqueue(NewJob("keyed", dedupe=rota.queued_key(f"k{n}")))
-    leased = await bench.store.claim([Ask("keyed", 40, 0.001, 3)], holder=holder)
+    leased = await bench.store.claim([ClaimRequest("keyed", 40, 0.001, 3)], holder=holder)
     assert len(leased) == 31
     free = max(job.lease.job_id for job in leased)
     async with adding(bench, "keyed", 30):

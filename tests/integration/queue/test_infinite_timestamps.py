@@ -12,9 +12,9 @@ import rota
 from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, JobFilter, NewJob, State
+from rota.queue.job import ClaimRequest, JobFilter, NewJob, State
 from rota.queue.limits import Limits
-from rota.queue.monitor.io.queries import Watch
+from rota.queue.monitor.io.queries import MonitorQueries
 from tests.integration.programs import run_rota
 from tests.integration.worker.test_worker import Bench, bench, working
 
@@ -41,10 +41,10 @@ async def test_statements_read_such_a_row(any_migrated_dsn: str, value: str) -> 
             (row,) = await store.page(JobFilter(states=(State.QUEUED,)), limit=9)
             assert row.id == job_id and (row.run_after < row.now) is due
             assert [orphan.kind for orphan in await store.orphan_kinds()] == (["odd"] if due else [])
-            counts = {count.state: count for count in await Watch(database).counts(ended=False)}
+            counts = {count.state: count for count in await MonitorQueries(database).counts(ended=False)}
             assert (counts[State.QUEUED].oldest_due_s is not None) is due
             claim = store.claim_turns if limits else store.claim
-            claimed = await claim([Ask("odd", 9, 60.0, 3, limits=limits)], holder=HOLDER)
+            claimed = await claim([ClaimRequest("odd", 9, 60.0, 3, limits=limits)], holder=HOLDER)
             assert [job.id for job in claimed] == ([job_id] if due else [])
             await database.fetch("DELETE FROM rota.open_jobs")
     finally:

@@ -16,7 +16,7 @@ from rota.io.postgres.database import Database, Target
 from rota.queue.client.io import batches, bulk
 from rota.queue.io import completion
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, Finish, NewJob, Outcome, Release, Scope, State
+from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, Scope, State
 from rota.worker.io.execution.finish_with import FinishWith
 from tests.integration.worker.test_finish_with import Ending
 from tests.integration.worker.test_worker import until
@@ -85,7 +85,7 @@ async def blocked(store: Store, work, *, waiting: int) -> asyncio.Task:
 
 async def running(store: Store, key: str):
     await enqueue(store, key)
-    (job,) = await store.claim([Ask("work", 1, 300.0, 3)], holder=HOLDER)
+    (job,) = await store.claim([ClaimRequest("work", 1, 300.0, 3)], holder=HOLDER)
     return job
 
 
@@ -218,7 +218,7 @@ async def test_random_calls_beside_completions_do_not_deadlock(store: Store) -> 
     async def work(random: Random) -> int:
         completed = 0
         while not producers.done():
-            for job in await store.claim([Ask("work", 2, 300.0, 1000)], holder=HOLDER):
+            for job in await store.claim([ClaimRequest("work", 2, 300.0, 1000)], holder=HOLDER):
                 if random.random() < 0.25:
                     await store.release([Release(job.lease, keyed=job.dedupe_scope is Scope.QUEUED)])
                 else:

@@ -18,7 +18,7 @@ from rota.io.postgres.database import Database, Target
 from rota.io.postgres.migrate import up
 from rota.lease import Lease, Renewal
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, Finish, JobRow, NewJob, Outcome, Release, Retried, State, Swept
+from rota.queue.job import ClaimRequest, Finish, JobRow, NewJob, Outcome, Release, Retried, State, Swept
 from rota.queue.limits import Limits
 from tests.conformance.queues import empty
 from tests.postgres_servers import Server
@@ -73,7 +73,7 @@ class Race:
         return claimed[0]
 
     async def claim(self, store: Store, *, holder: Holder = OTHER, now: datetime | None = None) -> list[Lease]:
-        return [job.lease for job in await store.claim([Ask("work", 10, LEASE_S, 3)], holder=holder, now=now)]
+        return [job.lease for job in await store.claim([ClaimRequest("work", 10, LEASE_S, 3)], holder=holder, now=now)]
 
     async def meanwhile(self, slow: Awaitable[Any], *quick: Awaitable[Any]) -> Any:
         """Starts the slow one, does the quick ones when it has its snapshot, lets it go on, and gives its answer."""
@@ -289,8 +289,8 @@ async def test_a_renewal_that_began_before_its_lease_ran_out_is_refused_once_a_c
     limits = Limits(fleet=1)
     await race.queued()
     await race.queued()
-    (first,) = await race.store.claim_turns([Ask("work", 1, 1.0, 3, limits=limits)], holder=HOLDER)
-    again = Ask("work", 1, LEASE_S, 3, limits=limits)
+    (first,) = await race.store.claim_turns([ClaimRequest("work", 1, 1.0, 3, limits=limits)], holder=HOLDER)
+    again = ClaimRequest("work", 1, LEASE_S, 3, limits=limits)
     claimed: list[Any] = []
 
     async def claim_when_over() -> None:
@@ -310,8 +310,8 @@ async def test_a_renewal_under_way_counts(race: Race) -> None:
     limits = Limits(fleet=1)
     await race.queued()
     await race.queued()
-    (first,) = await race.store.claim_turns([Ask("work", 1, 0.001, 3, limits=limits)], holder=HOLDER)
-    again = Ask("work", 1, LEASE_S, 3, limits=limits)
+    (first,) = await race.store.claim_turns([ClaimRequest("work", 1, 0.001, 3, limits=limits)], holder=HOLDER)
+    again = ClaimRequest("work", 1, LEASE_S, 3, limits=limits)
     async with race.store.database.acquire() as conn, conn.transaction():
         await conn.execute("SELECT FROM rota.open_jobs WHERE id = $1 FOR UPDATE", first.id)
         assert await race.store.claim_turns([again], holder=OTHER) == []

@@ -23,8 +23,8 @@ from rota.io.postgres.migrate import up
 from rota.lease import Lease, Renewal
 from rota.queue.io.store import Store
 from rota.queue.job import (
-    Ask,
     ClaimedJob,
+    ClaimRequest,
     Dedupe,
     Enqueued,
     Finish,
@@ -80,8 +80,8 @@ def store(database: Database) -> Store:
     return Store(database)
 
 
-def ask(*, free: int = 1000, lease_s: float = LEASE_S, max_tries: int = 3) -> Ask:
-    return Ask("work", free, lease_s, max_tries)
+def ask(*, free: int = 1000, lease_s: float = LEASE_S, max_tries: int = 3) -> ClaimRequest:
+    return ClaimRequest("work", free, lease_s, max_tries)
 
 
 async def take(store: Store, count: int, *, ago_s: float = 0.0, **one: Any) -> list[ClaimedJob]:
@@ -314,7 +314,7 @@ async def test_same_keys_never_stop_a_claim(store: Store) -> None:
     async def worker(number: int) -> int:
         ended = 0
         while not over.is_set():
-            asks = [Ask(kind, 2, LEASE_S, 3) for kind in ("open", "queued", "plain")]
+            asks = [ClaimRequest(kind, 2, LEASE_S, 3) for kind in ("open", "queued", "plain")]
             claimed = await store.claim(asks, holder=Holder(f"here:{number}:aa"))
             for job in claimed:
                 if job.kind == "open":
@@ -586,7 +586,7 @@ async def test_enqueue_from_a_trigger(store: Store, target: Target) -> None:
     async with transaction(target) as (conn, own):
         await conn.execute("INSERT INTO orders VALUES (99, true)")
         await own.rollback()
-    claimed = await store.claim([Ask("invoice", 100, LEASE_S, 3)], holder=HOLDER)
+    claimed = await store.claim([ClaimRequest("invoice", 100, LEASE_S, 3)], holder=HOLDER)
     assert sorted(json.loads(job.payload)["order"] for job in claimed) == [1, 2, 3, 4, 6]
 
 

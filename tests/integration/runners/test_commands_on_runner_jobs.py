@@ -8,7 +8,7 @@ import pytest
 
 from rota.ids import Holder
 from rota.lease import Lease
-from rota.queue.job import Ask, Finish, NewJob, Outcome, State
+from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State
 from rota.runners.gateway.io.store import End
 from tests.integration.programs import run_rota
 from tests.integration.runners.gateways import Engine, connected, gateway, pair
@@ -46,7 +46,7 @@ async def test_a_retry_of_all_failed_jobs_skips_those_of_runners(migrated_dsn: s
     async with gateway(migrated_dsn) as replica, Engine(replica) as engine, made_bench(migrated_dsn) as bench:
         job_id = await ended(replica, engine, "failed")
         await bench.store.enqueue(NewJob("mail"))
-        (mail,) = await bench.store.claim([Ask("mail", 1, 300.0, 1)], holder=Holder("here:1:aa"))
+        (mail,) = await bench.store.claim([ClaimRequest("mail", 1, 300.0, 1)], holder=Holder("here:1:aa"))
         await bench.store.finish([Finish(mail.lease, Outcome.FAILED)])
 
         answer = await told(migrated_dsn, "jobs", "retry", "--failed", "--yes")

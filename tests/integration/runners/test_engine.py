@@ -11,21 +11,23 @@ import aiohttp
 import pytest
 
 import rota
-from rota.interfaces.sessions import FfmpegProgress, Session, SessionAsk, Stat
+from rota.interfaces.sessions import FfmpegProgress, Session, SessionRequest, Stat
 from rota.objects.io.folder import FolderStore
 from rota.runners.client.io import http as gateway_client
 from rota.runners.client.io.client import Engine, EngineOptions
 from rota.runners.client.io.http import GatewayClient
-from rota.runners.client.io.promotion import Promoting
-from rota.runners.client.io.session import Means
+from rota.runners.client.io.promotion import Promotion
+from rota.runners.client.io.session import SessionServices
 from rota.runners.records import idempotency_key
 from tests.integration.runners.gateway_stand_in import TOKEN, GatewayStandIn, no, ok, serving
 
 MEDIA = b"a film" * 1000
 
 
-def asks(**options: Any) -> SessionAsk:
-    return SessionAsk("video.compile", "CloudPool", "acme", execution_id=options.pop("execution_id", "e1"), **options)
+def asks(**options: Any) -> SessionRequest:
+    return SessionRequest(
+        "video.compile", "CloudPool", "acme", execution_id=options.pop("execution_id", "e1"), **options
+    )
 
 
 @asynccontextmanager
@@ -35,10 +37,10 @@ async def engine_of(
     async with serving(gateway):
         objects = FolderStore(folder, base_url="https://objects.invalid")
         await objects.write("uploads/in.mp4", MEDIA)
-        means = Means(
+        means = SessionServices(
             GatewayClient(gateway.url, token=token, lost_s=lost_s),
             objects,
-            Promoting(objects),
+            Promotion(objects),
             look_s=0.01,
         )
         engine = Engine(means, EngineOptions(wait_s=wait_s))
@@ -334,7 +336,7 @@ async def test_no_runner_in_time_gives_the_job_back_and_cancels_it(tmp_path: Pat
 async def test_a_gateway_that_is_away_is_said_after_a_while(tmp_path: Path) -> None:
     objects = FolderStore(tmp_path, base_url="https://objects.invalid")
     client = GatewayClient("http://127.0.0.1:9", token=TOKEN, lost_s=0.05)
-    engine = Engine(Means(client, objects, Promoting(objects)))
+    engine = Engine(SessionServices(client, objects, Promotion(objects)))
     with pytest.raises(rota.GatewayAway):
         async with engine.session(asks()):
             pass
@@ -433,8 +435,8 @@ async def test_a_target_or_an_organisation_that_is_none_is_refused_here(tmp_path
     gateway = GatewayStandIn()
     async with engine_of(gateway, tmp_path) as engine:
         for ask in (
-            SessionAsk("video.compile", "Moon", "acme", execution_id="e"),
-            SessionAsk("video.compile", "OrgRunner", "", execution_id="e"),
+            SessionRequest("video.compile", "Moon", "acme", execution_id="e"),
+            SessionRequest("video.compile", "OrgRunner", "", execution_id="e"),
         ):
             with pytest.raises(rota.GatewayRefused):
                 async with engine.session(ask):

@@ -15,7 +15,7 @@ from bench.runners import storm
 from bench.runners.children import Child, child
 from bench.runners.crowd import Crowd, Told
 from rota.io.postgres.database import Database
-from rota.runners.gateway.core.rate_limit import Ramp
+from rota.runners.gateway.core.rate_limit import RateLimiter
 from tests.integration.runners.gateways import WAIT_S, gateway
 
 RUNNERS = 300
@@ -27,7 +27,7 @@ RENEWALS_MAX = 12
 REFUSED = 100
 
 
-class Full(Ramp):
+class Full(RateLimiter):
     """Has no room for the first hundred, whatever the time is."""
 
     refused = 0

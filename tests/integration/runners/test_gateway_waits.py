@@ -9,7 +9,7 @@ import pytest
 
 from rota.runners.gateway.io import waiters
 from rota.runners.gateway.io.main import Replica
-from rota.runners.gateway.io.usage import UsageBook
+from rota.runners.gateway.io.usage import UsageRecorder
 from tests.integration.runners.gateways import STILL, WAIT_S, Engine, connected, gateway, pair
 
 
@@ -100,7 +100,7 @@ async def test_a_refused_output_fails_the_job_with_class_runner(replicas: tuple[
             # Said again, because its answer was lost.
             assert (await engine.ask("POST", verdict, json={}))[0] == 200
         fetch = one.exchange.store.database.fetch
-        await UsageBook(one.exchange.store.database).record()
+        await UsageRecorder(one.exchange.store.database).record()
         (record,) = await fetch("SELECT outcome, failure_class, credits FROM rota.usage_records")
         assert (record["outcome"], record["failure_class"]) == ("failed", "runner")
         (row,) = await fetch("SELECT state, last_error FROM rota.jobs")

@@ -111,7 +111,7 @@ async def test_S75_S76_names_that_are_none_are_invalid_path_in_each_op(stand: St
 async def test_S76_names_that_only_look_odd_are_good(stand: Stand, store: FolderStore, name: str) -> None:
     await store.write("x", b"content")
     staged = await stand.ask("stage", url=await store.mint_get("x"), path=name, maxBytes=100)
-    assert isinstance(staged, ops.Moved), staged
+    assert isinstance(staged, ops.TransferResult), staged
     assert await stand.ask("read", path=name, maxBytes=100) == ops.ReadResult(
         content="content", encoding="utf8", bytes=7
     )
@@ -120,7 +120,7 @@ async def test_S76_names_that_only_look_odd_are_good(stand: Stand, store: Folder
 async def test_two_forms_of_one_name_are_one_file(stand: Stand, store: FolderStore) -> None:
     await store.write("x", b"content")
     url = await store.mint_get("x")
-    assert isinstance(await stand.ask("stage", url=url, path="cafe\u0301", maxBytes=100), ops.Moved)
+    assert isinstance(await stand.ask("stage", url=url, path="cafe\u0301", maxBytes=100), ops.TransferResult)
     assert await stand.ask("stat", path="caf\u00e9") == ops.StatResult(exists=True, bytes=7)
     assert sorted(os.listdir(stand.folder)) == ["caf\u00e9", "real"]
 
@@ -162,7 +162,7 @@ async def test_S74_S78_links_and_what_is_no_file(stand: Stand, store: FolderStor
             await store.write("x", b"content")
             for name in ("link", "inside", "hard", "fifo", "socket", "loop", "null"):
                 answer = await stand.ask("stage", url=await store.mint_get("x"), path=name, maxBytes=100)
-                assert isinstance(answer, ops.Moved), (name, answer)
+                assert isinstance(answer, ops.TransferResult), (name, answer)
                 assert (folder / name).read_bytes() == b"content" and not (folder / name).is_symlink()
     assert secret.read_text() == "not yours"
     assert (folder / "real").read_bytes() == b"real"
@@ -230,5 +230,5 @@ async def test_what_is_published_is_what_is_told_though_the_file_changes(
     if change is shortened:
         assert isinstance(answer, OpError) and answer.code == OpCode.PUBLISH_FAILED and answer.retryable, answer
     else:
-        assert answer == ops.Moved(bytes=8 * MIB, sha256=hashlib.sha256(content).hexdigest())
+        assert answer == ops.TransferResult(bytes=8 * MIB, sha256=hashlib.sha256(content).hexdigest())
         assert got == content

@@ -21,7 +21,7 @@ from rota.runners.codes import OpCode
 from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.io.sandbox_probe import find_walls
 from rota.runners.media.io.tools import Tools
-from rota.runners.media.sandbox import Isolation
+from rota.runners.media.sandbox import Sandbox
 from rota.runners.messages import OpError, Part
 from tests.integration.object_stands import raw_server, small_disk
 from tests.runners.sessions import Found, can, found_tools
@@ -294,9 +294,7 @@ async def test_S72_progress_never_falls_and_stays_in_its_bounds(tmp_path: Path) 
     )
     program.chmod(0o755)
     walls = await asyncio.to_thread(find_walls, program)
-    tools = ToolRunner(
-        Tools(ffmpeg=program, ffprobe=program, source="settings"), Isolation(walls.python, walls.launcher)
-    )
+    tools = ToolRunner(Tools(ffmpeg=program, ffprobe=program, source="settings"), Sandbox(walls.python, walls.launcher))
     (tmp_path / "session").mkdir()
     stand = Stand(tmp_path / "session", tools)
     (stand.folder / "in.mp4").write_bytes(BRAND)

@@ -21,7 +21,7 @@ from rota.runners.agent.io.sessions.transfers import Transfers, TransferSettings
 from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.io.sandbox_probe import find_walls
 from rota.runners.media.io.tools import Tools, find_tools
-from rota.runners.media.sandbox import Isolation, Wall
+from rota.runners.media.sandbox import Sandbox, SandboxLayer
 from rota.runners.messages import OpError, Part
 from tests.integration.object_stands import folder_store, raw_server
 from tests.postgres_servers import unavailable
@@ -103,7 +103,7 @@ async def test_a_film_is_staged_probed_cut_read_and_published(stand: Stand, film
         "stage", url=await stand.store.mint_get("project/in.mp4"), path="in/film.mp4", maxBytes=10 * MIB,
         sha256=hashlib.sha256(film).hexdigest().upper(),
     )  # fmt: skip
-    assert staged == ops.Moved(bytes=len(film), sha256=hashlib.sha256(film).hexdigest())
+    assert staged == ops.TransferResult(bytes=len(film), sha256=hashlib.sha256(film).hexdigest())
     probed = await stand.ask(
         "ffprobe", argv=["-v", "error", "-show_format", "-of", "json", "in/film.mp4"], timeoutSec=30
     )
@@ -121,7 +121,7 @@ async def test_a_film_is_staged_probed_cut_read_and_published(stand: Stand, film
     url = await stand.store.mint_put("runner-staging/1/2", content_type="video/mp4")
     published = await stand.ask("publish", path="out/cut.mp4", putUrl=url, maxBytes=stat.bytes, contentType="video/mp4")
     content = (stand.folder / "out/cut.mp4").read_bytes()
-    assert published == ops.Moved(bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
+    assert published == ops.TransferResult(bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
     assert b"".join([chunk async for chunk in stand.store.read("runner-staging/1/2")]) == content
     stand.put("list.txt", "größe".encode())
     assert await stand.ask("read", path="list.txt", maxBytes=100) == ops.ReadResult(
@@ -132,15 +132,17 @@ async def test_a_film_is_staged_probed_cut_read_and_published(stand: Stand, film
     await stand.fails("stage", "invalid_args", url="https://x.invalid")
 
 
-@pytest.mark.parametrize("wall", [None, Wall.BUBBLEWRAP, Wall.LANDLOCK], ids=str)
+@pytest.mark.parametrize("wall", [None, SandboxLayer.BUBBLEWRAP, SandboxLayer.LANDLOCK], ids=str)
 async def test_ffmpeg_does_its_work_behind_each_set_of_walls(
-    stand: Stand, film: bytes, tools: Tools, wall: Wall | None
+    stand: Stand, film: bytes, tools: Tools, wall: SandboxLayer | None
 ) -> None:
     if wall is None:
         found = find_walls(tools.ffmpeg, bubblewrap="/absent")
-        isolation = Isolation(found.python, found.launcher)
+        isolation = Sandbox(found.python, found.launcher)
     else:
-        isolation = find_walls(tools.ffmpeg, tools.ffprobe, bubblewrap=None if wall == Wall.BUBBLEWRAP else "/absent")
+        isolation = find_walls(
+            tools.ffmpeg, tools.ffprobe, bubblewrap=None if wall == SandboxLayer.BUBBLEWRAP else "/absent"
+        )
         if wall not in isolation.walls:
             unavailable("walls", f"{wall} does not stand on this machine")
     stand.tools = behind = ToolRunner(tools, isolation)
@@ -243,7 +245,7 @@ async def test_S72_what_ffmpeg_says_never_blocks_it(tmp_path: Path, stand: Stand
     stand.put("in.mp4", b"\0\0\0\x18ftypmp42")
     walls = find_walls(program)
     runner = ToolRunner(
-        Tools(ffmpeg=program, ffprobe=program, source="settings"), Isolation(walls.python, walls.launcher)
+        Tools(ffmpeg=program, ffprobe=program, source="settings"), Sandbox(walls.python, walls.launcher)
     )
     stand.tools = runner
     try:
@@ -413,7 +415,7 @@ async def test_S84_an_upload_says_its_length_and_is_bounded_before_it_begins(sta
     async with raw_server(keep) as address:
         for name, size in (("empty", 0), ("some", 3 * MIB)):
             answer = await stand.ask("publish", path=name, putUrl=address, maxBytes=3 * MIB, contentType="Video/MP4")
-            assert isinstance(answer, ops.Moved) and answer.bytes == size
+            assert isinstance(answer, ops.TransferResult) and answer.bytes == size
         await stand.fails(
             "publish", "output_too_large", path="sparse", putUrl=address, maxBytes=2**50, contentType="video/mp4"
         )
@@ -455,7 +457,9 @@ async def test_S90_digests(stand: Stand) -> None:
     assert stand.files() == []
     await stand.fails("stage", "invalid_args", url="https://never.invalid/", path="x", maxBytes=100, sha256=digest[1:])
     await stand.fails("stage", "invalid_args", url="https://never.invalid/", path="x", maxBytes=100, sha256="g" * 64)
-    assert isinstance(await stand.ask("stage", url=url, path="x", maxBytes=100, sha256=digest.upper()), ops.Moved)
+    assert isinstance(
+        await stand.ask("stage", url=url, path="x", maxBytes=100, sha256=digest.upper()), ops.TransferResult
+    )
 
 
 @pytest.mark.parametrize(
@@ -494,7 +498,7 @@ async def test_S66_no_secret_of_a_url_is_told_anywhere(
                 await stand.ask("stage", url=url, path="y", maxBytes=100),
                 await stand.ask("publish", path="x", putUrl=url, maxBytes=100, contentType="video/mp4"),
             ):
-                assert isinstance(answer, (OpError, ops.Moved)) and GONE not in repr(answer)
+                assert isinstance(answer, (OpError, ops.TransferResult)) and GONE not in repr(answer)
                 assert not isinstance(answer, OpError) or ("?" not in answer.message and address not in answer.message)
     await quick.close()
     said = capfd.readouterr()

@@ -27,7 +27,7 @@ from rota.runners.agent.io.sessions.transfers import Transfers, TransferSettings
 from rota.runners.codes import OpCode
 from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.io.tools import Tools
-from rota.runners.media.sandbox import Isolation
+from rota.runners.media.sandbox import Sandbox
 from rota.runners.messages import OpError, Part
 from tests.integration.certificates import make_authority
 from tests.integration.object_stands import folder_store, raw_server
@@ -49,7 +49,7 @@ class Stand:
         nowhere = Tools(ffmpeg=Path("/absent"), ffprobe=Path("/absent"), source="settings")
         self.transfers = Transfers(settings)
         limits = MediaLimits(output_bytes_max=64 * MIB, session_bytes_max=64 * MIB)
-        self.session = MediaSession(folder, ToolRunner(nowhere, Isolation("", "")), limits, self.transfers)
+        self.session = MediaSession(folder, ToolRunner(nowhere, Sandbox("", "")), limits, self.transfers)
 
     async def ask(self, op: str, *, timeout_s: float = LIMIT_S, **args: Any) -> Part | OpError:
         async with asyncio.timeout(2 * LIMIT_S):
@@ -157,7 +157,7 @@ async def test_an_upload_to_a_bad_store_is_publish_failed(
     async with raw_server(server) as address:
         answer = await stand.publish(address)
     if not word:
-        assert answer == ops.Moved(bytes=len(FILM), sha256=hashlib.sha256(FILM).hexdigest())
+        assert answer == ops.TransferResult(bytes=len(FILM), sha256=hashlib.sha256(FILM).hexdigest())
         return
     assert isinstance(answer, OpError) and answer.code == OpCode.PUBLISH_FAILED, answer
     assert word in answer.message and answer.retryable is retryable, answer
@@ -278,7 +278,7 @@ async def test_a_name_that_leads_here_is_no_way_around_it(tmp_path: Path, monkey
         refused = await stand.stage(f"http://store.example:{port}/x")
         assert isinstance(refused, OpError) and "own machine" in refused.message
         # The gateway's own name is a store's, too: both may stand on this machine.
-        assert isinstance(await stand.stage(f"http://runner.example:{port}/x"), ops.Moved)
+        assert isinstance(await stand.stage(f"http://runner.example:{port}/x"), ops.TransferResult)
 
 
 @pytest.fixture(params=["folder", "s3"])
@@ -299,7 +299,7 @@ async def test_S83_S84_S89_real_stores_take_and_refuse(stand: Stand, store: Obje
     for content in (b"", b"content"):
         (stand.folder / "small").write_bytes(content)
         answer = await stand.ask("publish", putUrl=put, **args)
-        assert answer == ops.Moved(bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
+        assert answer == ops.TransferResult(bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
         head = await store.head("out/x")
         assert head is not None and (head.size_bytes, head.content_type) == (len(content), args["contentType"])
     refused = [
@@ -323,7 +323,7 @@ async def test_what_a_store_keeps_packed_stays_packed(stand: Stand, store: Objec
         assert put.status == 200
     digest = hashlib.sha256(packed).hexdigest()
     args = {"url": await store.mint_get("packed"), "path": "in/x", "maxBytes": len(packed), "sha256": digest}
-    assert await stand.ask("stage", **args) == ops.Moved(bytes=len(packed), sha256=digest)
+    assert await stand.ask("stage", **args) == ops.TransferResult(bytes=len(packed), sha256=digest)
 
 
 @pytest.mark.parametrize(
@@ -334,9 +334,11 @@ async def test_keys_with_odd_letters_go_there_and_back_by_their_urls(
 ) -> None:
     await store.write(f"odd/{key}", key.encode())
     staged = await stand.ask("stage", url=await store.mint_get(f"odd/{key}"), path="in/x", maxBytes=100)
-    assert isinstance(staged, ops.Moved) and (stand.folder / "in" / "x").read_bytes() == key.encode()
+    assert isinstance(staged, ops.TransferResult) and (stand.folder / "in" / "x").read_bytes() == key.encode()
     put = await store.mint_put(f"back/{key}", content_type="a/b")
-    assert isinstance(await stand.ask("publish", path="in/x", putUrl=put, maxBytes=100, contentType="a/b"), ops.Moved)
+    assert isinstance(
+        await stand.ask("publish", path="in/x", putUrl=put, maxBytes=100, contentType="a/b"), ops.TransferResult
+    )
     assert b"".join([chunk async for chunk in store.read(f"back/{key}")]) == key.encode()
 
 
@@ -379,10 +381,10 @@ def test_whatever_a_store_says_is_a_file_that_came_whole_or_a_code(
             if isinstance(answer, OpError):
                 assert answer.code in (OpCode.STAGE_FAILED, OpCode.FILE_TOO_LARGE), answer
                 return
-            assert isinstance(answer, ops.Moved)
+            assert isinstance(answer, ops.TransferResult)
             kept = (tmp_path / "in" / "x").read_bytes()
             (tmp_path / "in" / "x").unlink()
-            assert answer == ops.Moved(bytes=len(kept), sha256=hashlib.sha256(kept).hexdigest())
+            assert answer == ops.TransferResult(bytes=len(kept), sha256=hashlib.sha256(kept).hexdigest())
             assert b" 200" in head
             told = b"".join(lines)
             if b"Transfer-Encoding" in told:

@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 
 import rota
-from rota.interfaces.sessions import SessionAsk
+from rota.interfaces.sessions import SessionRequest
 from rota.objects.io.folder import FolderStore
 from rota.runners.client.io.client import Engine as Sessions
 from rota.runners.client.io.client import EngineOptions
 from rota.runners.client.io.http import GatewayClient
-from rota.runners.client.io.promotion import Promoting
-from rota.runners.client.io.session import Means
-from rota.runners.gateway.io.usage import UsageBook
+from rota.runners.client.io.promotion import Promotion
+from rota.runners.client.io.session import SessionServices
+from rota.runners.gateway.io.usage import UsageRecorder
 from tests.integration.runners.gateways import ACME, STILL, TOKEN, Engine, Runner, connected, gateway, pair
 
 MEDIA = b"a film" * 1000
@@ -33,15 +33,15 @@ async def publishes(runner: Runner, store: FolderStore, sha256: str) -> dict[str
     return assign
 
 
-def asks(iteration: str) -> SessionAsk:
-    return SessionAsk("video.compile", "OrgRunner", ACME, execution_id="e", iteration=iteration)
+def asks(iteration: str) -> SessionRequest:
+    return SessionRequest("video.compile", "OrgRunner", ACME, execution_id="e", iteration=iteration)
 
 
 async def test_a_refused_output_fails_its_job_and_a_good_one_does_not(migrated_dsn: str, tmp_path: Path) -> None:
     store = FolderStore(tmp_path, base_url="https://objects.invalid")
     async with gateway(migrated_dsn, pace=STILL) as replica, Engine(replica) as http:
         client = GatewayClient(http.base, token=TOKEN)
-        sessions = Sessions(Means(client, store, Promoting(store)), EngineOptions(wait_s=60))
+        sessions = Sessions(SessionServices(client, store, Promotion(store)), EngineOptions(wait_s=60))
         device = await pair(replica, http)
         try:
             async with connected(replica, device.auth()) as runner:
@@ -68,7 +68,7 @@ async def test_a_refused_output_fails_its_job_and_a_good_one_does_not(migrated_d
         finally:
             await sessions.stop()
         database = replica.exchange.store.database
-        await UsageBook(database).record()
+        await UsageRecorder(database).record()
         rows = await database.fetch("SELECT job_id::text AS id, outcome, failure_class FROM rota.usage_records")
         assert {row["id"]: (row["outcome"], row["failure_class"]) for row in rows} == {
             refused: ("failed", "runner"), delivered: ("done", None),

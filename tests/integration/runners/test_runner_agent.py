@@ -13,18 +13,18 @@ from aiohttp import web
 
 from rota.errors import SettingsError
 from rota.io.clock import lease_clock
-from rota.io.logs.rotating import FILE_NAME, RingLog
+from rota.io.logs.rotating import FILE_NAME, RotatingLog
 from rota.io.net.tls import trusted
 from rota.io.scratch import Scratch
 from rota.runners.agent.address import parse_gateway
-from rota.runners.agent.events import Command, Event, SessionEnded, Tell
+from rota.runners.agent.events import Command, Event, Notify, SessionEnded
 from rota.runners.agent.io import auth, driver
-from rota.runners.agent.io.capabilities import Ability
-from rota.runners.agent.io.display import LinesShown
+from rota.runners.agent.io.capabilities import HostCapabilities
+from rota.runners.agent.io.display import LogDisplay
 from rota.runners.agent.io.driver import Runner
 from rota.runners.agent.io.identity import Identity, new_key
 from rota.runners.agent.io.main import run_runner, who
-from rota.runners.agent.io.sessions.disk import Room
+from rota.runners.agent.io.sessions.disk import DiskQuota
 from rota.runners.agent.machine import Agent
 from rota.runners.messages import Capabilities
 from rota.settings import Settings
@@ -68,7 +68,7 @@ class Watched:
 class Started:
     """A runner that runs, and what a test needs of it."""
 
-    def __init__(self, gateway: StandIn, folder: Path, room: Room) -> None:
+    def __init__(self, gateway: StandIn, folder: Path, room: DiskQuota) -> None:
         identity = Identity("", f"device-{len(gateway.devices) + 1}", "org-1", "test", new_key()[0])
         gateway.devices[identity.device_id] = identity.key.public_key().public_bytes_raw()
         at = parse_gateway(f"ws://127.0.0.1:{gateway.port}")
@@ -76,7 +76,7 @@ class Started:
         self.shown = Watched()
         self.ahead_s = 0.0
         self.folder = folder
-        self.ring = RingLog(folder / "log")
+        self.ring = RotatingLog(folder / "log")
         scratch = Scratch(folder / "scratch", prefix="runner-")
         self.runner = Runner(
             agent=Agent(CAPABILITIES, Random(1)), gateway=at, tls=trusted(None),
@@ -99,7 +99,7 @@ async def running(
     folder: Path, *, floor_bytes: int = 0, quota_bytes: int = 1 << 40
 ) -> AsyncIterator[tuple[StandIn, Started]]:
     async with stand_in() as gateway:
-        started = Started(gateway, folder, Room(floor_bytes, quota_bytes))
+        started = Started(gateway, folder, DiskQuota(floor_bytes, quota_bytes))
         try:
             yield gateway, started
         finally:
@@ -205,7 +205,7 @@ async def test_a_job_that_nobody_confirms_is_stopped_by_the_runner_itself(tmp_pa
         gateway.refuses = web.Response(status=503)
         connection.transport().abort()
         await started.shown.until(
-            lambda what: isinstance(what, Tell) and what.event in ("disconnected", "no_connection")
+            lambda what: isinstance(what, Notify) and what.event in ("disconnected", "no_connection")
         )
         started.ahead_s += 46.0
         ended = await started.shown.until(lambda what: isinstance(what, SessionEnded))
@@ -223,7 +223,7 @@ async def test_a_machine_that_slept_dials_at_once(tmp_path: Path) -> None:
         second = await welcomed(gateway)
         assert (await first.ended()) is not None
         assert second.hello["payload"]["auth"]["nonce"] != first.hello["payload"]["auth"]["nonce"]
-        assert any(isinstance(what, Tell) and what.event == "slept" for what in started.shown.seen)
+        assert any(isinstance(what, Notify) and what.event == "slept" for what in started.shown.seen)
 
 
 async def test_a_lost_lease_stops_its_job_and_only_it(tmp_path: Path) -> None:
@@ -279,7 +279,7 @@ async def test_a_patient_drain_lets_the_session_end_and_an_impatient_one_does_no
 
 async def test_below_the_floor_of_free_disk_it_takes_no_work(tmp_path: Path) -> None:
     async with running(tmp_path, floor_bytes=1 << 62) as (gateway, started):
-        await started.shown.until(lambda what: isinstance(what, Tell) and what.event == "no room on disk")
+        await started.shown.until(lambda what: isinstance(what, Notify) and what.event == "no room on disk")
         connection = await gateway.connected()
         assert connection.hello["payload"]["capabilities"]["jobTypes"] == []
         await connection.welcome()
@@ -327,9 +327,9 @@ async def test_a_folder_that_cannot_be_used_is_named_with_its_setting(
 ) -> None:
     (tmp_path / "file").touch()
     plain = Settings(runner_gateway="ws://127.0.0.1:1", runner_credential="c", runner_state=str(tmp_path / "state"))
-    settings, ability = replace(plain, **{setting: str(tmp_path / folder)}), Ability(CAPABILITIES, None)
+    settings, ability = replace(plain, **{setting: str(tmp_path / folder)}), HostCapabilities(CAPABILITIES, None)
     with pytest.raises(SettingsError, match=f"{setting}: .* cannot be used: "):
-        await run_runner(settings, is_who=who(settings, pool=True), ability=ability, shown=LinesShown())
+        await run_runner(settings, is_who=who(settings, pool=True), ability=ability, shown=LogDisplay())
 
 
 async def test_a_clock_that_is_off_is_told_and_tried_once_more(tmp_path: Path) -> None:
@@ -340,7 +340,7 @@ async def test_a_clock_that_is_off_is_told_and_tried_once_more(tmp_path: Path) -
         await first.socket.close(code=4401)
         second = await gateway.connected()
         assert second.hello["payload"]["auth"]["ts"].startswith("2031-01-02T03:04:")
-        assert any(isinstance(what, Tell) and what.event == "clock" for what in started.shown.seen)
+        assert any(isinstance(what, Notify) and what.event == "clock" for what in started.shown.seen)
 
 
 async def until(holds: Callable[[], bool]) -> None:

@@ -13,10 +13,10 @@ from aiohttp import web
 
 from rota.errors import RunnerError
 from rota.io.net.tls import trusted
-from rota.runners.agent.address import Gateway, parse_gateway
-from rota.runners.agent.events import Connected, DialFailed, Dropped, Heard, Received
+from rota.runners.agent.address import GatewayAddress, parse_gateway
+from rota.runners.agent.events import BytesReceived, Connected, DialFailed, Dropped, Received
 from rota.runners.agent.io import connection as gateway_link
-from rota.runners.agent.io.connection import GatewayLink, LinkEvent
+from rota.runners.agent.io.connection import GatewayConnection, LinkEvent
 from rota.runners.agent.io.pairing import pair
 from rota.runners.frames import READ_BYTES_MAX
 from rota.runners.messages import GatewayHeartbeat
@@ -45,15 +45,15 @@ class Heap:
                 event = await self.told.get()
                 if isinstance(event, kinds):
                     return event
-                assert isinstance(event, Heard | Received | Connected), event
+                assert isinstance(event, BytesReceived | Received | Connected), event
 
 
-def linked(gateway: Gateway, tls: ssl.SSLContext | None = None) -> tuple[GatewayLink, Heap]:
+def linked(gateway: GatewayAddress, tls: ssl.SSLContext | None = None) -> tuple[GatewayConnection, Heap]:
     heap = Heap()
-    return GatewayLink(1, gateway, tls=tls or trusted(None), say=heap.told.put_nowait), heap
+    return GatewayConnection(1, gateway, tls=tls or trusted(None), say=heap.told.put_nowait), heap
 
 
-def at(gateway: StandIn, *, tls: bool = False, host: str = "127.0.0.1") -> Gateway:
+def at(gateway: StandIn, *, tls: bool = False, host: str = "127.0.0.1") -> GatewayAddress:
     return parse_gateway(f"{'wss' if tls else 'ws'}://{host}:{gateway.port}")
 
 
@@ -101,10 +101,10 @@ async def test_bytes_of_a_frame_that_still_arrives_are_life(monkeypatch: pytest.
         transport = connection.transport()
         text = json.dumps({"v": 1, "type": "invented", "id": "x", "payload": {"text": "x" * 200}}).encode()
         transport.write(b"\x81\x7e" + len(text).to_bytes(2, "big") + text[:10])
-        assert isinstance(await heap.next(Heard), Heard)
+        assert isinstance(await heap.next(BytesReceived), BytesReceived)
         assert heap.told.empty(), "the frame is not whole"
         transport.write(text[10:])
-        assert isinstance(await heap.next(Heard), Heard)
+        assert isinstance(await heap.next(BytesReceived), BytesReceived)
         link.drop()
         await link.closed()
 
@@ -236,7 +236,7 @@ async def test_the_account_of_a_proxy_is_not_told(
 
 
 async def test_pairing_says_why_it_did_not_work(unused_tcp_port: int, tmp_path: Path) -> None:
-    async def told(gateway: Gateway, code: str) -> str:
+    async def told(gateway: GatewayAddress, code: str) -> str:
         with pytest.raises(RunnerError) as caught:
             await pair(gateway, code, tmp_path, name="n", os="linux", arch="amd64", tls=trusted(None))
         assert code not in str(caught.value)

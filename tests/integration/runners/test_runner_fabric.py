@@ -8,14 +8,14 @@ from pathlib import Path
 from random import Random
 
 from rota.io.clock import lease_clock
-from rota.io.logs.rotating import RingLog
+from rota.io.logs.rotating import RotatingLog
 from rota.io.net.tls import trusted
 from rota.io.scratch import Scratch
-from rota.runners.agent.address import Gateway, parse_gateway
+from rota.runners.agent.address import GatewayAddress, parse_gateway
 from rota.runners.agent.io import auth
 from rota.runners.agent.io.driver import Runner
 from rota.runners.agent.io.pairing import pair
-from rota.runners.agent.io.sessions.disk import Room
+from rota.runners.agent.io.sessions.disk import DiskQuota
 from rota.runners.agent.machine import Agent
 from rota.runners.gateway.io.main import Replica
 from rota.runners.messages import Capabilities
@@ -31,7 +31,7 @@ CAPABILITIES = Capabilities(
 )  # fmt: skip
 
 
-def at(replica: Replica) -> Gateway:
+def at(replica: Replica) -> GatewayAddress:
     return parse_gateway(replica.server.serving.address)
 
 
@@ -53,7 +53,7 @@ async def our_runner(
     runner = Runner(
         agent=Agent(CAPABILITIES, Random(1)), gateway=there, tls=trusted(None),
         prove=auth.of_device(lambda: identity, there), capabilities=CAPABILITIES, scratch=scratch, make_media=made,
-        room=Room(0, 1 << 40), ring=RingLog(None), shown=Silent(), clock=clock,
+        room=DiskQuota(0, 1 << 40), ring=RotatingLog(None), shown=Silent(), clock=clock,
     )  # fmt: skip
     task = asyncio.create_task(runner.run())
     try:

@@ -14,9 +14,9 @@ from aiohttp import web
 
 from rota.errors import RunnerError, SettingsError
 from rota.io.net.tls import proxy_to, trusted, with_plain_account
-from rota.runners.agent.address import Gateway
-from rota.runners.agent.events import Connected, DialFailed, Heard
-from rota.runners.agent.io.connection import GatewayLink, LinkEvent
+from rota.runners.agent.address import GatewayAddress
+from rota.runners.agent.events import BytesReceived, Connected, DialFailed
+from rota.runners.agent.io.connection import GatewayConnection, LinkEvent
 from rota.runners.agent.io.pairing import pair
 from rota.runners.agent.io.sessions.transfers import Transfers, TransferSettings
 from rota.runners.failures import OpFailure
@@ -83,18 +83,18 @@ async def proxy(named: Setting) -> AsyncIterator[Proxy]:
     await server.wait_closed()
 
 
-async def linked(gateway: Gateway, tls: ssl.SSLContext) -> LinkEvent:
+async def linked(gateway: GatewayAddress, tls: ssl.SSLContext) -> LinkEvent:
     """What a link says first."""
     told: asyncio.Queue[LinkEvent] = asyncio.Queue()
-    link = GatewayLink(1, gateway, tls=tls, say=told.put_nowait)
-    while isinstance(first := await told.get(), Heard):
+    link = GatewayConnection(1, gateway, tls=tls, say=told.put_nowait)
+    while isinstance(first := await told.get(), BytesReceived):
         pass
     link.drop()
     await link.closed()
     return first
 
 
-async def paired(gateway: Gateway, tls: ssl.SSLContext, folder: Path) -> str:
+async def paired(gateway: GatewayAddress, tls: ssl.SSLContext, folder: Path) -> str:
     return (await pair(gateway, CODE, folder, name="n", os="linux", arch="amd64", tls=tls)).device_id
 
 
@@ -132,7 +132,7 @@ async def test_all_that_goes_out_takes_the_proxy_with_its_account(proxy: Proxy, 
     tls.check_hostname = False
     async with stand_in(tls=server, host=HOST) as gateway, store(server) as store_port:
         gateway.codes[CODE] = "org-1"
-        there = Gateway(HOST, gateway.port, True)
+        there = GatewayAddress(HOST, gateway.port, True)
         assert await paired(there, tls, tmp_path) == "device-1"
         assert await linked(there, tls) == Connected(1)
         assert await fetched(store_port, tls) == b"film"
@@ -154,7 +154,7 @@ async def test_a_proxy_that_refuses_is_told_and_its_account_is_not(
 ) -> None:
     caplog.set_level(logging.DEBUG)
     proxy.answer, tls = answer, trusted(None)
-    there = Gateway(HOST, 443, True)
+    there = GatewayAddress(HOST, 443, True)
     with pytest.raises(RunnerError, match=word) as at_pairing:
         await paired(there, tls, tmp_path)
     with pytest.raises(OpFailure, match=word) as at_stage:
@@ -184,7 +184,7 @@ async def test_a_proxy_that_is_none_is_told_everywhere(
 ) -> None:
     caplog.set_level(logging.DEBUG)
     named(address)
-    there, tls = Gateway(HOST, 443, True), trusted(None)
+    there, tls = GatewayAddress(HOST, 443, True), trusted(None)
     with pytest.raises(SettingsError, match=word) as at_pairing:
         await paired(there, tls, tmp_path)
     with pytest.raises(OpFailure, match=word) as at_stage:

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from rota.runners.agent.events import DialFailed, Dropped, Hang
+from rota.runners.agent.events import DialFailed, Disconnect, Dropped
 from rota.runners.agent.io import driver
 from rota.runners.codes import CloseCode
 from tests.integration.runners.stand_in_gateway import WAIT_S
@@ -95,7 +95,7 @@ async def test_a_gateway_that_does_not_answer_the_upgrade_is_given_up(tmp_path: 
             await asyncio.wait_for(gateway.taken.wait(), WAIT_S)
             gateway.silent = False
             await welcomed(gateway)
-        assert isinstance(await started.shown.until(lambda what: isinstance(what, Hang)), Hang)
+        assert isinstance(await started.shown.until(lambda what: isinstance(what, Disconnect)), Disconnect)
 
 
 def test_the_guide_tells_of_each_close_code() -> None:

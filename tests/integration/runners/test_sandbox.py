@@ -13,7 +13,7 @@ import pytest
 
 from rota.runners.agent.io.capabilities import probe
 from rota.runners.media.io.sandbox_probe import LAUNCHER, find_walls
-from rota.runners.media.sandbox import Isolation, Limits, Wall
+from rota.runners.media.sandbox import Limits, Sandbox, SandboxLayer
 from rota.settings import Settings
 from tests.postgres_servers import unavailable
 from tests.runners.sessions import Found, found_tools
@@ -37,7 +37,7 @@ print "env ", join(",", sort keys %ENV), "\\n";
 """
 
 
-def tried(isolation: Isolation, folder: Path, secret: Path, port: int) -> dict[str, str]:
+def tried(isolation: Sandbox, folder: Path, secret: Path, port: int) -> dict[str, str]:
     """What the probe could do behind these walls."""
     # Perl itself is the program, as ffmpeg would be; its script lies in the session.
     (folder / "script").write_text(PROBE)
@@ -64,31 +64,31 @@ def folder(tmp_path: Path) -> Path:
     return path
 
 
-INSIDE = (Wall.BUBBLEWRAP, Wall.SECCOMP)
+INSIDE = (SandboxLayer.BUBBLEWRAP, SandboxLayer.SECCOMP)
 EXPECTED = {
     None: {"secret": "yes", "tcp": "yes", "udp": "yes", "exec": "yes"},
-    Wall.BUBBLEWRAP: {"secret": "no", "escape": "no", "passwd": "no", "tcp": "no"},
-    Wall.LANDLOCK: {"secret": "no", "escape": "no", "passwd": "no", "tcp": "no", "exec": "no"},
-    Wall.SECCOMP: {"tcp": "no", "udp": "no", "exec": "no"},
+    SandboxLayer.BUBBLEWRAP: {"secret": "no", "escape": "no", "passwd": "no", "tcp": "no"},
+    SandboxLayer.LANDLOCK: {"secret": "no", "escape": "no", "passwd": "no", "tcp": "no", "exec": "no"},
+    SandboxLayer.SECCOMP: {"tcp": "no", "udp": "no", "exec": "no"},
     INSIDE: {"secret": "no", "escape": "no", "passwd": "no", "tcp": "no", "udp": "no", "exec": "no"},
-    Wall.NETWORK_NAMESPACE: {"tcp": "no", "udp": "no"},
+    SandboxLayer.NETWORK_NAMESPACE: {"tcp": "no", "udp": "no"},
 }
 
 
 @pytest.mark.parametrize("wall", list(EXPECTED), ids=str)
-def test_each_wall_alone(wall: Wall | tuple[Wall, ...] | None, folder: Path, secret: Path) -> None:
+def test_each_wall_alone(wall: SandboxLayer | tuple[SandboxLayer, ...] | None, folder: Path, secret: Path) -> None:
     walls = () if wall is None else wall if isinstance(wall, tuple) else (wall,)
-    found = find_walls("/usr/bin/perl", bubblewrap=None if Wall.BUBBLEWRAP in walls else "/absent")
+    found = find_walls("/usr/bin/perl", bubblewrap=None if SandboxLayer.BUBBLEWRAP in walls else "/absent")
     if not set(walls) <= set(found.walls):
         unavailable("walls", f"{wall} does not stand on this machine")
-    isolation = Isolation(PYTHON, LAUNCHER, walls, found.bubblewrap)
+    isolation = Sandbox(PYTHON, LAUNCHER, walls, found.bubblewrap)
     with socket.create_server(("127.0.0.1", 0)) as listening, socket.socket(type=socket.SOCK_DGRAM) as hearing:
         hearing.bind(listening.getsockname())
         seen = tried(isolation, folder, secret, listening.getsockname()[1])
         # What was sent on loopback is there when the sender has ended.
         arrived = select.select([listening, hearing], [], [], 0)[0]
     # Landlock knows nothing of UDP: that is why it does not stand alone.
-    assert arrived == {None: [listening, hearing], Wall.LANDLOCK: [hearing]}.get(wall, [])
+    assert arrived == {None: [listening, hearing], SandboxLayer.LANDLOCK: [hearing]}.get(wall, [])
     assert {name: seen[name] for name in EXPECTED[wall]} == EXPECTED[wall]
     assert seen["own"] == "yes" and (folder / "own").exists()
     assert secret.read_text() == "not yours"
@@ -97,7 +97,7 @@ def test_each_wall_alone(wall: Wall | tuple[Wall, ...] | None, folder: Path, sec
 
 def test_all_smaller_walls_together(folder: Path, secret: Path) -> None:
     isolation = find_walls("/usr/bin/perl", bubblewrap="/absent")
-    if Wall.LANDLOCK not in isolation.walls:
+    if SandboxLayer.LANDLOCK not in isolation.walls:
         unavailable("walls", "there is no Landlock on this machine")
     with socket.create_server(("127.0.0.1", 0)) as listening:
         seen = tried(isolation, folder, secret, listening.getsockname()[1])
@@ -113,9 +113,11 @@ int main(int count, char **paths) {
 }"""
 
 
-@pytest.mark.parametrize("wall", [Wall.BUBBLEWRAP, Wall.LANDLOCK], ids=str)
-def test_a_program_reads_its_own_libraries_and_nothing_beside_them(wall: Wall, folder: Path, tmp_path: Path) -> None:
-    bubblewrap = None if wall is Wall.BUBBLEWRAP else "/absent"
+@pytest.mark.parametrize("wall", [SandboxLayer.BUBBLEWRAP, SandboxLayer.LANDLOCK], ids=str)
+def test_a_program_reads_its_own_libraries_and_nothing_beside_them(
+    wall: SandboxLayer, folder: Path, tmp_path: Path
+) -> None:
+    bubblewrap = None if wall is SandboxLayer.BUBBLEWRAP else "/absent"
     if not shutil.which("gcc") or wall not in find_walls("/usr/bin/perl", bubblewrap=bubblewrap).walls:
         unavailable("walls", f"there is no gcc, or {wall} does not stand on this machine")
     prefix, link = tmp_path / "my tools", tmp_path / "link"
@@ -150,7 +152,7 @@ def test_a_wall_that_cannot_be_put_up_ends_the_command(folder: Path, tmp_path: P
     nothing = tmp_path / "launcher.py"
     source = Path(LAUNCHER).read_text()
     nothing.write_text(source.replace("return max(0, int(_libc", "return 0 and max(0, int(_libc"))
-    isolation = Isolation(PYTHON, str(nothing), (Wall.LANDLOCK,))
+    isolation = Sandbox(PYTHON, str(nothing), (SandboxLayer.LANDLOCK,))
     command = isolation.command("/bin/true", [], folder=str(folder), limits=ROOMY)
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False, timeout=60)
     assert done.returncode == 125 and "Landlock" in done.stderr

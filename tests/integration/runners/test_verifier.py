@@ -23,7 +23,7 @@ from rota.runners.media.expectation import Media
 from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.io.sandbox_probe import LAUNCHER, find_walls
 from rota.runners.media.io.tools import Tools, find_tools
-from rota.runners.media.sandbox import Isolation
+from rota.runners.media.sandbox import Sandbox
 from tests.integration.object_stands import folder_store
 
 MIB = 1024 * 1024
@@ -166,7 +166,7 @@ async def test_what_ffprobe_cannot_be_got_through_is_no_media(
     program = tmp_path / "ffprobe"
     program.write_text(f"#!/usr/bin/python3\n{does}\n")
     program.chmod(0o755)
-    bare = Isolation(os.path.realpath(sys.executable), LAUNCHER)
+    bare = Sandbox(os.path.realpath(sys.executable), LAUNCHER)
     tools = ToolRunner(Tools(ffmpeg=program, ffprobe=program, source="settings"), bare, memory_bytes_max=100 * MIB)
     if "sleep" in does:
         monkeypatch.setattr("rota.runners.client.io.verifier.PROBE_S", 0.5)

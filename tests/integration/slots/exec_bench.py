@@ -10,7 +10,7 @@ from rota.slots.io.pipe_server import Pipe, Pipes
 from rota.slots.messages import Receipt, Work
 from rota.slots.server.config import read_exec_config
 from rota.slots.server.io.commands import Commands
-from rota.slots.server.stall import Moved
+from rota.slots.server.stall import ProgressSample
 
 PATIENCE_S = 30.0
 SERVICES = """
@@ -35,7 +35,7 @@ class Bench:
 
     def __init__(self, config: str, **options: Any) -> None:
         self.receipts: dict[str, asyncio.Future[Receipt]] = {}
-        self.moves: list[tuple[str, Moved]] = []
+        self.moves: list[tuple[str, ProgressSample]] = []
         services = read_exec_config(config).services
         self.commands = Commands(services, ended=self._ended, moved=lambda *move: self.moves.append(move), **options)
         self.pipes = Pipes()

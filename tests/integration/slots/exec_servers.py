@@ -24,7 +24,7 @@ from rota.slots.runtimes import Load
 from rota.slots.server.broker import Broker
 from rota.slots.server.io.server import ExecServer, Listen
 from rota.slots.server.policy import Rules
-from rota.slots.server.stall import Moved
+from rota.slots.server.stall import ProgressSample
 
 WAIT_S = 60.0
 """A bound for what should happen at once, on a machine that does much else."""
@@ -33,7 +33,7 @@ WAIT_S = 60.0
 class Hands:
     """Commands that run until the test ends them. A cancelled one dies when the test lets it (`dies`)."""
 
-    def __init__(self, ended: Callable[[str, Receipt], None], moved: Callable[[str, Moved], None]) -> None:
+    def __init__(self, ended: Callable[[str, Receipt], None], moved: Callable[[str, ProgressSample], None]) -> None:
         self._ended = ended
         self.moved = moved
         self.running: dict[str, Work] = {}

@@ -11,7 +11,7 @@ from rota.slots.server.broker import Broker
 from rota.slots.server.config import read_exec_config
 from rota.slots.server.io.commands import Commands
 from rota.slots.server.io.legacy import Legacy
-from rota.slots.server.io.metrics import Figures
+from rota.slots.server.io.metrics import ExecServerMetrics
 from rota.slots.server.io.server import ExecServer, Listen
 from rota.slots.server.policy import Rules
 
@@ -40,7 +40,7 @@ waitgroup = "all"
 class OldExecServer(ExecServer):
     """One of the time before the broker: it has the two older routes alone."""
 
-    def _app(self, figures: Figures) -> Starlette:
+    def _app(self, figures: ExecServerMetrics) -> Starlette:
         assert self._routes is not None
         return Starlette(routes=list(self._routes(self)))
 

@@ -16,7 +16,7 @@ import pytest
 
 from rota.cli.slots.unclaimed import ASK_EVERY_S, Above
 from rota.ids import Holder
-from rota.interfaces.commands import Call, KindShare, Standing
+from rota.interfaces.commands import Call, ExecCapacity, KindShare
 from rota.io.postgres.database import Database, Target
 from rota.queue.capacity_report import ServerFacts
 from rota.queue.io.store import Store
@@ -61,7 +61,7 @@ async def served(dsn: str, **services: str) -> AsyncIterator[Store]:
     shares = {kind: KindShare((service,), (service,), 3) for kind, service in services.items()}
     worker = Server(Holder("web:1:aa"), "web", 1, "1", "all", "d", kinds=dict.fromkeys(services, 9), passes={})
     store = Store(database)
-    await store.serve(worker, running={}, facts=ServerFacts(exec=Standing(1, shares)))
+    await store.serve(worker, running={}, facts=ServerFacts(exec=ExecCapacity(1, shares)))
     yield store
     await database.stop()
 

@@ -14,7 +14,7 @@ import rota
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.explain import Explanation, explain
-from rota.queue.monitor.io.queries import Watch
+from rota.queue.monitor.io.queries import MonitorQueries
 from rota.settings import Settings
 from rota.slots.client.claim_share import HEADROOM
 from rota.slots.digest import digest_of
@@ -318,7 +318,7 @@ async def test_a_place_in_line_counts_what_is_parked_and_what_no_worker_has_clai
             """Waits until these gates hold a job."""
             give_up_at = time.monotonic() + WAIT_S
             while True:
-                facts = await Watch(await bench.app.database()).facts(await bench.row(job.id))
+                facts = await MonitorQueries(await bench.app.database()).facts(await bench.row(job.id))
                 explanation = explain(facts)
                 if tuple(gate.code for gate in explanation.gates) == codes:
                     return explanation

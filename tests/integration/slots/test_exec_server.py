@@ -34,7 +34,7 @@ from rota.slots.messages import (
 from rota.slots.server.broker import BAD_FRAMES_MAX, Broker
 from rota.slots.server.io.server import ExecServer, Listen
 from rota.slots.server.policy import Rules
-from rota.slots.server.stall import Moved
+from rota.slots.server.stall import ProgressSample
 from tests.integration.slots.exec_servers import WAIT_S, Hands, client_of, exec_server
 
 
@@ -45,7 +45,7 @@ async def test_one_call_from_want_to_done() -> None:
         await client.send(Job(job_id, Work(args={"height": 720}, stdin="http://x/pipe/1")))
         await hands.until(lambda: job_id in hands.running)
         assert hands.running[job_id] == Work(args={"height": 720}, stdin="http://x/pipe/1")
-        hands.moved(job_id, Moved(10, 20, "half"))
+        hands.moved(job_id, ProgressSample(10, 20, "half"))
         assert await client.expect(Progress) == Progress(job_id, 10, 20, "half")
         assert server.broker.in_use == 1
         hands.end(job_id, Receipt(ended_by="exit", exit=3, stderr_line="no"))

@@ -10,7 +10,7 @@ import pytest
 
 from rota.io.process.pipes import Reader
 from rota.slots.io import pipe_connection
-from rota.slots.io.pipe_connection import PipeLine
+from rota.slots.io.pipe_connection import PipeConnection
 from rota.slots.pipe_http import Body
 
 PIECES = 10
@@ -34,7 +34,7 @@ async def test_an_output_that_never_runs_dry() -> None:
 async def test_a_line_that_takes_all_at_once(chunk: bytes) -> None:
     ours, theirs = socket.socketpair()
     with ours, theirs:
-        line = PipeLine(ours)
+        line = PipeConnection(ours)
         assert await turns_of_others(lambda: line.send_chunk(chunk)) == PIECES
 
 
@@ -43,5 +43,5 @@ async def test_a_body_that_is_always_there(monkeypatch: pytest.MonkeyPatch) -> N
     ours, theirs = socket.socketpair()
     with ours, theirs:
         theirs.sendall(bytes(PIECES))
-        async with aclosing(PipeLine(ours).pieces(Body(PIECES), b"")) as pieces:
+        async with aclosing(PipeConnection(ours).pieces(Body(PIECES), b"")) as pieces:
             assert await turns_of_others(pieces.__anext__) == PIECES

@@ -5,10 +5,10 @@ import socket
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from rota.metrics import ExecTally
+from rota.metrics import ExecStats
 from rota.queue.monitor.io.metrics import of_exec
 from rota.slots.server.broker import Broker
-from rota.slots.server.io.metrics import Figures
+from rota.slots.server.io.metrics import ExecServerMetrics
 from rota.slots.server.policy import Rules
 from tests.integration.worker.test_metrics import SHOP, port_of, scrape, worker
 
@@ -29,13 +29,13 @@ def test_the_first_scrape_has_every_declared_kind(options, tmp_path, migrated_ds
 
 
 def test_each_address_has_a_counter_of_reconnects():
-    families = of_exec(ExecTally(connections={"a:1": 1, "b:1": 1}, reconnects={"b:1": 2}))
+    families = of_exec(ExecStats(connections={"a:1": 1, "b:1": 1}, reconnects={"b:1": 2}))
     (reconnects,) = [family for family in families if family.name == "exec_reconnects_total"]
     assert [(*sample.labels, sample.value) for sample in reconnects.samples] == [("a:1", 0), ("b:1", 2)]
 
 
 def test_an_exec_server_has_the_series_of_every_declared_service():
-    text = Figures(Broker(Rules("box:1", {"cut": "cpu"}, {"cpu": 2}))).text().decode()
+    text = ExecServerMetrics(Broker(Rules("box:1", {"cut": "cpu"}, {"cpu": 2}))).text().decode()
     values = {
         (sample.name, *(value for _, value in sorted(sample.labels.items()))): sample.value
         for family in text_string_to_metric_families(text)

@@ -16,7 +16,7 @@ from rota.io.postgres.database import Database, Target
 from rota.lease import Lease
 from rota.queue.client.io import batches
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, Finish, NewJob
+from rota.queue.job import ClaimRequest, Finish, NewJob
 from rota.worker.io.execution.finish_with import FinishWith
 from tests.integration.queue.callers_libraries import (
     CALLERS,
@@ -82,7 +82,7 @@ def lease_on(dsn: str, **options: Any) -> Lease:
         store = Store(database)
         try:
             await store.enqueue(NewJob("work", **options))
-            (job,) = await store.claim([Ask("work", 1, 300.0, 3)], holder=HOLDER)
+            (job,) = await store.claim([ClaimRequest("work", 1, 300.0, 3)], holder=HOLDER)
             return job.lease
         finally:
             await database.stop()

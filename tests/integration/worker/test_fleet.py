@@ -17,12 +17,12 @@ from rota.errors import EnqueueError, SettingsError
 from rota.ids import Holder
 from rota.lease import Lease
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, NewJob, State
+from rota.queue.job import ClaimRequest, NewJob, State
 from rota.queue.periodic import Declared, PassRow, key_of
 from rota.queue.servers import Server
 from rota.version import __version__
 from rota.worker.io import registration as registry_module
-from rota.worker.io.registration import Registry
+from rota.worker.io.registration import Registration
 from tests.integration.worker.test_worker import Bench, bench, made_bench, until, working
 
 __all__ = ["bench"]
@@ -141,7 +141,7 @@ async def test_a_busy_server_takes_the_jobs_of_one_that_is_gone(bench: Bench) ->
 
     noting(bench, "work")
     job = await bench.app.enqueue("work")
-    (lost,) = await bench.store.claim([Ask("work", 1, 1.0, 3)], holder=NOBODY.holder)
+    (lost,) = await bench.store.claim([ClaimRequest("work", 1, 1.0, 3)], holder=NOBODY.holder)
     await bench.store.serve(NOBODY, running={"work": 1})
     async with working(bench.app):
         await bench.app.enqueue(long)
@@ -164,7 +164,7 @@ class _Ahead(Store):
 async def test_leases_of_a_clock_that_was_set_back_are_counted_from_now(bench: Bench) -> None:
     """At the start of a worker, and when it sees that the clock has gone back."""
     store = _Ahead(bench.store.database)
-    registry = Registry(store, replace(NOBODY, kinds={"work": 1}), random=Random(1))
+    registry = Registration(store, replace(NOBODY, kinds={"work": 1}), random=Random(1))
     left = "SELECT extract(epoch FROM lease_until - now())::integer FROM rota.open_jobs"
 
     async def be_claimed_ahead() -> None:
@@ -221,7 +221,7 @@ async def test_a_role_that_nothing_has_stops_the_start(migrated_dsn: str) -> Non
 
 
 async def test_work_that_nobody_takes_is_told_once(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    registry = Registry(bench.store, replace(NOBODY, kinds={"work": 1}), random=Random(1))
+    registry = Registration(bench.store, replace(NOBODY, kinds={"work": 1}), random=Random(1))
     monkeypatch.setattr(registry_module, "ORPHANS_EVERY", 1)
     said: list[tuple[str, str]] = []
 
@@ -314,7 +314,7 @@ async def test_a_run_that_is_due_when_the_worker_starts_runs_once(bench: Bench) 
 
 async def test_a_cancelled_run_is_left_out(bench: Bench) -> None:
     server = replace(NOBODY, passes={"hourly": Declared("every 3600 s")})
-    registry = Registry(bench.store, server, random=Random(1))
+    registry = Registration(bench.store, server, random=Random(1))
     await registry.beat({}, now=True)
     before = (await passes(bench.store))["hourly"]
     assert before.open_id is not None
@@ -327,10 +327,10 @@ async def test_a_cancelled_run_is_left_out(bench: Bench) -> None:
 async def test_passes_follow_the_code_of_live_servers(bench: Bench) -> None:
     """Added, changed and removed; two versions side by side do not undo each other's work."""
 
-    def server(holder: str, **declared: str) -> Registry:
+    def server(holder: str, **declared: str) -> Registration:
         told = {name: Declared(schedule) for name, schedule in declared.items()}
         facts = replace(NOBODY, holder=Holder(holder), passes=told)
-        return Registry(bench.store, facts, random=Random(1), gone_s=0.5)
+        return Registration(bench.store, facts, random=Random(1), gone_s=0.5)
 
     async def schedules() -> dict[str, str]:
         return {name: row.schedule for name, row in (await passes(bench.store)).items() if row.removed_at is None}
@@ -370,7 +370,7 @@ async def test_passes_follow_the_code_of_live_servers(bench: Bench) -> None:
 
 async def test_servers_that_tend_the_passes_at_once_add_each_once(bench: Bench) -> None:
     registries = [
-        Registry(
+        Registration(
             Store(bench.store.database),
             replace(NOBODY, holder=Holder(f"h:{number}:a"), passes={f"p{n}": Declared("every 60 s") for n in range(5)}),
             random=Random(number),

@@ -19,7 +19,7 @@ from sqlalchemy.orm import Session
 import rota
 from rota.ids import Holder
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, JobRow, State
+from rota.queue.job import ClaimRequest, JobRow, State
 from rota.worker.io.execution import executor as crew_module
 from tests.integration.worker import flow_program
 from tests.integration.worker.test_worker import NEVER_S, Bench, made_bench, until, working
@@ -565,7 +565,7 @@ async def test_a_cancel_that_nobody_answers_ends_the_job_by_itself(
     store = bench.store
     job = await bench.app.enqueue("work")
     monkeypatch.setattr("rota.worker.io.poll_loop.CANCEL_MARGIN_S", 0.2)
-    (claimed,) = await store.claim([Ask("work", 1, 300.0, 3)], holder=Holder("silent:1:aa"))
+    (claimed,) = await store.claim([ClaimRequest("work", 1, 300.0, 3)], holder=Holder("silent:1:aa"))
     until_then = (await bench.row(job.id)).lease_until
     await bench.app.cancel(job.id)
     assert (await bench.row(job.id)).lease_until == until_then

@@ -13,9 +13,9 @@ import asyncpg
 import pytest
 
 import rota
-from rota.lease import LeaseBook
+from rota.lease import LeaseTable
 from rota.queue.client.io.results import Results
-from rota.queue.history import DROPPED, FULL, LOG_LINES_MAX, KeptLine, Try
+from rota.queue.history import DROPPED, FULL, LOG_LINES_MAX, StoredLogEntry, Try
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, NewJob, State
 from rota.settings import Settings
@@ -36,7 +36,7 @@ class Bench:
     async def tries(self, job: rota.Enqueued) -> list[Try]:
         return await self.store.tries([job.id])
 
-    async def lines(self, job: rota.Enqueued) -> list[KeptLine]:
+    async def lines(self, job: rota.Enqueued) -> list[StoredLogEntry]:
         return await self.store.logs([job.id])
 
     async def row(self, job: rota.Enqueued) -> JobRow:
@@ -189,14 +189,14 @@ async def test_overlap_is_seen_when_the_rule_is_broken(
     bench: Bench, migrated_dsn: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """I2 broken on purpose: a holder that knows no deadline runs on beside the next one, and the figure moves."""
-    grant = LeaseBook.grant
+    grant = LeaseTable.grant
 
-    def without_deadline(book: LeaseBook, lease: Any, **options: Any) -> Any:
+    def without_deadline(book: LeaseTable, lease: Any, **options: Any) -> Any:
         held = grant(book, lease, **options)
         held.deadline = float("inf")
         return held
 
-    monkeypatch.setattr(LeaseBook, "grant", without_deadline)
+    monkeypatch.setattr(LeaseTable, "grant", without_deadline)
     async with taken_over(bench, migrated_dsn, lease_s=1.0) as (job, workers):
         started = (await bench.row(job)).started_at
         assert await bench.store.overlap_s() == 0, "the first holder has not spoken yet"

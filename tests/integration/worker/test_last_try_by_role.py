@@ -3,7 +3,7 @@
 import rota
 from rota.ids import Holder
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, State
+from rota.queue.job import ClaimRequest, State
 from tests.integration.runners.test_runner_why import checks, told
 from tests.integration.worker.test_worker import made_bench, until, working
 
@@ -30,7 +30,9 @@ async def test_the_job_is_reported_until_a_server_of_its_role_fails_it(migrated_
         declare(api.app)
         declare(builder.app)
         build, mail = [(await api.app.enqueue(kind, max_tries=1)).id for kind in ("build", "mail")]
-        await api.store.claim([Ask("build", 1, 0.001, 1), Ask("mail", 1, 0.002, 1)], holder=Holder("dead:1:aa"))
+        await api.store.claim(
+            [ClaimRequest("build", 1, 0.001, 1), ClaimRequest("mail", 1, 0.002, 1)], holder=Holder("dead:1:aa")
+        )
         async with working(api.app):
             assert (await api.ends(mail)).state is State.FAILED
             assert (await api.row(build)).state is State.LEASED

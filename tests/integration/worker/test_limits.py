@@ -12,10 +12,10 @@ import rota
 from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, ClaimedJob, Finish, NewJob, Outcome, Release, State
+from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Release, State
 from rota.queue.limits import Limits, Rate, last_turn
 from rota.worker.io import claim_loop
-from rota.worker.io.claimer import Claims
+from rota.worker.io.claimer import Claimer
 from tests.integration.worker.test_worker import Bench, made_bench, until, working
 
 CLAIMERS = 6
@@ -49,7 +49,7 @@ class Fleet:
         held: list[ClaimedJob] = []
         last: str | None = None
         for _ in range(rounds):
-            ask = Ask("work", self.random.randint(1, 4), LEASE_S, 100, limits=self.limits, after=last)
+            ask = ClaimRequest("work", self.random.randint(1, 4), LEASE_S, 100, limits=self.limits, after=last)
             claimed = await self.store.claim_turns([ask], holder=Holder(f"here:{name}:aa"))
             last = last_turn((job.tenant for job in claimed), after=last)
             self.live.update(job.tenant for job in claimed)
@@ -105,8 +105,8 @@ async def test_a_tenant_waits_for_its_turn_beside_a_hundred_thousand_jobs_of_ano
     )
     await database.fetch("ANALYZE rota.open_jobs")
     store = Store(database)
-    claims = Claims(store, holder=Holder("here:1:aa"))
-    ask = Ask("work", 1, LEASE_S, 3, limits=Limits(fair=True))
+    claims = Claimer(store, holder=Holder("here:1:aa"))
+    ask = ClaimRequest("work", 1, LEASE_S, 3, limits=Limits(fair=True))
     assert [job.tenant for _ in range(3) for job in await claims.take([ask])] == ["big"] * 3
     await store.enqueue_many([NewJob("work", tenant=f"small-{n}") for n in range(3)])
     turns = [job.tenant for _ in range(5) for job in await claims.take([ask])]

@@ -8,7 +8,7 @@ import pytest
 from rota.ids import Holder
 from rota.io.postgres.database import Database, Target
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, JobFilter, NewJob, State
+from rota.queue.job import ClaimRequest, JobFilter, NewJob, State
 from rota.worker.io.leases import watchdog_release
 
 GONE, OTHER = Holder("gone:1:00000001"), Holder("other:2:00000002")
@@ -19,7 +19,7 @@ async def test_all_but_the_suspects_go_back_without_a_try_and_other_workers_keep
     database = Database(target, size=1)
     store = Store(database)
     await store.enqueue_many([NewJob("work", "null") for _ in range(4)])
-    ask = Ask("work", 1, 60.0, 5)
+    ask = ClaimRequest("work", 1, 60.0, 5)
     suspect, *innocent = [job.id for _ in range(3) for job in await store.claim([ask], holder=GONE)]
     (kept,) = [job.id for job in await store.claim([ask], holder=OTHER)]
     assert await watchdog_release.give_back(target, GONE, left=[suspect]) == len(innocent) == 2

@@ -15,17 +15,17 @@ import pytest
 from rota.io.clock import lease_clock
 from rota.lease import Lease
 from rota.queue.job import ClaimedJob
-from rota.worker.child_messages import Ended, Stop, frame, run_message
+from rota.worker.child_messages import RunEnded, Stop, frame, run_message
 from rota.worker.io.execution.job_run import target_of
-from rota.worker.io.execution.process_pool import ChildDied, Children
+from rota.worker.io.execution.process_pool import ChildDied, ProcessPool
 from tests.integration.worker.isolation_program import obey
 
 WAIT_S = 60.0
 
 
 @pytest.fixture
-async def children() -> AsyncIterator[Children]:
-    made = Children(idle_max=2)
+async def children() -> AsyncIterator[ProcessPool]:
+    made = ProcessPool(idle_max=2)
     yield made
     await made.close()
 
@@ -34,7 +34,7 @@ def unheard() -> None:
     """For tests that do not ask what is told while a child starts."""
 
 
-async def test_a_child_is_there_for_the_next_job(children: Children) -> None:
+async def test_a_child_is_there_for_the_next_job(children: ProcessPool) -> None:
     told: list[None] = []
     child = await children.take(starting=lambda: told.append(None))
     assert told, "a job has not stalled while its child starts"
@@ -44,7 +44,7 @@ async def test_a_child_is_there_for_the_next_job(children: Children) -> None:
     assert not told
 
 
-async def test_one_that_was_killed_gets_no_other_job_although_its_end_is_not_told_yet(children: Children) -> None:
+async def test_one_that_was_killed_gets_no_other_job_although_its_end_is_not_told_yet(children: ProcessPool) -> None:
     child = await children.take(starting=unheard)
     child.kill()
     assert not child.alive
@@ -53,7 +53,7 @@ async def test_one_that_was_killed_gets_no_other_job_although_its_end_is_not_tol
     assert other is not child and other.alive
 
 
-async def test_one_that_died_while_it_was_idle_gets_no_other_job(children: Children) -> None:
+async def test_one_that_died_while_it_was_idle_gets_no_other_job(children: ProcessPool) -> None:
     child = await children.take(starting=unheard)
     await children.give_back(child)
     os.kill(child.pid, signal.SIGKILL)
@@ -63,7 +63,7 @@ async def test_one_that_died_while_it_was_idle_gets_no_other_job(children: Child
     assert await children.take(starting=unheard) is not child
 
 
-async def test_a_stop_that_comes_right_behind_its_job_is_heard(children: Children, tmp_path: Path) -> None:
+async def test_a_stop_that_comes_right_behind_its_job_is_heard(children: ProcessPool, tmp_path: Path) -> None:
     child = await children.take(starting=unheard)
     payload = json.dumps({"do": "wait-until-stopped", "path": str(tmp_path / "begun")})
     job = ClaimedJob(Lease(uuid4(), 1), "obey", None, payload, 0, 1, 1, 0.0, 0.0, None, None, None)
@@ -72,12 +72,12 @@ async def test_a_stop_that_comes_right_behind_its_job_is_heard(children: Childre
     ends = []
     async with asyncio.timeout(WAIT_S):
         while not ends:
-            ends = [message for message in await child.messages() if isinstance(message, Ended)]
+            ends = [message for message in await child.messages() if isinstance(message, RunEnded)]
     assert (ends[0].told, ends[0].error) == (True, None)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only there it has a keeper")
-async def test_a_keeper_that_does_not_end_keeps_no_job(children: Children, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_keeper_that_does_not_end_keeps_no_job(children: ProcessPool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("rota.worker.io.execution.process_pool.KEEPER_S", 0.05)
     child = await children.take(starting=unheard)
     psutil.Process(child.pid).parent().suspend()

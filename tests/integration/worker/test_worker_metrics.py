@@ -7,7 +7,7 @@ import aiohttp
 from rota import App, Settings
 from rota.cli.worker_metrics import scraped
 from rota.demo.balancers import free_port
-from rota.queue.monitor.worker_stats import Meters
+from rota.queue.monitor.worker_stats import WorkerStats
 from tests.postgres_servers import Psql
 
 ENDLESS_HISTORY = """
@@ -20,7 +20,7 @@ async def test_open_jobs_are_shown_while_the_history_is_counted(migrated_dsn: st
     port = free_port()
     async with (
         asyncio.timeout(25),
-        scraped(App(settings=Settings(dsn=migrated_dsn, metrics_port=port)), Meters),
+        scraped(App(settings=Settings(dsn=migrated_dsn, metrics_port=port)), WorkerStats),
         aiohttp.request("GET", f"http://127.0.0.1:{port}/metrics") as answer,
     ):
         shown = [line for line in (await answer.text()).splitlines() if line.startswith(("rota_jobs{", "rota_data"))]

@@ -7,7 +7,7 @@ import weakref
 import pytest
 import uvloop
 
-from rota.io.loop_local import PerLoop
+from rota.io.loop_local import LoopLocal
 
 
 class Thing:
@@ -22,7 +22,7 @@ class Thing:
         self.stopped_in.append(asyncio.get_running_loop())
 
 
-async def got(things: PerLoop[Thing]) -> Thing:
+async def got(things: LoopLocal[Thing]) -> Thing:
     assert things.get() is things.get()
     assert len(asyncio.all_tasks()) == 1
     return things.get()
@@ -30,7 +30,7 @@ async def got(things: PerLoop[Thing]) -> Thing:
 
 @pytest.mark.parametrize("run", [asyncio.run, uvloop.run])
 def test_each_loop_has_its_own_and_stops_it_at_its_end(run) -> None:
-    things = PerLoop(Thing)
+    things = LoopLocal(Thing)
     first, second = run(got(things)), run(got(things))
     assert first is not second
     assert (first.stopped_in, second.stopped_in) == ([first.made_in], [second.made_in])
@@ -38,7 +38,7 @@ def test_each_loop_has_its_own_and_stops_it_at_its_end(run) -> None:
 
 
 async def test_a_stop_is_for_its_own_loop_and_the_next_is_a_new_one() -> None:
-    things = PerLoop(Thing)
+    things = LoopLocal(Thing)
     ours = things.get()
     await asyncio.to_thread(asyncio.run, things.stop())
     assert things.of(ours.made_in) is ours and not ours.stopped_in
@@ -48,7 +48,7 @@ async def test_a_stop_is_for_its_own_loop_and_the_next_is_a_new_one() -> None:
 
 
 def test_that_of_a_loop_that_was_closed_by_hand_is_not_kept() -> None:
-    things, loop = PerLoop(Thing), asyncio.new_event_loop()
+    things, loop = LoopLocal(Thing), asyncio.new_event_loop()
     loop.run_until_complete(got(things))
     loop.close()
     asyncio.run(got(things))
@@ -56,7 +56,7 @@ def test_that_of_a_loop_that_was_closed_by_hand_is_not_kept() -> None:
 
 
 def test_what_a_forked_process_has_inherited_is_neither_used_nor_stopped_nor_collected() -> None:
-    things = PerLoop(Thing)
+    things = LoopLocal(Thing)
 
     async def forked() -> "weakref.ref[Thing]":
         parents = things.get()

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from rota.interfaces.commands import CallInLine, KindShare, Place, Standing
+from rota.interfaces.commands import ExecCapacity, KindShare, Place, QueuedCall
 from rota.queue.capacity_report import (
     ServerFacts,
     calls_of,
@@ -18,18 +18,18 @@ from rota.queue.capacity_report import (
 )
 
 VIDEO = ("cut", "mix")
-WAITS = CallInLine("j1", "cut", 5, 10.0, Place(2, 1, 30.0, 60.0))
-STANDING = Standing(
+WAITS = QueuedCall("j1", "cut", 5, 10.0, Place(2, 1, 30.0, 60.0))
+STANDING = ExecCapacity(
     1,
     {
         "film": KindShare(("cut",), VIDEO, 3), "clip": KindShare(("mix",), VIDEO, 3),
         "page": KindShare(("ocr",), ("ocr",), 1),
     },
-    (WAITS, CallInLine("j2", "cut", 0, 1.0, runs=True)),
+    (WAITS, QueuedCall("j2", "cut", 0, 1.0, runs=True)),
     (("cut", 5, 1), ("mix", 0, 4), ("ocr", 9, 7)),
 )  # fmt: skip
 ONE = ServerFacts(cpus=4, cpus_kept=1, cpu_kinds={"hash": 10}, exec=STANDING)
-OTHER = ServerFacts(exec=Standing(1, {"film": KindShare(("cut",), VIDEO, 3)}, (), (("cut", 0, 2),)))
+OTHER = ServerFacts(exec=ExecCapacity(1, {"film": KindShare(("cut",), VIDEO, 3)}, (), (("cut", 0, 2),)))
 
 
 def test_facts_come_back_as_they_were_said_and_those_of_another_version_are_none() -> None:
@@ -40,7 +40,7 @@ def test_facts_come_back_as_they_were_said_and_those_of_another_version_are_none
 
 
 def test_time_that_goes_by_is_no_news_and_a_step_forward_is() -> None:
-    def later(call: CallInLine) -> ServerFacts:
+    def later(call: QueuedCall) -> ServerFacts:
         return replace(ONE, exec=replace(STANDING, calls=(call, STANDING.calls[1])))
 
     assert news(later(replace(WAITS, for_s=99.0, place=Place(2, 1, 20.0, 50.0)))) == news(ONE)

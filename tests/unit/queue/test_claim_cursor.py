@@ -8,9 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rota.ids import Holder, JobId
-from rota.queue.claim_cursor import LEVELS_MAX, WHOLE_EVERY_S_MAX, WHOLE_SHARE, Mark, Marks, Wholes
-from rota.queue.job import Ask, ClaimedJob, NewJob, Release
-from rota.queue.memory.store import Reference
+from rota.queue.claim_cursor import LEVELS_MAX, WHOLE_EVERY_S_MAX, WHOLE_SHARE, ClaimCursor, ClaimCursors, FullScans
+from rota.queue.job import ClaimedJob, ClaimRequest, NewJob, Release
+from rota.queue.memory.store import MemoryStore
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 HOLDER = Holder("here:1:aa")
@@ -22,17 +22,17 @@ class Clocked:
 
     def __init__(self) -> None:
         self.now_s = 0.0
-        self.marks = Marks()
-        self.queue = Reference(clock=lambda: START + timedelta(seconds=self.now_s), random=Random(1))
+        self.marks = ClaimCursors()
+        self.queue = MemoryStore(clock=lambda: START + timedelta(seconds=self.now_s), random=Random(1))
 
     def add(self, count: int = 1, **options: object) -> list[JobId]:
         return [added.id for added in self.queue.enqueue_many([NewJob(KIND, **options) for _ in range(count)])]  # type: ignore[arg-type]
 
     def claim(
         self, free: int, *, took_s: float = 1.0, lowest: int | None = None
-    ) -> tuple[list[ClaimedJob], list[Mark]]:
+    ) -> tuple[list[ClaimedJob], list[ClaimCursor]]:
         """Claims with the marks that there are."""
-        asks = [Ask(KIND, free, 300.0, 3, lowest=lowest)]
+        asks = [ClaimRequest(KIND, free, 300.0, 3, lowest=lowest)]
         marks = self.marks.of([KIND], now=self.now_s)
         jobs = self.queue.claim(asks, holder=HOLDER, marks=marks)
         self.marks.claimed(asks, jobs, marks=marks, sent_at=self.now_s, took_s=took_s)
@@ -50,15 +50,15 @@ def test_the_first_claim_is_whole_and_the_next_begins_behind_the_last_job(clocke
     jobs, marks = clocked.claim(3)
     assert (len(jobs), marks) == (3, [])
     jobs_2, marks = clocked.claim(3)
-    assert marks == [Mark(KIND, 0, run_after=jobs[-1].run_after, job_id=jobs[-1].id)]
+    assert marks == [ClaimCursor(KIND, 0, run_after=jobs[-1].run_after, job_id=jobs[-1].id)]
     assert len(jobs_2) == 2
     clocked.now_s += 7.0
     _, marks = clocked.claim(3)
-    assert marks == [Mark(KIND, 0, age_s=7.0)]
+    assert marks == [ClaimCursor(KIND, 0, age_s=7.0)]
 
 
 def test_a_whole_claim_is_due_after_a_multiple_of_what_it_took() -> None:
-    wholes = Wholes()
+    wholes = FullScans()
     assert wholes.due(0.0)
     wholes.was(sent_at=100.0, took_s=0.1)
     assert not wholes.due(100.0 + WHOLE_SHARE * 0.1 - 0.01)
@@ -83,7 +83,7 @@ def test_what_is_behind_a_mark_is_found_in_bounded_time(clocked: Clocked) -> Non
     (first, second), _ = clocked.claim(2)
     (old,) = clocked.add(run_after=START)
     clocked.queue.release([Release(first.lease)])
-    assert clocked.claim(9) == ([], [Mark(KIND, 0, run_after=second.run_after, job_id=second.id)])
+    assert clocked.claim(9) == ([], [ClaimCursor(KIND, 0, run_after=second.run_after, job_id=second.id)])
     clocked.now_s += WHOLE_EVERY_S_MAX
     jobs, marks = clocked.claim(9)
     assert marks == []
@@ -116,8 +116,8 @@ def test_levels_above_the_lowest_that_was_reached_are_taken(clocked: Clocked) ->
     clocked.now_s = 50.0
     jobs, _ = clocked.claim(3)
     assert clocked.marks.all([KIND], now=50.0) == [
-        Mark(KIND, 9, age_s=0.0),
-        Mark(KIND, 5, run_after=jobs[-1].run_after, job_id=jobs[-1].id),
+        ClaimCursor(KIND, 9, age_s=0.0),
+        ClaimCursor(KIND, 5, run_after=jobs[-1].run_after, job_id=jobs[-1].id),
     ]
 
 
@@ -164,7 +164,7 @@ def test_marked_claims_bring_what_whole_ones_would(steps: list[tuple[str, int, i
             case "wait":
                 clocked.now_s += number
             case "other":
-                clocked.queue.claim([Ask(KIND, number, 300.0, 3)], holder=Holder("there:2:bb"))
+                clocked.queue.claim([ClaimRequest(KIND, number, 300.0, 3)], holder=Holder("there:2:bb"))
             case _:
                 due = sorted(
                     (row for row in clocked.queue._queued() if row.kind == KIND),

@@ -18,7 +18,7 @@ from rota.queue.history import (
     LOG_BYTES_MAX,
     LOG_LINES_MAX,
     JobLog,
-    LogLine,
+    LogEntry,
     TryEnd,
     overlap_s,
 )
@@ -33,10 +33,10 @@ def at(seconds: float) -> datetime:
 
 def test_lines_are_numbered_and_keep_their_lease() -> None:
     log = JobLog(LEASE)
-    assert log.say("info", "began", {"file": "a.mp4"}, now=7.5) == LogLine(
+    assert log.say("info", "began", {"file": "a.mp4"}, now=7.5) == LogEntry(
         LEASE, 1, 7.5, "info", "began", '{"file":"a.mp4"}'
     )
-    assert log.say("warning", "odd", {}, now=8.0) == LogLine(LEASE, 2, 8.0, "warning", "odd", None)
+    assert log.say("warning", "odd", {}, now=8.0) == LogEntry(LEASE, 2, 8.0, "warning", "odd", None)
     assert log.close(now=9.0) is None
 
 

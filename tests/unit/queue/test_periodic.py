@@ -12,7 +12,18 @@ import pytest
 from rota.errors import SettingsError
 from rota.ids import JobId
 from rota.queue import periodic
-from rota.queue.periodic import Cron, Declared, Every, Mark, PassRow, Put, Schedule, first_due, next_due, reconcile
+from rota.queue.periodic import (
+    Cron,
+    Declared,
+    Every,
+    MarkPass,
+    PassRow,
+    PutPass,
+    Schedule,
+    first_due,
+    next_due,
+    reconcile,
+)
 
 BERLIN = "Europe/Berlin"
 NOW = datetime(2026, 6, 1, 12, tzinfo=UTC)
@@ -138,7 +149,7 @@ WAITS = PassRow(
 NONE_OPEN = replace(WAITS, open_id=None, open_state=None, open_run_after=None, open_tries=None)
 
 
-def steps(*rows: PassRow, **declared: Declared) -> list[Put | Mark]:
+def steps(*rows: PassRow, **declared: Declared) -> list[PutPass | MarkPass]:
     return reconcile(rows, declared=declared, now=NOW, gone_s=600)
 
 
@@ -149,29 +160,29 @@ def test_what_is_as_the_code_says_is_left_alone() -> None:
 
 
 def test_a_new_pass_is_added() -> None:
-    assert steps(p=HOURLY) == [Put("p", HOURLY, NOW + HOUR, None)]
+    assert steps(p=HOURLY) == [PutPass("p", HOURLY, NOW + HOUR, None)]
 
 
 def test_a_pass_without_a_run_gets_its_next() -> None:
     """A person cancelled it, or its last try ended with its lease."""
-    assert steps(NONE_OPEN, p=HOURLY) == [Put("p", HOURLY, NOW + 2 * HOUR, NONE_OPEN)]
+    assert steps(NONE_OPEN, p=HOURLY) == [PutPass("p", HOURLY, NOW + 2 * HOUR, NONE_OPEN)]
     late = replace(NONE_OPEN, due_at=NOW - 5 * HOUR - timedelta(minutes=10))
-    assert steps(late, p=HOURLY) == [Put("p", HOURLY, NOW + timedelta(minutes=50), late)]
+    assert steps(late, p=HOURLY) == [PutPass("p", HOURLY, NOW + timedelta(minutes=50), late)]
     extra = replace(NONE_OPEN, extra=True)
-    assert steps(extra, p=HOURLY) == [Put("p", HOURLY, NOW + HOUR, extra)]
+    assert steps(extra, p=HOURLY) == [PutPass("p", HOURLY, NOW + HOUR, extra)]
 
 
 def test_a_change_of_the_interval_goes_on_from_the_last_run() -> None:
-    assert steps(WAITS, p=TWO_HOURLY) == [Put("p", TWO_HOURLY, NOW + 2 * HOUR, WAITS)]
+    assert steps(WAITS, p=TWO_HOURLY) == [PutPass("p", TWO_HOURLY, NOW + 2 * HOUR, WAITS)]
     slow = replace(WAITS, schedule="every 86400 s", due_at=NOW + 10.25 * HOUR)
-    assert steps(slow, p=HOURLY) == [Put("p", HOURLY, NOW + 0.25 * HOUR, slow)]
+    assert steps(slow, p=HOURLY) == [PutPass("p", HOURLY, NOW + 0.25 * HOUR, slow)]
 
 
 def test_a_change_between_interval_and_line_begins_anew() -> None:
     nightly = Declared("cron 0 3 * * * UTC", 5)
-    assert steps(WAITS, p=nightly) == [Put("p", nightly, datetime(2026, 6, 2, 3, tzinfo=UTC), WAITS)]
+    assert steps(WAITS, p=nightly) == [PutPass("p", nightly, datetime(2026, 6, 2, 3, tzinfo=UTC), WAITS)]
     was = replace(WAITS, schedule=nightly.schedule, due_at=NOW + 15 * HOUR)
-    assert steps(was, p=HOURLY) == [Put("p", HOURLY, NOW + HOUR, was)]
+    assert steps(was, p=HOURLY) == [PutPass("p", HOURLY, NOW + HOUR, was)]
 
 
 @pytest.mark.parametrize(
@@ -184,24 +195,24 @@ def test_a_change_between_interval_and_line_begins_anew() -> None:
     ],
 )
 def test_a_change_leaves_a_run_that_is_due_or_begun(row: PassRow) -> None:
-    assert steps(row, p=TWO_HOURLY) == [Put("p", TWO_HOURLY, row.due_at, row, extra=row.extra)]
+    assert steps(row, p=TWO_HOURLY) == [PutPass("p", TWO_HOURLY, row.due_at, row, extra=row.extra)]
 
 
 def test_a_change_of_the_priority_moves_nothing() -> None:
     urgent = replace(HOURLY, priority=9)
-    assert steps(WAITS, p=urgent) == [Put("p", urgent, WAITS.due_at, WAITS)]
+    assert steps(WAITS, p=urgent) == [PutPass("p", urgent, WAITS.due_at, WAITS)]
     # When it runs first is of no account once it is known.
     assert steps(WAITS, p=replace(HOURLY, first_after_s=0.0)) == []
 
 
 def test_a_pass_that_no_live_code_has_goes_after_a_while() -> None:
-    assert steps(WAITS) == [Mark("p", missing=True)]
+    assert steps(WAITS) == [MarkPass("p", missing=True)]
     since = replace(WAITS, missing_since=NOW - timedelta(seconds=599))
     assert steps(since) == []
     long = replace(WAITS, missing_since=NOW - timedelta(seconds=600))
-    assert steps(long) == [Mark("p", missing=True, removed=True, cancels=RUN)]
-    assert steps(replace(long, open_state="leased")) == [Mark("p", missing=True, removed=True)]
-    assert steps(since, p=HOURLY) == [Mark("p", missing=False)]
+    assert steps(long) == [MarkPass("p", missing=True, removed=True, cancels=RUN)]
+    assert steps(replace(long, open_state="leased")) == [MarkPass("p", missing=True, removed=True)]
+    assert steps(since, p=HOURLY) == [MarkPass("p", missing=False)]
 
 
 def test_a_removed_pass_has_no_queued_run() -> None:
@@ -209,12 +220,12 @@ def test_a_removed_pass_has_no_queued_run() -> None:
     assert steps(replace(gone, open_id=None, open_state=None)) == []
     assert steps(replace(gone, open_state="leased")) == []
     # The run that went on when it was removed came back to the queue.
-    assert steps(gone) == [Mark("p", missing=True, removed=True, cancels=RUN)]
+    assert steps(gone) == [MarkPass("p", missing=True, removed=True, cancels=RUN)]
 
 
 def test_a_pass_that_comes_back_goes_on_in_its_raster() -> None:
     gone = replace(NONE_OPEN, due_at=NOW - 30.25 * HOUR, missing_since=NOW - DAY, removed_at=NOW - DAY)
-    assert steps(gone, p=HOURLY) == [Put("p", HOURLY, NOW + 0.75 * HOUR, gone)]
+    assert steps(gone, p=HOURLY) == [PutPass("p", HOURLY, NOW + 0.75 * HOUR, gone)]
 
 
 def test_a_schedule_of_a_newer_version_is_left_to_it() -> None:
@@ -225,9 +236,9 @@ def test_a_schedule_of_a_newer_version_is_left_to_it() -> None:
 
 def test_the_end_of_a_run_is_followed_by_the_next() -> None:
     late = replace(WAITS, due_at=NOW - 2.5 * HOUR, open_state="leased")
-    assert periodic.next_runs([late], ends=RUN) == [Put("p", HOURLY, NOW + 0.5 * HOUR, late)]
+    assert periodic.next_runs([late], ends=RUN) == [PutPass("p", HOURLY, NOW + 0.5 * HOUR, late)]
     extra = replace(WAITS, extra=True)
-    assert periodic.next_runs([extra], ends=RUN) == [Put("p", HOURLY, NOW + HOUR, extra)]
+    assert periodic.next_runs([extra], ends=RUN) == [PutPass("p", HOURLY, NOW + HOUR, extra)]
     assert periodic.next_runs([late], ends=JobId(UUID(int=2))) == [], "another job of its kind"
 
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from rota.ids import JobId
 from rota.lease import Lease
-from rota.queue.job import Ask, ClaimedJob, Release
+from rota.queue.job import ClaimedJob, ClaimRequest, Release
 from rota.queue.kind import Kind
 from rota.queue.limits import Limits, Rate
 from rota.queue.pause import Paused
@@ -40,7 +40,7 @@ def bound(name: str, *, cpus: int, urgent: int | None = None) -> Kind:
     return Kind(name, limit=cpus, cpu_bound=True, urgent_priority=urgent)
 
 
-def said(asks: list[Ask]) -> dict[str, tuple[int, int | None]]:
+def said(asks: list[ClaimRequest]) -> dict[str, tuple[int, int | None]]:
     return {ask.kind: (ask.free, ask.lowest) for ask in asks}
 
 

@@ -16,7 +16,7 @@ from rota.errors import ExecRefused, NoSlot, PayloadError
 from rota.ids import JobId
 from rota.lease import Lease, Loss
 from rota.queue.history import TryEnd
-from rota.queue.job import Ask, ClaimedJob, Finish, NewJob, Outcome, Release, Scope
+from rota.queue.job import ClaimedJob, ClaimRequest, Finish, NewJob, Outcome, Release, Scope
 from rota.queue.kind import Kind
 from rota.queue.outcomes import Again, Cancelled, Fail, GiveBack, Retry, Snooze, Yield
 from rota.queue.pause import Paused
@@ -87,7 +87,7 @@ def free(slots: Slots) -> dict[str, int]:
 
 def test_a_worker_asks_for_its_free_slots() -> None:
     slots = Slots(kinds(a=2, b=5, off=0))
-    assert slots.asks() == [Ask("a", 2, 60.0, 2), Ask("b", 5, 60.0, 2)]
+    assert slots.asks() == [ClaimRequest("a", 2, 60.0, 2), ClaimRequest("b", 5, 60.0, 2)]
     assert slots.free_kinds() == ["a", "b"]
     slots.took([claimed(kind="a"), claimed(kind="a"), claimed(kind="b")])
     assert (free(slots), slots.free_kinds(), slots.count) == ({"b": 4}, ["b"], 3)

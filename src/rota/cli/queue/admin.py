@@ -12,7 +12,7 @@ from rota.cli.queue import job_ids
 from rota.ids import JobId
 from rota.io import terminal
 from rota.queue.job import State
-from rota.queue.monitor.io.queries import Watch
+from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.overview import EVERYTHING, Overview, Viewer
 from rota.queue.payloads.codec import check_text
 
@@ -47,7 +47,7 @@ def jobs(
     async def run() -> tuple[Overview, dict[JobId, str]]:
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
             database = await program.database()
-            overview = await Watch(database).overview(viewer)
+            overview = await MonitorQueries(database).overview(viewer)
             return overview, await job_ids.for_list(database, [one.id for one in overview.failed])
 
     overview, ids = asyncio.run(run())

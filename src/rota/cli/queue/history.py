@@ -9,7 +9,7 @@ from rich.text import Text
 
 from rota.durations import measured
 from rota.io import terminal
-from rota.queue.history import KeptLine, Try, TryEnd
+from rota.queue.history import StoredLogEntry, Try, TryEnd
 from rota.queue.job import JobRow
 from rota.queue.payloads.codec import readable
 
@@ -23,7 +23,9 @@ WORDS = {
 LEVEL_STYLES = {"warning": "yellow", "error": "red", "critical": "red"}
 
 
-def plain(shown: dict[str, Any], row: JobRow, tries: Sequence[Try], lines: Sequence[KeptLine] | None) -> dict[str, Any]:
+def plain(
+    shown: dict[str, Any], row: JobRow, tries: Sequence[Try], lines: Sequence[StoredLogEntry] | None
+) -> dict[str, Any]:
     """The job as JSON has it, with its tries and, where asked for, its lines."""
     shown["tries_kept"] = [_jsonable(one) for one in tries if one.job_id == row.id]
     if lines is not None:
@@ -35,7 +37,7 @@ def plain(shown: dict[str, Any], row: JobRow, tries: Sequence[Try], lines: Seque
     return shown
 
 
-def _jsonable(kept: Try | KeptLine) -> dict[str, Any]:
+def _jsonable(kept: Try | StoredLogEntry) -> dict[str, Any]:
     values = dataclasses.asdict(kept)
     del values["job_id"]
     return {key: value.isoformat() if hasattr(value, "isoformat") else value for key, value in values.items()}
@@ -69,7 +71,7 @@ def _about(one: Try) -> str:
     return beside + (one.error or "")
 
 
-def print_lines(row: JobRow, lines: Sequence[KeptLine]) -> None:
+def print_lines(row: JobRow, lines: Sequence[StoredLogEntry]) -> None:
     """What the job's handler logged."""
     own = [line for line in lines if line.job_id == row.id]
     terminal.out.print()

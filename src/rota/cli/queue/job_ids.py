@@ -11,7 +11,7 @@ from rota.io import terminal
 from rota.io.postgres.database import Database
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow
-from rota.queue.monitor.io.queries import Watch
+from rota.queue.monitor.io.queries import MonitorQueries
 
 PREFIX_DIGITS_MIN: Final = 8
 
@@ -20,7 +20,7 @@ async def for_list(database: Database, ids: Sequence[JobId]) -> dict[JobId, str]
     """Returns each id as a list prints it: a prefix that no other job has on a terminal, and the whole id in a pipe."""
     if terminal.is_piped():
         return {job_id: str(job_id) for job_id in ids}
-    return shortened(ids, others=await Watch(database).adjacent_ids(ids))
+    return shortened(ids, others=await MonitorQueries(database).adjacent_ids(ids))
 
 
 async def find(store: Store, text: str) -> JobRow:

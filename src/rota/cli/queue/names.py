@@ -9,7 +9,7 @@ import typer
 from rota.cli.messages import warn
 from rota.io.postgres.database import Database
 from rota.queue.job import State
-from rota.queue.monitor.io.queries import Watch
+from rota.queue.monitor.io.queries import MonitorQueries
 
 _SYNONYMS: Final = {
     State.QUEUED: ("pending", "waiting", "enqueued", "todo"),
@@ -52,7 +52,7 @@ async def warn_about_unknown_kinds(database: Database, kinds: Iterable[str], *, 
     """Warns about each kind that is not in use. That is no error: its worker may not be deployed yet."""
     if not (given := dict.fromkeys(kinds)):
         return
-    known = await Watch(database).known_kinds()
+    known = await MonitorQueries(database).known_kinds()
     for kind in given:
         if kind not in known:
             hint = suggestion(kind, known)

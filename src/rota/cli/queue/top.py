@@ -19,8 +19,8 @@ from rota.errors import DatabaseAway
 from rota.io import terminal
 from rota.io.full_screen import FullScreen
 from rota.queue.io.store import Store
-from rota.queue.monitor.io.queries import Watch
-from rota.queue.monitor.summary import RATE_S, Board, KindLine, ServerLine, board
+from rota.queue.monitor.io.queries import MonitorQueries
+from rota.queue.monitor.summary import RATE_S, KindSummary, ServerSummary, Summary, board
 from rota.text import visible
 
 NAME_MIN = 12
@@ -44,7 +44,7 @@ def top(
 
     async def run() -> None:
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
-            watch = Watch(await program.database())
+            watch = MonitorQueries(await program.database())
             if as_json:
                 terminal.print_json((await look(watch)).plain())
             elif once or not sys.stdout.isatty():
@@ -58,13 +58,13 @@ def top(
         asyncio.run(run())
 
 
-async def look(watch: Watch) -> Board:
+async def look(watch: MonitorQueries) -> Summary:
     """Reads what the view shows."""
     counts, ended = await watch.counts(ended=False), await watch.ended(within_s=RATE_S)
     store = Store(watch.database)
     now = await store.clock()
     servers = [
-        ServerLine(
+        ServerSummary(
             server.holder, server.role, server.kinds, server.running, server.draining,
             (now - server.seen_at).total_seconds(),
         )
@@ -74,7 +74,7 @@ async def look(watch: Watch) -> Board:
     return board(counts, ended, servers)
 
 
-async def _update(view: FullScreen, watch: Watch, place: str, every_s: float) -> None:
+async def _update(view: FullScreen, watch: MonitorQueries, place: str, every_s: float) -> None:
     while True:
         try:
             view.show(partial(_fitted, await look(watch), place))
@@ -83,11 +83,11 @@ async def _update(view: FullScreen, watch: Watch, place: str, every_s: float) ->
         await asyncio.sleep(every_s)
 
 
-def _fitted(now: Board, place: str) -> Group:
+def _fitted(now: Summary, place: str) -> Group:
     return screen(now, place=place, width=terminal.out.width, lines=terminal.out.height)
 
 
-def screen(now: Board, *, place: str, width: int, lines: int | None = None) -> Group:
+def screen(now: Summary, *, place: str, width: int, lines: int | None = None) -> Group:
     """The view.
 
     Args:
@@ -117,7 +117,7 @@ def screen(now: Board, *, place: str, width: int, lines: int | None = None) -> G
     )
 
 
-def _kind(line: KindLine) -> Sequence[Text]:
+def _kind(line: KindSummary) -> Sequence[Text]:
     running = Text(f"{line.running:,}" + (f"/{line.room:,}" if line.room else ""))
     if line.overdue or (line.due and not line.taken):
         running.stylize("bold red")
@@ -128,7 +128,7 @@ def _kind(line: KindLine) -> Sequence[Text]:
     )  # fmt: skip
 
 
-def _server(line: ServerLine) -> Sequence[Text]:
+def _server(line: ServerSummary) -> Sequence[Text]:
     running = f"{sum(line.running.values()):,}/{sum(line.kinds.values()):,}"
     role = terminal.plain("stops" if line.draining else line.role)
     role.truncate(ROLE_MAX, overflow="ellipsis")

@@ -17,11 +17,11 @@ from rota.queue.io.store import Store
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.monitor.explain import Explanation, explain, plain
 from rota.queue.monitor.facts import Facts
-from rota.queue.monitor.io.queries import Watch
+from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.overview import KeyHolder
 from rota.queue.payloads.codec import check_text
 from rota.runners.monitor.explain import explain_runner
-from rota.runners.monitor.io.status import Survey
+from rota.runners.monitor.io.status import RunnerStatus
 from rota.settings import Settings
 from rota.slots.client.io.from_settings import options_of
 from rota.slots.client.io.status import JobCall, calls_of, look_at
@@ -54,14 +54,14 @@ def why(
     async def run() -> None:
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
             database = await program.database()
-            watch, store = Watch(database), Store(database)
+            watch, store = MonitorQueries(database), Store(database)
             if job_id is not None:
                 found: list[tuple[KeyHolder | None, JobRow | None]] = [(None, await find(store, job_id))]
             else:
                 found = [(one, await _row(store, one)) for one in await watch.key_holders(key or "")]
                 if not found:
                     raise JobNotFound(f"No job holds the key {key!r}: an enqueue with it adds a job.")
-            survey = Survey(database, program.settings)
+            survey = RunnerStatus(database, program.settings)
             told = [(None, None) if row is None else await _explained(row, watch, survey) for _, row in found]
             said = [(*one, explanation) for one, (explanation, _) in zip(found, told, strict=True)]
             calls = [await _calls(facts, program.settings) for _, facts in told]
@@ -79,7 +79,7 @@ def why(
     asyncio.run(run())
 
 
-async def _explained(row: JobRow, watch: Watch, survey: Survey) -> tuple[Explanation, Facts | None]:
+async def _explained(row: JobRow, watch: MonitorQueries, survey: RunnerStatus) -> tuple[Explanation, Facts | None]:
     """Why a job is where it is: what a worker takes by the database alone, what a runner takes by its gateways too."""
     if row.place != "worker":
         # It may have been enqueued for a runner, past any gateway.

@@ -16,7 +16,7 @@ from rota.io.postgres.database import Database
 from rota.queue.capacity_report import kinds_before, unclaimed_of
 from rota.queue.io.store import Store
 from rota.queue.job import State
-from rota.queue.monitor.io.queries import Watch
+from rota.queue.monitor.io.queries import MonitorQueries
 from rota.settings import Settings
 
 ANSWER_S_MAX: Final = 1.0
@@ -33,7 +33,7 @@ async def of_services(settings: Settings) -> Unclaimed | None:
         async with _database(settings) as database:
             if database is None:
                 return None
-            counts = await Watch(database).counts(ended=False)
+            counts = await MonitorQueries(database).counts(ended=False)
             everybody = [row.facts for row in await Store(database).servers() if row.live]
     except (RotaError, OSError):
         return None

@@ -20,7 +20,7 @@ OLDER_COUNT: Final = 3
 VALUE_CHARS_MAX: Final = 2000
 
 
-class RingLog:
+class RotatingLog:
     """The events of one runner, in `folder`; without one they go nowhere.
 
     A disk that is full takes no event, and nothing else comes of that.

@@ -17,7 +17,7 @@ WRITE_TIMEOUT_S: Final = 20.0
 """A frame that cannot be written for so long, while there are more, means that nobody reads."""
 
 
-class Outbox:
+class SendQueue:
     """The frames to one client.
 
     Args:

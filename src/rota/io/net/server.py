@@ -52,7 +52,7 @@ _DENIALS: Final = _Denials()
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class ListenAddress:
     """Where to listen.
 
     Attributes:
@@ -66,7 +66,7 @@ class Place:
     tls_key: str | None = None
 
 
-class Serving:
+class HttpServer:
     """An app on a socket, for as long as it is started. `stop` may be called twice.
 
     Args:
@@ -75,7 +75,7 @@ class Serving:
         options: more of uvicorn's, such as the limits of websockets.
     """
 
-    def __init__(self, what: str, place: Place, **options: Any) -> None:
+    def __init__(self, what: str, place: ListenAddress, **options: Any) -> None:
         self._what = what
         self._place = place
         self._options = options
@@ -161,7 +161,7 @@ class QuietWebSocket(WebSocketsSansIOProtocol):
         self.conn.debug = False
 
 
-class StraightWebSocket(QuietWebSocket):
+class DirectWebSocket(QuietWebSocket):
     """uvicorn's websocket with a short way: frames go between the socket and the session within one callback.
 
     An app finds it in its scope's extensions, as STRAIGHT, and may do without: each frame can go either way, in order.

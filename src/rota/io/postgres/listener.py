@@ -21,7 +21,7 @@ ASK_EVERY_S: Final = 20.0
 log = get_logger("rota.worker")
 
 
-class Wakeup:
+class Listener:
     """Listens until cancelled.
 
     Args:

@@ -31,7 +31,7 @@ class _Times(ctypes.Structure):
     _fields_ = tuple((name, ctypes.c_long) for name in ("every_s", "every_ns", "at_s", "at_ns"))
 
 
-class DeathTimer:
+class KillTimer:
     """One timer of this process; what it forks does not inherit it. Where the system has none it does nothing."""
 
     def __init__(self) -> None:

@@ -2,7 +2,7 @@
 
 A frame is four bytes of length and MessagePack. A keeper runs one command at a time, so nothing needs a number.
 
-A command whose streams are elsewhere gets them as file descriptors that travel beside its `Run`. All others read
+A command whose streams are elsewhere gets them as file descriptors that travel beside its `RunCommand`. All others read
 nothing, and what they say at first is kept by the keeper: a command that has ended by then costs one message each way.
 """
 
@@ -17,7 +17,7 @@ FRAME_BYTES_MAX: Final = 1024 * 1024
 """Arguments and variables are bounded far below this."""
 
 
-class Run(Struct, frozen=True, tag=True):
+class RunCommand(Struct, frozen=True, tag=True):
     """Start this command: with the three descriptors that come along, or, without any, with outputs of the keeper.
 
     `data_bytes_max`: what each of its processes may have for itself, by the system's own limit; 0: no such limit.
@@ -30,7 +30,7 @@ class Run(Struct, frozen=True, tag=True):
     data_bytes_max: int = 0
 
 
-class Stop(Struct, frozen=True, tag=True):
+class StopCommand(Struct, frozen=True, tag=True):
     """End the command: all its processes get SIGTERM, or, if `now`, SIGKILL."""
 
     now: bool
@@ -49,7 +49,7 @@ class Outputs(Struct, frozen=True, tag=True):
     stderr: bytes = b""
 
 
-class Ended(Struct, frozen=True, tag=True):
+class CommandExited(Struct, frozen=True, tag=True):
     """The command and everything that it had started is gone.
 
     `status` is as from wait(2); None with an `error`: it could not be started. `peak_memory_bytes` is of its largest
@@ -64,7 +64,7 @@ class Ended(Struct, frozen=True, tag=True):
     stderr: bytes = b""
 
 
-Message = Run | Stop | Ready | Outputs | Ended
+Message = RunCommand | StopCommand | Ready | Outputs | CommandExited
 
 _decoder: Final[msgspec.msgpack.Decoder[Message]] = msgspec.msgpack.Decoder(Message)
 _encoder: Final = msgspec.msgpack.Encoder()

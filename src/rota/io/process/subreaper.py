@@ -22,7 +22,7 @@ from types import FrameType
 from typing import Any, Final
 
 from rota.io.process.fd_passing import receive
-from rota.io.process.messages import Ended, Frames, Message, Outputs, Ready, Run, Stop, frame
+from rota.io.process.messages import CommandExited, Frames, Message, Outputs, Ready, RunCommand, StopCommand, frame
 from rota.io.process.tree import adopt_orphans, kill_descendants, signal_descendants
 
 READ_BYTES: Final = 16 * 1024
@@ -177,7 +177,7 @@ class _Keeper:
                     self._receive()
                 message = self._messages.popleft()
                 # A Stop that finds nothing to stop came too late.
-                if isinstance(message, Run):
+                if isinstance(message, RunCommand):
                     self._send(self._run(message))
                     self._make_ready()
         except (_ServerGone, OSError):
@@ -192,12 +192,12 @@ class _Keeper:
             with contextlib.suppress(OSError):  # too many files open: the next command says so, if there still are
                 self._next = _Kept()
 
-    def _run(self, run: Run) -> Ended:
+    def _run(self, run: RunCommand) -> CommandExited:
         descriptors, self._descriptors = self._descriptors, []
         kept: _Kept | None = None
         try:
             if len(descriptors) != run.descriptors:
-                return Ended(None, error="the process that runs commands has too many files open")
+                return CommandExited(None, error="the process that runs commands has too many files open")
             if descriptors:
                 actions = [(os.POSIX_SPAWN_DUP2, descriptor, number) for number, descriptor in enumerate(descriptors)]
             else:
@@ -215,7 +215,7 @@ class _Keeper:
         except (OSError, ValueError) as error:
             if kept is not None:
                 kept.close()
-            return Ended(None, error=getattr(error, "strerror", None) or str(error))
+            return CommandExited(None, error=getattr(error, "strerror", None) or str(error))
         finally:
             for descriptor in descriptors:
                 os.close(descriptor)
@@ -225,14 +225,14 @@ class _Keeper:
         status, peak_kib = self._wait(pid)
         peak_bytes = self._peak_bytes(peak_kib)
         if self._kept is None:
-            return Ended(status, peak_bytes)
+            return CommandExited(status, peak_bytes)
         stdout, stderr, whole = self._kept.read()
         if whole:
             self._over = self._kept
-            return Ended(status, peak_bytes, None, stdout, stderr)
+            return CommandExited(status, peak_bytes, None, stdout, stderr)
         # Somebody who does not belong to the command holds them open.
         self._hand_over(stdout, stderr)
-        return Ended(status, peak_bytes)
+        return CommandExited(status, peak_bytes)
 
     def _hand_over(self, stdout: bytes, stderr: bytes) -> None:
         kept, self._kept = self._kept, None
@@ -273,7 +273,7 @@ class _Keeper:
                 return ended
             while self._messages:
                 message = self._messages.popleft()
-                assert isinstance(message, Stop), "one command at a time"
+                assert isinstance(message, StopCommand), "one command at a time"
                 if message.now:
                     kill_descendants()
                 else:

@@ -18,7 +18,7 @@ from typing import Final, Protocol
 
 from rota.io.logs.log import get_logger
 from rota.io.process.fd_passing import receive
-from rota.io.process.messages import Ended, Frames, Outputs, Ready, Run, Stop, frame
+from rota.io.process.messages import CommandExited, Frames, Outputs, Ready, RunCommand, StopCommand, frame
 
 START_S_MAX: Final = 30.0
 """How long a keeper may take to be there."""
@@ -40,11 +40,11 @@ main()
 log = get_logger("rota.execserver")
 
 
-class KeeperDied(Exception):
+class SubreaperDied(Exception):
     """The keeper ended, or could not be started; its command is gone with it."""
 
 
-class Listener(Protocol):
+class CommandListener(Protocol):
     """Whoever hears of one command. None of it may raise."""
 
     def outputs(self, so_far: Outputs, stdout: int, stderr: int) -> None:
@@ -53,21 +53,21 @@ class Listener(Protocol):
     def unheard(self) -> None:
         """The same, and there were no descriptors free for them: nobody will read what it says."""
 
-    def ended(self, ended: Ended) -> None:
+    def ended(self, ended: CommandExited) -> None:
         """The command and all its processes are gone."""
 
-    def died(self, error: KeeperDied) -> None:
+    def died(self, error: SubreaperDied) -> None:
         """The keeper is gone, and the command with it."""
 
 
-class Keeper:
+class Subreaper:
     """One process that runs one command at a time.
 
     Attributes:
         pid: everything below this process belongs to its command.
     """
 
-    def __init__(self, wire: socket.socket, died: Callable[["Keeper"], None]) -> None:
+    def __init__(self, wire: socket.socket, died: Callable[["Subreaper"], None]) -> None:
         self.pid = 0
         self.ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._loop = asyncio.get_running_loop()
@@ -75,7 +75,7 @@ class Keeper:
         self._died = died
         self._frames = Frames()
         self._descriptors: list[int] = []
-        self._listener: Listener | None = None
+        self._listener: CommandListener | None = None
         self._rest: asyncio.Task[None] | None = None
         self._loop.add_reader(wire, self._readable)
 
@@ -84,7 +84,7 @@ class Keeper:
         """Whether it can take a command."""
         return self._wire.fileno() >= 0
 
-    def begin(self, run: Run, descriptors: Sequence[int], listener: Listener) -> None:
+    def begin(self, run: RunCommand, descriptors: Sequence[int], listener: CommandListener) -> None:
         """Starts a command; the caller closes the descriptors. The listener hears how it ends, and never before this
         call has returned.
 
@@ -96,7 +96,7 @@ class Keeper:
             sent = socket.send_fds(self._wire, [data], descriptors) if descriptors else self._wire.send(data)
         except OSError as error:
             self.close()
-            raise KeeperDied(f"The process that runs commands cannot be reached: {error}") from None
+            raise SubreaperDied(f"The process that runs commands cannot be reached: {error}") from None
         self._listener = listener
         if sent < len(data):
             self._rest = self._loop.create_task(self._send_rest(data[sent:]))
@@ -107,7 +107,7 @@ class Keeper:
         except OSError:
             self.close()
 
-    async def run(self, run: Run, descriptors: Sequence[int]) -> asyncio.Future[Ended]:
+    async def run(self, run: RunCommand, descriptors: Sequence[int]) -> asyncio.Future[CommandExited]:
         """Starts a command with its three descriptors; the caller closes them.
 
         Returns: what ends when the command and all its processes are gone; it raises KeeperDied.
@@ -125,7 +125,7 @@ class Keeper:
         A command may have stopped its keeper (SIGSTOP): it goes on. One that does it over and over takes repeating.
         """
         with contextlib.suppress(OSError):
-            self._wire.send(frame(Stop(now)))
+            self._wire.send(frame(StopCommand(now)))
         if self.alive and self.pid:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self.pid, signal.SIGCONT)
@@ -137,7 +137,7 @@ class Keeper:
         self._loop.remove_reader(self._wire)
         self._wire.close()
         self._close_descriptors()
-        gone = KeeperDied("The process that ran the command has ended, and the command with it")
+        gone = SubreaperDied("The process that ran the command has ended, and the command with it")
         if not self.ready.done():
             self.ready.set_exception(gone)
             self.ready.exception()  # who waits for it gets it; if nobody does, that is no news
@@ -174,7 +174,7 @@ class Keeper:
                 else:  # this process has too many open: the system has thrown them away
                     self._close_descriptors()
                     self._listener.unheard()
-            elif isinstance(message, Ended) and self._listener is not None:
+            elif isinstance(message, CommandExited) and self._listener is not None:
                 listener, self._listener = self._listener, None
                 listener.ended(message)
 
@@ -183,7 +183,7 @@ class _Waiting:
     """Waits for the end of a command, for whoever awaits it."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self.ending: asyncio.Future[Ended] = loop.create_future()
+        self.ending: asyncio.Future[CommandExited] = loop.create_future()
 
     def outputs(self, so_far: Outputs, stdout: int, stderr: int) -> None:
         raise AssertionError("its outputs are elsewhere")
@@ -191,26 +191,26 @@ class _Waiting:
     def unheard(self) -> None:
         raise AssertionError("its outputs are elsewhere")
 
-    def ended(self, ended: Ended) -> None:
+    def ended(self, ended: CommandExited) -> None:
         if not self.ending.done():
             self.ending.set_result(ended)
 
-    def died(self, error: KeeperDied) -> None:
+    def died(self, error: SubreaperDied) -> None:
         if not self.ending.done():
             self.ending.set_exception(error)
             self.ending.exception()  # who waits for it gets it; if nobody does, that is no news
 
 
-class Keepers:
+class SubreaperPool:
     """All keepers of one exec server."""
 
     def __init__(self) -> None:
-        self._idle: list[Keeper] = []
-        self._all: set[Keeper] = set()
+        self._idle: list[Subreaper] = []
+        self._all: set[Subreaper] = set()
         self._control: socket.socket | None = None
         self._nursery: subprocess.Popen[bytes] | None = None
 
-    def take_idle(self) -> Keeper | None:
+    def take_idle(self) -> Subreaper | None:
         """A keeper that is there and free; None: `take` would have to start one."""
         while self._idle:
             keeper = self._idle.pop()
@@ -218,14 +218,14 @@ class Keepers:
                 return keeper
         return None
 
-    async def take(self) -> Keeper:
+    async def take(self) -> Subreaper:
         """A keeper that is free.
 
         Raises: KeeperDied if none can be started.
         """
         return self.take_idle() or await self._start()
 
-    def give_back(self, keeper: Keeper) -> None:
+    def give_back(self, keeper: Subreaper) -> None:
         """Returns one whose command has ended."""
         if keeper.alive:
             self._idle.append(keeper)
@@ -242,7 +242,7 @@ class Keepers:
         if nursery is not None:
             await asyncio.to_thread(_wait_for, nursery)
 
-    async def _start(self) -> Keeper:
+    async def _start(self) -> Subreaper:
         ours, theirs = socket.socketpair()
         ours.setblocking(False)
         with theirs:
@@ -250,15 +250,15 @@ class Keepers:
                 self._ask(theirs)
             except OSError as error:
                 ours.close()
-                raise KeeperDied(f"No process can be started for a command: {error}") from None
-        keeper = Keeper(ours, self._all.discard)
+                raise SubreaperDied(f"No process can be started for a command: {error}") from None
+        keeper = Subreaper(ours, self._all.discard)
         self._all.add(keeper)
         try:
             async with asyncio.timeout(START_S_MAX):
                 await keeper.ready
         except TimeoutError:
             keeper.close()
-            raise KeeperDied(f"A process for commands was not ready within {START_S_MAX:g} s") from None
+            raise SubreaperDied(f"A process for commands was not ready within {START_S_MAX:g} s") from None
         except asyncio.CancelledError:
             # Nobody would take it, and nobody would end it.
             keeper.close()

@@ -15,7 +15,7 @@ LOOK_S: Final = 0.25
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
+class UsageSample:
     """One tree now. `memory_bytes` counts what processes share once for each; `pids` are its processes."""
 
     cpu_s: float
@@ -23,10 +23,10 @@ class Look:
     pids: tuple[int, ...]
 
 
-NOTHING: Final = Look(0.0, 0, ())
+NOTHING: Final = UsageSample(0.0, 0, ())
 
 
-def look_at(roots: Collection[int]) -> dict[int, Look]:
+def look_at(roots: Collection[int]) -> dict[int, UsageSample]:
     """What is below each of these processes, themselves not counted."""
     children: dict[int, list[psutil.Process]] = {}
     for process in psutil.process_iter():
@@ -55,7 +55,7 @@ def _below(root: int, children: dict[int, list[psutil.Process]]) -> list[psutil.
     return found
 
 
-def _sum(processes: list[psutil.Process]) -> Look:
+def _sum(processes: list[psutil.Process]) -> UsageSample:
     cpu_s, memory_bytes = 0.0, 0
     for process in processes:
         with contextlib.suppress(psutil.Error):
@@ -63,4 +63,4 @@ def _sum(processes: list[psutil.Process]) -> Look:
             # With those of children that have ended and were waited for.
             cpu_s += times.user + times.system + times.children_user + times.children_system
             memory_bytes += process.memory_info().rss
-    return Look(cpu_s, memory_bytes, tuple(process.pid for process in processes))
+    return UsageSample(cpu_s, memory_bytes, tuple(process.pid for process in processes))

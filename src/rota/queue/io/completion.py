@@ -17,12 +17,12 @@ import asyncpg
 
 from rota.errors import DatabaseAway
 from rota.ids import BatchId, Holder, JobId
-from rota.io.cancellation import to_the_end
+from rota.io.cancellation import run_shielded
 from rota.io.postgres.database import LOCK_TIMEOUT_MS, Connection
 from rota.lease import Lease
 from rota.queue import periodic
 from rota.queue.history import TRIES_KEPT, TryEnd
-from rota.queue.io.enqueue import Adding
+from rota.queue.io.enqueue import EnqueueStore
 from rota.queue.io.rows import STATES, are_bare_successes, many_ends, one_end, swept_of, unless
 from rota.queue.job import CANCEL_GRACE_S, Finish, NewJob, Outcome, Release, Scope, State, Swept
 from rota.queue.key_order import has_keys, split_follow_ups
@@ -61,7 +61,7 @@ class Return(NamedTuple):
     how: TryEnd | None = None
 
 
-class Ends(Adding):
+class CompletionStore(EnqueueStore):
     """How tries end, in one schema of one database."""
 
     _swept_to: JobId = NONE_SWEPT
@@ -321,7 +321,7 @@ class Ends(Adding):
         if not children:
             return await self._cancel(asked, reason=reason, now=now)
         # A handler may cancel its own job with its children, and is cancelled itself before it comes to them.
-        states, cancelled = await to_the_end(self._cancel_family(asked, reason=reason, now=now))
+        states, cancelled = await run_shielded(self._cancel_family(asked, reason=reason, now=now))
         if cancelled:
             raise asyncio.CancelledError
         return states

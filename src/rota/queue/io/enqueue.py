@@ -10,7 +10,7 @@ from typing import Final
 from rota.errors import BatchNotFound
 from rota.ids import BatchId, JobId
 from rota.io.postgres.database import Connection
-from rota.queue.io.fleet import Fleet
+from rota.queue.io.fleet import FleetStore
 from rota.queue.io.rows import many_jobs, one_batch, one_job
 from rota.queue.job import BatchStatus, Enqueued, NewJob
 
@@ -18,7 +18,7 @@ BATCHES_MAX: Final = 100
 """Batches that are closed in one statement."""
 
 
-class Adding(Fleet):
+class EnqueueStore(FleetStore):
     """Jobs and batches, as they are added, in one schema of one database."""
 
     async def enqueue(self, job: NewJob, *, conn: Connection | None = None, now: datetime | None = None) -> Enqueued:

@@ -16,11 +16,11 @@ from rota.io.postgres.statements import Statements
 from rota.queue.capacity_report import NO_FACTS, ServerFacts, heard, said
 from rota.queue.job import State
 from rota.queue.pause import Pause, PauseScope
-from rota.queue.periodic import Declared, Mark, PassRow, Put
+from rota.queue.periodic import Declared, MarkPass, PassRow, PutPass
 from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 
 
-class Fleet(Statements):
+class FleetStore(Statements):
     """Servers, passes and pauses in one schema of one database."""
 
     # Servers
@@ -76,7 +76,7 @@ class Fleet(Statements):
         """Takes a pass for the transaction of `conn`."""
         await self._fetch("hold_pass.sql", name, conn=conn)
 
-    async def put_pass(self, put: Put, *, now: datetime | None = None, conn: Connection | None = None) -> bool:
+    async def put_pass(self, put: PutPass, *, now: datetime | None = None, conn: Connection | None = None) -> bool:
         """Writes a pass and sees that a run is open. Returns: False if it was no longer as `put.seen` says."""
         rows = await self._fetch(
             "put_pass.sql", put.name, put.declared.schedule, put.declared.priority, put.due_at, put.extra,
@@ -84,7 +84,7 @@ class Fleet(Statements):
         )  # fmt: skip
         return bool(rows)
 
-    async def mark_pass(self, mark: Mark, *, now: datetime | None = None) -> None:
+    async def mark_pass(self, mark: MarkPass, *, now: datetime | None = None) -> None:
         """Notes whether live code has a pass."""
         await self._fetch("mark_pass.sql", mark.name, mark.missing, mark.removed, now)
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from rota.ids import BatchId, Holder, JobId
 from rota.lease import Lease
-from rota.queue.claim_cursor import Mark
+from rota.queue.claim_cursor import ClaimCursor
 from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept
 
 STATES: Final = {state.value: state for state in State}
@@ -94,7 +94,7 @@ def unless(values: list[Any], usual: Any) -> list[Any] | None:
     return None if values.count(usual) == len(values) else values
 
 
-def columns_of(marks: Sequence[Mark]) -> tuple[list[Any], ...]:
+def columns_of(marks: Sequence[ClaimCursor]) -> tuple[list[Any], ...]:
     """Marks as five columns: kind, priority, run_after, job id, age in seconds."""
     return (
         [mark.kind for mark in marks],

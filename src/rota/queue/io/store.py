@@ -18,18 +18,18 @@ from rota.ids import Holder, JobId
 from rota.io.postgres.database import Connection
 from rota.lease import Lease, Renewal
 from rota.queue.capacity_report import UNCLAIMED_MAX
-from rota.queue.claim_cursor import Mark
-from rota.queue.history import LOG_LINES_MAX, LOG_RUNS_KEPT, KeptLine, LogLine, Stopped, Try, TryEnd
-from rota.queue.io.completion import Ends
+from rota.queue.claim_cursor import ClaimCursor
+from rota.queue.history import LOG_LINES_MAX, LOG_RUNS_KEPT, LogEntry, OverlapReport, StoredLogEntry, Try, TryEnd
+from rota.queue.io.completion import CompletionStore
 from rota.queue.io.rows import STATES, columns_of, in_order, many_ends, row_of
 from rota.queue.job import (
     CANCEL_GRACE_S,
     Answer,
-    Ask,
     ClaimedJob,
+    ClaimRequest,
     FailedJob,
     Finish,
-    Full,
+    FullKind,
     JobFilter,
     JobRow,
     Outcome,
@@ -42,13 +42,18 @@ from rota.queue.retention import LOOK_AT, Keep, Pruned, Rule
 from rota.queue.servers import CLOCK_AHEAD_S
 
 
-class Store(Ends):
+class Store(CompletionStore):
     """The queue's table family in one schema of one database."""
 
     # Open jobs, and who waits for some
 
     async def claim(
-        self, asks: Sequence[Ask], *, holder: Holder, marks: Sequence[Mark] = (), now: datetime | None = None
+        self,
+        asks: Sequence[ClaimRequest],
+        *,
+        holder: Holder,
+        marks: Sequence[ClaimCursor] = (),
+        now: datetime | None = None,
     ) -> list[ClaimedJob]:
         """Takes due jobs of the kinds asked for, in the queue's order; where there is a mark, those behind it."""
         rows = await self._fetch(
@@ -85,7 +90,7 @@ class Store(Ends):
             await self._fetch("finish_each.sql", *many_ends([nobody], holder=holder), conn=conn)
 
     async def claim_turns(
-        self, asks: Sequence[Ask], *, holder: Holder, now: datetime | None = None
+        self, asks: Sequence[ClaimRequest], *, holder: Holder, now: datetime | None = None
     ) -> list[ClaimedJob]:
         """The same for kinds that have limits beyond one server."""
         ordered = sorted(asks, key=lambda ask: ask.kind)
@@ -143,9 +148,9 @@ class Store(Ends):
         kinds: Sequence[str],
         *,
         holder: Holder,
-        full: Sequence[Full] = (),
+        full: Sequence[FullKind] = (),
         grace_s: float = CANCEL_GRACE_S,
-        marks: Sequence[Mark] = (),
+        marks: Sequence[ClaimCursor] = (),
         none_expired_s: float | None = None,
         takes: Collection[str] | None = None,
         now: datetime | None = None,
@@ -248,7 +253,12 @@ class Store(Ends):
         ]
 
     async def stopped(
-        self, stops: Iterable[Stopped], *, holder: Holder, conn: Connection | None = None, now: datetime | None = None
+        self,
+        stops: Iterable[OverlapReport],
+        *,
+        holder: Holder,
+        conn: Connection | None = None,
+        now: datetime | None = None,
     ) -> dict[Lease, float]:
         """Notes when this holder really stopped runs whose leases it had lost.
 
@@ -273,7 +283,7 @@ class Store(Ends):
         overlap_s: float = (await self._fetch("overlap.sql", now))[0]["overlap_s"]
         return overlap_s
 
-    async def log(self, lines: Sequence[LogLine], *, clock: float, now: datetime | None = None) -> None:
+    async def log(self, lines: Sequence[LogEntry], *, clock: float, now: datetime | None = None) -> None:
         """Keeps lines that handlers logged; `clock` is the lease clock of this moment."""
         await self._fetch(
             "log.sql",
@@ -288,10 +298,10 @@ class Store(Ends):
             now,
         )
 
-    async def logs(self, ids: Iterable[JobId], *, limit: int = LOG_LINES_MAX) -> list[KeptLine]:
+    async def logs(self, ids: Iterable[JobId], *, limit: int = LOG_LINES_MAX) -> list[StoredLogEntry]:
         """The lines that are kept of these jobs, of each the last `limit`, in the order in which they were said."""
         return [
-            KeptLine(**{**row, "job_id": JobId(row["job_id"])})
+            StoredLogEntry(**{**row, "job_id": JobId(row["job_id"])})
             for row in await self._fetch("logs.sql", list(ids), limit)
         ]
 

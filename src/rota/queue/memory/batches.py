@@ -15,11 +15,11 @@ from msgspec import structs
 from rota.errors import BatchNotFound
 from rota.ids import BatchId, JobId
 from rota.queue.job import ENDED, BatchStatus, JobRow, NewJob, State
-from rota.queue.memory.enqueue import ReferenceAdding
+from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.rows import after
 
 
-class ReferenceBatches(ReferenceAdding):
+class MemoryBatches(MemoryEnqueue):
     """Jobs in memory, and the batches that they are of."""
 
     def __init__(self, *, clock: Callable[[], datetime], random: Random) -> None:

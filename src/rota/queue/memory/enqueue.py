@@ -11,14 +11,14 @@ from typing import Final
 
 from rota.errors import EnqueueError
 from rota.ids import JobId
-from rota.queue.job import Dedupe, Enqueued, JobRow, NewJob, Scope, State, Twin
-from rota.queue.memory.rows import ReferenceRows, after
+from rota.queue.job import Dedupe, Enqueued, JobRow, NewJob, OnDuplicate, Scope, State
+from rota.queue.memory.rows import MemoryRows, after
 
 DELAY_S_MAX: Final = 3_155_760_000.0
 """A hundred years."""
 
 
-class ReferenceAdding(ReferenceRows):
+class MemoryEnqueue(MemoryRows):
     """Jobs in memory, and how they are added."""
 
     def __init__(self, *, clock: Callable[[], datetime], random: Random) -> None:
@@ -45,7 +45,7 @@ class ReferenceAdding(ReferenceRows):
         if job.dedupe is not None:
             holder = self._key_holder(job.dedupe, at)
             if holder is not None:
-                if job.dedupe.twin is not Twin.KEEP:
+                if job.dedupe.twin is not OnDuplicate.KEEP:
                     self._change_twin(self._open[holder], job, job.dedupe, at)
                 return Enqueued(holder, created=False)
             if job.dedupe.scope is Scope.FOREVER:
@@ -85,11 +85,11 @@ class ReferenceAdding(ReferenceRows):
     def _change_twin(self, twin: JobRow, job: NewJob, dedupe: Dedupe, at: datetime) -> None:
         """What a new job does to the queued one that holds its key."""
         due, payload = _due_at(job, at), job.payload
-        if dedupe.twin is Twin.DEBOUNCE:
+        if dedupe.twin is OnDuplicate.DEBOUNCE:
             run_after = due if dedupe.window_s is None else min(due, after(twin.created_at, dedupe.window_s))
         else:
             run_after = min(twin.run_after, due)
-        if dedupe.twin is Twin.MERGE:
+        if dedupe.twin is OnDuplicate.MERGE:
             payload = _merged(twin.payload or "{}", payload)
         self._write(
             twin, payload=payload, run_after=run_after, priority=max(twin.priority, job.priority or 0), tries=0,
@@ -123,7 +123,7 @@ def _key_fault(dedupe: Dedupe) -> str | None:
         return "needs a dedupe_key of 1 to 500 characters together with a dedupe_scope"
     if dedupe.window_s is None and dedupe.scope is Scope.THROTTLE:
         return "needs a dedupe_window_s: throttle adds at most one job in so many seconds"
-    if dedupe.window_s is not None and dedupe.word not in (Scope.THROTTLE, Twin.DEBOUNCE):
+    if dedupe.window_s is not None and dedupe.word not in (Scope.THROTTLE, OnDuplicate.DEBOUNCE):
         return "has a dedupe_window_s, which only throttle and debounce know"
     if dedupe.window_s is not None and not 0 < dedupe.window_s <= DELAY_S_MAX:
         return "has a dedupe_window_s outside 0 to 3155760000 (a hundred years)"

@@ -13,13 +13,13 @@ from typing import Any
 from rota.ids import Holder, JobId
 from rota.queue.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.job import JobRow, NewJob, State, open_key
-from rota.queue.memory.batches import ReferenceBatches
+from rota.queue.memory.batches import MemoryBatches
 from rota.queue.pause import Pause, PauseScope
-from rota.queue.periodic import Mark, PassRow, Put, key_of, next_runs
+from rota.queue.periodic import MarkPass, PassRow, PutPass, key_of, next_runs
 from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 
 
-class ReferenceFleet(ReferenceBatches):
+class MemoryFleet(MemoryBatches):
     """Jobs in memory, and servers, passes and pauses beside them."""
 
     def __init__(self, *, clock: Callable[[], datetime], random: Random) -> None:
@@ -109,7 +109,7 @@ class ReferenceFleet(ReferenceBatches):
             )
         return found
 
-    def put_pass(self, put: Put, *, now: datetime | None = None) -> bool:
+    def put_pass(self, put: PutPass, *, now: datetime | None = None) -> bool:
         """Writes a pass and sees that a run is open. Returns: False if it was no longer as `put.seen` says."""
         at = self._at(now)
         row = self._passes.get(put.name)
@@ -126,7 +126,7 @@ class ReferenceFleet(ReferenceBatches):
             self._write(run, run_after=put.due_at, priority=put.declared.priority, payload=_payload(put.due_at))
         return True
 
-    def mark_pass(self, mark: Mark, *, now: datetime | None = None) -> None:
+    def mark_pass(self, mark: MarkPass, *, now: datetime | None = None) -> None:
         """Notes whether live code has a pass."""
         at, row = self._at(now), self._passes.get(mark.name)
         if row is not None:
@@ -152,7 +152,7 @@ class ReferenceFleet(ReferenceBatches):
         self._wake([name], at)
         return run.id, State.QUEUED
 
-    def _next_runs(self, name: str, *, ends: JobId, at: datetime) -> list[Put]:
+    def _next_runs(self, name: str, *, ends: JobId, at: datetime) -> list[PutPass]:
         """What to write once a job of this pass's kind has ended."""
         return next_runs(self.passes(name, now=at), ends=ends)
 

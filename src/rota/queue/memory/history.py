@@ -10,7 +10,16 @@ from datetime import datetime, timedelta
 
 from rota.ids import Holder, JobId
 from rota.lease import Lease
-from rota.queue.history import LOG_RUNS_KEPT, TRIES_KEPT, KeptLine, LogLine, Stopped, Try, TryEnd, overlap_s
+from rota.queue.history import (
+    LOG_RUNS_KEPT,
+    TRIES_KEPT,
+    LogEntry,
+    OverlapReport,
+    StoredLogEntry,
+    Try,
+    TryEnd,
+    overlap_s,
+)
 from rota.queue.job import JobRow, State
 from rota.queue.retention import Keep
 
@@ -20,7 +29,7 @@ class History:
     """What is kept beside the jobs."""
 
     tries: dict[Lease, Try] = field(default_factory=dict)
-    lines: dict[tuple[Lease, int], KeptLine] = field(default_factory=dict)
+    lines: dict[tuple[Lease, int], StoredLogEntry] = field(default_factory=dict)
     keeps: dict[str, Keep] = field(default_factory=dict)
 
     def tried(self, row: JobRow, *, ended: TryEnd, error: str | None, ended_at: datetime) -> None:
@@ -46,7 +55,7 @@ class History:
         self.lines = {key: line for key, line in self.lines.items() if key[0].job_id != job_id}
 
     def stopped(
-        self, stops: Iterable[Stopped], *, holder: Holder, at: datetime, running: Iterable[JobRow]
+        self, stops: Iterable[OverlapReport], *, holder: Holder, at: datetime, running: Iterable[JobRow]
     ) -> dict[Lease, float]:
         """Notes when runs really stopped."""
         noted = []
@@ -82,12 +91,12 @@ class History:
             if lease.job_id in ids
         ]
 
-    def log(self, lines: Iterable[LogLine], *, clock: float, at: datetime) -> None:
+    def log(self, lines: Iterable[LogEntry], *, clock: float, at: datetime) -> None:
         """Keeps lines of jobs that exist."""
         last: dict[JobId, int] = {}
         for line in lines:
             lease, logged_at = line.lease, at - timedelta(seconds=max(0.0, clock - line.said_at))
-            kept = KeptLine(
+            kept = StoredLogEntry(
                 lease.job_id, lease.epoch, line.number, logged_at, line.level, line.event, line.fields
             )  # fmt: skip
             self.lines.setdefault((lease, line.number), kept)

@@ -13,16 +13,16 @@ from typing import Any, Final
 
 from rota.ids import Holder, JobId
 from rota.lease import Lease, Renewal
-from rota.queue.claim_cursor import MARGIN_S, Mark
+from rota.queue.claim_cursor import MARGIN_S, ClaimCursor
 from rota.queue.history import TryEnd
 from rota.queue.job import (
     CANCEL_GRACE_S,
     ENDED,
-    Ask,
     ClaimedJob,
+    ClaimRequest,
     Dedupe,
     Finish,
-    Full,
+    FullKind,
     JobRow,
     Outcome,
     Poll,
@@ -32,7 +32,7 @@ from rota.queue.job import (
     Swept,
 )
 from rota.queue.limits import Rate
-from rota.queue.memory.fleet import ReferenceFleet
+from rota.queue.memory.fleet import MemoryFleet
 from rota.queue.memory.history import History
 from rota.queue.memory.limits import Starts, by_turns
 from rota.queue.memory.rows import after
@@ -42,7 +42,7 @@ from rota.queue.servers import CLOCK_AHEAD_S
 LAST_TRY: Final = "The lease ran out on the last try"
 
 
-class ReferenceLeases(ReferenceFleet):
+class MemoryLeases(MemoryFleet):
     """Jobs in memory, and their leases."""
 
     def __init__(self, *, clock: Callable[[], datetime], random: Random) -> None:
@@ -55,7 +55,12 @@ class ReferenceLeases(ReferenceFleet):
         """Jobs whose last claim counted leases."""
 
     def claim(
-        self, asks: Sequence[Ask], *, holder: Holder, marks: Sequence[Mark] = (), now: datetime | None = None
+        self,
+        asks: Sequence[ClaimRequest],
+        *,
+        holder: Holder,
+        marks: Sequence[ClaimCursor] = (),
+        now: datetime | None = None,
     ) -> list[ClaimedJob]:
         """Takes due jobs of the kinds asked for (each kind once), in the queue's order; those behind the marks."""
         at = self._at(now)
@@ -66,7 +71,9 @@ class ReferenceLeases(ReferenceFleet):
         ]
         return sorted(claimed, key=lambda job: job.order)
 
-    def claim_turns(self, asks: Sequence[Ask], *, holder: Holder, now: datetime | None = None) -> list[ClaimedJob]:
+    def claim_turns(
+        self, asks: Sequence[ClaimRequest], *, holder: Holder, now: datetime | None = None
+    ) -> list[ClaimedJob]:
         """The same for kinds that have limits beyond one server."""
         at = self._at(now)
         claimed = []
@@ -245,9 +252,9 @@ class ReferenceLeases(ReferenceFleet):
         kinds: Sequence[str],
         *,
         holder: Holder,
-        full: Sequence[Full] = (),
+        full: Sequence[FullKind] = (),
         grace_s: float = CANCEL_GRACE_S,
-        marks: Sequence[Mark] = (),
+        marks: Sequence[ClaimCursor] = (),
         none_expired_s: float | None = None,
         takes: Collection[str] | None = None,
         now: datetime | None = None,
@@ -286,7 +293,7 @@ class ReferenceLeases(ReferenceFleet):
             paused=tuple(f"{pause.scope}:{pause.name}" for pause in self.pauses(now=at)),
         )
 
-    def _due(self, ask: Ask, at: datetime) -> list[JobRow]:
+    def _due(self, ask: ClaimRequest, at: datetime) -> list[JobRow]:
         lowest = float("-inf") if ask.lowest is None else ask.lowest
         paused = self._paused_tenants(at)
         due = [
@@ -296,7 +303,7 @@ class ReferenceLeases(ReferenceFleet):
         ]
         return sorted(due, key=_place_in_line)
 
-    def _lease(self, row: JobRow, ask: Ask, holder: Holder, at: datetime) -> ClaimedJob:
+    def _lease(self, row: JobRow, ask: ClaimRequest, holder: Holder, at: datetime) -> ClaimedJob:
         leased = self._write(
             row,
             state=State.LEASED,
@@ -376,7 +383,7 @@ def _claimed(row: JobRow) -> ClaimedJob:
     )
 
 
-def is_before(row: JobRow, marks: Sequence[Mark], at: datetime) -> bool:
+def is_before(row: JobRow, marks: Sequence[ClaimCursor], at: datetime) -> bool:
     """Whether a mark of its level is behind this job, so that a claim from there does not see it."""
     for mark in marks:
         if (mark.kind, mark.priority) == (row.kind, row.priority):

@@ -18,7 +18,7 @@ from rota.queue.job import ENDED, NEXT_STATES, JobRow, Scope, State
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
-class ReferenceRows:
+class MemoryRows:
     """Jobs in memory, and who waits for some.
 
     Args:

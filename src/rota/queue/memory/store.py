@@ -20,14 +20,14 @@ from rota.errors import JobNotFound
 from rota.ids import Holder, JobId
 from rota.lease import Lease
 from rota.queue.capacity_report import UNCLAIMED_MAX
-from rota.queue.history import LOG_LINES_MAX, KeptLine, LogLine, Stopped, Try
+from rota.queue.history import LOG_LINES_MAX, LogEntry, OverlapReport, StoredLogEntry, Try
 from rota.queue.job import ENDED, Answer, Dedupe, FailedJob, JobFilter, JobRow, Retried, Scope, State
-from rota.queue.memory.leases import ReferenceLeases
+from rota.queue.memory.leases import MemoryLeases
 from rota.queue.memory.rows import EPOCH, after
 from rota.queue.retention import LOOK_AT, Keep, Pruned, Rule
 
 
-class Reference(ReferenceLeases):
+class MemoryStore(MemoryLeases):
     """The queue in memory.
 
     Args:
@@ -128,7 +128,9 @@ class Reference(ReferenceLeases):
         """The tries that are kept of these jobs, by job and epoch."""
         return self._history.of(set(ids), at=self._at(now), running=list(self._open.values()))
 
-    def stopped(self, stops: Iterable[Stopped], *, holder: Holder, now: datetime | None = None) -> dict[Lease, float]:
+    def stopped(
+        self, stops: Iterable[OverlapReport], *, holder: Holder, now: datetime | None = None
+    ) -> dict[Lease, float]:
         """Notes when this holder really stopped runs whose leases it had lost; how long each ran beside others."""
         return self._history.stopped(stops, holder=holder, at=self._at(now), running=self._open.values())
 
@@ -137,12 +139,12 @@ class Reference(ReferenceLeases):
         rows, at = list(self._open.values()), self._at(now)
         return sum(self._history.overlap_s(lease, at=at, running=rows) for lease in self._history.tries)
 
-    def log(self, lines: Sequence[LogLine], *, clock: float, now: datetime | None = None) -> None:
+    def log(self, lines: Sequence[LogEntry], *, clock: float, now: datetime | None = None) -> None:
         """Keeps lines that handlers logged, of jobs that exist."""
         known = [line for line in lines if line.lease.job_id in self._open or line.lease.job_id in self._ended]
         self._history.log(known, clock=clock, at=self._at(now))
 
-    def logs(self, ids: Iterable[JobId], *, limit: int = LOG_LINES_MAX) -> list[KeptLine]:
+    def logs(self, ids: Iterable[JobId], *, limit: int = LOG_LINES_MAX) -> list[StoredLogEntry]:
         """The lines that are kept of these jobs, of each the last `limit`."""
         wanted = sorted(set(ids))
         lines = [line for _, line in sorted(self._history.lines.items())]

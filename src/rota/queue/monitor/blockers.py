@@ -22,7 +22,7 @@ IN_LINE: Final = frozenset({"server_limit", "fleet_limit", "tenant_limit", "rate
 
 
 @dataclass(frozen=True, slots=True)
-class Gate:
+class Blocker:
     """One thing that holds a job, or how it ended. `details` are lines below it; `opens` says what would open it."""
 
     code: str
@@ -31,20 +31,20 @@ class Gate:
     opens: str | None = None
 
 
-def holds(facts: Facts) -> Iterator[Gate]:
+def holds(facts: Facts) -> Iterator[Blocker]:
     """All gates that hold a queued job."""
     job = facts.job
     if job.run_after > job.now:
         yield _not_due(job)
     if job.place != "worker":
-        yield Gate("place", f"It waits for a runner: its place is {job.place}, and workers take none of these.")
+        yield Blocker("place", f"It waits for a runner: its place is {job.place}, and workers take none of these.")
         return
     yield from (paused(pause) for pause in facts.pauses)
     if not facts.takers:
         yield _no_taker(facts)
         return
     if all(taker.draining for taker in facts.takers):
-        yield Gate(
+        yield Blocker(
             "draining", f"Each server that takes kind {job.kind} is stopping.",
             opens="Start another, or wait until they have started again.",
         )  # fmt: skip
@@ -55,36 +55,38 @@ def holds(facts: Facts) -> Iterator[Gate]:
     yield from _fleet_gates(facts)
 
 
-def _not_due(job: JobRow) -> Gate:
+def _not_due(job: JobRow) -> Blocker:
     due = f"{job.run_after:%Y-%m-%d %H:%M:%S} UTC, in {duration(-ago(job, job.run_after))}"
     sooner = f"rota jobs retry {job.id}"
     if job.tries and job.last_error:
         left = "" if job.max_tries is None else f"; {tries_left(job)}"
-        return Gate("retry", f"It is tried again at {due}{left}.", (f"The last try: {quoted(job.last_error)}",), sooner)
-    return Gate("not_due", f"It waits for its time: it is due at {due}.", (), sooner)
+        return Blocker(
+            "retry", f"It is tried again at {due}{left}.", (f"The last try: {quoted(job.last_error)}",), sooner
+        )
+    return Blocker("not_due", f"It waits for its time: it is due at {due}.", (), sooner)
 
 
-def paused(pause: PauseFacts) -> Gate:
+def paused(pause: PauseFacts) -> Blocker:
     """The gate of what somebody paused."""
     what = {"all": "Everything was", "tenant": f"Tenant {pause.name} was"}.get(pause.scope, f"Kind {pause.name} was")
     note = "" if pause.note is None else f": {pause.note}"
     until = "" if pause.opens_in_s is None else f", for another {duration(pause.opens_in_s)}"
     name = shlex.quote(pause.name)
     option = {"all": "--all", "tenant": f"--tenant {name}"}.get(pause.scope, name)
-    return Gate(
+    return Blocker(
         "paused", f"{what} paused by {pause.paused_by} {duration(pause.paused_ago_s)} ago{until}{note}.",
         opens=f"rota resume {option}",
     )  # fmt: skip
 
 
-def _no_taker(facts: Facts) -> Gate:
+def _no_taker(facts: Facts) -> Blocker:
     kind = facts.job.kind
     if not facts.roles:
-        return Gate("no_server", "No worker runs.", opens="rota worker module:app")
+        return Blocker("no_server", "No worker runs.", opens="rota worker module:app")
     near = difflib.get_close_matches(kind, facts.kinds, n=1)
     meant = f" Is it a slip for {near[0]}?" if near else ""
     roles = ", ".join(sorted(set(facts.roles)))
-    return Gate(
+    return Blocker(
         "no_taker", f"No live server takes kind {kind}.{meant}",
         (f"{len(facts.roles)} live: with role {roles}",),
         "Start a server whose program has a handler of this kind and whose role takes it "
@@ -92,9 +94,9 @@ def _no_taker(facts: Facts) -> Gate:
     )  # fmt: skip
 
 
-def _servers_full(facts: Facts) -> Gate:
+def _servers_full(facts: Facts) -> Blocker:
     kind = facts.job.kind
-    return Gate(
+    return Blocker(
         "server_limit", f"Kind {kind} is at its limit on every server that takes it:",
         [_server_line(taker) for taker in facts.takers],
         f"raise {limit_variable(kind)}, or add a server that takes the kind{_move(facts, ', or ')}",
@@ -121,7 +123,7 @@ def _server_line(taker: Taker) -> str:
     return words
 
 
-def _shared_gates(facts: Facts, takers: Sequence[Taker]) -> Iterator[Gate]:
+def _shared_gates(facts: Facts, takers: Sequence[Taker]) -> Iterator[Blocker]:
     """What several kinds share at servers that have a slot of the kind itself."""
     job = facts.job
     if all(job.kind in taker.facts.cpu_kinds for taker in takers) and not any(
@@ -132,7 +134,7 @@ def _shared_gates(facts: Facts, takers: Sequence[Taker]) -> Iterator[Gate]:
     if len(shares) < len(takers):
         return
     if not any(taker.facts.exec is not None and taker.facts.exec.connected for taker in takers):
-        yield Gate(
+        yield Blocker(
             "no_exec_server",
             f"Kind {job.kind} needs exec servers, and no worker that takes it is connected to one.",
             [f"{taker.holder}   connected to none" for taker in takers],
@@ -140,13 +142,13 @@ def _shared_gates(facts: Facts, takers: Sequence[Taker]) -> Iterator[Gate]:
         )  # fmt: skip
     elif not any(share.share for _, share in shares):
         services = ", ".join(sorted({service for _, share in shares for service in share.services}))
-        yield Gate(
+        yield Blocker(
             "no_service",
             f"No exec server that a worker is connected to offers what kind {job.kind} needs: {services}.",
             opens="Declare it in the exec.toml of one, or start one that has it; rota slots shows what there is.",
         )  # fmt: skip
     elif not any(taker.shared(share) < share.share for taker, share in shares):
-        yield Gate(
+        yield Blocker(
             "exec_share",
             f"Every worker that takes kind {job.kind} has claimed its share of the slots of exec servers:",
             [f"{taker.holder}   {taker.shared(share)} of {share.share}" for taker, share in shares],
@@ -154,7 +156,7 @@ def _shared_gates(facts: Facts, takers: Sequence[Taker]) -> Iterator[Gate]:
         )  # fmt: skip
 
 
-def _cpus_taken(job: JobRow, takers: Sequence[Taker]) -> Gate:
+def _cpus_taken(job: JobRow, takers: Sequence[Taker]) -> Blocker:
     details = []
     for taker in takers:
         kept = taker.facts.cpus - taker.cpus_for(job.kind, job.priority)
@@ -165,23 +167,23 @@ def _cpus_taken(job: JobRow, takers: Sequence[Taker]) -> Gate:
             f"last progress {duration(one.progress_s)} ago"
             for one in taker.cpu_jobs
         ]
-    return Gate(
+    return Blocker(
         "cpus", f"Kind {job.kind} has limit=\"cpu\", and every server that takes it has no CPU slot for it:", details,
         "a slot that is free; or more servers, or machines with more CPUs",
     )  # fmt: skip
 
 
-def _fleet_gates(facts: Facts) -> Iterator[Gate]:
+def _fleet_gates(facts: Facts) -> Iterator[Blocker]:
     fleet, job = facts.fleet, facts.job
     if fleet.limit is not None and fleet.running >= fleet.limit:
-        yield Gate(
+        yield Blocker(
             "fleet_limit",
             f"Kind {job.kind} is at its limit over all servers: {fleet.running} of {fleet.limit} run.",
             [_server_line(taker) for taker in facts.takers if taker.running],
             f"raise {limit_variable(job.kind, table='fleet_limits')}, or fleet_limit of kind {job.kind} in the program",
         )  # fmt: skip
     if fleet.tenant_limit is not None and job.tenant is not None and fleet.tenant_running >= fleet.tenant_limit:
-        yield Gate(
+        yield Blocker(
             "tenant_limit",
             f"Tenant {job.tenant} is at its limit in kind {job.kind}: "
             f"{fleet.tenant_running} of {fleet.tenant_limit} run.",
@@ -194,25 +196,25 @@ def _fleet_gates(facts: Facts) -> Iterator[Gate]:
         )  # fmt: skip
     if fleet.rate_count is not None and fleet.started >= fleet.rate_count:
         opens = "" if fleet.rate_opens_in_s is None else f"; the next may start in {duration(fleet.rate_opens_in_s)}"
-        yield Gate(
+        yield Blocker(
             "rate",
             f"Kind {job.kind} starts at most {fleet.rate_count} jobs in {duration(fleet.rate_s)}, and "
             f"{fleet.started} started in the last{opens}.",
             opens=f"raise the rate of kind {job.kind} in the program",
         )  # fmt: skip
     if fleet.tenants_waiting and facts.ahead:
-        yield Gate(
+        yield Blocker(
             "turn",
             f"Tenants take turns in kind {job.kind}: {fleet.tenants_waiting} others have due jobs, and each gets one "
             "before this tenant's second.",
         )  # fmt: skip
 
 
-def nothing_holds(facts: Facts) -> Gate:
+def nothing_holds(facts: Facts) -> Blocker:
     """What stands in the place of gates where none holds a queued job."""
     if facts.ahead:
-        return Gate("line", "Nothing holds it but its place in line.", opens=_move(facts) or None)
-    return Gate("free", "Nothing holds it: a worker with a free slot takes it within a second.")
+        return Blocker("line", "Nothing holds it but its place in line.", opens=_move(facts) or None)
+    return Blocker("free", "Nothing holds it: a worker with a free slot takes it within a second.")
 
 
 def tries_left(job: JobRow) -> str:

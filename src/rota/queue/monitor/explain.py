@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from rota.durations import duration, span
-from rota.interfaces.commands import CallInLine, Place
+from rota.interfaces.commands import Place, QueuedCall
 from rota.queue.job import JobRow, State
-from rota.queue.monitor.blockers import IN_LINE, Gate, holds, nothing_holds, quoted, tries_left
+from rota.queue.monitor.blockers import IN_LINE, Blocker, holds, nothing_holds, quoted, tries_left
 from rota.queue.monitor.facts import AHEAD_MAX, Facts, ago
 
 SPREAD: Final = 0.25
@@ -30,7 +30,7 @@ class Explanation:
     """
 
     headline: str
-    gates: Sequence[Gate]
+    gates: Sequence[Blocker]
     line: str | None = None
     starts_in_s: tuple[float, float] | None = None
 
@@ -104,7 +104,7 @@ def place_words(place: Place) -> str:
 # Running and ended
 
 
-def _running(facts: Facts) -> Gate:
+def _running(facts: Facts) -> Blocker:
     job = facts.job
     lease_left_s = 0.0 if job.lease_until is None else -ago(job, job.lease_until)
     progress_s = ago(job, job.heartbeat_at)
@@ -114,7 +114,7 @@ def _running(facts: Facts) -> Gate:
     if lease_left_s < 0 and job.cancel_asked_at is None and job.tries >= (job.max_tries or 1):
         return _lapsed_on_last_try(facts, -lease_left_s, details)
     if lease_left_s < 0:
-        return Gate(
+        return Blocker(
             "overdue", f"Its lease, held by {job.leased_by}, ran out {duration(-lease_left_s)} ago, and no worker "
             "has put it back.", details, "Start a worker: any one sweeps, whatever kinds it takes.",
         )  # fmt: skip
@@ -127,10 +127,10 @@ def _running(facts: Facts) -> Gate:
         details.append("That process is not among the servers that are known: it may be gone.")
     elif facts.holder_seen_s > 60:
         details.append(f"That process was last seen {duration(facts.holder_seen_s)} ago: it may be gone.")
-    return Gate("running", f"It runs on {job.leased_by}.", details, f"To stop it: rota jobs cancel {job.id}")
+    return Blocker("running", f"It runs on {job.leased_by}.", details, f"To stop it: rota jobs cancel {job.id}")
 
 
-def _lapsed_on_last_try(facts: Facts, lapsed_s: float, details: Sequence[str]) -> Gate:
+def _lapsed_on_last_try(facts: Facts, lapsed_s: float, details: Sequence[str]) -> Blocker:
     job = facts.job
     words = (
         f"Its lease, held by {job.leased_by}, ran out {duration(lapsed_s)} ago on its last try. "
@@ -138,8 +138,8 @@ def _lapsed_on_last_try(facts: Facts, lapsed_s: float, details: Sequence[str]) -
     )
     # A holder that was killed counts as live for a while.
     if any(not taker.draining and taker.holder != job.leased_by for taker in facts.takers):
-        return Gate("overdue", f"{words}.", details, "Such a server is live. If this lasts, see its log.")
-    return Gate(
+        return Blocker("overdue", f"{words}.", details, "Such a server is live. If this lasts, see its log.")
+    return Blocker(
         "overdue", f"{words}, and no other live server does.", details,
         f"Start a worker whose program and role take {job.kind}, or end the job: rota jobs cancel {job.id}",
     )  # fmt: skip
@@ -151,7 +151,7 @@ def _after_that(job: JobRow) -> str:
     return "it gets another try" if job.max_tries is None else f"it gets another try; {tries_left(job)}"
 
 
-def _ended(job: JobRow) -> Gate:
+def _ended(job: JobRow) -> Blocker:
     ran = ""
     if job.started_at is not None and job.finished_at is not None and job.leased_by is not None:
         ran = f" It ran {duration((job.finished_at - job.started_at).total_seconds())} on {job.leased_by}."
@@ -162,17 +162,17 @@ def _ended(job: JobRow) -> Gate:
             words = (
                 f"It is done.{ran}" if job.last_error is None or ran else "It is done: its queued twin does the work."
             )
-            return Gate("done", words, opens="Enqueue a new job to do it again.")
+            return Blocker("done", words, opens="Enqueue a new job to do it again.")
         case State.FAILED:
             last = "its last try" if job.max_tries is not None and job.tries >= job.max_tries else f"try {job.tries}"
-            return Gate("failed", f"It failed on {last} and does not run again by itself.{ran}", reason, again)
+            return Blocker("failed", f"It failed on {last} and does not run again by itself.{ran}", reason, again)
         case State.CANCELLED:
-            return Gate("cancelled", f"Somebody wanted it to end.{ran}", reason, again)
+            return Blocker("cancelled", f"Somebody wanted it to end.{ran}", reason, again)
         case _:
-            return Gate(job.state.value, f"It ended as {job.state}.{ran}", reason, again)
+            return Blocker(job.state.value, f"It ended as {job.state}.{ran}", reason, again)
 
 
-def _call_words(call: CallInLine) -> str:
+def _call_words(call: QueuedCall) -> str:
     if call.runs:
         return f"Its command {call.service} runs; it was asked for {duration(call.for_s)} ago."
     line = "" if call.place is None else f": {place_words(call.place)}"

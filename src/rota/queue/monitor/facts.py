@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
-from rota.interfaces.commands import CallInLine, KindShare, Place
+from rota.interfaces.commands import KindShare, Place, QueuedCall
 from rota.queue.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.job import JobRow
 
@@ -146,7 +146,7 @@ class Facts:
     ended: int = 0
     ended_s: float = 0.0
     place: Place | None = None
-    calls: Sequence[CallInLine] = ()
+    calls: Sequence[QueuedCall] = ()
 
 
 def ago(job: JobRow, when: datetime | None) -> float:

@@ -7,7 +7,7 @@ from uuid import UUID
 
 from rota.ids import JobId
 from rota.queue.job import ENDED, JobRow, Scope, State
-from rota.queue.memory.store import Reference
+from rota.queue.memory.store import MemoryStore
 from rota.queue.monitor.overview import (
     COUNTS_MAX,
     ERROR_MAX,
@@ -21,10 +21,10 @@ from rota.queue.monitor.overview import (
 )
 
 
-class WatchedReference:
+class MemoryQueries:
     """The methods of `Watch`, without their `await`, over the queue in memory."""
 
-    def __init__(self, reference: Reference) -> None:
+    def __init__(self, reference: MemoryStore) -> None:
         self._reference = reference
 
     def counts(self, *, ended: bool, viewer: Viewer = EVERYTHING, now: datetime) -> list[JobCount]:

@@ -1,6 +1,7 @@
 """What people and their tools look at: how many jobs there are, how fast they end, which failed last. Pure values.
 
-The statements that read them are methods of `rota.queue.monitor.io.queries.Watch`; the same over the queue in memory is
+The statements that read them are methods of `rota.queue.monitor.io.queries.MonitorQueries`; the same over the queue in
+memory is
 `WatchedReference`, and one conformance suite holds the two together.
 
 Spec: job queue, "What to watch".

@@ -15,7 +15,7 @@ RATE_S: Final = 60.0
 
 
 @dataclass(frozen=True, slots=True)
-class ServerLine:
+class ServerSummary:
     """A live worker process. `kinds`: those that it takes, with their limits; `running`: how many of each run."""
 
     holder: str
@@ -27,7 +27,7 @@ class ServerLine:
 
 
 @dataclass(frozen=True, slots=True)
-class KindLine:
+class KindSummary:
     """The jobs of one kind.
 
     Attributes:
@@ -52,11 +52,11 @@ class KindLine:
 
 
 @dataclass(frozen=True, slots=True)
-class Board:
+class Summary:
     """All of it. `kinds`: those with the most due jobs first; `servers`: as they were read."""
 
-    kinds: Sequence[KindLine]
-    servers: Sequence[ServerLine]
+    kinds: Sequence[KindSummary]
+    servers: Sequence[ServerSummary]
 
     @property
     def running(self) -> int:
@@ -76,7 +76,7 @@ class Board:
         }  # fmt: skip
 
 
-def board(counts: Sequence[JobCount], ended: Sequence[EndedCount], servers: Sequence[ServerLine]) -> Board:
+def board(counts: Sequence[JobCount], ended: Sequence[EndedCount], servers: Sequence[ServerSummary]) -> Summary:
     """Puts together what was read of one moment."""
     kinds = {one.kind for one in counts} | {one.kind for one in ended}
     kinds |= {kind for server in servers for kind in server.kinds}
@@ -87,7 +87,7 @@ def board(counts: Sequence[JobCount], ended: Sequence[EndedCount], servers: Sequ
         queued, leased = of.get((kind, State.QUEUED)), of.get((kind, State.LEASED))
         takers = [server for server in servers if kind in server.kinds and not server.draining]
         lines.append(
-            KindLine(
+            KindSummary(
                 kind,
                 running=leased.count if leased else 0,
                 overdue=leased.overdue if leased else 0,
@@ -101,4 +101,4 @@ def board(counts: Sequence[JobCount], ended: Sequence[EndedCount], servers: Sequ
             )
         )
     lines.sort(key=lambda line: (-line.due, -line.running, -line.done, line.kind))
-    return Board(lines, servers)
+    return Summary(lines, servers)

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from msgspec import Struct, field
 
-from rota.metrics import ExecTally, Histogram
+from rota.metrics import ExecStats, Histogram
 
 WAIT_S: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 900.0, 3600.0)
 """Bounds of what a job waits after it was due: from the 2 ms of a wake-up to the hour of a queue that is too full."""
@@ -24,7 +24,7 @@ KINDS_MAX: Final = 1000
 """Kinds with numbers of their own: a worker has at most a few dozen, but a number may never fill a memory."""
 
 
-class Meters(Struct):
+class WorkerStats(Struct):
     """The numbers of one process, or of several together. Those by kind are dicts.
 
     Attributes:
@@ -51,7 +51,7 @@ class Meters(Struct):
     run: dict[str, Histogram] = field(default_factory=dict)
     claim: Histogram = field(default_factory=lambda: Histogram.over(CLAIM_S))
     loop_lag_s: float = 0.0
-    exec: ExecTally | None = None
+    exec: ExecStats | None = None
 
     def waited(self, kind: str, seconds: Iterable[float]) -> None:
         """Notes what jobs of a kind waited, a batch at once."""
@@ -82,14 +82,14 @@ class Meters(Struct):
         _count(self.lease_lost, why)
 
 
-def zeros(kinds: Iterable[str], *, exec_calls: bool) -> Meters:
+def zeros(kinds: Iterable[str], *, exec_calls: bool) -> WorkerStats:
     """Meters in which every series exists at 0: Prometheus's `rate` misses the step that creates a series.
 
     Args:
         kinds: the declared kinds.
         exec_calls: the program has exec servers.
     """
-    meters = Meters(exec=ExecTally() if exec_calls else None)
+    meters = WorkerStats(exec=ExecStats() if exec_calls else None)
     for kind in kinds:
         _count(meters.failures, kind, 0)
         _count(meters.lease_kills, kind, 0)
@@ -98,9 +98,9 @@ def zeros(kinds: Iterable[str], *, exec_calls: bool) -> Meters:
     return meters
 
 
-def add_up(snapshots: Iterable[Meters]) -> Meters:
+def add_up(snapshots: Iterable[WorkerStats]) -> WorkerStats:
     """The numbers of several processes as one: sums, and of the latest values the worst."""
-    total = Meters()
+    total = WorkerStats()
     for one in snapshots:
         for mine, theirs in (
             (total.failures, one.failures),
@@ -118,7 +118,7 @@ def add_up(snapshots: Iterable[Meters]) -> Meters:
         total.overlap_s += one.overlap_s
         total.loop_lag_s = max(total.loop_lag_s, one.loop_lag_s)
         if one.exec is not None:
-            total.exec = total.exec or ExecTally()
+            total.exec = total.exec or ExecStats()
             total.exec.add(one.exec)
     return total
 

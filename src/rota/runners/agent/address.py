@@ -25,7 +25,7 @@ _PORTS: Final = {True: 443, False: 80}
 
 
 @dataclass(frozen=True, slots=True)
-class Gateway:
+class GatewayAddress:
     """A gateway's address.
 
     Attributes:
@@ -66,7 +66,7 @@ class Gateway:
         return host if self.port == _PORTS[self.tls] else f"{host}:{self.port}"
 
 
-def parse_gateway(text: str, *, plain_allowed: bool = False) -> Gateway:
+def parse_gateway(text: str, *, plain_allowed: bool = False) -> GatewayAddress:
     """Reads `wss://host`, `https://host:port/prefix`, or a bare `host`, which is spoken to over TLS.
 
     Args:
@@ -96,7 +96,7 @@ def parse_gateway(text: str, *, plain_allowed: bool = False) -> Gateway:
     if not tls and not plain_allowed and not is_here(host):
         raise _bad(text, "without TLS only a gateway on this machine may be dialled")
     path = parts.path.rstrip("/").removesuffix("/v1/connect")
-    return Gateway(host, port or _PORTS[tls], tls, path)
+    return GatewayAddress(host, port or _PORTS[tls], tls, path)
 
 
 def redial_wait_s(

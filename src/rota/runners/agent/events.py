@@ -47,14 +47,14 @@ class DialFailed:
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """Link: a frame that could be read. One that is no good is logged by the shell and told as `Heard`."""
+    """Link: a frame that could be read. One that is no good is logged by the shell and told as `BytesReceived`."""
 
     link: int
     frame: Frame
 
 
 @dataclass(frozen=True, slots=True)
-class Heard:
+class BytesReceived:
     """Link: bytes came in, though no whole frame yet. Say it once a second at most."""
 
     link: int
@@ -80,7 +80,7 @@ class OpEnded:
 
 
 @dataclass(frozen=True, slots=True)
-class OpMoved:
+class OpProgressed:
     """Workshop: an op made progress; as often as it likes, the agent sends one a second."""
 
     job_id: str
@@ -154,10 +154,10 @@ Event = (
     | Connected
     | DialFailed
     | Received
-    | Heard
+    | BytesReceived
     | Dropped
     | OpEnded
-    | OpMoved
+    | OpProgressed
     | Recalled
     | SessionBroke
     | SessionEnded
@@ -198,7 +198,7 @@ class Send:
 
 
 @dataclass(frozen=True, slots=True)
-class Hang:
+class Disconnect:
     """Link: close it after what was sent, or, if `at_once`, without waiting for anything. `Dropped` may follow."""
 
     link: int
@@ -269,7 +269,7 @@ class EndSession:
 
 
 @dataclass(frozen=True, slots=True)
-class Tell:
+class Notify:
     """Shell: something that the person at the machine should read. `event` is its name in the log."""
 
     event: str
@@ -285,5 +285,16 @@ class Exit:
 
 
 Command = (
-    Dial | SendHello | Send | Hang | OpenSession | RunOp | KeepAnswer | ForgetAnswer | Recall | EndSession | Tell | Exit
+    Dial
+    | SendHello
+    | Send
+    | Disconnect
+    | OpenSession
+    | RunOp
+    | KeepAnswer
+    | ForgetAnswer
+    | Recall
+    | EndSession
+    | Notify
+    | Exit
 )

@@ -16,7 +16,7 @@ from typing import Final
 from rota.runners import messages
 from rota.runners.agent import events
 from rota.runners.agent.op_cache import OpLog
-from rota.runners.agent.outbox import Line
+from rota.runners.agent.outbox import Outbox
 from rota.runners.codes import CancelReason, FailureClass, Outcome, RejectReason
 from rota.runners.frames import Frame
 
@@ -38,7 +38,7 @@ class State(Enum):
 
 
 @dataclass(slots=True, eq=False)
-class Held:
+class HeldJob:
     """One job that this runner holds.
 
     Attributes:
@@ -74,11 +74,11 @@ class HeldJobs:
         line: where commands go.
     """
 
-    def __init__(self, line: Line) -> None:
-        self.by_id: dict[str, Held] = {}
+    def __init__(self, line: Outbox) -> None:
+        self.by_id: dict[str, HeldJob] = {}
         self._line = line
 
-    def of(self, job_id: str, epoch: int) -> Held | None:
+    def of(self, job_id: str, epoch: int) -> HeldJob | None:
         """The job, if it is held under this very epoch (I3)."""
         held = self.by_id.get(job_id)
         return held if held is not None and held.epoch == epoch else None
@@ -124,7 +124,7 @@ class HeldJobs:
                 messages.Reject(lease_epoch=assign.lease_epoch, job_token=assign.job_token, reason=reason), frame.job_id
             )
             return
-        self.by_id[frame.job_id] = Held(frame.job_id, assign, self._line.now + UNCONFIRMED_S, frame.session_id)
+        self.by_id[frame.job_id] = HeldJob(frame.job_id, assign, self._line.now + UNCONFIRMED_S, frame.session_id)
         self._line.send(messages.Accept(lease_epoch=assign.lease_epoch, job_token=assign.job_token), frame.job_id)
         self._line.say(events.OpenSession(frame.job_id, assign))
 
@@ -140,7 +140,7 @@ class HeldJobs:
         self.end(held, cancel.reason, last, grace_s=min(cancel.grace_sec, GRACE_S_MAX))
 
     def end(
-        self, held: Held, reason: str, last: tuple[messages.RunnerMessage, ...], *, grace_s: float = STOP_MARGIN_S
+        self, held: HeldJob, reason: str, last: tuple[messages.RunnerMessage, ...], *, grace_s: float = STOP_MARGIN_S
     ) -> None:
         """Ends a session; what is last said of it comes when it has ended. A lost lease takes back what would be."""
         if held.state is State.RUNNING:
@@ -184,18 +184,18 @@ class HeldJobs:
             del self.by_id[held.job_id]
         return True
 
-    def say_last(self, held: Held) -> None:
+    def say_last(self, held: HeldJob) -> None:
         """Says again what was last said of a job that ended."""
         if self._line.is_open:
             for message in held.last:
                 session_id = held.session_id if isinstance(message, messages.OpResponse) else None
                 self._line.send(message, held.job_id, session_id)
 
-    def confirmed(self, held: Held, until: float) -> None:
+    def confirmed(self, held: HeldJob, until: float) -> None:
         """The gateway has said that the lease holds until then."""
         held.deadline = max(held.deadline, until)
 
-    def lost(self, held: Held) -> None:
+    def lost(self, held: HeldJob) -> None:
         """The gateway has said that the lease does not hold."""
         if held.state is State.DONE:
             del self.by_id[held.job_id]
@@ -209,7 +209,7 @@ class HeldJobs:
                 continue
             if held.state is State.RUNNING:
                 self._line.say(
-                    events.Tell(
+                    events.Notify(
                         "lease_over", f"Job {held.job_id} stops: its lease was not confirmed in time.", urgent=True
                     )
                 )
@@ -217,10 +217,10 @@ class HeldJobs:
             elif held.state is State.DONE:
                 del self.by_id[held.job_id]
 
-    def complete(self, held: Held, outcome: Outcome) -> messages.Complete:
+    def complete(self, held: HeldJob, outcome: Outcome) -> messages.Complete:
         """What is said of a job that ended."""
         return messages.Complete(lease_epoch=held.epoch, job_token=held.assign.job_token, outcome=outcome)
 
 
-def _stop_at(held: Held) -> float:
+def _stop_at(held: HeldJob) -> float:
     return held.deadline - (STOP_MARGIN_S if held.state is State.RUNNING else 0.0)

@@ -20,9 +20,9 @@ from rota.runners import handshake, messages, ops, timestamps
 from rota.runners.agent import events
 from rota.runners.agent.address import LEASE_SHARE, redial_wait_s
 from rota.runners.agent.events import Command, Event
-from rota.runners.agent.jobs import Held, HeldJobs, State
+from rota.runners.agent.jobs import HeldJob, HeldJobs, State
 from rota.runners.agent.ops import AgentOps
-from rota.runners.agent.outbox import Line, Phase
+from rota.runners.agent.outbox import Outbox, Phase
 from rota.runners.codes import CloseCode, JobType, RejectReason
 from rota.runners.frames import Frame
 from rota.runners.matching import Needs, lacks, offered
@@ -56,7 +56,7 @@ STUBBORN: Final = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Beat:
+class PendingHeartbeat:
     """A heartbeat that was sent and not yet answered."""
 
     sent_at: float
@@ -75,7 +75,7 @@ class Agent:
         self.capabilities = capabilities
         self.draining: events.Drain | None = None
         self.paused = False
-        self._line = line = Line(random)
+        self._line = line = Outbox(random)
         self._jobs = jobs = HeldJobs(line)
         operations = AgentOps(line, jobs)
         self._told = capabilities  # in the last hello
@@ -86,12 +86,12 @@ class Agent:
         self._hello_at = 0.0
         self._beat_at = inf
         self._beat_every_s: float = messages.HEARTBEAT_S
-        self._beats: deque[Beat] = deque()
+        self._beats: deque[PendingHeartbeat] = deque()
         self._answered: deque[str] = deque(maxlen=BEATS_REMEMBERED)
         self._outdated = False
         self._gateway_drains = False
         self._drain_by = inf
-        self._drain_beat: Beat | None = None
+        self._drain_beat: PendingHeartbeat | None = None
         self._leave_at = -inf
         self._clock_offset_s = 0.0
         self._clock_tried = False
@@ -100,8 +100,8 @@ class Agent:
         self._handlers: Mapping[type, Callable[[Any], None]] = MappingProxyType(
             {
                 events.Start: self._start, events.Connected: self._connected, events.DialFailed: self._dial_failed,
-                events.Received: self._received, events.Heard: self._heard, events.Dropped: self._dropped,
-                events.OpEnded: operations.ended, events.OpMoved: operations.moved,
+                events.Received: self._received, events.BytesReceived: self._heard, events.Dropped: self._dropped,
+                events.OpEnded: operations.ended, events.OpProgressed: operations.moved,
                 events.Recalled: operations.recalled,
                 events.SessionBroke: jobs.broke, events.SessionEnded: self._session_ended,
                 events.Changed: self._changed, events.Paused: self._paused, events.Drain: self._drain,
@@ -122,7 +122,7 @@ class Agent:
         return self._line.phase
 
     @property
-    def held(self) -> Mapping[str, Held]:
+    def held(self) -> Mapping[str, HeldJob]:
         """The jobs that this runner holds, by id."""
         return self._jobs.by_id
 
@@ -140,7 +140,7 @@ class Agent:
         self._line.now, self._line.wall = now, wall
         self._jobs.stop_what_is_over()
         if late and self._line.phase in (Phase.DIALLING, Phase.GREETING, Phase.OPEN):
-            self._line.say(events.Tell("slept", "This machine was asleep, or stood still: connecting again."))
+            self._line.say(events.Notify("slept", "This machine was asleep, or stood still: connecting again."))
             self._redial_now("slept")
         self._handlers[type(event)](event)
         self._leave_if_done()
@@ -191,7 +191,7 @@ class Agent:
 
     def _connected(self, event: events.Connected) -> None:
         if event.link != self._line.link or self._line.phase is not Phase.DIALLING:
-            self._line.say(events.Hang(event.link, CloseCode.NORMAL, "not needed any more"))
+            self._line.say(events.Disconnect(event.link, CloseCode.NORMAL, "not needed any more"))
             return
         self._line.phase, self._phase_by = Phase.GREETING, self._line.now + self._patience_s(WELCOME_S)
         self._heard_at = self._hello_at = self._line.now
@@ -206,11 +206,11 @@ class Agent:
 
     def _dial_failed(self, event: events.DialFailed) -> None:
         if event.link == self._line.link and self._line.phase is Phase.DIALLING:
-            self._line.say(events.Tell("no_connection", event.reason))
+            self._line.say(events.Notify("no_connection", event.reason))
             self._retry_after_s = min(event.retry_after_s or 0.0, RETRY_AFTER_S_MAX)
             self._down()
 
-    def _heard(self, event: events.Heard) -> None:
+    def _heard(self, event: events.BytesReceived) -> None:
         if event.link == self._line.link:
             self._heard_at = self._line.now
 
@@ -222,7 +222,7 @@ class Agent:
             return
         why = f" ({event.reason})" if event.reason else ""
         self._line.say(
-            events.Tell("disconnected", f"The connection ended: {event.code}{why}.", urgent=event.code in STUBBORN)
+            events.Notify("disconnected", f"The connection ended: {event.code}{why}.", urgent=event.code in STUBBORN)
         )
         self._down(event.code if event.code in STUBBORN else None)
 
@@ -242,7 +242,7 @@ class Agent:
         self._dial_at = self._line.now + wait_s
 
     def _redial_now(self, reason: str) -> None:
-        self._line.say(events.Hang(self._line.link, CloseCode.NORMAL, reason, at_once=True))
+        self._line.say(events.Disconnect(self._line.link, CloseCode.NORMAL, reason, at_once=True))
         self._lost_link()
         self._dial()
 
@@ -266,9 +266,9 @@ class Agent:
         self._outdated = minimum is not None and handshake.is_older(self.capabilities.agent_version, minimum)
         if self._outdated:
             text = f"This runner is {self.capabilities.agent_version}, and {minimum} is needed: update it to get jobs."
-            self._line.say(events.Tell("outdated", text, urgent=True))
+            self._line.say(events.Notify("outdated", text, urgent=True))
         else:
-            self._line.say(events.Tell("connected", f"Connected to {welcome.gateway_instance}."))
+            self._line.say(events.Notify("connected", f"Connected to {welcome.gateway_instance}."))
         for kept in welcome.resumed:
             held = self._jobs.of(kept.job_id, kept.lease_epoch)
             if held is not None:
@@ -286,7 +286,9 @@ class Agent:
         if not self._line.is_open or self._line.now < self._beat_at:
             return
         running = self._jobs.running()
-        self._beats.append(Beat(self._line.now, frozenset((job.job_id, job.lease_epoch) for job in running)))
+        self._beats.append(
+            PendingHeartbeat(self._line.now, frozenset((job.job_id, job.lease_epoch) for job in running))
+        )
         self._beat_at = self._line.now + self._beat_every_s
         self._line.send(messages.RunnerHeartbeat(free_slots=self.free_slots, running=running))
 
@@ -313,7 +315,7 @@ class Agent:
 
     def _bye(self, _frame: Frame, bye: messages.Bye) -> None:
         self._retry_after_s = min(float(bye.retry_after_sec or 0), RETRY_AFTER_S_MAX)
-        self._line.say(events.Tell("goodbye", f"The gateway says goodbye: {bye.reason}.", urgent=True))
+        self._line.say(events.Notify("goodbye", f"The gateway says goodbye: {bye.reason}.", urgent=True))
         theirs = None if bye.server_time is None else timestamps.parse(bye.server_time)
         if theirs is None or self._line.phase is not Phase.GREETING or self._clock_tried:
             return
@@ -323,7 +325,7 @@ class Agent:
         text = (
             f"This machine's clock is off by {-self._clock_offset_s:.0f} s; trying once more with the gateway's time."
         )
-        self._line.say(events.Tell("clock", text, urgent=True))
+        self._line.say(events.Notify("clock", text, urgent=True))
         self._redial_now("clock")
 
     # Jobs
@@ -392,12 +394,12 @@ class Agent:
             return
         if self._line.is_open:
             self._line.send(messages.Bye(reason=self.draining.reason))
-            self._line.say(events.Hang(self._line.link, CloseCode.NORMAL, "drained"))
+            self._line.say(events.Disconnect(self._line.link, CloseCode.NORMAL, "drained"))
             self._line.phase, self._phase_by = Phase.LEAVING, self._line.now + LEAVE_S
             self._jobs.by_id.clear()
         elif not self._jobs.by_id:
             if self._line.phase is not Phase.DOWN:
-                self._line.say(events.Hang(self._line.link, CloseCode.NORMAL, "drained", at_once=True))
+                self._line.say(events.Disconnect(self._line.link, CloseCode.NORMAL, "drained", at_once=True))
             self._over()
 
     def _over(self) -> None:
@@ -412,10 +414,10 @@ class Agent:
             if self._line.phase is Phase.LEAVING:
                 self._over()
             else:
-                self._line.say(events.Hang(self._line.link, CloseCode.NORMAL, "no answer came", at_once=True))
+                self._line.say(events.Disconnect(self._line.link, CloseCode.NORMAL, "no answer came", at_once=True))
                 self._down()
         elif self._line.is_open and self._line.now >= self._heard_at + SILENCE_S:
-            self._line.say(events.Tell("silence", f"Nothing came for {SILENCE_S:.0f} s: connecting again."))
+            self._line.say(events.Notify("silence", f"Nothing came for {SILENCE_S:.0f} s: connecting again."))
             self._redial_now("silence")
         else:
             self._beat()

@@ -12,9 +12,9 @@ from rota.errors import ProtocolError
 from rota.runners import messages, ops
 from rota.runners.agent import events
 from rota.runners.agent.events import Answer
-from rota.runners.agent.jobs import Held, HeldJobs, State
+from rota.runners.agent.jobs import HeldJob, HeldJobs, State
 from rota.runners.agent.op_cache import Repeat
-from rota.runners.agent.outbox import Line
+from rota.runners.agent.outbox import Outbox
 from rota.runners.codes import OpCode, Outcome
 from rota.runners.frames import Frame, encode
 from rota.runners.messages import OpError
@@ -32,7 +32,7 @@ class AgentOps:
         jobs: those that this runner holds.
     """
 
-    def __init__(self, line: Line, jobs: HeldJobs) -> None:
+    def __init__(self, line: Outbox, jobs: HeldJobs) -> None:
         self._line = line
         self._jobs = jobs
 
@@ -89,7 +89,7 @@ class AgentOps:
             self._line.say(events.ForgetAnswer(held.job_id, held.epoch, op_id))
         self._respond(held, event.op_id, answer)
 
-    def moved(self, event: events.OpMoved) -> None:
+    def moved(self, event: events.OpProgressed) -> None:
         """An op makes progress; it is told now and then."""
         held = self._jobs.of(event.job_id, event.epoch)
         if held is None or held.state is not State.RUNNING or not self._line.is_open:
@@ -111,18 +111,18 @@ class AgentOps:
         if held is not None and held.state is State.RUNNING:
             self._respond(held, event.op_id, event.answer or _EXPIRED)
 
-    def _respond(self, held: Held, op_id: str, answer: Answer) -> None:
+    def _respond(self, held: HeldJob, op_id: str, answer: Answer) -> None:
         """Answers an op. Without a connection nothing is said: the gateway will ask again."""
         if self._line.is_open:
             self._line.send(self._response(held, op_id, answer), held.job_id, held.session_id)
 
-    def _response(self, held: Held, op_id: str, answer: Answer) -> messages.OpResponse:
+    def _response(self, held: HeldJob, op_id: str, answer: Answer) -> messages.OpResponse:
         return messages.OpResponse(
             lease_epoch=held.epoch, job_token=held.assign.job_token, op_id=op_id, ok=answer.error is None,
             result=(answer.result or {}) if answer.error is None else None, error=answer.error,
         )  # fmt: skip
 
-    def _fitting(self, held: Held, op_id: str, answer: Answer) -> Answer:
+    def _fitting(self, held: HeldJob, op_id: str, answer: Answer) -> Answer:
         """The answer, or that it is too large for a frame: it must not be found out by the socket."""
         if sum(len(value) for value in (answer.result or {}).values() if isinstance(value, str)) < LARGE_RESULT_BYTES:
             return answer

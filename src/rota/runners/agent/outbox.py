@@ -1,6 +1,6 @@
 """What a runner says to one event, on which connection, and the time at which it happened. Pure.
 
-All parts of the machine write into one `Line`, so that commands leave in the order in which the rules gave them. It
+All parts of the machine write into one `Outbox`, so that commands leave in the order in which the rules gave them. It
 knows how far the connection is, because most is said on an open one only.
 """
 
@@ -27,7 +27,7 @@ class Phase(Enum):
 
 
 @dataclass(slots=True)
-class Line:
+class Outbox:
     """The connection of the moment, and the commands of one event.
 
     Attributes:

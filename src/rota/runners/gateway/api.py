@@ -18,7 +18,7 @@ from msgspec import Meta, Struct
 from rota.lease import Lease
 from rota.runners import pairing, records
 from rota.runners.codes import FailureClass
-from rota.runners.gateway.core.state import Figures, RunnerView
+from rota.runners.gateway.core.state import GatewayStats, RunnerView
 from rota.runners.messages import OpError
 from rota.runners.records import Depth, DisabledOrg, End, NewRunnerJob, RunnerJob, SessionRow, version_key
 
@@ -349,7 +349,7 @@ def runner_bodies(
     )  # fmt: skip
 
 
-def scaling(depths: Iterable[Depth], figures: Figures, *, buffer: int) -> Scaling:
+def scaling(depths: Iterable[Depth], figures: GatewayStats, *, buffer: int) -> Scaling:
     """The scaling signal: what waits and runs for the pool, and some room."""
     pool = [depth for depth in depths if depth.target == records.POOL]
     queued = sum(depth.jobs for depth in pool if depth.state == "queued")

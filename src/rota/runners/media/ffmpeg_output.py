@@ -23,7 +23,7 @@ _TIME: Final = re.compile(r"(?:(?:(\d{1,9}):)?(\d{1,9}):)?(\d{1,18}(?:\.\d*)?)(m
 _UNITS: Final = {"ms": 1e-3, "us": 1e-6, "s": 1.0}
 
 
-class Complaints:
+class StderrTail:
     """The stderr of one run.
 
     Attributes:

@@ -18,7 +18,7 @@ from pathlib import PurePosixPath
 from typing import Final
 
 
-class Wall(StrEnum):
+class SandboxLayer(StrEnum):
     """One thing that stands around ffmpeg; the words of `capabilities.isolation`."""
 
     BUBBLEWRAP = "bubblewrap"
@@ -87,7 +87,7 @@ def installation_of(path: str, listing: str) -> Installation:
 
 
 @dataclass(frozen=True, slots=True)
-class Isolation:
+class Sandbox:
     """The walls of one machine.
 
     Attributes:
@@ -100,7 +100,7 @@ class Isolation:
 
     python: str
     launcher: str
-    walls: Sequence[Wall] = field(default=())
+    walls: Sequence[SandboxLayer] = field(default=())
     bubblewrap: str | None = None
     installations: Mapping[str, Installation] = field(default_factory=dict)
 
@@ -121,13 +121,13 @@ class Isolation:
                 "memory": limits.memory_bytes,
             },
         }  # fmt: skip
-        if Wall.BUBBLEWRAP in self.walls and self.bubblewrap is not None:
-            asked["seccomp"] = "inside" if Wall.SECCOMP in self.walls else None
+        if SandboxLayer.BUBBLEWRAP in self.walls and self.bubblewrap is not None:
+            asked["seccomp"] = "inside" if SandboxLayer.SECCOMP in self.walls else None
             command = [*self._bubblewrapped(self.bubblewrap, installed, folder), *argv]
         else:
-            asked["netns"] = Wall.NETWORK_NAMESPACE in self.walls
-            asked["seccomp"] = Wall.SECCOMP in self.walls
-            if Wall.LANDLOCK in self.walls:
+            asked["netns"] = SandboxLayer.NETWORK_NAMESPACE in self.walls
+            asked["seccomp"] = SandboxLayer.SECCOMP in self.walls
+            if SandboxLayer.LANDLOCK in self.walls:
                 asked["landlock"] = {
                     "read": [*SYSTEM_FOLDERS, "/sys/devices/system/cpu", *_DEVICES, *installed.reads],
                     "execute": [program, *_LOADERS, *installed.loaders],

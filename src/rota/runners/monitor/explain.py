@@ -12,7 +12,7 @@ from typing import Final
 
 from rota.durations import duration
 from rota.queue.job import JobRow, State
-from rota.queue.monitor.blockers import Gate, paused
+from rota.queue.monitor.blockers import Blocker, paused
 from rota.queue.monitor.explain import Explanation, explain, headline
 from rota.queue.monitor.facts import Facts, PauseFacts
 from rota.runners.gateway.api import RunnerBody
@@ -93,19 +93,19 @@ def explain_runner(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Explanati
 # What holds a queued job
 
 
-def _holds(job: RunnerJob, facts: RunnerFacts) -> Iterator[Gate]:
+def _holds(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
     yield from (paused(pause) for pause in facts.pauses)
     if facts.disabled_s is not None:
         why = f": {facts.disabled_reason}" if facts.disabled_reason else ""
-        yield Gate(
+        yield Blocker(
             "organisation_disabled", f"Organisation {job.org_id} was disabled {duration(facts.disabled_s)} ago{why}.",
             opens=f"rota runner enable {job.org_id}",
         )  # fmt: skip
     if not facts.gateways:
-        yield Gate("no_gateway", "No gateway runs.", opens="rota gateway")
+        yield Blocker("no_gateway", "No gateway runs.", opens="rota gateway")
         return
     if job.target == POOL and facts.cap is not None and facts.held >= facts.cap:
-        yield Gate(
+        yield Blocker(
             "org_cap", f"Organisation {job.org_id} has {facts.held} of its {facts.cap} slots in the pool in use.",
             opens="wait until one of its jobs ends, or raise ROTA_GATEWAY_ORG_SLOTS on the gateways",
         )  # fmt: skip
@@ -113,18 +113,18 @@ def _holds(job: RunnerJob, facts: RunnerFacts) -> Iterator[Gate]:
         yield from _runner_gates(job, facts)
 
 
-def _runner_gates(job: RunnerJob, facts: RunnerFacts) -> Iterator[Gate]:
+def _runner_gates(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
     needs = needs_of(job)
     ours = [runner for runner in facts.runners if belongs(needs, kind=runner.kind, org_id=runner.org_id)]
     who = "worker of the pool" if job.target == POOL else f"runner of organisation {job.org_id}"
     start = "rota runner run --pool, on a machine of the pool" if job.target == POOL else "rota runner run, on a device"
     if not ours:
-        yield Gate("no_runner", f"No {who} is connected.", opens=start)
+        yield Blocker("no_runner", f"No {who} is connected.", opens=start)
         return
     short = {runner.runner_id: lack for runner in ours if (lack := lacks(needs, capabilities_of(runner))) is not None}
     fitting = [runner for runner in ours if runner.runner_id not in short]
     if not fitting:
-        yield Gate(
+        yield Blocker(
             "no_fit", f"No {who} has what it needs:",
             _few([f"{runner_id} has no {lack}" for runner_id, lack in sorted(short.items())]),
             "bring one of them up to it, or connect another",
@@ -132,36 +132,36 @@ def _runner_gates(job: RunnerJob, facts: RunnerFacts) -> Iterator[Gate]:
         return
     working = [runner for runner in fitting if not runner.draining and runner.available]
     if not working:
-        yield Gate("draining", f"Each {who} that fits drains, or is too old to be given jobs.", opens=start)
+        yield Blocker("draining", f"Each {who} that fits drains, or is too old to be given jobs.", opens=start)
     elif not any(runner.free_slots for runner in working):
-        yield Gate(
+        yield Blocker(
             "slots_full", f"Each {who} that fits is busy:",
             _few([f"{runner.runner_id}: {runner.running} of {runner.slots} slots" for runner in working]),
             "wait until one of them is free, or connect another",
         )  # fmt: skip
     elif all(runner.runner_id in facts.declined for runner in working if runner.free_slots):
         again = [f"{name} is offered it again in {duration(left_s)}" for name, left_s in sorted(facts.declined.items())]
-        yield Gate(
+        yield Blocker(
             "declined", "Each runner that is free declined it lately:", _few(again),
             "wait for that, or see the runner's own log for why",
         )  # fmt: skip
 
 
-def _nothing_holds(facts: RunnerFacts) -> Gate:
+def _nothing_holds(facts: RunnerFacts) -> Blocker:
     if not facts.whole:
-        return Gate("unknown", "Nothing in the database holds it: it waits for a runner that fits and is free.")
-    return Gate("free", "Nothing holds it: a runner that fits is free, and a gateway looks once a second.")
+        return Blocker("unknown", "Nothing in the database holds it: it waits for a runner that fits and is free.")
+    return Blocker("free", "Nothing holds it: a runner that fits is free, and a gateway looks once a second.")
 
 
-def _unknown(facts: RunnerFacts) -> Iterator[Gate]:
+def _unknown(facts: RunnerFacts) -> Iterator[Blocker]:
     if facts.gateways and not facts.asked:
-        yield Gate(
+        yield Blocker(
             "not_asked", "Nobody asked the gateways who is connected.",
             opens="set ROTA_GATEWAY_TOKEN here, to what the gateways have",
         )  # fmt: skip
     silent = [f"{gateway.address}: {gateway.error}" for gateway in facts.gateways if gateway.error is not None]
     if silent:
-        yield Gate(
+        yield Blocker(
             "gateway_silent", "These gateways did not say who is connected:", silent, "see gateway_address there"
         )
 
@@ -169,7 +169,7 @@ def _unknown(facts: RunnerFacts) -> Iterator[Gate]:
 # A job that is leased
 
 
-def _leased(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Gate:
+def _leased(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Blocker:
     left_s = 0.0 if row.lease_until is None else (row.lease_until - row.now).total_seconds()
     details = [f"Epoch {job.epoch}, gateway {job.gateway_instance}, session {job.session_id or 'none of its own'}."]
     if row.cancel_asked_at is not None:
@@ -178,7 +178,7 @@ def _leased(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Gate:
             f"Somebody asked to cancel it {duration(asked_s)} ago: it ends when its runner answers, or in 10 s."
         )
     if left_s < 0:
-        return Gate(
+        return Blocker(
             "overdue", f"Its lease, held by {job.runner_id}, ran out {duration(-left_s)} ago.", details,
             "wait: each gateway looks every 10 s" if facts.gateways else "rota gateway, since none runs to end it",
         )  # fmt: skip
@@ -188,8 +188,8 @@ def _leased(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Gate:
             "Its runner is not connected to any gateway: if it does not come back by then, the session ends."
         )
     if job.accepted_at is None:
-        return Gate("assigned", f"It was assigned to {job.runner_id}, which has 10 s to accept it.", details)
-    return Gate("running", f"It runs on {job.runner_id}.", details, f"To stop it: rota jobs cancel {row.id}")
+        return Blocker("assigned", f"It was assigned to {job.runner_id}, which has 10 s to accept it.", details)
+    return Blocker("running", f"It runs on {job.runner_id}.", details, f"To stop it: rota jobs cancel {row.id}")
 
 
 # Words and values

@@ -96,7 +96,7 @@ class Offered(Struct, frozen=True):
     job_id: str
 
 
-class Ended(Struct, frozen=True):
+class CallEnded(Struct, frozen=True):
     """A command is over."""
 
     connection: int
@@ -178,7 +178,7 @@ class GiveUp(Struct, frozen=True):
     offered: bool
 
 
-Event = Wanted | Withdrawn | Stopped | Announced | Dropped | Offered | Ended | Refused | Unsendable | Asked | Ticked
+Event = Wanted | Withdrawn | Stopped | Announced | Dropped | Offered | CallEnded | Refused | Unsendable | Asked | Ticked
 Command = Send | Place | Return | Settle | Lose | Refuse | GiveUp
 
 
@@ -230,7 +230,7 @@ class Demand:
                 return self._dropped(connection)
             case Offered(connection, job_id):
                 return self._offered(connection, job_id)
-            case Ended(connection, job_id, receipt):
+            case CallEnded(connection, job_id, receipt):
                 if self._placed_on(connection, job_id) is None:
                     return []
                 del self._entries[job_id]

@@ -29,11 +29,11 @@ _RESET: Final = struct.pack("ii", 1, 0)
 """SO_LINGER: what was not sent yet is dropped, and the other side is told that this is no end."""
 
 
-class Ended(Exception):
+class PipeClosed(Exception):
     """The other side closed the connection before the end of what it was sending."""
 
 
-class PipeLine:
+class PipeConnection:
     """A connected socket. All methods that wait raise OSError when the connection breaks."""
 
     def __init__(self, connected: socket.socket) -> None:
@@ -45,7 +45,7 @@ class PipeLine:
         self._socket = connected
 
     @classmethod
-    async def dial(cls, host: str, port: int) -> "PipeLine":
+    async def dial(cls, host: str, port: int) -> "PipeConnection":
         """Connects to the first of the host's addresses that answers.
 
         Raises: OSError of the last one tried, also for a name that nobody knows.
@@ -104,7 +104,7 @@ class PipeLine:
             await asyncio.sleep(0)
             count = await self._loop.sock_recv_into(self._socket, buffer)
             if not count:
-                raise Ended
+                raise PipeClosed
             for piece in body.feed(buffer[:count]):
                 yield piece
 
@@ -157,5 +157,5 @@ class PipeLine:
     async def _some(self) -> bytes:
         data = await self._loop.sock_recv(self._socket, HEAD_READ_BYTES)
         if not data:
-            raise Ended
+            raise PipeClosed
         return data

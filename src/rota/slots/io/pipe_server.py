@@ -15,7 +15,7 @@ from http import HTTPStatus
 from typing import Final
 
 from rota.errors import PipeError
-from rota.slots.io.pipe_connection import Ended, PipeLine
+from rota.slots.io.pipe_connection import PipeClosed, PipeConnection
 from rota.slots.pipe_http import GO_ON, BadMessage, Request, answer_head
 
 __all__ = ["Pipe", "PipeError", "Pipes"]
@@ -132,7 +132,7 @@ class Pipe:
         if self._expiry is not None:
             self._expiry.cancel()
 
-    async def _take(self, request: Request, line: PipeLine) -> None:
+    async def _take(self, request: Request, line: PipeConnection) -> None:
         """Takes what the exec server sends, no faster than it is read, and tells it whether that was all."""
         body = request.body
         try:
@@ -145,7 +145,7 @@ class Pipe:
                 if self._held_bytes >= HELD_BYTES_MAX:
                     self._room.clear()
                     await self._room.wait()
-        except Ended:
+        except PipeClosed:
             of_all = "" if body.length is None else f" of {body.length:,}"
             self._end(f"it ended after {body.count:,}{of_all} bytes, before its end")
             raise
@@ -155,16 +155,16 @@ class Pipe:
         self._end(None)
         await line.send(answer_head(HTTPStatus.NO_CONTENT if self._error is None else HTTPStatus.GONE))
 
-    async def _give(self, line: PipeLine) -> None:
+    async def _give(self, line: PipeConnection) -> None:
         """Sends what this process has, no faster than it is taken, as long as somebody is there."""
         gone = asyncio.ensure_future(line.gone())
         sending = asyncio.ensure_future(self._send(line))
         try:
             await asyncio.wait({sending, gone}, return_when=asyncio.FIRST_COMPLETED)
             if not sending.done():
-                raise Ended
+                raise PipeClosed
             sending.result()
-        except (OSError, Ended) as error:
+        except (OSError, PipeClosed) as error:
             self._end(f"the exec server stopped fetching it ({type(error).__name__})")
             raise
         finally:
@@ -172,7 +172,7 @@ class Pipe:
             gone.cancel()
             await asyncio.wait({sending, gone})
 
-    async def _send(self, line: PipeLine) -> None:
+    async def _send(self, line: PipeConnection) -> None:
         await line.send(answer_head(HTTPStatus.OK, _CHUNKED))
         async for chunk in self._made():
             await line.send_chunk(chunk)
@@ -294,9 +294,9 @@ class Pipes:
                 # Whoever broke off before it was let in is no news.
                 await asyncio.sleep(FULL_S if error.errno in _FULL else 0)
             else:
-                self._do(self._serve(PipeLine(connected)))
+                self._do(self._serve(PipeConnection(connected)))
 
-    async def _serve(self, line: PipeLine) -> None:
+    async def _serve(self, line: PipeConnection) -> None:
         """One connection. What strangers send is refused, and no news; what breaks is told by the pipe."""
         try:
             try:
@@ -310,13 +310,13 @@ class Pipes:
             else:
                 await self._answer(request, line)
             await line.finish(LINGER_S)
-        except (OSError, Ended, BadMessage, _SourceFailed):
+        except (OSError, PipeClosed, BadMessage, _SourceFailed):
             # Nothing that looks like an end may follow what was sent: the connection is cut.
             pass
         finally:
             line.cut()
 
-    async def _answer(self, request: Request, line: PipeLine) -> None:
+    async def _answer(self, request: Request, line: PipeConnection) -> None:
         if request.method not in ("GET", "PUT"):
             await line.send(answer_head(HTTPStatus.METHOD_NOT_ALLOWED, [_EMPTY, ("Allow", "GET, PUT")]))
             return

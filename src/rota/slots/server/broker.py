@@ -20,17 +20,17 @@ from rota.slots.server.events import (
     Begin,
     Close,
     Command,
+    CommandEnded,
+    CommandProgressed,
+    ConfigReloaded,
     Connected,
     Deal,
     Drain,
     Dropped,
-    Ended,
     Event,
     Garbled,
     Kill,
-    Moved,
-    Redeclared,
-    Said,
+    MessageReceived,
     Send,
     Tick,
 )
@@ -73,9 +73,9 @@ class Broker:
         self._out: list[Command] = []
         self._handlers: Mapping[type, Callable[[Any, float], None]] = MappingProxyType(
             {
-                Connected: self._connected, Said: self._said, Garbled: self._garbled, Dropped: self._dropped,
-                Ended: self._ended, Moved: self._moved, Tick: self._tick, Drain: self._drain,
-                Redeclared: self._redeclared,
+                Connected: self._connected, MessageReceived: self._said, Garbled: self._garbled, Dropped: self._dropped,
+                CommandEnded: self._ended, CommandProgressed: self._moved, Tick: self._tick, Drain: self._drain,
+                ConfigReloaded: self._redeclared,
             }
         )  # fmt: skip
         self._answers: Mapping[type, Callable[[Client, Any, float], None]] = MappingProxyType(
@@ -148,7 +148,7 @@ class Broker:
             self._forget_empty(self.groups[name])
         self._group_of = {service: self.groups[group] for service, group in rules.services.items()}
 
-    def _redeclared(self, event: Redeclared, now: float) -> None:
+    def _redeclared(self, event: ConfigReloaded, now: float) -> None:
         """Wants are parked again in the order in which they would have been dealt slots; nobody else loses a thing."""
         waiting = [want for group in self.groups.values() for want in replay(group.book)]
         before, self.rules = self.rules, event.rules
@@ -195,7 +195,7 @@ class Broker:
         self._greet(client, self.hello())
         self._hello_later(client, now)
 
-    def _said(self, event: Said, now: float) -> None:
+    def _said(self, event: MessageReceived, now: float) -> None:
         client = self.clients.get(event.client)
         if client is not None:
             self._answers[type(event.message)](client, event.message, now)
@@ -237,7 +237,7 @@ class Broker:
         self._clients_count -= client.counts
         self._hello_later(client, now)
 
-    def _ended(self, event: Ended, now: float) -> None:
+    def _ended(self, event: CommandEnded, now: float) -> None:
         call = self._running.pop(event.job_id, None)
         if call is None:
             return
@@ -250,7 +250,7 @@ class Broker:
             self._send(call.client, messages.Done(call.job_id, receipt))
         self._grant(call.group, now)
 
-    def _moved(self, event: Moved, _now: float) -> None:
+    def _moved(self, event: CommandProgressed, _now: float) -> None:
         call = self._running.get(event.progress.job_id)
         if call is not None and not call.client.gone:
             self._send(call.client, event.progress)

@@ -20,7 +20,7 @@ class Connected(Struct, frozen=True):
     counts: bool = True
 
 
-class Said(Struct, frozen=True):
+class MessageReceived(Struct, frozen=True):
     """A client said something that could be read."""
 
     client: int
@@ -40,14 +40,14 @@ class Dropped(Struct, frozen=True):
     client: int
 
 
-class Ended(Struct, frozen=True):
+class CommandEnded(Struct, frozen=True):
     """A command is over and none of its processes lives."""
 
     job_id: str
     receipt: Receipt
 
 
-class Moved(Struct, frozen=True):
+class CommandProgressed(Struct, frozen=True):
     """A command moved."""
 
     progress: messages.Progress
@@ -61,13 +61,15 @@ class Drain(Struct, frozen=True):
     """Deal no more slots; what runs may end."""
 
 
-class Redeclared(Struct, frozen=True):
+class ConfigReloaded(Struct, frozen=True):
     """The exec server is told something else. What runs goes on, also where it has no slot any more."""
 
     rules: Rules
 
 
-Event = Connected | Said | Garbled | Dropped | Ended | Moved | Tick | Drain | Redeclared
+Event = (
+    Connected | MessageReceived | Garbled | Dropped | CommandEnded | CommandProgressed | Tick | Drain | ConfigReloaded
+)
 
 
 class Send(Struct, frozen=True):
@@ -87,7 +89,7 @@ class Deal(Struct, frozen=True):
 
 
 class Begin(Struct, frozen=True):
-    """Start this command; its end is told by `Ended`, also if it cannot start."""
+    """Start this command; its end is told by `CommandEnded`, also if it cannot start."""
 
     job_id: str
     service: str
@@ -95,7 +97,7 @@ class Begin(Struct, frozen=True):
 
 
 class Kill(Struct, frozen=True):
-    """End this command and all its processes: its client wants so, or is gone. `Ended` follows."""
+    """End this command and all its processes: its client wants so, or is gone. `CommandEnded` follows."""
 
     job_id: str
 

@@ -10,7 +10,7 @@ from heapq import heapify, heapreplace
 from itertools import islice
 from typing import Final
 
-from rota.slots.server.wantbook import Line, Parked, Turn, WantBook
+from rota.slots.server.wantbook import Parked, Turn, WantBook, WantQueue
 
 STEPS_MAX: Final = 2000
 """How many grants a guess of time deals one by one; beyond, the pace of these goes on."""
@@ -88,7 +88,7 @@ def _starts(slots: int, left_s: list[float], each_s: float) -> Iterator[float]:
         heapreplace(free_at, free_at[0] + each_s)
 
 
-def _deals(line: Line, book: WantBook) -> Iterator[Parked]:
+def _deals(line: WantQueue, book: WantBook) -> Iterator[Parked]:
     places = [(turn.stamp, turn.credit, party, iter(turn.in_order())) for party, turn in line.turns.items()]
     # Stamps differ, and each turn moves its party behind all others: rounds need no more than an order.
     places.sort(key=lambda place: place[0])
@@ -103,7 +103,7 @@ def _deals(line: Line, book: WantBook) -> Iterator[Parked]:
         turns = following
 
 
-def _ahead_in_line(line: Line, want: Parked, own: Turn, book: WantBook) -> int:
+def _ahead_in_line(line: WantQueue, want: Parked, own: Turn, book: WantBook) -> int:
     index = sum(other.number < want.number for queue in own.queues.values() for other in queue if other.turn is own)
     weight = book.weight(want.party)
     rounds = 0 if index < own.credit else 1 + (index - own.credit) // weight  # turns of its party that end before

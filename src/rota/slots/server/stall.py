@@ -8,7 +8,7 @@ CPU_STEP_S: Final = 0.02
 
 
 @dataclass(frozen=True, slots=True)
-class Moved:
+class ProgressSample:
     """How far a command is: bytes read from its caller and written by it so far, the newest line of stderr, and how
     often it was seen to move, so that one that only computes is seen to go on too."""
 
@@ -18,7 +18,7 @@ class Moved:
     moves: int = 0
 
 
-class Movement:
+class StallDetector:
     """When a command moved last.
 
     Args:

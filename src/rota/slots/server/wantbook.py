@@ -75,7 +75,7 @@ class Turn:
 Heap = list[tuple[int, Turn]]
 
 
-class Line:
+class WantQueue:
     """The line of one priority: its parties, and for each service who wants it."""
 
     __slots__ = ("heaps", "priority", "turns")
@@ -116,9 +116,9 @@ class WantBook:
         assert floor is None or floor >= 2, "a floor of one grant in one would turn priority off"
         self.floor = floor
         self.since_floor = 0  # grants by priority while another priority waited, since the last one by the floor
-        self._lines: dict[int, Line] = {}
-        self._order: list[Line] = []  # the lowest priority first
-        self._waited: OrderedDict[int, Line] = OrderedDict()  # the longest without a grant first
+        self._lines: dict[int, WantQueue] = {}
+        self._order: list[WantQueue] = []  # the lowest priority first
+        self._waited: OrderedDict[int, WantQueue] = OrderedDict()  # the longest without a grant first
         self._weights: dict[Hashable, int] = {}
         self._numbers = 0
         self._stamps = 0
@@ -134,12 +134,12 @@ class WantBook:
                 yield from turn.in_order()
 
     @property
-    def lines(self) -> list[Line]:
+    def lines(self) -> list[WantQueue]:
         """The lines with wants, the highest priority first."""
         return self._order[::-1]
 
     @property
-    def waited(self) -> list[Line]:
+    def waited(self) -> list[WantQueue]:
         """The lines with wants, the longest without a grant first."""
         return list(self._waited.values())
 
@@ -234,7 +234,7 @@ class WantBook:
                 return self._deal(line, *head)
         return None
 
-    def _deal(self, line: Line, service: str, turn: Turn) -> Parked:
+    def _deal(self, line: WantQueue, service: str, turn: Turn) -> Parked:
         queues = turn.queues
         queue = queues[service]
         want = queue.popleft()
@@ -262,12 +262,12 @@ class WantBook:
                     self._line_up(line, turn, name)
         return want
 
-    def _new_line(self, priority: int) -> Line:
-        line = self._lines[priority] = self._waited[priority] = Line(priority)
+    def _new_line(self, priority: int) -> WantQueue:
+        line = self._lines[priority] = self._waited[priority] = WantQueue(priority)
         insort(self._order, line, key=lambda other: other.priority)
         return line
 
-    def _line_up(self, line: Line, turn: Turn, service: str) -> None:
+    def _line_up(self, line: WantQueue, turn: Turn, service: str) -> None:
         heap = line.heaps.get(service)
         if heap is None:
             heap = line.heaps[service] = []
@@ -276,7 +276,7 @@ class WantBook:
             heap[:] = sorted(places.values(), key=lambda place: place[0])
         heappush(heap, (turn.stamp, turn))
 
-    def _leave(self, line: Line, party: Hashable) -> None:
+    def _leave(self, line: WantQueue, party: Hashable) -> None:
         del line.turns[party]
         if not line.turns:
             del self._lines[line.priority], self._waited[line.priority]

@@ -15,14 +15,14 @@ from rota.ids import Holder
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, ClaimedJob
-from rota.queue.monitor.io.recorder import Metering
+from rota.queue.job import ClaimedJob, ClaimRequest
+from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.worker.capacity import Slots
-from rota.worker.io.claimer import Claims
+from rota.worker.io.claimer import Claimer
 from rota.worker.io.completer import PENDING_MAX, Completer
-from rota.worker.io.execution.executor import Crew
-from rota.worker.io.leases.table import GuardedBook
-from rota.worker.io.tasks import Asides
+from rota.worker.io.execution.executor import Executor
+from rota.worker.io.leases.table import LockedLeaseTable
+from rota.worker.io.tasks import BackgroundTasks
 
 WAITING_S: Final = 30.0
 """How long a sleeping worker's wish to be woken stands; it is said again in good time."""
@@ -57,16 +57,16 @@ class ClaimLoop:
         *,
         holder: Holder,
         store: Store,
-        claims: Claims,
+        claims: Claimer,
         slots: Slots,
-        crew: Crew,
+        crew: Executor,
         completer: Completer,
-        leases: GuardedBook,
+        leases: LockedLeaseTable,
         stopping: asyncio.Event,
         ready: asyncio.Event,
         wakes: bool,
-        asides: Asides,
-        metering: Metering | None,
+        asides: BackgroundTasks,
+        metering: StatsRecorder | None,
     ) -> None:
         self._kinds = kinds
         self._holder = holder
@@ -158,7 +158,7 @@ class ClaimLoop:
             self._more.update(ask.kind for ask in asks)
         return self._claims_again()
 
-    async def _take(self, asks: list[Ask]) -> list[ClaimedJob]:
+    async def _take(self, asks: list[ClaimRequest]) -> list[ClaimedJob]:
         """Claims, and starts what it got."""
         self._more.difference_update(ask.kind for ask in asks)
         sent_at = lease_clock()

@@ -12,16 +12,16 @@ from msgspec import structs
 
 from rota.ids import Holder
 from rota.io.clock import lease_clock
-from rota.queue.claim_cursor import Marks, Wholes
+from rota.queue.claim_cursor import ClaimCursors, FullScans
 from rota.queue.io.store import Store
-from rota.queue.job import Ask, ClaimedJob, Full, Poll
+from rota.queue.job import ClaimedJob, ClaimRequest, FullKind, Poll
 from rota.queue.limits import last_turn
 
 SWEEP_WAIT_S: Final = 5.0
 """How long a worker puts off its sweep while it is about to give back or complete jobs whose leases have ended."""
 
 
-class Claims:
+class Claimer:
     """The claims and looks of one worker.
 
     Args:
@@ -37,12 +37,12 @@ class Claims:
         self._claim_expires_at = inf
         """When the first lease ends that the claim under way may bring."""
         self._sweeps_at: float | None = None
-        self._marks = Marks()
+        self._marks = ClaimCursors()
         self._turns: dict[str, str | None] = {}
-        self._looks = Wholes()
+        self._looks = FullScans()
         self._none_expired_at: float | None = None
 
-    async def take(self, asks: Sequence[Ask]) -> list[ClaimedJob]:
+    async def take(self, asks: Sequence[ClaimRequest]) -> list[ClaimedJob]:
         """Claims, in the queue's order. The asks are all of kinds with limits beyond one server, or all of others."""
         self._claim_expires_at = lease_clock() + min(ask.lease_s for ask in asks)
         try:
@@ -50,14 +50,14 @@ class Claims:
         finally:
             self._claim_expires_at = inf
 
-    async def _plain(self, asks: Sequence[Ask]) -> list[ClaimedJob]:
+    async def _plain(self, asks: Sequence[ClaimRequest]) -> list[ClaimedJob]:
         sent_at = lease_clock()
         marks = self._marks.of((ask.kind for ask in asks), now=sent_at)
         jobs = await self._store.claim(asks, holder=self._holder, marks=marks)
         self._marks.claimed(asks, jobs, marks=marks, sent_at=sent_at, took_s=lease_clock() - sent_at)
         return jobs
 
-    async def _limited(self, asks: Sequence[Ask]) -> list[ClaimedJob]:
+    async def _limited(self, asks: Sequence[ClaimRequest]) -> list[ClaimedJob]:
         asks = [ask.behind(self._turns.get(ask.kind)) for ask in asks]
         jobs = await self._store.claim_turns(asks, holder=self._holder)
         for ask in asks:
@@ -66,7 +66,7 @@ class Claims:
         return jobs
 
     async def look(
-        self, kinds: Sequence[str], *, full: Sequence[Full], grace_s: float, takes: Iterable[str] | None = None
+        self, kinds: Sequence[str], *, full: Sequence[FullKind], grace_s: float, takes: Iterable[str] | None = None
     ) -> Poll:
         """Asks what a worker needs to know; `Store.poll` has the arguments. From time to time it looks at all of it,
         else at what is new."""

@@ -14,22 +14,22 @@ from rota.io.logs.log import get_logger
 from rota.lease import Lease, Loss
 from rota.queue.history import TryEnd
 from rota.queue.job import Finish, Release, State
-from rota.queue.monitor.io.recorder import Metering
+from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.worker.capacity import Slots
 from rota.worker.handler import Handler
 from rota.worker.io.claim_loop import ClaimLoop
-from rota.worker.io.claimer import Claims
+from rota.worker.io.claimer import Claimer
 from rota.worker.io.completer import Completer, Write
-from rota.worker.io.leases.heartbeat import Last
-from rota.worker.io.leases.overlap import Stops
-from rota.worker.io.leases.table import GuardedBook
+from rota.worker.io.leases.heartbeat import FinalWrites
+from rota.worker.io.leases.overlap import OverlapReporter
+from rota.worker.io.leases.table import LockedLeaseTable
 
 UNKNOWN: Final = ("", None)
 
 log = get_logger("rota.worker")
 
 
-class EndsUnderWay:
+class PendingCompletions:
     """The ends of one worker's jobs that are not known to be written.
 
     Args:
@@ -51,12 +51,12 @@ class EndsUnderWay:
         handlers: Mapping[str, Handler],
         *,
         slots: Slots,
-        claims: Claims,
+        claims: Claimer,
         claiming: ClaimLoop,
         completer: Completer,
-        leases: GuardedBook,
-        stops: Stops,
-        metering: Metering | None,
+        leases: LockedLeaseTable,
+        stops: OverlapReporter,
+        metering: StatsRecorder | None,
     ) -> None:
         self._handlers = handlers
         self._slots = slots
@@ -129,12 +129,12 @@ class EndsUnderWay:
 
     # For the heart, when the process ends
 
-    def with_these(self, last: Last) -> Last:
+    def with_these(self, last: FinalWrites) -> FinalWrites:
         """The last words of a process with the ends that are under way. A statement that has taken one of these up may
         not have been sent, where the event loop is blocked; if it was, another write changes nothing."""
         ends = [write for _, write in self._all().values()]
         ended = {write.lease for write in ends}
-        return Last(
+        return FinalWrites(
             [
                 *(one for one in last.finishes if one.lease not in ended),
                 *(one for one in ends if isinstance(one, Finish)),

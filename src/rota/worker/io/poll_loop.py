@@ -19,13 +19,13 @@ from rota.queue.capacity_report import ServerFacts
 from rota.queue.io.enqueue import BATCHES_MAX
 from rota.queue.io.store import Store
 from rota.queue.job import State
-from rota.queue.monitor.io.recorder import Metering
+from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.pause import paused_of
 from rota.worker.capacity import Slots
 from rota.worker.io.claim_loop import ClaimLoop
-from rota.worker.io.claimer import Claims
-from rota.worker.io.execution.executor import Crew
-from rota.worker.io.registration import Registry
+from rota.worker.io.claimer import Claimer
+from rota.worker.io.execution.executor import Executor
+from rota.worker.io.registration import Registration
 
 BATCHES_EVERY_S: Final = 15.0
 """How often each worker looks for batches that nobody has closed."""
@@ -35,7 +35,7 @@ CANCEL_MARGIN_S: Final = 5.0
 log = get_logger("rota.worker")
 
 
-class LookLoop:
+class PollLoop:
     """What one worker looks after.
 
     Args:
@@ -63,10 +63,10 @@ class LookLoop:
         kinds: Collection[str],
         *,
         store: Store,
-        claims: Claims,
+        claims: Claimer,
         slots: Slots,
-        crew: Crew,
-        registry: Registry,
+        crew: Executor,
+        registry: Registration,
         claiming: ClaimLoop,
         facts: Callable[[], ServerFacts],
         poll_s: float,
@@ -74,7 +74,7 @@ class LookLoop:
         stopping: asyncio.Event,
         ready: asyncio.Event,
         random: Random,
-        metering: Metering | None,
+        metering: StatsRecorder | None,
     ) -> None:
         self._kinds = kinds
         self._store = store

@@ -13,7 +13,7 @@ from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.queue.capacity_report import NO_FACTS, ServerFacts, news
 from rota.queue.io.store import Store
-from rota.queue.periodic import GONE_S, Mark, Put, latest, reconcile
+from rota.queue.periodic import GONE_S, MarkPass, PutPass, latest, reconcile
 from rota.queue.servers import SEEN_EVERY_S, Glance, Server, set_back_between
 
 ORPHANS_EVERY: Final = 4
@@ -24,7 +24,7 @@ NEWS_EVERY_S: Final = 3.0
 log = get_logger("rota.worker")
 
 
-class Registry:
+class Registration:
     """The row of one worker process.
 
     Args:
@@ -99,12 +99,12 @@ class Registry:
         now = rows[0].now if rows else max(server.seen_at for server in live)
         for step in reconcile(rows, declared=declared, now=now, gone_s=self._gone_s):
             match step:
-                case Put():
+                case PutPass():
                     await self._put(step)
-                case Mark():
+                case MarkPass():
                     await self._mark(step)
 
-    async def _put(self, put: Put) -> None:
+    async def _put(self, put: PutPass) -> None:
         if not await self._store.put_pass(put):
             return
         facts = {"name": put.name, "schedule": put.declared.schedule, "due_at": put.due_at.isoformat()}
@@ -113,7 +113,7 @@ class Registry:
         elif put.seen.schedule != put.declared.schedule:
             log.info("pass changed", **facts)
 
-    async def _mark(self, mark: Mark) -> None:
+    async def _mark(self, mark: MarkPass) -> None:
         await self._store.mark_pass(mark)
         if mark.removed:
             log.info("pass removed: no live server has it in its code", name=mark.name)

@@ -50,7 +50,7 @@ async def supervised(
         failed()
 
 
-class Asides:
+class BackgroundTasks:
     """Short work beside the loops that need not succeed: the loops say if the database is away."""
 
     def __init__(self) -> None:

@@ -23,7 +23,7 @@ from uuid import UUID
 
 from rota.errors import DatabaseAway, RotaError
 from rota.ids import Holder, JobId, new_holder
-from rota.interfaces.commands import Call, Commands, Standing
+from rota.interfaces.commands import Call, Commands, ExecCapacity
 from rota.interfaces.sessions import Sessions
 from rota.io.backoff import Backoff
 from rota.io.cancellation import cancelled
@@ -31,15 +31,15 @@ from rota.io.clock import lease_clock
 from rota.io.host import cpu_count
 from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Database, Target
-from rota.io.postgres.listener import Wakeup
+from rota.io.postgres.listener import Listener
 from rota.io.process import gc_tuning
 from rota.lease import Lease, Renewal
 from rota.queue.capacity_report import ServerFacts, kinds_of
 from rota.queue.history import TryEnd
 from rota.queue.io.store import Store
 from rota.queue.job import State
-from rota.queue.monitor.io.queries import Watch
-from rota.queue.monitor.io.recorder import Metering
+from rota.queue.monitor.io.queries import MonitorQueries
+from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.periodic import Declared
 from rota.queue.role import ALL_ROLES
 from rota.queue.servers import Server
@@ -48,20 +48,20 @@ from rota.worker import transitions
 from rota.worker.capacity import Slots
 from rota.worker.handler import Handler
 from rota.worker.io.claim_loop import ClaimLoop
-from rota.worker.io.claimer import Claims
+from rota.worker.io.claimer import Claimer
 from rota.worker.io.completer import Completer, Write
-from rota.worker.io.execution.exec_position import CallsInLine
-from rota.worker.io.execution.executor import Crew
-from rota.worker.io.execution.log_writer import JobLines
-from rota.worker.io.leases.heartbeat import FENCE_EXIT, FENCE_WAIT_S, LAST_WORDS, Heart, Last
-from rota.worker.io.leases.overlap import Stops
+from rota.worker.io.execution.exec_position import ExecPositions
+from rota.worker.io.execution.executor import Executor
+from rota.worker.io.execution.log_writer import LogWriter
+from rota.worker.io.leases.heartbeat import FENCE_EXIT, FENCE_WAIT_S, LAST_WORDS, FinalWrites, HeartbeatThread
+from rota.worker.io.leases.overlap import OverlapReporter
 from rota.worker.io.leases.renewals import Answers
-from rota.worker.io.leases.table import GuardedBook
-from rota.worker.io.pending_completions import EndsUnderWay
-from rota.worker.io.poll_loop import LookLoop
+from rota.worker.io.leases.table import LockedLeaseTable
+from rota.worker.io.pending_completions import PendingCompletions
+from rota.worker.io.poll_loop import PollLoop
 from rota.worker.io.pruner import Pruner
-from rota.worker.io.registration import Registry
-from rota.worker.io.tasks import Asides, supervised
+from rota.worker.io.registration import Registration
+from rota.worker.io.tasks import BackgroundTasks, supervised
 
 BUSY_CONNECTIONS: Final = 2
 """Of the pool, those that a busy worker uses all the time: one claims while the other writes ends."""
@@ -95,7 +95,7 @@ class WorkerOptions:
     cancel_grace_s: float = 10.0
     ends_process: bool = False
     """The process is the worker's own and ends right after `run`: threads that do not stop end with it."""
-    metering: Metering | None = None
+    metering: StatsRecorder | None = None
     """What counts; nothing is counted without it."""
     role: str = ALL_ROLES
     settings_digest: str = ""
@@ -142,8 +142,8 @@ class Worker:
         self._target = target
         self._database = Database(target, size=self._options.job_pool_size)
         self._store = Store(self._database, holder=self.holder)
-        self._leases = GuardedBook()
-        self._claims = Claims(self._store, holder=self.holder, holds_expired=self._leases.has_expired)
+        self._leases = LockedLeaseTable()
+        self._claims = Claimer(self._store, holder=self.holder, holds_expired=self._leases.has_expired)
         self._slots = Slots({name: handler.kind for name, handler in handlers.items()}, cpus=cpu_count(), paused=None)
         server = Server(
             self.holder, host, os.getpid(), __version__, self._options.role, self._options.settings_digest,
@@ -151,14 +151,14 @@ class Worker:
             passes=self._options.passes,
             limits={name: handler.kind.limits.said() for name, handler in handlers.items() if handler.kind.limits},
         )  # fmt: skip
-        self._registry = Registry(self._store, server, random=self._random)
-        self._lines = JobLines(self._store, random=self._random)
-        self.stops = Stops(self._store, holder=self.holder, overlapped=self._on_overlap)
+        self._registry = Registration(self._store, server, random=self._random)
+        self._lines = LogWriter(self._store, random=self._random)
+        self.stops = OverlapReporter(self._store, holder=self.holder, overlapped=self._on_overlap)
         self._metering = self._options.metering
-        self._crew = Crew(
+        self._crew = Executor(
             handlers, leases=self._leases, lines=self._lines, random=self._random, store=self._store,
             cancel_grace_s=self._options.cancel_grace_s, ended=self._on_ended, metering=self._metering,
-            commands=None if commands is None else lambda: CallsInLine(commands(), self._unclaimed),
+            commands=None if commands is None else lambda: ExecPositions(commands(), self._unclaimed),
             sessions=sessions, lost=lambda lease, at: self.stops.add(lease, stopped_at=at),
         )  # fmt: skip
         self._completer = Completer(
@@ -167,24 +167,24 @@ class Worker:
             singles_writers=max(1, self._options.job_pool_size - 2),
         )  # fmt: skip
         self._disconnected = False
-        self._standing: Callable[[], Standing] | None = None
+        self._standing: Callable[[], ExecCapacity] | None = None
         self.loop: asyncio.AbstractEventLoop | None = None
         self._stopping = asyncio.Event()
         self._hurry = asyncio.Event()
         self.ready = asyncio.Event()
-        self._asides = Asides()
+        self._asides = BackgroundTasks()
         self._claiming = ClaimLoop(
             handlers, holder=self.holder, store=self._store, claims=self._claims, slots=self._slots, crew=self._crew,
             completer=self._completer, leases=self._leases, stopping=self._stopping, ready=self.ready,
             wakes=target.pooler == "none", asides=self._asides, metering=self._metering,
         )  # fmt: skip
-        self._looking = LookLoop(
+        self._looking = PollLoop(
             handlers, store=self._store, claims=self._claims, slots=self._slots, crew=self._crew,
             registry=self._registry, claiming=self._claiming, facts=self._facts, poll_s=self._options.poll_s,
             cancel_grace_s=self._options.cancel_grace_s, stopping=self._stopping, ready=self.ready,
             random=self._random, metering=self._metering,
         )  # fmt: skip
-        self._ending = EndsUnderWay(
+        self._ending = PendingCompletions(
             handlers, slots=self._slots, claims=self._claims, claiming=self._claiming, completer=self._completer,
             leases=self._leases, stops=self.stops, metering=self._metering,
         )  # fmt: skip
@@ -227,8 +227,8 @@ class Worker:
                 await self._crew.shut()
                 log.info("worker stopped", holder=self.holder)
 
-    def _heart(self) -> Heart:
-        return Heart(
+    def _heart(self) -> HeartbeatThread:
+        return HeartbeatThread(
             self._leases,
             target=self._target,
             holder=self.holder,
@@ -258,10 +258,12 @@ class Worker:
             asyncio.create_task(self.stops.run()),
         ]
         if self._target.pooler == "none":
-            wakeup = Wakeup(self._target, heard=self._on_heard, connected=self._claiming.want_all, random=self._random)
+            wakeup = Listener(
+                self._target, heard=self._on_heard, connected=self._claiming.want_all, random=self._random
+            )
             loops.append(asyncio.create_task(wakeup.run()))
         if self._metering is not None:
-            loops.append(asyncio.create_task(self._metering.run(Watch(self._database).clock_ahead_s)))
+            loops.append(asyncio.create_task(self._metering.run(MonitorQueries(self._database).clock_ahead_s)))
         log.info("worker started", holder=self.holder, kinds=len(self._handlers), database=self._target.shown)
         try:
             await self._stopping.wait()
@@ -274,7 +276,7 @@ class Worker:
         finally:
             await cancelled({*loops, completing, *self._asides.tasks})
 
-    async def _say_farewell(self, heart: Heart) -> None:
+    async def _say_farewell(self, heart: HeartbeatThread) -> None:
         if len(self._crew) and not self._options.ends_process:
             # Whoever cancelled this had no patience with threads that go on. They may not outlive their leases (I2).
             log.warning("the worker was cut off while jobs run; its heart stays with them", jobs=len(self._crew))
@@ -308,7 +310,7 @@ class Worker:
         may change at any time. Call `look_again` when it grows."""
         self._slots.allowances[kind] = allowance
 
-    def stands(self, standing: Callable[[], Standing]) -> None:
+    def stands(self, standing: Callable[[], ExecCapacity]) -> None:
         """Tells this worker how it stands with exec servers; asked once a second, and said to people with its row."""
         self._standing = standing
 
@@ -369,7 +371,7 @@ class Worker:
         self._crew.note_cancel(job_id)
         self._from_heart(self._crew.cancel, job_id)
 
-    def _last_words(self, stuck: Lease) -> Last:
+    def _last_words(self, stuck: Lease) -> FinalWrites:
         self._slots.open = False
         return self._ending.with_these(self._crew.last_words(stuck))
 

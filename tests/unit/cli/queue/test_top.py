@@ -6,7 +6,7 @@ from rich.console import Console
 from rota.cli.queue.top import screen
 from rota.queue.job import State
 from rota.queue.monitor.overview import EndedCount, JobCount
-from rota.queue.monitor.summary import Board, ServerLine, board
+from rota.queue.monitor.summary import ServerSummary, Summary, board
 
 LONG = "a kind with a name that goes on and on, and on, as far as a kind's name may"
 ODD = "bad\x1b[31mkind\nwith lines"
@@ -19,15 +19,15 @@ BUSY = board(
     ],
     [EndedCount("film", State.DONE, 1_234_567), EndedCount("film", State.FAILED, 3)],
     [
-        ServerLine(
+        ServerSummary(
             "web-1.internal.example.com:12345:deadbeef", "api, builds", {"film": 4, ODD: 8}, {"film": 4}, False, 3
         ),
-        ServerLine("web-2:1:aa", "all", {"film": 4}, {}, True, 50),
+        ServerSummary("web-2:1:aa", "all", {"film": 4}, {}, True, 50),
     ],
 )
 
 
-def shown(now: Board, *, width: int, lines: int | None = None) -> list[str]:
+def shown(now: Summary, *, width: int, lines: int | None = None) -> list[str]:
     """The view as a terminal of this width shows it."""
     console = Console(width=width, highlight=False, markup=False, emoji=False, color_system=None)
     with console.capture() as captured:
@@ -72,6 +72,6 @@ def test_what_does_not_fit_the_screen_is_said_to_be_there() -> None:
 
 
 def test_an_empty_queue_has_its_headings() -> None:
-    lines = shown(Board([], []), width=80)
+    lines = shown(Summary([], []), width=80)
     assert lines[1] == "0 running, 0 waiting, 0 servers"
     assert lines[3].split()[0] == "kind" and lines[5].split()[0] == "server"

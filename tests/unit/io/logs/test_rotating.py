@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from rota.io.logs import rotating
-from rota.io.logs.rotating import RingLog
+from rota.io.logs.rotating import RotatingLog
 
 
 def lines(path: Path) -> list[dict[str, object]]:
@@ -12,7 +12,7 @@ def lines(path: Path) -> list[dict[str, object]]:
 
 
 def test_events_are_lines_without_queries_and_odd_characters(tmp_path: Path) -> None:
-    ring = RingLog(tmp_path / "log")
+    ring = RotatingLog(tmp_path / "log")
     ring.write("op ended", op="stage", duration_s=0.5, why="GET https://store/x?X-Signature=canary failed\n\x1b[2J")
     ring.close()
     text = (tmp_path / "log" / rotating.FILE_NAME).read_text()
@@ -23,7 +23,7 @@ def test_events_are_lines_without_queries_and_odd_characters(tmp_path: Path) -> 
 
 
 def test_it_keeps_the_newest_and_no_more_than_its_size(tmp_path: Path) -> None:
-    ring = RingLog(tmp_path, file_bytes_max=2000)
+    ring = RotatingLog(tmp_path, file_bytes_max=2000)
     for number in range(500):
         ring.write("op ended", number=number)
     ring.close()
@@ -34,9 +34,9 @@ def test_it_keeps_the_newest_and_no_more_than_its_size(tmp_path: Path) -> None:
 
 
 def test_a_folder_that_takes_nothing_stops_no_work(tmp_path: Path) -> None:
-    ring = RingLog(tmp_path / "log")
+    ring = RotatingLog(tmp_path / "log")
     (tmp_path / "log").rmdir()
     ring.write("op ended")
     ring.close()
     ring.close()
-    RingLog(None).write("nowhere")
+    RotatingLog(None).write("nowhere")

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from rota.io.net.send_queue import WRITE_TIMEOUT_S, Outbox
+from rota.io.net.send_queue import WRITE_TIMEOUT_S, SendQueue
 
 
 class Peer:
@@ -19,7 +19,7 @@ class Peer:
 
 async def test_frames_go_out_in_order_and_what_is_there_at_the_end_too() -> None:
     peer = Peer()
-    outbox = Outbox(peer.send, lambda: peer.now)
+    outbox = SendQueue(peer.send, lambda: peer.now)
     writing = asyncio.create_task(outbox.run())
     outbox.put("a")
     await asyncio.sleep(0)
@@ -34,7 +34,7 @@ async def test_frames_go_out_in_order_and_what_is_there_at_the_end_too() -> None
 async def test_a_reader_that_is_too_slow_ends_it() -> None:
     peer = Peer()
     peer.reads.clear()
-    outbox = Outbox(peer.send, lambda: peer.now, bytes_max=10_000)
+    outbox = SendQueue(peer.send, lambda: peer.now, bytes_max=10_000)
     writing = asyncio.create_task(outbox.run())
     outbox.put("x")
     await asyncio.sleep(0)
@@ -50,7 +50,7 @@ async def test_a_reader_that_is_too_slow_ends_it() -> None:
 async def test_a_frame_that_cannot_be_written_for_long_ends_it() -> None:
     peer = Peer()
     peer.reads.clear()
-    outbox = Outbox(peer.send, lambda: peer.now)
+    outbox = SendQueue(peer.send, lambda: peer.now)
     writing = asyncio.create_task(outbox.run())
     outbox.put("x")
     await asyncio.sleep(0)
@@ -63,7 +63,7 @@ async def test_a_frame_that_cannot_be_written_for_long_ends_it() -> None:
 
 async def test_what_was_written_makes_room() -> None:
     peer = Peer()
-    outbox = Outbox(peer.send, lambda: peer.now, bytes_max=10_000)
+    outbox = SendQueue(peer.send, lambda: peer.now, bytes_max=10_000)
     writing = asyncio.create_task(outbox.run())
     for _ in range(100):
         outbox.put("x" * 1000)
@@ -83,7 +83,7 @@ async def test_what_can_be_written_at_once_is_and_never_before_what_waits() -> N
             peer.got.append(frame)
         return able
 
-    outbox = Outbox(peer.send, lambda: peer.now, at_once=at_once)
+    outbox = SendQueue(peer.send, lambda: peer.now, at_once=at_once)
     writing = asyncio.create_task(outbox.run())
     for frame in ("a", "b", "c"):
         outbox.put(frame)

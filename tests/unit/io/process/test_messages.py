@@ -1,10 +1,11 @@
 import pytest
 
-from rota.io.process.messages import Ended, Frames, Message, Outputs, Ready, Run, Stop, frame
+from rota.io.process.messages import CommandExited, Frames, Message, Outputs, Ready, RunCommand, StopCommand, frame
 
 ALL: list[Message] = [
-    Run(("a", "b"), {"X": "y"}, "/tmp", 3), Stop(now=True), Ready(7), Outputs(b"a", b""), Ended(9, 5),
-    Ended(None, 0, "no"), Ended(0, 0, None, b"\x00out", b"err\n"),
+    RunCommand(("a", "b"), {"X": "y"}, "/tmp", 3), StopCommand(now=True), Ready(7), Outputs(b"a", b""), CommandExited(9,
+    5),
+    CommandExited(None, 0, "no"), CommandExited(0, 0, None, b"\x00out", b"err\n"),
 ]  # fmt: skip
 
 

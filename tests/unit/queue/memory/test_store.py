@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from rota.ids import Holder, JobId
-from rota.queue.job import Ask, Finish, NewJob, Outcome, State, forever_key, open_key, queued_key
-from rota.queue.memory.store import Reference
+from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State, forever_key, open_key, queued_key
+from rota.queue.memory.store import MemoryStore
 from rota.queue.retention import Rule
 
 HOLDER = Holder("here:1:aa")
@@ -26,18 +26,18 @@ class Clock:
         return self.now
 
 
-def reference(*, seed: int = 1) -> tuple[Reference, Clock]:
+def reference(*, seed: int = 1) -> tuple[MemoryStore, Clock]:
     clock = Clock()
-    return Reference(clock=clock, random=Random(seed)), clock
+    return MemoryStore(clock=clock, random=Random(seed)), clock
 
 
-def with_one_of_each() -> tuple[Reference, dict[State, JobId]]:
+def with_one_of_each() -> tuple[MemoryStore, dict[State, JobId]]:
     """A queue with a queued, a leased, a failed and a done job."""
     queue, _ = reference()
     ids = [queue.enqueue(NewJob(kind)).id for kind in ("queued", "leased", "failed", "done")]
     for number, outcome in ((1, None), (2, Outcome.FAILED), (3, Outcome.DONE)):
         kind = ("queued", "leased", "failed", "done")[number]
-        (job,) = queue.claim([Ask(kind, 1, 60.0, 3)], holder=HOLDER)
+        (job,) = queue.claim([ClaimRequest(kind, 1, 60.0, 3)], holder=HOLDER)
         if outcome is not None:
             queue.finish([Finish(job.lease, outcome)])
     queue.check_invariants()
@@ -67,8 +67,8 @@ def test_ids_rise_even_while_the_clock_stands_or_steps_back() -> None:
 def test_the_clock_is_asked_where_no_time_is_given() -> None:
     queue, clock = reference()
     queue.enqueue(NewJob("work", delay_s=10.0))
-    assert queue.claim([Ask("work", 1, 60.0, 3)], holder=HOLDER) == []
-    assert len(queue.claim([Ask("work", 1, 60.0, 3)], holder=HOLDER, now=START + timedelta(seconds=10))) == 1
+    assert queue.claim([ClaimRequest("work", 1, 60.0, 3)], holder=HOLDER) == []
+    assert len(queue.claim([ClaimRequest("work", 1, 60.0, 3)], holder=HOLDER, now=START + timedelta(seconds=10))) == 1
     clock.now += timedelta(seconds=71)
     assert len(queue.sweep()) == 1
 
@@ -152,7 +152,7 @@ def test_notices_wait_for_who_reads_them() -> None:
     queue.enqueue_many([NewJob("work"), NewJob("other")])
     assert queue.notices == ["work", "other", "work"]
     queue.notices.clear()
-    (job, _) = queue.claim([Ask("work", 9, 60.0, 3)], holder=HOLDER)
+    (job, _) = queue.claim([ClaimRequest("work", 9, 60.0, 3)], holder=HOLDER)
     queue.cancel([job.id])
     assert queue.notices == [f"!{HOLDER}"]
 
@@ -168,7 +168,7 @@ def test_who_died_asleep_is_forgotten_by_the_next_that_wakes() -> None:
     assert queue._waiting == {}
 
 
-Act = Callable[[Reference], Any]
+Act = Callable[[MemoryStore], Any]
 
 
 @pytest.mark.parametrize(

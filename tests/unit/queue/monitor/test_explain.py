@@ -8,10 +8,10 @@ from uuid import UUID
 import pytest
 
 from rota.ids import JobId
-from rota.interfaces.commands import CallInLine, KindShare, Place, Standing
+from rota.interfaces.commands import ExecCapacity, KindShare, Place, QueuedCall
 from rota.queue.capacity_report import ServerFacts
 from rota.queue.job import JobRow, State
-from rota.queue.monitor.blockers import Gate
+from rota.queue.monitor.blockers import Blocker
 from rota.queue.monitor.explain import Explanation, explain, plain
 from rota.queue.monitor.facts import AHEAD_MAX, Facts, FleetFacts, PauseFacts, RunningJob, Taker
 
@@ -52,7 +52,7 @@ def explained(row: JobRow | None = None, **facts: Any) -> Explanation:
     return explain(Facts(row or job(), **{**usual, **facts}))
 
 
-def gate(row: JobRow | None = None, **facts: Any) -> Gate:
+def gate(row: JobRow | None = None, **facts: Any) -> Blocker:
     """The one gate that there is."""
     (found,) = explained(row, **facts).gates
     return found
@@ -265,10 +265,10 @@ def test_it_is_json_too() -> None:
 
 
 SHARE = KindShare(("cut",), ("cut", "mix"), 3)
-NEEDS = Standing(1, {"thumbnail": SHARE, "film": KindShare(("mix",), ("cut", "mix"), 3)})
+NEEDS = ExecCapacity(1, {"thumbnail": SHARE, "film": KindShare(("mix",), ("cut", "mix"), 3)})
 
 
-def needing(standing: Standing = NEEDS, holder: str = "web-1:7:aa", **held: int) -> Taker:
+def needing(standing: ExecCapacity = NEEDS, holder: str = "web-1:7:aa", **held: int) -> Taker:
     return replace(FREE, holder=holder, limit=10_000, facts=ServerFacts(exec=standing), held=held)
 
 
@@ -324,10 +324,10 @@ def test_the_slots_for_the_cpu_are_taken_and_by_whom() -> None:
 
 def test_a_running_job_says_what_its_calls_wait_for() -> None:
     calls = [
-        CallInLine("j", "cut", 20, 12.0, Place(7, 2, 120.0, 240.0, 3)),
-        CallInLine("j", "mix", 20, 3.0, Place(0, 1)),
-        CallInLine("j", "ocr", 20, 3.0),
-        CallInLine("j", "say", 20, 60.0, runs=True),
+        QueuedCall("j", "cut", 20, 12.0, Place(7, 2, 120.0, 240.0, 3)),
+        QueuedCall("j", "mix", 20, 3.0, Place(0, 1)),
+        QueuedCall("j", "ocr", 20, 3.0),
+        QueuedCall("j", "say", 20, 60.0, runs=True),
     ]
     details = gate(running(), holder_seen_s=3.0, calls=calls).details
     assert details[-4:] == [

@@ -2,9 +2,9 @@
 
 from rota.queue.job import State
 from rota.queue.monitor.overview import EndedCount, JobCount
-from rota.queue.monitor.summary import Board, ServerLine, board
+from rota.queue.monitor.summary import ServerSummary, Summary, board
 
-ONE = ServerLine("web-1", "all", {"film": 4, "sound": 2}, {"film": 3}, draining=False, seen_ago_s=2)
+ONE = ServerSummary("web-1", "all", {"film": 4, "sound": 2}, {"film": 3}, draining=False, seen_ago_s=2)
 
 
 def test_a_line_for_each_kind_that_anybody_knows_the_most_waiting_first() -> None:
@@ -17,7 +17,7 @@ def test_a_line_for_each_kind_that_anybody_knows_the_most_waiting_first() -> Non
             EndedCount("film", State.DONE, 40), EndedCount("film", State.CANCELLED, 2),
             EndedCount("old", State.FAILED, 1),
         ],
-        [ONE, ServerLine("web-2", "all", {"film": 4}, {}, draining=True, seen_ago_s=2)],
+        [ONE, ServerSummary("web-2", "all", {"film": 4}, {}, draining=True, seen_ago_s=2)],
     )  # fmt: skip
     assert [line.kind for line in now.kinds] == ["lost", "film", "old", "sound"]
     lost, film, old, sound = now.kinds
@@ -30,4 +30,4 @@ def test_a_line_for_each_kind_that_anybody_knows_the_most_waiting_first() -> Non
 def test_it_is_json_too() -> None:
     said = board([], [], [ONE]).plain()
     assert said["servers"][0]["holder"] == "web-1" and said["kinds"][0]["kind"] == "film"
-    assert Board([], []).plain() == {"running": 0, "due": 0, "kinds": [], "servers": []}
+    assert Summary([], []).plain() == {"running": 0, "due": 0, "kinds": [], "servers": []}

@@ -5,24 +5,24 @@ from random import Random
 import pytest
 
 from rota.errors import SettingsError
-from rota.runners.agent.address import REDIAL_CAP_S, Gateway, parse_gateway, redial_wait_s
+from rota.runners.agent.address import REDIAL_CAP_S, GatewayAddress, parse_gateway, redial_wait_s
 
 
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("wss://Runner.Example", Gateway("runner.example", 443, True)),
-        ("runner.example", Gateway("runner.example", 443, True)),
-        ("runner.example:8443", Gateway("runner.example", 8443, True)),
-        ("https://runner.example:8443/fabric/", Gateway("runner.example", 8443, True, "/fabric")),
-        ("wss://runner.example/v1/connect", Gateway("runner.example", 443, True)),
-        ("wss://[::1]:9000", Gateway("::1", 9000, True)),
-        ("ws://127.0.0.1:9000", Gateway("127.0.0.1", 9000, False)),
-        ("http://localhost", Gateway("localhost", 80, False)),
-        (" wss://runner.example. ", Gateway("runner.example", 443, True)),
+        ("wss://Runner.Example", GatewayAddress("runner.example", 443, True)),
+        ("runner.example", GatewayAddress("runner.example", 443, True)),
+        ("runner.example:8443", GatewayAddress("runner.example", 8443, True)),
+        ("https://runner.example:8443/fabric/", GatewayAddress("runner.example", 8443, True, "/fabric")),
+        ("wss://runner.example/v1/connect", GatewayAddress("runner.example", 443, True)),
+        ("wss://[::1]:9000", GatewayAddress("::1", 9000, True)),
+        ("ws://127.0.0.1:9000", GatewayAddress("127.0.0.1", 9000, False)),
+        ("http://localhost", GatewayAddress("localhost", 80, False)),
+        (" wss://runner.example. ", GatewayAddress("runner.example", 443, True)),
     ],
 )
-def test_addresses_that_may_be_dialled(text: str, expected: Gateway) -> None:
+def test_addresses_that_may_be_dialled(text: str, expected: GatewayAddress) -> None:
     assert parse_gateway(text) == expected
     assert parse_gateway(expected.shown) == expected
 
@@ -53,7 +53,7 @@ def test_development_may_dial_without_tls() -> None:
     gateway = parse_gateway("ws://runner.example:81/x", plain_allowed=True)
     assert gateway.connect_url == "ws://runner.example:81/x/v1/connect"
     assert gateway.pair_url == "http://runner.example:81/x/v1/pair"
-    assert Gateway("::1", 443, True).connect_url == "wss://[::1]/v1/connect"
+    assert GatewayAddress("::1", 443, True).connect_url == "wss://[::1]/v1/connect"
 
 
 def test_waits_grow_to_a_cap_with_full_jitter() -> None:

@@ -148,7 +148,7 @@ def test_a_pause_declines_and_an_old_version_takes_nothing() -> None:
     bench = Bench()
     said = bench.connect(min_agent_version="1.3")
     assert [message.free_slots for message in sent(said)] == [0, 0]
-    assert any(command.urgent and "update" in command.text for command in of(events.Tell, said))
+    assert any(command.urgent and "update" in command.text for command in of(events.Notify, said))
 
 
 def test_an_op_runs_once_and_its_repeat_is_answered_from_what_was_kept() -> None:
@@ -273,7 +273,7 @@ def test_a_machine_that_slept_dials_at_once_and_stops_what_is_over() -> None:
     bench = at_work()
     bench.now += 12 + 15
     said = bench(events.Tick())
-    assert [type(command) for command in said][:3] == [events.Tell, events.Hang, events.Dial]
+    assert [type(command) for command in said][:3] == [events.Notify, events.Disconnect, events.Dial]
     assert of(events.EndSession, said) == []
     bench.now += 60
     assert len(of(events.EndSession, bench(events.Tick()))) == 1
@@ -291,7 +291,7 @@ def test_silence_is_a_half_open_link() -> None:
     bench = connected()
     said = bench.wait(33)
     assert of(events.Dial, said) == [events.Dial(2)]
-    assert of(events.Hang, said)[0].at_once
+    assert of(events.Disconnect, said)[0].at_once
     assert bench(events.Dropped(1, 1006, "")) == [], "of the old link"
 
 
@@ -324,7 +324,7 @@ def test_how_soon_it_dials_again_depends_on_why_it_was_closed(code: int, waits: 
         bench = connected()
         bench.core._line.random.seed(seed)
         said = bench(events.Dropped(bench.link, code, "why"))
-        (told,) = of(events.Tell, said)
+        (told,) = of(events.Notify, said)
         assert told.urgent == (waits[0] > 0) and "why" in told.text
         at = bench.core.next_at()
         assert at is not None
@@ -349,8 +349,8 @@ def test_a_gateway_that_says_nothing_is_given_up_sooner_while_a_lease_runs_out()
     bench(events.Dropped(bench.link, 1006, ""))
     bench.wait(1)
     bench(events.Connected(bench.link))
-    assert of(events.Hang, bench.wait(19.9)) == []
-    assert [hang.at_once for hang in of(events.Hang, bench.wait(0.2))] == [True]
+    assert of(events.Disconnect, bench.wait(19.9)) == []
+    assert [hang.at_once for hang in of(events.Disconnect, bench.wait(0.2))] == [True]
     bench = at_work()
     bench.wait(0.1, answers=True)
     bench(events.Dropped(bench.link, 1006, ""))
@@ -366,7 +366,7 @@ def test_a_machine_that_slept_while_it_dialled_dials_anew() -> None:
     bench(events.Start())
     bench.now += 600
     said = bench(events.Tick())
-    assert [hang.link for hang in of(events.Hang, said)] == [1]
+    assert [hang.link for hang in of(events.Disconnect, said)] == [1]
     assert of(events.Dial, said) == [events.Dial(2)]
 
 
@@ -389,7 +389,7 @@ def test_a_wrong_clock_is_corrected_once_and_told() -> None:
     bye = messages.Bye(reason="the runner's clock is 300 s behind", server_time="2027-01-15T08:21:40Z")
     said = bench.hear(bye)
     assert of(events.Dial, said) == [events.Dial(2)]
-    assert any("clock is off" in command.text for command in of(events.Tell, said))
+    assert any("clock is off" in command.text for command in of(events.Notify, said))
     (hello,) = of(events.SendHello, bench(events.Connected(2)))
     assert hello.clock_offset_s == 300.0
     assert of(events.Dial, bench.hear(bye)) == [], "once"
@@ -412,7 +412,7 @@ def test_an_assign_that_crosses_a_drain_is_declined() -> None:
     assert end.job_id == JOB
     said = bench(events.SessionEnded(JOB, 1))
     assert [type(message).__name__ for message in sent(said)][-1] == "Bye"
-    assert [int(command.code) for command in of(events.Hang, said)] == [1000]
+    assert [int(command.code) for command in of(events.Disconnect, said)] == [1000]
     assert bench(events.Dropped(bench.link, 1000, "")) == [events.Exit(0)]
     assert bench.core.next_at() is None
 
@@ -447,7 +447,7 @@ def test_a_job_that_is_assigned_anew_ends_the_old_session_first() -> None:
 def test_progress_is_sent_once_a_second() -> None:
     bench = at_work()
     bench.ask()
-    moved = events.OpMoved(JOB, 1, "op-1", "ffmpeg", 10.0, "frame 1")
+    moved = events.OpProgressed(JOB, 1, "op-1", "ffmpeg", 10.0, "frame 1")
     assert [message.percent for message in sent(bench(moved))] == [10.0]
     assert bench(moved) == []
     bench.now += 1

@@ -12,7 +12,7 @@ import pytest
 from rota.ids import JobId
 from rota.runners import records
 from rota.runners.gateway import api
-from rota.runners.gateway.core.state import Figures
+from rota.runners.gateway.core.state import GatewayStats
 from rota.runners.gateway.openapi import document
 from rota.runners.records import Depth, SessionRow, idempotency_key, version_key
 
@@ -86,7 +86,7 @@ def test_versions_sort_as_numbers() -> None:
 def test_the_signal_counts_the_pool_alone() -> None:
     depths = [Depth(records.POOL, "a", "queued", 2), Depth(records.POOL, "b", "leased", 3)]
     depths.append(Depth(records.DESKTOP, "a", "queued", 9))
-    found = api.scaling(depths, Figures(connected_cloud_pool=1), buffer=4)
+    found = api.scaling(depths, GatewayStats(connected_cloud_pool=1), buffer=4)
     assert (found.desired_cloud_pool_slots, found.queued, found.running) == (9, 2, 3)
     assert len(msgspec.to_builtins(found)) == 10
 

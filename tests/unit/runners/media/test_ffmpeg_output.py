@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from rota.runners.media.ffmpeg_output import TAIL_CHARACTERS, Complaints, expected_s
+from rota.runners.media.ffmpeg_output import TAIL_CHARACTERS, StderrTail, expected_s
 
 
 def test_the_longest_input_is_found_however_the_bytes_are_cut() -> None:
@@ -14,7 +14,7 @@ def test_the_longest_input_is_found_however_the_bytes_are_cut() -> None:
         + b"\n  Duration: 01:00:00.00, x\n  Duration: N/A,\n"
     )
     for seed in range(50):
-        cut, said = random.Random(seed), Complaints()
+        cut, said = random.Random(seed), StderrTail()
         rest = text
         while rest:
             count = cut.randint(1, 4000)
@@ -24,7 +24,7 @@ def test_the_longest_input_is_found_however_the_bytes_are_cut() -> None:
 
 
 def test_the_tail_is_bounded_valid_text() -> None:
-    said = Complaints()
+    said = StderrTail()
     assert (said.tail, said.duration_s) == ("", None)
     for _ in range(1000):
         said.take(b"\x00\xff\x1b[31m warning \xc3\r" * 100)

@@ -7,10 +7,10 @@ import pytest
 from rota.slots.client.demand import (  # fmt: skip
     Announced,
     Asked,
+    CallEnded,
     Command,
     Demand,
     Dropped,
-    Ended,
     Event,
     GiveUp,
     Lose,
@@ -63,7 +63,7 @@ def test_a_question_that_crossed_an_offer_does_no_harm_to_what_runs(desk: Desk, 
     desk(Asked("j"))
     assert desk(Offered(1, "j")) == [Place(1, "j")]
     assert desk(Refused(1, "j", code, "it waits no more")) == []
-    assert desk(Ended(1, "j", RECEIPT)) == [Settle("j", RECEIPT)]
+    assert desk(CallEnded(1, "j", RECEIPT)) == [Settle("j", RECEIPT)]
 
 
 def test_a_want_that_cannot_be_said_does_not_wait_for_its_time_to_run_out(desk: Desk) -> None:
@@ -99,7 +99,7 @@ def test_the_first_offer_is_taken_and_the_others_are_spared_or_declined(desk: De
     desk.wants("j")
     assert desk(Offered(2, "j")) == [Place(2, "j"), Send(1, Unwant("j")), Send(3, Unwant("j"))]
     assert desk(Offered(3, "j")) == [Send(3, Decline("j"))], "it crossed with our UNWANT"
-    assert desk(Ended(2, "j", RECEIPT)) == [Settle("j", RECEIPT)]
+    assert desk(CallEnded(2, "j", RECEIPT)) == [Settle("j", RECEIPT)]
     assert desk(Offered(1, "j")) == [Send(1, Decline("j"))], "nobody wants it any more"
 
 
@@ -121,7 +121,7 @@ def test_what_runs_is_cancelled_where_it_runs(desk: Desk) -> None:
     desk.wants("j")
     desk(Offered(1, "j"))
     assert desk(Withdrawn("j")) == [Send(1, Cancel("j"))]
-    assert desk(Ended(1, "j", RECEIPT)) == [], "its end is nobody's concern"
+    assert desk(CallEnded(1, "j", RECEIPT)) == [], "its end is nobody's concern"
 
 
 def test_a_crash_loses_what_ran_there_and_the_rest_waits_on_the_others(desk: Desk) -> None:
@@ -146,10 +146,10 @@ def test_an_end_from_elsewhere_or_of_nothing_changes_nothing(desk: Desk) -> None
     desk.hello(1)
     desk.hello(2)
     desk.wants("j")
-    assert desk(Ended(1, "j", RECEIPT)) == [], "a DONE without a JOB"
+    assert desk(CallEnded(1, "j", RECEIPT)) == [], "a DONE without a JOB"
     desk(Offered(1, "j"))
-    assert desk(Ended(2, "j", RECEIPT)) == []
-    assert desk(Ended(1, "unknown", RECEIPT)) == []
+    assert desk(CallEnded(2, "j", RECEIPT)) == []
+    assert desk(CallEnded(1, "unknown", RECEIPT)) == []
 
 
 def test_a_want_is_given_up_in_time_and_says_whether_it_could_be_served(desk: Desk) -> None:

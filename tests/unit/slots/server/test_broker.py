@@ -28,15 +28,15 @@ from rota.slots.server.broker import BAD_FRAMES_MAX, HELLO_EVERY_S, Broker
 from rota.slots.server.events import (
     Begin,
     Close,
+    CommandEnded,
+    CommandProgressed,
     Connected,
     Deal,
     Drain,
     Dropped,
-    Ended,
     Garbled,
     Kill,
-    Moved,
-    Said,
+    MessageReceived,
     Send,
     Tick,
 )
@@ -74,13 +74,13 @@ class Desk:
 
     def says(self, client: int, *said: Any) -> None:
         for message in said:
-            self.happens(Said(client, message))
+            self.happens(MessageReceived(client, message))
 
     def wants(self, client: int, *job_ids: str, service: str = "cut", **more: Any) -> None:
         self.says(client, *(Want(job_id, service, **more) for job_id in job_ids))
 
     def ends(self, job_id: str, **receipt: Any) -> None:
-        self.happens(Ended(job_id, Receipt(**{"ended_by": "exit", "exit": 0, **receipt})))
+        self.happens(CommandEnded(job_id, Receipt(**{"ended_by": "exit", "exit": 0, **receipt})))
 
     def passes(self, seconds: float) -> None:
         until = self.now + seconds
@@ -303,7 +303,7 @@ def test_a_slot_is_free_only_when_its_command_is_dead() -> None:
     desk.happens(Dropped(1))
     assert (desk.killed, desk.offered, desk.broker.in_use) == (["a"], ["a"], 1)
     heard = len(desk.heard[1])
-    desk.happens(Moved(Progress("a", 1, 1)))
+    desk.happens(CommandProgressed(Progress("a", 1, 1)))
     desk.ends("a", ended_by="cancelled", exit=None)
     assert desk.offered == ["a", "b"]
     assert len(desk.heard[1]) == heard, "nobody hears its end"

@@ -4,7 +4,7 @@ from typing import Any
 
 from rota.slots.messages import Decline, Error, ErrorCode, Hello, Job, Offer, Position, Query, Queued, Work
 from rota.slots.runtimes import Load
-from rota.slots.server.events import Connected, Redeclared
+from rota.slots.server.events import ConfigReloaded, Connected
 from rota.slots.server.policy import Rules
 from tests.unit.slots.server.test_broker import Desk
 
@@ -12,7 +12,7 @@ SERVICES = {"cut": "cpu", "mix": "cpu"}
 
 
 def redeclare(desk: Desk, services: dict[str, str], waitgroups: dict[str, int], **rules: Any) -> None:
-    desk.happens(Redeclared(Rules("box:1", services, waitgroups, **rules)))
+    desk.happens(ConfigReloaded(Rules("box:1", services, waitgroups, **rules)))
 
 
 def test_a_waitgroup_that_shrinks_lets_what_runs_go_on_and_deals_again_when_there_is_room() -> None:

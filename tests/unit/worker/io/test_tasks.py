@@ -7,7 +7,7 @@ from rota.worker.io import tasks
 
 
 async def test_what_is_done_aside_is_kept_until_it_is_done_and_may_find_the_database_away() -> None:
-    asides, go_on, done = tasks.Asides(), asyncio.Event(), []
+    asides, go_on, done = tasks.BackgroundTasks(), asyncio.Event(), []
 
     async def work() -> None:
         await go_on.wait()

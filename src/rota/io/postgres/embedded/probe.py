@@ -32,7 +32,7 @@ class State(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class ProbeResult:
     """The state, and the server's own words when it refused."""
 
     state: State
@@ -51,7 +51,7 @@ def startup_message() -> bytes:
     return struct.pack("!I", len(body) + 4) + body
 
 
-def judge(kind: bytes, body: bytes) -> Answer | None:
+def judge(kind: bytes, body: bytes) -> ProbeResult | None:
     """Reads one message of the server.
 
     Args:
@@ -62,21 +62,21 @@ def judge(kind: bytes, body: bytes) -> Answer | None:
         The answer, or None when another message must be read first.
     """
     if kind == b"Z":
-        return Answer(State.READY)
+        return ProbeResult(State.READY)
     if kind == b"R" and body != b"\0\0\0\0":
-        return Answer(State.REFUSED, "the server asks for a password")
+        return ProbeResult(State.REFUSED, "the server asks for a password")
     if kind != b"E":
         return None
     fields = {part[:1]: part[1:].decode("utf-8", "replace") for part in body.split(b"\0") if part}
     code = fields.get(b"C", "")
     if code == _CANNOT_CONNECT_NOW:
-        return Answer(State.STARTING, fields.get(b"M", ""))
+        return ProbeResult(State.STARTING, fields.get(b"M", ""))
     if code == _TOO_MANY_CONNECTIONS:  # it serves others, so it is up
-        return Answer(State.READY)
-    return Answer(State.REFUSED, fields.get(b"M", code))
+        return ProbeResult(State.READY)
+    return ProbeResult(State.REFUSED, fields.get(b"M", code))
 
 
-def ask(folder: Path, *, port: int = PORT) -> Answer:
+def ask(folder: Path, *, port: int = PORT) -> ProbeResult:
     """Connects to the server whose socket is in this folder.
 
     Args:
@@ -94,14 +94,14 @@ def ask(folder: Path, *, port: int = PORT) -> Answer:
             while True:
                 kind, length = struct.unpack("!cI", _read(connection, 5))
                 if not 4 <= length <= MESSAGE_BYTES_MAX:
-                    return Answer(State.REFUSED, "what listens there is not PostgreSQL")
+                    return ProbeResult(State.REFUSED, "what listens there is not PostgreSQL")
                 answer = judge(kind, _read(connection, length - 4))
                 if answer is not None:
                     if answer.state is State.READY:
                         connection.sendall(b"X\0\0\0\4")  # goodbye, so that the server logs no broken connection
                     return answer
     except OSError:
-        return Answer(State.AWAY)
+        return ProbeResult(State.AWAY)
 
 
 def _read(connection: socket.socket, count: int) -> bytes:

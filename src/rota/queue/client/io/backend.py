@@ -1,6 +1,7 @@
 """Where an app's jobs go: the seam between the words of a program and the queue behind them.
 
-The queue is the database of the app's settings, and everything there is said by `DatabaseDesk`. Tests of a program put
+The queue is the database of the app's settings, and everything there is said by `DatabaseBackend`. Tests of a program
+put
 a queue in memory in its place with `App.use_queue` (see `rota.testing`); nothing else of the app knows which it is. A
 desk holds no rules: jobs come to it described and checked.
 """
@@ -14,7 +15,7 @@ from rota.errors import RotaError
 from rota.ids import BatchId, JobId
 from rota.interfaces.commands import Place
 from rota.io import sync_bridge
-from rota.io.loop_local import PerLoop
+from rota.io.loop_local import LoopLocal
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Database, Target, statement
 from rota.queue.client.io import adapters, batches, bulk
@@ -22,13 +23,13 @@ from rota.queue.client.io.results import Results
 from rota.queue.io.rows import many_jobs, one_job
 from rota.queue.io.store import Store
 from rota.queue.job import Answer, BatchStatus, Enqueued, EnqueuedBatch, NewJob, State
-from rota.queue.monitor.io.queries import Watch
+from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.pause import Pause, PauseScope
 
 T = TypeVar("T")
 
 
-class Asked(Protocol):
+class JobControl(Protocol):
     """What an app asks of a queue about what is there; `Store` answers it for the database."""
 
     def cancel(self, ids: Iterable[JobId], *, children: bool, reason: str) -> Awaitable[dict[JobId, State]]:
@@ -60,14 +61,14 @@ class Asked(Protocol):
         ...
 
 
-class Desk(Protocol):
+class Backend(Protocol):
     """A queue as an app's words need it. `conn` is a connection of the caller's, or None."""
 
     def start(self) -> Awaitable[None]:
         """Opens what it needs, and checks that it is of use."""
         ...
 
-    def asked(self) -> Awaitable[Asked]:
+    def asked(self) -> Awaitable[JobControl]:
         """Who answers for what is there."""
         ...
 
@@ -112,7 +113,7 @@ class Desk(Protocol):
         ...
 
 
-class DatabaseDesk:
+class DatabaseBackend:
     """The queue in the database of an app.
 
     Args:
@@ -127,7 +128,7 @@ class DatabaseDesk:
         self._database = database
         self._target = target
         self._schema = schema
-        self._results = PerLoop(lambda: Results(self._answers))
+        self._results = LoopLocal(lambda: Results(self._answers))
 
     async def start(self) -> None:
         """Opens the database and checks that its schema is this program's."""
@@ -152,7 +153,7 @@ class DatabaseDesk:
         """Where a job stands: what the workers said of the want-books, and what the database knows."""
         database = await self._database()
         rows = await Store(database).show(job_id)
-        return await Watch(database).place(rows[0]) if rows else None
+        return await MonitorQueries(database).place(rows[0]) if rows else None
 
     async def result(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """Waits for a job's end, with one question at a time for all that are waited for."""

@@ -12,7 +12,7 @@ from rota.io.postgres.database import Database, statement
 from rota.queue.io.store import Store
 from rota.queue.monitor.fleet_health import FleetHealth
 from rota.queue.monitor.health import Health, Hold, TableHealth
-from rota.queue.monitor.io.queries import Watch
+from rota.queue.monitor.io.queries import MonitorQueries
 
 
 async def read_health(database: Database) -> Health:
@@ -49,7 +49,7 @@ async def read_fleet(database: Database) -> FleetHealth:
     Raises: as `read_health`.
     """
     store = Store(database)
-    counts = await Watch(database).counts(ended=False)
+    counts = await MonitorQueries(database).counts(ended=False)
     last_tries = await database.fetch(statement("rota.queue.io.sql", "lapsed_last_tries.sql", database.target.schema))
     return FleetHealth(
         now=await store.clock(),

@@ -20,10 +20,10 @@ import msgspec
 from rota.io.cancellation import cancelled
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.metrics import ExecTally, Family, FamilyType, Histogram, Sample
+from rota.metrics import ExecStats, Family, FamilyType, Histogram, Sample
 from rota.queue.job import ENDED
 from rota.queue.monitor.overview import JobCount
-from rota.queue.monitor.worker_stats import Meters, add_up
+from rota.queue.monitor.worker_stats import WorkerStats, add_up
 
 KEEP_S: Final = 15.0
 """Seed 003: one grouped query, whose result a server keeps for 15 seconds."""
@@ -36,14 +36,14 @@ log = get_logger("rota.metrics")
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class QueueSnapshot:
     """What the database says: how many jobs there are, and the kinds with due work that no live server takes."""
 
     counts: Sequence[JobCount]
     orphans: Sequence[str] = ()
 
 
-class MeterFolder:
+class StatsFolder:
     """The files of a tree of worker processes; the numbers of those that have ended are kept.
 
     Args:
@@ -54,20 +54,20 @@ class MeterFolder:
     def __init__(self, folder: Path, *, living: Callable[[], set[int]]) -> None:
         self._folder = folder
         self._living = living
-        self._ended = Meters()
+        self._ended = WorkerStats()
 
     @staticmethod
     def file(folder: Path, pid: int) -> Path:
         """Where a process writes its numbers."""
         return folder / f"{pid}.json"
 
-    def read(self) -> Meters:
+    def read(self) -> WorkerStats:
         """The numbers of all processes, also of those that have ended."""
         living, met = self._living(), []
         for file in sorted(self._folder.glob("*.json")):
             alive = int(file.stem) in living
             try:
-                meters = msgspec.json.decode(file.read_bytes(), type=Meters)
+                meters = msgspec.json.decode(file.read_bytes(), type=WorkerStats)
                 if not alive:
                     file.unlink()
             except (OSError, msgspec.DecodeError) as error:
@@ -97,14 +97,14 @@ class _Question:
 
     def __init__(
         self,
-        ask: Callable[[], Awaitable[Standing]],
+        ask: Callable[[], Awaitable[QueueSnapshot]],
         *,
         about: str,
         wait_s: float,
         insists: bool,
         clock: Callable[[], float],
     ) -> None:
-        self.answer: Standing | None = None
+        self.answer: QueueSnapshot | None = None
         self._ask = ask
         self._about = about
         self._wait_s = wait_s
@@ -118,7 +118,7 @@ class _Question:
         """Whether the answer is no older than one that came in time may be."""
         return self._clock() < self._fresh_until
 
-    async def answered(self) -> Standing | None:
+    async def answered(self) -> QueueSnapshot | None:
         """Asks if it is time. Returns: the answer; None if the question failed or is still under way."""
         if self._task is None and self._clock() >= self._due:
             self._task = asyncio.create_task(self._run())
@@ -158,8 +158,8 @@ class QueueMetrics:
 
     def __init__(
         self,
-        meters: Callable[[], Meters],
-        standing: Callable[[bool], Awaitable[Standing]],
+        meters: Callable[[], WorkerStats],
+        standing: Callable[[bool], Awaitable[QueueSnapshot]],
         *,
         wait_s: float = WAIT_S,
         clock: Callable[[], float] = lease_clock,
@@ -181,7 +181,7 @@ class QueueMetrics:
         await self._all.stop()
         await self._open.stop()
 
-    async def _kept(self) -> Standing | None:
+    async def _kept(self) -> QueueSnapshot | None:
         whole = await self._all.answered()
         if whole is not None and self._all.fresh:
             return whole
@@ -189,10 +189,10 @@ class QueueMetrics:
         before = self._all.answer
         if now is None or before is None:
             return now
-        return Standing([*now.counts, *(one for one in before.counts if one.state in ENDED)], now.orphans)
+        return QueueSnapshot([*now.counts, *(one for one in before.counts if one.state in ENDED)], now.orphans)
 
 
-def of_standing(standing: Standing) -> list[Family]:
+def of_standing(standing: QueueSnapshot) -> list[Family]:
     """What the database says, as families."""
     counts = standing.counts
     return [
@@ -215,7 +215,7 @@ def of_standing(standing: Standing) -> list[Family]:
     ]  # fmt: skip
 
 
-def of_meters(meters: Meters) -> list[Family]:
+def of_meters(meters: WorkerStats) -> list[Family]:
     """What worker processes counted, as families."""
     return [
         _by("kind", "job_failures_total", "counter", "Jobs that this server wrote as failed.", meters.failures),
@@ -247,7 +247,7 @@ def of_meters(meters: Meters) -> list[Family]:
     ]  # fmt: skip
 
 
-def of_exec(tally: ExecTally) -> list[Family]:
+def of_exec(tally: ExecStats) -> list[Family]:
     """What the clients of exec servers in worker processes counted, as families."""
     return [
         _by("address", "exec_connections", "gauge", "Connections to exec servers.", tally.connections),

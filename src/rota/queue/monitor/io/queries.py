@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from rota.ids import JobId
-from rota.interfaces.commands import CallInLine, Place
+from rota.interfaces.commands import Place, QueuedCall
 from rota.io.postgres.database import Database, statement
 from rota.queue.capacity_report import calls_of, place_of_queued, sharing, taken
 from rota.queue.io.store import Store
@@ -33,7 +33,7 @@ from rota.queue.monitor.overview import (
 from rota.queue.servers import LIVE_S
 
 
-class Watch:
+class MonitorQueries:
     """Looks at the queue in one schema of one database."""
 
     def __init__(self, database: Database) -> None:
@@ -128,7 +128,7 @@ class Watch:
         place, calls = await self._line(job, now)
         return place or next((call.place for call in calls if call.place is not None), None)
 
-    async def _line(self, job: JobRow, now: datetime | None) -> tuple[Place | None, list[CallInLine]]:
+    async def _line(self, job: JobRow, now: datetime | None) -> tuple[Place | None, list[QueuedCall]]:
         """The place of a queued job; the calls of a running one."""
         store = Store(self.database)
         live = [row for row in await store.servers(now=now) if row.live]

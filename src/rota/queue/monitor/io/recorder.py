@@ -21,9 +21,9 @@ import msgspec
 from rota.errors import RotaError
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.metrics import ExecTally
+from rota.metrics import ExecStats
 from rota.queue.job import ClaimedJob
-from rota.queue.monitor.worker_stats import Meters
+from rota.queue.monitor.worker_stats import WorkerStats
 
 BEAT_S: Final = 1.0
 """How old the numbers of a process may be; also how often the event loop's lateness is measured."""
@@ -35,7 +35,7 @@ CLOCK_EVERY_S: Final = 60.0
 log = get_logger("rota.worker")
 
 
-class Metering:
+class StatsRecorder:
     """The meters of one worker and what fills them. All methods but the heart's are called from its event loop.
 
     Args:
@@ -47,8 +47,8 @@ class Metering:
     """
 
     def __init__(self, file: Path | None = None) -> None:
-        self.meters = Meters()
-        self.exec_tally: Callable[[], ExecTally | None] = _none
+        self.meters = WorkerStats()
+        self.exec_tally: Callable[[], ExecStats | None] = _none
         self._file = file
         self._ahead_s = 0.0
         self._waits: dict[str, list[float]] = defaultdict(list)
@@ -104,7 +104,7 @@ class Metering:
                 with contextlib.suppress(RotaError, OSError):
                     self._ahead_s = await ahead_s()
 
-    def snapshot(self) -> Meters:
+    def snapshot(self) -> WorkerStats:
         """The meters, up to date."""
         with self._lock:
             for lists, note in ((self._waits, self.meters.waited), (self._runs, self.meters.ran)):

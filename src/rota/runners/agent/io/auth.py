@@ -8,7 +8,7 @@ import os
 from collections.abc import Callable
 from typing import Final
 
-from rota.runners.agent.address import Gateway
+from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.io.identity import Identity
 from rota.runners.handshake import sign_hello
 from rota.runners.messages import DeviceAuth, PoolAuth
@@ -20,13 +20,13 @@ Prove = Callable[[float], DeviceAuth | PoolAuth]
 """Makes the proof of one hello at a wall-clock time, in seconds since 1970."""
 
 
-def of_device(kept: Callable[[], Identity], gateway: Gateway) -> Prove:
+def of_device(kept: Callable[[], Identity], gateway: GatewayAddress) -> Prove:
     """Signs for this gateway's host with the device's key as it is kept at that time, since it may be rotated while the
     runner runs; a fresh nonce goes into each."""
     return lambda wall: sign(kept(), gateway, wall)
 
 
-def sign(identity: Identity, gateway: Gateway, wall: float, *, next_key: str | None = None) -> DeviceAuth:
+def sign(identity: Identity, gateway: GatewayAddress, wall: float, *, next_key: str | None = None) -> DeviceAuth:
     """One proof of a device; see `handshake.sign_hello`."""
     return sign_hello(
         private_key=base64.urlsafe_b64decode(identity.private_key + "=="), device_id=identity.device_id,

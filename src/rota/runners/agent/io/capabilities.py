@@ -17,7 +17,7 @@ from rota.runners.agent.io.sessions.disk import MIB
 from rota.runners.codes import JobType
 from rota.runners.media.io.sandbox_probe import find_walls
 from rota.runners.media.io.tools import Tools, find_tools
-from rota.runners.media.sandbox import Isolation
+from rota.runners.media.sandbox import Sandbox
 from rota.runners.messages import PROTOCOL_VERSION, Capabilities
 from rota.settings import Settings
 from rota.version import __version__
@@ -29,7 +29,7 @@ _SYSTEMS: Final = {"linux": "linux", "darwin": "darwin", "win32": "windows"}
 
 
 @dataclass(frozen=True, slots=True)
-class Ability:
+class HostCapabilities:
     """What was found.
 
     Attributes:
@@ -41,7 +41,7 @@ class Ability:
 
     capabilities: Capabilities
     tools: Tools | None
-    isolation: Isolation | None = None
+    isolation: Sandbox | None = None
     lacks: str = ""
 
 
@@ -51,7 +51,7 @@ def system() -> tuple[str, str]:
     return _SYSTEMS.get(sys.platform, sys.platform), _ARCHES.get(machine, machine or "unknown")
 
 
-def probe(settings: Settings) -> Ability:
+def probe(settings: Settings) -> HostCapabilities:
     """Tries what is here; it runs programs: call it in a thread.
 
     Args:
@@ -65,7 +65,7 @@ def probe(settings: Settings) -> Ability:
     except MediaError as error:
         tools, lacks = None, str(error)
     name, arch = system()
-    return Ability(
+    return HostCapabilities(
         Capabilities(
             protocol_version=PROTOCOL_VERSION, agent_version=__version__, os=name, arch=arch,
             slots=settings.runner_slots, container="none", runtime_image_digest=None, ffmpeg_version=version,

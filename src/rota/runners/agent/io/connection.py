@@ -20,8 +20,8 @@ from websockets.typing import Subprotocol
 from rota.errors import ProtocolError, SettingsError
 from rota.io.logs.log import SILENT, get_logger, redact
 from rota.io.net.tls import proxy_to, with_plain_account
-from rota.runners.agent.address import Gateway
-from rota.runners.agent.events import Connected, DialFailed, Dropped, Heard, Received
+from rota.runners.agent.address import GatewayAddress
+from rota.runners.agent.events import BytesReceived, Connected, DialFailed, Dropped, Received
 from rota.runners.frames import READ_BYTES_MAX, SUBPROTOCOL, from_gateway
 
 OPEN_TIMEOUT_S: Final = 20.0
@@ -36,22 +36,25 @@ REASON_CHARS_MAX: Final = 300
 ABNORMAL: Final = 1006
 """The code of a connection that ended without one. Spec: RFC 6455, 7.4.1."""
 
-LinkEvent = Connected | DialFailed | Received | Heard | Dropped
+LinkEvent = Connected | DialFailed | Received | BytesReceived | Dropped
 
 log = get_logger("rota.runner")
 
 
-class GatewayLink:
+class GatewayConnection:
     """A websocket to a gateway.
 
     Args:
         number: names it in this process.
         gateway: where to.
         tls: which certificates to trust.
-        say: told what happens: `Heard` aside, `Connected` or `DialFailed` first, `DialFailed` or `Dropped` last.
+        say: told what happens: `BytesReceived` aside, `Connected` or `DialFailed` first, `DialFailed` or `Dropped`
+        last.
     """
 
-    def __init__(self, number: int, gateway: Gateway, *, tls: ssl.SSLContext, say: Callable[[LinkEvent], None]) -> None:
+    def __init__(
+        self, number: int, gateway: GatewayAddress, *, tls: ssl.SSLContext, say: Callable[[LinkEvent], None]
+    ) -> None:
         self.number = number
         self._gateway = gateway
         self._tls = tls
@@ -117,7 +120,7 @@ class GatewayLink:
         now = asyncio.get_running_loop().time()
         if now - self._told_at >= HEARD_EVERY_S:
             self._told_at = now
-            self._say(Heard(self.number))
+            self._say(BytesReceived(self.number))
 
     async def _carry(self, socket: ClientConnection) -> DialFailed | Dropped:
         if socket.subprotocol != SUBPROTOCOL:

@@ -19,14 +19,14 @@ from rota.runners.agent.events import (
     Command,
     EndSession,
     Event,
+    Notify,
     OpEnded,
     OpenSession,
-    OpMoved,
+    OpProgressed,
     RunOp,
     SessionEnded,
-    Tell,
 )
-from rota.runners.agent.io.capabilities import Ability
+from rota.runners.agent.io.capabilities import HostCapabilities
 
 _WAITS: Final = "waits for an op"
 _CHARS_MAX: Final = 60
@@ -36,7 +36,7 @@ _WORDS: Final[Mapping[bool, str]] = MappingProxyType({True: "bold yellow", False
 log = get_logger("rota.runner")
 
 
-def facts_of(ability: Ability, *, gateway: str, who: str) -> list[tuple[str, str | None]]:
+def facts_of(ability: HostCapabilities, *, gateway: str, who: str) -> list[tuple[str, str | None]]:
     """What a runner is and can do, for `terminal.print_facts`."""
     can = ability.capabilities
     return [
@@ -51,13 +51,13 @@ def facts_of(ability: Ability, *, gateway: str, who: str) -> list[tuple[str, str
     ]
 
 
-class LinesShown:
+class LogDisplay:
     """For logs: one line for each thing."""
 
     def saw(self, what: Event | Command) -> None:
         """Something happened, or is about to."""
         match what:
-            case Tell(event, text, urgent):
+            case Notify(event, text, urgent):
                 (log.warning if urgent else log.info)(event, text=text)
             case OpenSession(job_id, assign):
                 log.info("session begins", job_id=job_id, job_type=assign.job_type, epoch=assign.lease_epoch)
@@ -73,7 +73,7 @@ class LinesShown:
         """Nothing is left to show."""
 
 
-class TerminalShown:
+class TerminalDisplay:
     """For people: a bar for each session, and lines above them."""
 
     def __init__(self) -> None:
@@ -88,14 +88,14 @@ class TerminalShown:
     def saw(self, what: Event | Command) -> None:
         """Something happened, or is about to."""
         match what:
-            case Tell(_, text, urgent):
+            case Notify(_, text, urgent):
                 self._line(text, style=_WORDS[urgent])
             case OpenSession(job_id, assign):
                 name = f"{job_id[:8]} {_short(assign.job_type)}"
                 self._tasks[job_id] = self.progress.add_task(name, total=None, percent="", detail=_WAITS)
             case RunOp(job_id=job_id, op=op):
                 self._move(job_id, None, op)
-            case OpMoved(job_id=job_id, percent=percent, stage=stage, detail=detail):
+            case OpProgressed(job_id=job_id, percent=percent, stage=stage, detail=detail):
                 self._move(job_id, percent, f"{stage} {detail or ''}")
             case OpEnded(job_id=job_id, answer=answer):
                 self._move(job_id, None, _WAITS if answer.error is None else f"{answer.error.code}, {_WAITS}")
@@ -123,9 +123,9 @@ class TerminalShown:
         self.progress.console.print(Text(plain(text).plain, style=style))
 
 
-def shown_for(*, terminal: bool | None = None) -> LinesShown | TerminalShown:
+def shown_for(*, terminal: bool | None = None) -> LogDisplay | TerminalDisplay:
     """What fits where this program writes; `terminal` says it instead."""
-    return TerminalShown() if (sys.stderr.isatty() if terminal is None else terminal) else LinesShown()
+    return TerminalDisplay() if (sys.stderr.isatty() if terminal is None else terminal) else LogDisplay()
 
 
 def _short(text: str) -> str:

@@ -16,29 +16,29 @@ from typing import Final, Protocol
 import msgspec
 
 from rota.io.clock import lease_clock
-from rota.io.logs.rotating import RingLog
+from rota.io.logs.rotating import RotatingLog
 from rota.io.scratch import Scratch
-from rota.runners.agent.address import Gateway
+from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.events import (
     Changed,
     Command,
     Dial,
     DialFailed,
+    Disconnect,
     Drain,
     Dropped,
     Event,
     Exit,
-    Hang,
+    Notify,
     Send,
     SendHello,
     Start,
-    Tell,
     Tick,
 )
 from rota.runners.agent.io.auth import Prove
-from rota.runners.agent.io.connection import GatewayLink
-from rota.runners.agent.io.sessions.disk import Lack, Room
-from rota.runners.agent.io.sessions.executor import MakeMedia, Workshop
+from rota.runners.agent.io.connection import GatewayConnection
+from rota.runners.agent.io.sessions.disk import DiskQuota, DiskShortage
+from rota.runners.agent.io.sessions.executor import MakeMedia, SessionExecutor
 from rota.runners.agent.machine import Agent
 from rota.runners.frames import Frame, encode
 from rota.runners.messages import Capabilities, Hello
@@ -50,7 +50,7 @@ ROOM_EVERY_S: Final = 5.0
 """Between two looks at the disk."""
 
 
-class Shown(Protocol):
+class Display(Protocol):
     """What shows a person what happens."""
 
     def saw(self, what: Event | Command) -> None:
@@ -79,15 +79,15 @@ class Runner:
         self,
         *,
         agent: Agent,
-        gateway: Gateway,
+        gateway: GatewayAddress,
         tls: ssl.SSLContext,
         prove: Prove,
         capabilities: Capabilities,
         scratch: Scratch,
         make_media: MakeMedia,
-        room: Room,
-        ring: RingLog,
-        shown: Shown,
+        room: DiskQuota,
+        ring: RotatingLog,
+        shown: Display,
         clock: Callable[[], float] = lease_clock,
     ) -> None:
         self._agent = agent
@@ -100,13 +100,13 @@ class Runner:
         self._shown = shown
         self._clock = clock
         self._scratch = scratch
-        self._workshop = Workshop(scratch, make_media=make_media, say=self.post, ring=ring)
-        self._links: dict[int, GatewayLink] = {}
+        self._workshop = SessionExecutor(scratch, make_media=make_media, say=self.post, ring=ring)
+        self._links: dict[int, GatewayConnection] = {}
         self._events: deque[Event] = deque()
         self._handling = False
         self._timer: asyncio.TimerHandle | None = None
         self._status: asyncio.Future[int] | None = None
-        self._lacks: Lack | None = None
+        self._lacks: DiskShortage | None = None
 
     async def run(self) -> int:
         """Runs until the agent says that all is over.
@@ -165,7 +165,7 @@ class Runner:
     def _obey(self, command: Command) -> None:
         match command:
             case Dial(number):
-                self._links[number] = GatewayLink(number, self._gateway, tls=self._tls, say=self.post)
+                self._links[number] = GatewayConnection(number, self._gateway, tls=self._tls, say=self.post)
             case SendHello(number, frame_id, capabilities, running, clock_offset_s):
                 hello = Hello(
                     protocol_version=capabilities.protocol_version,
@@ -176,9 +176,9 @@ class Runner:
                 self._send(number, Frame(frame_id, hello))
             case Send(number, frame):
                 self._send(number, frame)
-            case Hang(number, code, reason, at_once):
+            case Disconnect(number, code, reason, at_once):
                 self._hang(number, code, reason, at_once=at_once)
-            case Tell(event, text):
+            case Notify(event, text):
                 # A person, or the program's log, has it from what is shown.
                 self._ring.write(event, text=text)
             case Exit(status):
@@ -227,18 +227,18 @@ class Runner:
             # It is made anew if somebody has removed it.
             lacks = await asyncio.to_thread(self._room.lacks, self._scratch.open())
         except OSError as error:
-            lacks = Lack(f"the folder of sessions cannot be used: {error.strerror}", over_quota=False)
+            lacks = DiskShortage(f"the folder of sessions cannot be used: {error.strerror}", over_quota=False)
         if lacks is not None and lacks.over_quota:
             self._workshop.break_largest(lacks.why)
         if (lacks is None) != (self._lacks is None):
             self._tell_room(lacks)
         self._lacks = lacks
 
-    def _tell_room(self, lacks: Lack | None) -> None:
+    def _tell_room(self, lacks: DiskShortage | None) -> None:
         event, text = ("room on disk", "there is room on the disk again")
         if lacks is not None:
             event, text = ("no room on disk", f"no new work: {lacks.why}. It goes on by itself once that has changed.")
-        tell = Tell(event, text, urgent=lacks is not None)
+        tell = Notify(event, text, urgent=lacks is not None)
         self._shown.saw(tell)
         self._obey(tell)
         job_types = self._capabilities.job_types if lacks is None else ()

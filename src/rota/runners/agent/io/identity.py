@@ -55,7 +55,7 @@ class Identity(msgspec.Struct, frozen=True, rename="camel"):
         return _key_of(self.private_key)
 
 
-class Begun(msgspec.Struct, frozen=True, rename="camel"):
+class PendingPairing(msgspec.Struct, frozen=True, rename="camel"):
     """A pairing that was asked for: its key, which is not shown, and for which code, as SHA-256 in hexadecimal."""
 
     code_hash: str
@@ -65,7 +65,7 @@ class Begun(msgspec.Struct, frozen=True, rename="camel"):
         return "Begun(…)"
 
 
-Kept = TypeVar("Kept", Identity, Begun)
+Kept = TypeVar("Kept", Identity, PendingPairing)
 
 
 def new_key() -> tuple[str, str]:
@@ -89,11 +89,11 @@ def begun_key(folder: Path, code_hash: str) -> str:
     Raises: OSError.
     """
     try:
-        begun = _read(folder / BEGUN_NAME, Begun)
+        begun = _read(folder / BEGUN_NAME, PendingPairing)
     except SettingsError:
         begun = None  # nobody can have been promised anything by it
     if begun is None or begun.code_hash != code_hash:
-        begun = Begun(code_hash, new_key()[0])
+        begun = PendingPairing(code_hash, new_key()[0])
         _write(folder, BEGUN_NAME, begun)
     return begun.private_key
 
@@ -106,7 +106,7 @@ def end_pairing(folder: Path) -> None:
     (folder / BEGUN_NAME).unlink(missing_ok=True)
 
 
-def _write(folder: Path, name: str, content: Identity | Begun) -> Path:
+def _write(folder: Path, name: str, content: Identity | PendingPairing) -> Path:
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     descriptor, made = tempfile.mkstemp(prefix=FILE_NAME, dir=folder)  # made with 0600
     try:

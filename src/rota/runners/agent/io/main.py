@@ -16,17 +16,17 @@ from typing import Final, TypeVar
 from rota.errors import SettingsError
 from rota.hosts import is_here
 from rota.io.host import memory_bytes
-from rota.io.logs.rotating import RingLog
+from rota.io.logs.rotating import RotatingLog
 from rota.io.net.tls import trusted
 from rota.io.process.supervisor import stop_signals
 from rota.io.scratch import Scratch
-from rota.runners.agent.address import Gateway, parse_gateway
-from rota.runners.agent.events import Tell
+from rota.runners.agent.address import GatewayAddress, parse_gateway
+from rota.runners.agent.events import Notify
 from rota.runners.agent.io import auth
-from rota.runners.agent.io.capabilities import Ability
-from rota.runners.agent.io.driver import Runner, Shown
+from rota.runners.agent.io.capabilities import HostCapabilities
+from rota.runners.agent.io.driver import Display, Runner
 from rota.runners.agent.io.identity import Identity, read_identity
-from rota.runners.agent.io.sessions.disk import MIB, Room
+from rota.runners.agent.io.sessions.disk import MIB, DiskQuota
 from rota.runners.agent.io.sessions.media import MediaLimits, MediaSession
 from rota.runners.agent.io.sessions.transfers import Transfers, TransferSettings
 from rota.runners.agent.machine import Agent
@@ -45,7 +45,7 @@ AT_ONCE: Final = "No new jobs are taken, and what runs ends at once."
 
 
 @dataclass(frozen=True, slots=True)
-class Who:
+class RunnerIdentity:
     """What a runner is at its gateway.
 
     Attributes:
@@ -55,7 +55,7 @@ class Who:
         pooled: a worker of the pool, and no paired device.
     """
 
-    gateway: Gateway
+    gateway: GatewayAddress
     prove: auth.Prove
     name: str
     pooled: bool
@@ -75,7 +75,7 @@ def scratch_folder(settings: Settings) -> Path:
     return path_of(named) if named else state_folder(settings) / "scratch"
 
 
-def gateway_of(settings: Settings, kept: str | None = None) -> Gateway:
+def gateway_of(settings: Settings, kept: str | None = None) -> GatewayAddress:
     """The gateway that the settings name; else the one of the pairing.
 
     Raises: SettingsError if there is none, or its address is no good.
@@ -93,7 +93,7 @@ def name_of(settings: Settings) -> str:
     return settings.runner_name or platform.node() or "runner"
 
 
-def who(settings: Settings, *, pool: bool) -> Who:
+def who(settings: Settings, *, pool: bool) -> RunnerIdentity:
     """What this runner is: a worker of the pool, or the device that was paired here.
 
     Raises: SettingsError that says what is missing.
@@ -102,7 +102,9 @@ def who(settings: Settings, *, pool: bool) -> Who:
         if not settings.runner_credential:
             raise SettingsError("The pool's secret is missing. Set ROTA_RUNNER_CREDENTIAL.")
         name = name_of(settings)
-        return Who(gateway_of(settings), auth.of_pool(settings.runner_credential, name), f"{name}, of the pool", True)
+        return RunnerIdentity(
+            gateway_of(settings), auth.of_pool(settings.runner_credential, name), f"{name}, of the pool", True
+        )
     identity = read_identity(state_folder(settings))
     if identity is None:
         raise SettingsError(
@@ -110,7 +112,7 @@ def who(settings: Settings, *, pool: bool) -> Who:
             "or `rota runner run --pool` for a worker of the pool."
         )
     gateway = gateway_of(settings, identity.gateway)
-    return Who(
+    return RunnerIdentity(
         gateway,
         auth.of_device(_kept(state_folder(settings), identity), gateway),
         f"{identity.name}, of {identity.org_id}",
@@ -130,7 +132,7 @@ def _kept(folder: Path, first: Identity) -> Callable[[], Identity]:
     return read
 
 
-async def run_runner(settings: Settings, *, is_who: Who, ability: Ability, shown: Shown) -> int:
+async def run_runner(settings: Settings, *, is_who: RunnerIdentity, ability: HostCapabilities, shown: Display) -> int:
     """Runs a runner until it was drained by a signal, or its gateway refuses it for good.
 
     SIGTERM, and a second Ctrl-C, let no session go on; the first Ctrl-C lets those that run end. SIGHUP, of a terminal
@@ -139,7 +141,7 @@ async def run_runner(settings: Settings, *, is_who: Who, ability: Ability, shown
 
     Returns: the exit status.
     """
-    ring = await _usable(lambda: RingLog(state_folder(settings) / "log"), "runner_state", state_folder(settings))
+    ring = await _usable(lambda: RotatingLog(state_folder(settings) / "log"), "runner_state", state_folder(settings))
     tls = trusted(settings.runner_ca)
     develops, gateway = settings.runner_tls == "development", is_who.gateway.host
     transfers = Transfers(TransferSettings(tls=tls, plain=develops, near=develops or is_here(gateway), gateway=gateway))
@@ -165,7 +167,7 @@ async def run_runner(settings: Settings, *, is_who: Who, ability: Ability, shown
         capabilities=ability.capabilities,
         scratch=scratch,
         make_media=make_media,
-        room=Room(settings.runner_floor_mib * MIB, settings.runner_quota_mib * MIB),
+        room=DiskQuota(settings.runner_floor_mib * MIB, settings.runner_quota_mib * MIB),
         ring=ring,
         shown=shown,
     )
@@ -201,7 +203,7 @@ def _memory_bytes_of_one(settings: Settings) -> int:
     return int(memory_bytes() * MEMORY_SHARE) // settings.runner_slots
 
 
-def _on_signals(drain: Callable[..., None], shown: Shown) -> None:
+def _on_signals(drain: Callable[..., None], shown: Display) -> None:
     asked: list[int] = []
 
     def stop(number: int) -> None:
@@ -209,7 +211,7 @@ def _on_signals(drain: Callable[..., None], shown: Shown) -> None:
             return
         patient = number == signal.SIGINT and not asked
         asked.append(number)
-        shown.saw(Tell("draining", PATIENT if patient else AT_ONCE))
+        shown.saw(Notify("draining", PATIENT if patient else AT_ONCE))
         drain("stopped here", deadline_s=None if patient else 0.0)
 
     loop = asyncio.get_running_loop()

@@ -22,7 +22,7 @@ from msgspec import Meta
 from rota.errors import RunnerError, SettingsError
 from rota.io.net.errors import why_not_reached
 from rota.io.net.tls import proxy_to
-from rota.runners.agent.address import Gateway
+from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.io.auth import sign
 from rota.runners.agent.io.identity import (
     NEXT_NAME,
@@ -82,7 +82,7 @@ class _Refused(msgspec.Struct, frozen=True):
 
 
 async def pair(
-    gateway: Gateway, code: str, folder: Path, *, name: str, os: str, arch: str, tls: ssl.SSLContext
+    gateway: GatewayAddress, code: str, folder: Path, *, name: str, os: str, arch: str, tls: ssl.SSLContext
 ) -> Identity:
     """Makes a key, registers it with a one-time code, and keeps the pairing in place of any before.
 
@@ -117,7 +117,7 @@ async def pair(
     return made
 
 
-async def rotate(gateway: Gateway, folder: Path, *, tls: ssl.SSLContext, overlap_s: int | None = None) -> Path:
+async def rotate(gateway: GatewayAddress, folder: Path, *, tls: ssl.SSLContext, overlap_s: int | None = None) -> Path:
     """Makes a next key for this device, registers it, and keeps it in place of the one before.
 
     Args:
@@ -155,7 +155,7 @@ async def rotate(gateway: Gateway, folder: Path, *, tls: ssl.SSLContext, overlap
 
 
 async def _post(
-    gateway: Gateway, url: str, asked: PairRequest | RotateRequest, tls: ssl.SSLContext
+    gateway: GatewayAddress, url: str, asked: PairRequest | RotateRequest, tls: ssl.SSLContext
 ) -> tuple[int, bytes]:
     proxy = proxy_to(gateway.host, gateway.port, tls=gateway.tls)
     try:

@@ -17,12 +17,12 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from rota.errors import GatewayRefused, JobNotFound, NoRunner, RotaError, SessionError, SessionLost
-from rota.interfaces.sessions import Session, SessionAsk
+from rota.interfaces.sessions import Session, SessionRequest
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.runners.client.io.execution_lock import Gates
+from rota.runners.client.io.execution_lock import ExecutionLocks
 from rota.runners.client.io.http import GatewayClient
-from rota.runners.client.io.session import Means, RunnerSession
+from rota.runners.client.io.session import RunnerSession, SessionServices
 from rota.runners.client.responses import JobView
 from rota.runners.records import OUTPUT_BYTES, OUTPUT_BYTES_OTHER, TARGETS, idempotency_key
 
@@ -58,10 +58,10 @@ class Engine:
         options: see `EngineOptions`.
     """
 
-    def __init__(self, means: Means, options: EngineOptions | None = None) -> None:
+    def __init__(self, means: SessionServices, options: EngineOptions | None = None) -> None:
         self._means = means
         self._options = options or EngineOptions()
-        self._gates = Gates()
+        self._gates = ExecutionLocks()
         self._ending: set[asyncio.Task[None]] = set()
         self._numbers: OrderedDict[tuple[str, str], int] = OrderedDict()
 
@@ -71,7 +71,7 @@ class Engine:
         return self._means.client
 
     @asynccontextmanager
-    async def session(self, ask: SessionAsk) -> AsyncIterator[Session]:
+    async def session(self, ask: SessionRequest) -> AsyncIterator[Session]:
         """Opens a session; see `rota.interfaces.sessions.Sessions.session`."""
         _check(ask)
         execution = ask.execution_id
@@ -103,7 +103,7 @@ class Engine:
 
     # Opening
 
-    async def _create(self, ask: SessionAsk) -> JobView:
+    async def _create(self, ask: SessionRequest) -> JobView:
         name = ask.name or f"session-{self._number(ask)}"
         output_bytes_max = _output_bytes_max(ask)
         body: dict[str, Any] = {
@@ -128,7 +128,7 @@ class Engine:
             self._spawn(self._cancel_unknown(body))
             raise
 
-    def _number(self, ask: SessionAsk) -> int:
+    def _number(self, ask: SessionRequest) -> int:
         """Which session of its run this is: a run that is repeated asks for the same ones in the same order."""
         run = (ask.execution_id, ask.iteration)
         number = self._numbers.pop(run, 0) + 1
@@ -137,7 +137,7 @@ class Engine:
             self._numbers.popitem(last=False)
         return number
 
-    async def _assigned(self, ask: SessionAsk, job: JobView) -> RunnerSession:
+    async def _assigned(self, ask: SessionRequest, job: JobView) -> RunnerSession:
         """Waits until a runner has taken the job."""
         wait_s = self._options.wait_s if ask.wait_s is None else ask.wait_s
         until = lease_clock() + wait_s
@@ -223,12 +223,12 @@ class Engine:
         task.add_done_callback(self._ending.discard)
 
 
-def _check(ask: SessionAsk) -> None:
+def _check(ask: SessionRequest) -> None:
     if ask.target not in TARGETS:
         raise GatewayRefused(f"{ask.target!r} is no target. Give {' or '.join(TARGETS)}.", code="bad_target")
     if not ask.tenant:
         raise GatewayRefused("A session belongs to an organisation. Give tenant=….", code="bad_org")
 
 
-def _output_bytes_max(ask: SessionAsk) -> int:
+def _output_bytes_max(ask: SessionRequest) -> int:
     return ask.output_bytes_max or OUTPUT_BYTES.get(ask.job_type, OUTPUT_BYTES_OTHER)

@@ -13,7 +13,7 @@ from collections import deque
 from rota.errors import SessionError
 
 
-class Gates:
+class ExecutionLocks:
     """The gates of one event loop; an execution without sessions costs nothing."""
 
     def __init__(self) -> None:

@@ -5,8 +5,8 @@ from rota.io.net.tls import trusted_gateways
 from rota.objects.io.from_settings import store_of
 from rota.runners.client.io.client import Engine, EngineOptions
 from rota.runners.client.io.http import GatewayClient
-from rota.runners.client.io.promotion import Promoting
-from rota.runners.client.io.session import Means
+from rota.runners.client.io.promotion import Promotion
+from rota.runners.client.io.session import SessionServices
 from rota.runners.client.responses import ABSENT_S
 from rota.settings import Settings
 
@@ -25,12 +25,12 @@ def engine_of(settings: Settings) -> Engine:
         )
     objects = store_of(settings)
     return Engine(
-        Means(
+        SessionServices(
             GatewayClient(
                 settings.gateway_url, token=settings.gateway_token, tls=trusted_gateways(settings.gateway_ca)
             ),
             objects,
-            Promoting(objects, ffmpeg=settings.ffmpeg),
+            Promotion(objects, ffmpeg=settings.ffmpeg),
         ),
         EngineOptions(wait_s=settings.gateway_wait_s),
     )

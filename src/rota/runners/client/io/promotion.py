@@ -4,7 +4,7 @@ import asyncio
 from pathlib import Path
 from uuid import UUID
 
-from rota.interfaces.sessions import Moved, Published
+from rota.interfaces.sessions import Published, Transferred
 from rota.objects.keys import staging_key
 from rota.objects.store import ObjectStore
 from rota.runners.client.io.verifier import Verifier
@@ -12,10 +12,10 @@ from rota.runners.media.expectation import Media
 from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.io.sandbox_probe import find_walls
 from rota.runners.media.io.tools import Tools, find_tools
-from rota.runners.media.sandbox import Isolation
+from rota.runners.media.sandbox import Sandbox
 
 
-class Promoting:
+class Promotion:
     """Promotes the outputs of one program's sessions.
 
     What ffprobe is run with, and behind which walls, is found when an output first has to be judged: a program that
@@ -33,7 +33,7 @@ class Promoting:
         self._tools: ToolRunner | None = None
 
     async def promote(
-        self, job_id: UUID, n: int, *, to: str, expect: object, bytes_max: int, claimed: Moved
+        self, job_id: UUID, n: int, *, to: str, expect: object, bytes_max: int, claimed: Transferred
     ) -> Published:
         """Promotes one staged output.
 
@@ -64,6 +64,6 @@ class Promoting:
         if tools is not None:
             await tools.close()
 
-    def _found(self) -> tuple[Tools, Isolation]:
+    def _found(self) -> tuple[Tools, Sandbox]:
         found = find_tools(None if self._ffmpeg is None else str(self._ffmpeg))
         return found, find_walls(found.ffprobe)

@@ -26,14 +26,23 @@ from rota.errors import (
     SessionLost,
     VerificationFailed,
 )
-from rota.interfaces.sessions import READ_BYTES_MAX, FfmpegDone, FfmpegRun, Moved, Probed, Published, SessionAsk, Stat
+from rota.interfaces.sessions import (
+    READ_BYTES_MAX,
+    FfmpegDone,
+    FfmpegRun,
+    Probed,
+    Published,
+    SessionRequest,
+    Stat,
+    Transferred,
+)
 from rota.io.logs.log import get_logger
 from rota.objects.keys import check_final_key, staging_key
 from rota.objects.store import CONTENT_TYPE, ObjectStore
 from rota.runners import ops
 from rota.runners.client.io.ffmpeg_task import FfmpegTask
 from rota.runners.client.io.http import GatewayClient
-from rota.runners.client.io.promotion import Promoting
+from rota.runners.client.io.promotion import Promotion
 from rota.runners.client.responses import JobView, result_or_raise
 from rota.runners.messages import Part
 
@@ -53,19 +62,21 @@ log = get_logger("rota.engine")
 
 
 @dataclass(frozen=True, slots=True)
-class Means:
+class SessionServices:
     """What a session works with: the gateway, the objects, and what judges its outputs."""
 
     client: GatewayClient
     objects: ObjectStore
-    outputs: Promoting
+    outputs: Promotion
     look_s: float = 1.0
 
 
 class RunnerSession:
     """Implements `rota.interfaces.sessions.Session`."""
 
-    def __init__(self, means: Means, ask: SessionAsk, *, session_id: str, job_id: str, output_bytes_max: int) -> None:
+    def __init__(
+        self, means: SessionServices, ask: SessionRequest, *, session_id: str, job_id: str, output_bytes_max: int
+    ) -> None:
         self._means = means
         self._ask = ask
         self._id = session_id
@@ -83,19 +94,24 @@ class RunnerSession:
         """The id of its runner job."""
         return self._job_id
 
-    async def stage(self, path: str, *, source: str, sha256: str | None = None, bytes_max: int | None = None) -> Moved:
+    async def stage(
+        self, path: str, *, source: str, sha256: str | None = None, bytes_max: int | None = None
+    ) -> Transferred:
         """Brings an object into the session."""
         head = await self._means.objects.head(source)
         if head is None:
             raise OpFailed(f"There is no object {source!r} to stage.", code="stage_failed", retryable=False)
         limit = head.size_bytes if bytes_max is None else bytes_max
 
-        async def issue() -> Moved:
+        async def issue() -> Transferred:
             url = await self._means.objects.mint_get(source)
             found = await self._op(
-                "stage", ops.StageArgs(url=url, path=path, max_bytes=limit, sha256=sha256), ops.Moved, TRANSFER_S
+                "stage",
+                ops.StageArgs(url=url, path=path, max_bytes=limit, sha256=sha256),
+                ops.TransferResult,
+                TRANSFER_S,
             )
-            return Moved(found.bytes, found.sha256.lower())
+            return Transferred(found.bytes, found.sha256.lower())
 
         return await _reissued(issue)
 
@@ -154,14 +170,15 @@ class RunnerSession:
         kind = content_type or mimetypes.guess_type(path)[0] or CONTENT_TYPE
         job_id = UUID(self._job_id)
 
-        async def issue() -> tuple[int, Moved]:
+        async def issue() -> tuple[int, Transferred]:
             n = await self._means.client.staging(self._job_id)
             url = await self._means.objects.mint_put(staging_key(job_id, n), content_type=kind)
             found = await self._op(
-                "publish", ops.PublishArgs(path=path, put_url=url, max_bytes=limit, content_type=kind), ops.Moved,
+                "publish", ops.PublishArgs(path=path, put_url=url, max_bytes=limit, content_type=kind),
+                ops.TransferResult,
                 TRANSFER_S,
             )  # fmt: skip
-            return n, Moved(found.bytes, found.sha256.lower())
+            return n, Transferred(found.bytes, found.sha256.lower())
 
         n, claimed = await _reissued(issue)
         final = to or f"outputs/{self._job_id}/{n}/{PurePosixPath(path).name}"

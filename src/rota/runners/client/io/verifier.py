@@ -26,7 +26,7 @@ from rota.runners.argv import compile_argv
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
 from rota.runners.media.expectation import Media, mismatch
-from rota.runners.media.ffmpeg_output import Complaints
+from rota.runners.media.ffmpeg_output import StderrTail
 from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.io.session_folder import SessionFolder
 
@@ -147,7 +147,7 @@ class Verifier:
             argv = (await asyncio.to_thread(compile_argv, "ffprobe", asked, SessionFolder(folder))).argv
             end = await self._tools.run(
                 "ffprobe", argv, folder=folder, timeout_s=PROBE_S, bytes_left=lambda: size + ROOM_BYTES, stdout=take,
-                stderr=Complaints().take,
+                stderr=StderrTail().take,
             )  # fmt: skip
             probed = json.loads(bytes(out)) if end.exit_code == 0 else {}
         except (ArgvNotAllowed, ValueError, RecursionError):

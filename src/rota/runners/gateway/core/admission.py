@@ -14,13 +14,13 @@ from rota.runners import handshake, messages, timestamps
 from rota.runners.codes import CancelReason, CloseCode
 from rota.runners.frames import PAYLOAD_BYTES_MAX
 from rota.runners.gateway.core import events
-from rota.runners.gateway.core.connections import Links
+from rota.runners.gateway.core.connections import Connections
 from rota.runners.gateway.core.events import Identity, Lease
 from rota.runners.gateway.core.jobs import LiveJobs
 from rota.runners.gateway.core.ops import Ops
-from rota.runners.gateway.core.outbox import Outgoing
-from rota.runners.gateway.core.rate_limit import Ramp
-from rota.runners.gateway.core.state import Link, Live, Phase, State
+from rota.runners.gateway.core.outbox import Outbox
+from rota.runners.gateway.core.rate_limit import RateLimiter
+from rota.runners.gateway.core.state import LiveJob, Phase, RunnerConnection, State
 
 HELLOS_PER_S: Final = 500.0
 RETURN_S: Final = 1.0
@@ -57,16 +57,16 @@ class Admission:
         jobs: those that are live.
     """
 
-    def __init__(self, rules: Rules, out: Outgoing, links: Links, ops: Ops, jobs: LiveJobs) -> None:
+    def __init__(self, rules: Rules, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs) -> None:
         self._rules = rules
         self._out = out
         self._links = links
         self._ops = ops
         self._jobs = jobs
-        self._ramp = Ramp(rules.hellos_per_s)
-        self._returns = Ramp(rules.hellos_per_s, retry_max_s=RETURN_RETRY_MAX_S)
+        self._ramp = RateLimiter(rules.hellos_per_s)
+        self._returns = RateLimiter(rules.hellos_per_s, retry_max_s=RETURN_RETRY_MAX_S)
 
-    def hello(self, link: Link, hello: messages.Hello) -> None:
+    def hello(self, link: RunnerConnection, hello: messages.Hello) -> None:
         """A connection says who it is: if that could be, the database is asked."""
         refusal = handshake.check_hello(hello)
         if refusal is not None:
@@ -145,7 +145,7 @@ class Admission:
         link = self._links.waiting(event.connection, Phase.HOLDING)
         if link is None or link.identity is None:
             return
-        kept: list[Live] = []
+        kept: list[LiveJob] = []
         for job in event.jobs:
             live = self._jobs.by_id.get(job.lease.job_id)
             if live is not None and live.job.lease != job.lease:
@@ -177,7 +177,7 @@ class Admission:
                 return None
         return (self._returns if held else self._ramp).admit(self._out.now)
 
-    def _welcome(self, link: Link, identity: Identity, resumed: tuple[Live, ...]) -> None:
+    def _welcome(self, link: RunnerConnection, identity: Identity, resumed: tuple[LiveJob, ...]) -> None:
         link.phase = Phase.OPEN
         self._out.send(
             link,
@@ -209,7 +209,7 @@ class Admission:
         self._links.tell_drain(link)
 
 
-def _listed(link: Link) -> tuple[Lease, ...]:
+def _listed(link: RunnerConnection) -> tuple[Lease, ...]:
     """What its hello says that it still holds."""
     held = (link.hello.running or ()) if link.hello is not None else ()
     return tuple(dict.fromkeys(Lease(job.job_id, job.lease_epoch) for job in held))

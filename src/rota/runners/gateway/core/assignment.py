@@ -10,12 +10,12 @@ from typing import Final
 
 from rota.runners import messages
 from rota.runners.gateway.core import events
-from rota.runners.gateway.core.claim_coalescer import ClaimLines, Sort
-from rota.runners.gateway.core.connections import Links
+from rota.runners.gateway.core.claim_coalescer import ClaimCoalescer, Sort
+from rota.runners.gateway.core.connections import Connections
 from rota.runners.gateway.core.events import Identity, Job
 from rota.runners.gateway.core.jobs import LiveJobs, runner_id_of
-from rota.runners.gateway.core.outbox import Outgoing
-from rota.runners.gateway.core.state import Link, Live, Phase, State
+from rota.runners.gateway.core.outbox import Outbox
+from rota.runners.gateway.core.state import LiveJob, Phase, RunnerConnection, State
 from rota.runners.matching import Needs, belongs, lacks, target_of
 from rota.runners.token import Claims, TokenKeys, expiry
 
@@ -29,7 +29,7 @@ REFUSED_S: Final = 86_400.0
 DECLINED_MAX: Final = 64
 
 
-class Dealing:
+class Assignment:
     """Who is offered which job.
 
     Args:
@@ -40,7 +40,7 @@ class Dealing:
         keys: for job tokens.
     """
 
-    def __init__(self, out: Outgoing, links: Links, jobs: LiveJobs, lines: ClaimLines, keys: TokenKeys) -> None:
+    def __init__(self, out: Outbox, links: Connections, jobs: LiveJobs, lines: ClaimCoalescer, keys: TokenKeys) -> None:
         self._out = out
         self._links = links
         self._jobs = jobs
@@ -60,7 +60,7 @@ class Dealing:
                 self._claim(link)
                 self._links.registry.place(link)
 
-    def ready(self, link: Link, message: messages.Ready) -> None:
+    def ready(self, link: RunnerConnection, message: messages.Ready) -> None:
         """A runner has room: it claims, alone or in line."""
         link.reported = message.free_slots - sum(live.state is State.OFFERED for live in link.jobs.values())
         self._claim_in_turn(link)
@@ -88,7 +88,9 @@ class Dealing:
             self._links.registry.place(link)
         self._next_in_line(event.connection, nothing=nothing)
 
-    def decline(self, link: Link | None, live: Live, reason: str, *, for_good: bool, silent: bool = False) -> None:
+    def decline(
+        self, link: RunnerConnection | None, live: LiveJob, reason: str, *, for_good: bool, silent: bool = False
+    ) -> None:
         """The offer is taken back: its runner will not have the job, or has not answered (`silent`)."""
         self._out.say(events.Release(live.job.lease, live.runner_id, reason))
         self._jobs.forget(live, "the runner declined the job; it is queued again", by_runner=not silent)
@@ -97,7 +99,7 @@ class Dealing:
             while len(link.declined) > DECLINED_MAX:
                 link.declined.popitem(last=False)
 
-    def unanswered(self, live: Live) -> None:
+    def unanswered(self, live: LiveJob) -> None:
         """The time of an offer is over; its runner gets no other before it says that it has room."""
         link = live.link
         self.decline(link, live, f"no answer within {ACCEPT_S:.0f} s", for_good=False, silent=True)
@@ -105,7 +107,7 @@ class Dealing:
             link.reported = 0
             self._links.registry.place(link)
 
-    def _claim(self, link: Link) -> None:
+    def _claim(self, link: RunnerConnection) -> None:
         if link.claiming:
             link.claim_again = True
             return
@@ -123,7 +125,7 @@ class Dealing:
             )
         )  # fmt: skip
 
-    def _claim_in_turn(self, link: Link) -> None:
+    def _claim_in_turn(self, link: RunnerConnection) -> None:
         if link.identity is None:
             return
         sort = _sort(link, link.identity)
@@ -147,7 +149,7 @@ class Dealing:
             if link is not None:
                 self._claim_in_turn(link)
 
-    def _assign(self, link: Link, job: Job) -> None:
+    def _assign(self, link: RunnerConnection, job: Job) -> None:
         older = self._jobs.by_id.get(job.lease.job_id)
         if older is not None:
             self._jobs.forget(older, "another runner has the job")
@@ -166,11 +168,11 @@ class Dealing:
         self._out.send(link, assign, job.lease.job_id, job.session_id)
 
 
-def _sort(link: Link, identity: Identity) -> Sort:
+def _sort(link: RunnerConnection, identity: Identity) -> Sort:
     return identity.kind, identity.org_id, link.capabilities
 
 
-def _unfit(link: Link, job: Job) -> str | None:
+def _unfit(link: RunnerConnection, job: Job) -> str | None:
     """Why this job must not go there: the claim's statement has seen to it, and this looks once more."""
     assert link.identity is not None
     needs = Needs(job.target, job.org_id, job.job_type, job.requires, job.limits.max_output_bytes)

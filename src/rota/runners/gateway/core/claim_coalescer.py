@@ -23,7 +23,7 @@ Sort = tuple[str, str | None, Capabilities]
 
 
 @dataclass(slots=True)
-class ClaimLines:
+class ClaimCoalescer:
     """The lines, one for each sort of runner that has a claim under way.
 
     Attributes:

@@ -11,9 +11,9 @@ from typing import Final
 from rota.runners import messages
 from rota.runners.codes import CloseCode
 from rota.runners.gateway.core import events
-from rota.runners.gateway.core.outbox import Outgoing
+from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.rate_limit import told_s
-from rota.runners.gateway.core.state import Link, Phase, Registry
+from rota.runners.gateway.core.state import Phase, Registry, RunnerConnection
 from rota.runners.gateway.core.timers import Timers
 
 HELLO_S: Final = 10.0
@@ -24,7 +24,7 @@ TimerKey = tuple[str, int | str]
 """What a time is for, `hello`, `link` or `job`, and the number of the connection or the id of the job."""
 
 
-class Links:
+class Connections:
     """All connections, and whether more are dealt jobs.
 
     Args:
@@ -33,7 +33,7 @@ class Links:
         timers: of the whole replica.
     """
 
-    def __init__(self, out: Outgoing, registry: Registry, timers: Timers[TimerKey]) -> None:
+    def __init__(self, out: Outbox, registry: Registry, timers: Timers[TimerKey]) -> None:
         self.draining: events.Drain | None = None
         self.registry = registry
         self._out = out
@@ -41,18 +41,18 @@ class Links:
 
     def opened(self, event: events.Opened) -> None:
         """A connection begins; its hello is awaited."""
-        link = Link(event.connection, event.host, self._out.now)
+        link = RunnerConnection(event.connection, event.host, self._out.now)
         self.registry.links[link.number] = link
         self._timers.set(("hello", link.number), self._out.now + HELLO_S)
         self._timers.set(("link", link.number), self._out.now + messages.DEAD_AFTER_S)
 
-    def greeted(self, link: Link) -> None:
+    def greeted(self, link: RunnerConnection) -> None:
         """Its hello has come and is looked at."""
         link.phase = Phase.CHECKING
         self.registry.checking[link.number] = link
         self._timers.drop(("hello", link.number))
 
-    def heard(self, event: events.Heard) -> None:
+    def heard(self, event: events.BytesReceived) -> None:
         """Bytes came."""
         self.alive(event.connection)
 
@@ -64,7 +64,7 @@ class Links:
             self._timers.drop(("hello", link.number))
             self._timers.drop(("link", link.number))
 
-    def alive(self, connection: int) -> Link | None:
+    def alive(self, connection: int) -> RunnerConnection | None:
         """The link, if what it says counts; it was heard of."""
         link = self.registry.links.get(connection)
         if link is None or link.phase is Phase.CLOSING:
@@ -72,7 +72,7 @@ class Links:
         link.heard_at = self._out.now
         return link
 
-    def waiting(self, connection: int, *phases: Phase) -> Link | None:
+    def waiting(self, connection: int, *phases: Phase) -> RunnerConnection | None:
         """The link, if it is as far as one of these."""
         link = self.registry.links.get(connection)
         return link if link is not None and link.phase in phases else None
@@ -91,7 +91,7 @@ class Links:
             if link.phase is Phase.OPEN:
                 self.tell_drain(link)
 
-    def tell_drain(self, link: Link) -> None:
+    def tell_drain(self, link: RunnerConnection) -> None:
         """Tells one runner, if this replica drains."""
         if self.draining is not None:
             self._out.send(link, messages.Drain(reason=self.draining.reason, deadline_sec=self.draining.deadline_s))
@@ -116,20 +116,25 @@ class Links:
         else:
             self._timers.set(("link", number), silent_at)
 
-    def end(self, link: Link, code: int, reason: str) -> None:
+    def end(self, link: RunnerConnection, code: int, reason: str) -> None:
         """Closes without a word."""
         self._out.say(events.Close(link.number, code, reason[:REASON_MAX]))
         self._leave(link, reason)
 
     def goodbye(
-        self, link: Link, code: int, reason: str, retry_after_s: float | None = None, server_time: str | None = None
+        self,
+        link: RunnerConnection,
+        code: int,
+        reason: str,
+        retry_after_s: float | None = None,
+        server_time: str | None = None,
     ) -> None:
         """Says why, and when to come again, and closes."""
         wait = None if retry_after_s is None else told_s(retry_after_s)
         self._out.send(link, messages.Bye(reason=reason, retry_after_sec=wait, server_time=server_time))
         self.end(link, code, reason)
 
-    def _leave(self, link: Link, reason: str) -> None:
+    def _leave(self, link: RunnerConnection, reason: str) -> None:
         """The link is over; its jobs stay until their leases end, or their runner comes back."""
         welcomed = link.phase is Phase.OPEN
         self.registry.forget(link)

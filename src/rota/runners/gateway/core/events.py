@@ -117,7 +117,7 @@ class Unsendable:
 
 
 @dataclass(frozen=True, slots=True)
-class Heard:
+class BytesReceived:
     """Server: bytes came in, though no whole frame yet (S47). Say it once a second at most."""
 
     connection: int
@@ -246,14 +246,14 @@ class Forbidden:
 
 
 @dataclass(frozen=True, slots=True)
-class Moved:
+class RunnerReconnectedElsewhere:
     """Store: the session of this lease belongs to another replica now, because its runner connected there."""
 
     lease: Lease
 
 
 @dataclass(frozen=True, slots=True)
-class OpAsked:
+class OpRequested:
     """Internal API: an engine wants one op. Answered with `AnswerOp`, `RefuseOp` or `SeekOp`, in good time.
 
     `op_id` None: the gateway makes one. `timeout_s` None: the job's own. The args fit into a payload."""
@@ -267,7 +267,7 @@ class OpAsked:
 
 
 @dataclass(frozen=True, slots=True)
-class AskGone:
+class OpRequestAbandoned:
     """Internal API: nobody waits for this ask any more. Its op goes on."""
 
     ask: int
@@ -298,7 +298,7 @@ Event = (
     | Received
     | Garbled
     | Unsendable
-    | Heard
+    | BytesReceived
     | Lost
     | Verified
     | Elsewhere
@@ -313,9 +313,9 @@ Event = (
     | JobEnded
     | Revoked
     | Forbidden
-    | Moved
-    | OpAsked
-    | AskGone
+    | RunnerReconnectedElsewhere
+    | OpRequested
+    | OpRequestAbandoned
     | Drain
     | Stop
     | Tick

@@ -11,17 +11,17 @@ from typing import Final
 
 from rota.runners import messages, timestamps
 from rota.runners.gateway.core import events
-from rota.runners.gateway.core.connections import Links
+from rota.runners.gateway.core.connections import Connections
 from rota.runners.gateway.core.events import Lease
 from rota.runners.gateway.core.jobs import LiveJobs
-from rota.runners.gateway.core.outbox import Outgoing
-from rota.runners.gateway.core.state import Link, Phase
+from rota.runners.gateway.core.outbox import Outbox
+from rota.runners.gateway.core.state import Phase, RunnerConnection
 
 BEATS_MAX: Final = 4
 """Heartbeats that wait for the database; a runner that sends more is answered on the next."""
 
 
-class Beats:
+class Heartbeats:
     """What heartbeats ask, and their answers.
 
     Args:
@@ -30,12 +30,12 @@ class Beats:
         jobs: those that are live.
     """
 
-    def __init__(self, out: Outgoing, links: Links, jobs: LiveJobs) -> None:
+    def __init__(self, out: Outbox, links: Connections, jobs: LiveJobs) -> None:
         self._out = out
         self._links = links
         self._jobs = jobs
 
-    def beat(self, link: Link, beat: messages.RunnerHeartbeat) -> None:
+    def beat(self, link: RunnerConnection, beat: messages.RunnerHeartbeat) -> None:
         """A runner says what it runs and how many slots are free."""
         listed = {held.job_id for held in beat.running}
         link.reported = beat.free_slots - sum(job_id not in listed for job_id in link.jobs)
@@ -55,7 +55,7 @@ class Beats:
         self._answer(link, frozenset(event.lost or ()), unknown=frozenset(unknown))
         self._renew(link)
 
-    def _renew(self, link: Link) -> None:
+    def _renew(self, link: RunnerConnection) -> None:
         """Asks for the leases of the oldest heartbeat that waits."""
         while link.beats:
             valid = tuple(lease for lease in _leases(link.beats[0]) if _holds(link, lease))
@@ -64,7 +64,7 @@ class Beats:
                 return
             self._answer(link, frozenset(), unknown=frozenset())
 
-    def _answer(self, link: Link, lost: frozenset[Lease], *, unknown: frozenset[Lease]) -> None:
+    def _answer(self, link: RunnerConnection, lost: frozenset[Lease], *, unknown: frozenset[Lease]) -> None:
         answers: list[messages.LeaseAnswer] = []
         for lease in _leases(link.beats.popleft()):
             ok, known = _holds(link, lease) and lease not in lost, lease not in unknown
@@ -85,6 +85,6 @@ def _leases(beat: messages.RunnerHeartbeat) -> list[Lease]:
     return [Lease(held.job_id, held.lease_epoch) for held in beat.running]
 
 
-def _holds(link: Link, lease: Lease) -> bool:
+def _holds(link: RunnerConnection, lease: Lease) -> bool:
     live = link.jobs.get(lease.job_id)
     return live is not None and live.job.lease == lease

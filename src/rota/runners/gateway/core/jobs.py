@@ -11,13 +11,13 @@ from typing import Final
 
 from rota.runners.codes import CancelReason
 from rota.runners.gateway.core import events
-from rota.runners.gateway.core.claim_coalescer import ClaimLines
-from rota.runners.gateway.core.connections import Links, TimerKey
+from rota.runners.gateway.core.claim_coalescer import ClaimCoalescer
+from rota.runners.gateway.core.connections import Connections, TimerKey
 from rota.runners.gateway.core.events import Job, Lease
 from rota.runners.gateway.core.op_gate import OpGate
 from rota.runners.gateway.core.ops import Ops, away_at
-from rota.runners.gateway.core.outbox import Outgoing
-from rota.runners.gateway.core.state import Link, Live, State
+from rota.runners.gateway.core.outbox import Outbox
+from rota.runners.gateway.core.state import LiveJob, RunnerConnection, State
 from rota.runners.gateway.core.timers import Timers
 from rota.runners.messages import LEASE_S
 
@@ -36,27 +36,29 @@ class LiveJobs:
         lines: which hear that there may be work again.
     """
 
-    def __init__(self, out: Outgoing, links: Links, timers: Timers[TimerKey], ops: Ops, lines: ClaimLines) -> None:
-        self.by_id: dict[str, Live] = {}
+    def __init__(
+        self, out: Outbox, links: Connections, timers: Timers[TimerKey], ops: Ops, lines: ClaimCoalescer
+    ) -> None:
+        self.by_id: dict[str, LiveJob] = {}
         self._out = out
         self._links = links
         self._timers = timers
         self._ops = ops
         self._lines = lines
-        self._sessions: dict[str, Live] = {}
-        self._of_runner: dict[str, dict[str, Live]] = {}
+        self._sessions: dict[str, LiveJob] = {}
+        self._of_runner: dict[str, dict[str, LiveJob]] = {}
         self._ended: OrderedDict[Lease, None] = OrderedDict()
 
-    def of(self, lease: Lease) -> Live | None:
+    def of(self, lease: Lease) -> LiveJob | None:
         """The job, if it is live here under this very epoch (I3)."""
         live = self.by_id.get(lease.job_id)
         return live if live is not None and live.job.lease == lease else None
 
-    def of_session(self, session_id: str) -> Live | None:
+    def of_session(self, session_id: str) -> LiveJob | None:
         """The job of a session."""
         return self._sessions.get(session_id)
 
-    def of_runner(self, runner_id: str) -> list[Live]:
+    def of_runner(self, runner_id: str) -> list[LiveJob]:
         """The jobs of a runner, whether it is connected or not."""
         return list(self._of_runner.get(runner_id, {}).values())
 
@@ -64,16 +66,16 @@ class LiveJobs:
         """Whether its runner has ended it here, not long ago."""
         return lease in self._ended
 
-    def enter(self, link: Link, job: Job, state: State) -> Live:
+    def enter(self, link: RunnerConnection, job: Job, state: State) -> LiveJob:
         """The job is live from now on, for the runner of this link."""
         gate = OpGate(self._out.now - job.age_s + job.timeout_s, float(job.limits.idle_timeout_sec), self._out.now)
-        live = Live(job, runner_id_of(link), None, state, gate, self._out.now + LEASE_S)
+        live = LiveJob(job, runner_id_of(link), None, state, gate, self._out.now + LEASE_S)
         self.by_id[job.lease.job_id] = live
         self._sessions[job.session_id] = live
         self._of_runner.setdefault(live.runner_id, {})[job.lease.job_id] = live
         return live
 
-    def attach(self, link: Link, live: Live) -> None:
+    def attach(self, link: RunnerConnection, live: LiveJob) -> None:
         """The runner of the job is at this link; its op is to be sent there again."""
         if live.link is not None and live.link is not link:
             live.link.jobs.pop(live.job.lease.job_id, None)
@@ -83,11 +85,11 @@ class LiveJobs:
         if live.gate.op is not None:
             live.gate.op.sent = False
 
-    def renewed(self, live: Live) -> None:
+    def renewed(self, live: LiveJob) -> None:
         """Its lease begins anew."""
         live.leased_until = self._out.now + LEASE_S
 
-    def watch(self, live: Live) -> None:
+    def watch(self, live: LiveJob) -> None:
         """Looks at the job again when something of it may be over; call it after each change."""
         times = [live.leased_until]
         if live.answer_by is not None:
@@ -98,7 +100,7 @@ class LiveJobs:
             times.append(away_at(live))
         self._timers.set(("job", live.job.lease.job_id), min(times))
 
-    def forget(self, live: Live, reason: str, *, by_runner: bool = False) -> None:
+    def forget(self, live: LiveJob, reason: str, *, by_runner: bool = False) -> None:
         """The job is not live here any more. What its own runner ended, it need not be told about."""
         self._ops.release(live, 410, "session_lost", reason)
         job = live.job
@@ -117,7 +119,7 @@ class LiveJobs:
         while len(self._ended) > ENDED_MAX:
             self._ended.popitem(last=False)
 
-    def tell_and_forget(self, live: Live, cancel: CancelReason | None, reason: str) -> None:
+    def tell_and_forget(self, live: LiveJob, cancel: CancelReason | None, reason: str) -> None:
         """Tells its runner to stop it, unless it knows, and forgets it; the slot is free again."""
         link = live.link
         if cancel is not None and link is not None:
@@ -126,12 +128,12 @@ class LiveJobs:
         if link is not None:
             self._links.registry.place(link)
 
-    def expire(self, live: Live, reason: str, cancel: CancelReason | None = None) -> None:
+    def expire(self, live: LiveJob, reason: str, cancel: CancelReason | None = None) -> None:
         """Ends the job as one whose lease ran out."""
         self._out.say(events.Expire(live.job.lease, reason))
         self.tell_and_forget(live, cancel, reason)
 
 
-def runner_id_of(link: Link) -> str:
+def runner_id_of(link: RunnerConnection) -> str:
     """Whose link it is; empty before its hello was found good."""
     return "" if link.identity is None else link.identity.runner_id

@@ -18,17 +18,17 @@ from rota.runners import handshake, messages
 from rota.runners.codes import CloseCode, ErrorCode
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.admission import Admission, Rules
-from rota.runners.gateway.core.assignment import Dealing
-from rota.runners.gateway.core.claim_coalescer import ClaimLines
-from rota.runners.gateway.core.connections import Links, TimerKey
+from rota.runners.gateway.core.assignment import Assignment
+from rota.runners.gateway.core.claim_coalescer import ClaimCoalescer
+from rota.runners.gateway.core.connections import Connections, TimerKey
 from rota.runners.gateway.core.events import Command, Event
-from rota.runners.gateway.core.heartbeats import Beats
+from rota.runners.gateway.core.heartbeats import Heartbeats
 from rota.runners.gateway.core.jobs import LiveJobs
 from rota.runners.gateway.core.ops import ENDS, Ops
-from rota.runners.gateway.core.outbox import Outgoing
+from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.reports import Reports
-from rota.runners.gateway.core.state import Link, Live, Phase, Registry
-from rota.runners.gateway.core.termination import Ends
+from rota.runners.gateway.core.state import LiveJob, Phase, Registry, RunnerConnection
+from rota.runners.gateway.core.termination import Termination
 from rota.runners.gateway.core.timers import Timers
 from rota.runners.messages import OfJob
 from rota.runners.token import TokenKeys
@@ -47,31 +47,32 @@ class Gateway:
         self.rules = rules
         self.registry = Registry()
         self._timers: Timers[TimerKey] = Timers()
-        self._out = out = Outgoing(random)
-        lines = ClaimLines()
-        self._links = links = Links(out, self.registry, self._timers)
+        self._out = out = Outbox(random)
+        lines = ClaimCoalescer()
+        self._links = links = Connections(out, self.registry, self._timers)
         self._ops = ops = Ops(out)
         self._jobs = jobs = LiveJobs(out, links, self._timers, ops, lines)
         self._admission = admission = Admission(rules, out, links, ops, jobs)
-        self._beats = beats = Beats(out, links, jobs)
-        self._dealing = dealing = Dealing(out, links, jobs, lines, keys)
+        self._beats = beats = Heartbeats(out, links, jobs)
+        self._dealing = dealing = Assignment(out, links, jobs, lines, keys)
         self._reports = Reports(out, links, ops, jobs, dealing=dealing, keys=keys)
-        self._ends = ends = Ends(out, links, ops, jobs, dealing)
+        self._ends = ends = Termination(out, links, ops, jobs, dealing)
         self._handlers: Mapping[type, Callable[[Any], None]] = MappingProxyType(
             {
-                events.Opened: links.opened, events.Heard: links.heard, events.Lost: links.lost,
+                events.Opened: links.opened, events.BytesReceived: links.heard, events.Lost: links.lost,
                 events.Received: self._received, events.Garbled: self._garbled,
                 events.Verified: admission.verified, events.Refused: admission.refused, events.Kept: admission.kept,
                 events.Elsewhere: admission.elsewhere, events.Listening: admission.listening,
                 events.Demand: dealing.demand, events.Claimed: dealing.claimed, events.Renewed: beats.renewed,
-                events.Unsendable: ends.unsendable, events.LeaseLost: ends.lease_lost, events.Moved: ends.moved,
+                events.Unsendable: ends.unsendable, events.LeaseLost: ends.lease_lost,
+                events.RunnerReconnectedElsewhere: ends.moved,
                 events.CancelJob: ends.cancelled, events.JobEnded: ends.ended,
                 events.Revoked: ends.revoked, events.Forbidden: ends.forbidden,
-                events.OpAsked: self._op_asked, events.AskGone: ops.ask_gone,
+                events.OpRequested: self._op_asked, events.OpRequestAbandoned: ops.ask_gone,
                 events.Drain: links.drain, events.Stop: self._stop, events.Tick: self._tick,
             }
         )  # fmt: skip
-        self._answers: Mapping[type, Callable[[Link, Any], None]] = MappingProxyType(
+        self._answers: Mapping[type, Callable[[RunnerConnection, Any], None]] = MappingProxyType(
             {
                 messages.RunnerHeartbeat: beats.beat, messages.Ready: dealing.ready,
                 messages.Drain: self._runner_drains, messages.Bye: self._bye,
@@ -79,7 +80,7 @@ class Gateway:
         )  # fmt: skip
 
     @property
-    def jobs(self) -> Mapping[str, Live]:
+    def jobs(self) -> Mapping[str, LiveJob]:
         """The jobs that are live here, by id."""
         return self._jobs.by_id
 
@@ -106,7 +107,7 @@ class Gateway:
         """When to say `Tick` next; None: not before something happens."""
         return self._timers.next_at()
 
-    def live(self, session_id: str) -> Live | None:
+    def live(self, session_id: str) -> LiveJob | None:
         """The live job of a session, for views and figures."""
         return self._jobs.of_session(session_id)
 
@@ -138,17 +139,17 @@ class Gateway:
         else:
             self._links.end(link, CloseCode.UNSUPPORTED, event.reason)
 
-    def _runner_drains(self, link: Link, _message: messages.Drain) -> None:
+    def _runner_drains(self, link: RunnerConnection, _message: messages.Drain) -> None:
         link.draining = True
         self.registry.place(link)
 
-    def _bye(self, link: Link, _message: messages.Bye) -> None:
+    def _bye(self, link: RunnerConnection, _message: messages.Bye) -> None:
         if link.draining:  # it said that it ends, so nobody will come back for its jobs
             for live in list(link.jobs.values()):
                 self._jobs.expire(live, "the runner ended")
         self._links.end(link, CloseCode.NORMAL, "goodbye")
 
-    def _op_asked(self, event: events.OpAsked) -> None:
+    def _op_asked(self, event: events.OpRequested) -> None:
         live = self._jobs.of_session(event.session_id)
         if self._ops.ask(event, live) and live is not None:
             self._jobs.watch(live)

@@ -1,6 +1,6 @@
 """What one replica of the gateway says to one event, and the time at which it happened. Pure.
 
-All parts of the machine write into one `Outgoing`, so that commands leave in the order in which the rules gave them.
+All parts of the machine write into one `Outbox`, so that commands leave in the order in which the rules gave them.
 It makes the ids of frames and of ops from the machine's random source, and keeps nothing from one event to the next.
 """
 
@@ -13,14 +13,14 @@ from rota.runners import messages
 from rota.runners.frames import Frame
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.events import Command
-from rota.runners.gateway.core.state import Link
+from rota.runners.gateway.core.state import RunnerConnection
 
 GRACE_S: Final = 10
 """For a runner to end what was cancelled."""
 
 
 @dataclass(slots=True)
-class Outgoing:
+class Outbox:
     """The commands of one event.
 
     Attributes:
@@ -47,12 +47,16 @@ class Outgoing:
         self._commands.append(command)
 
     def send(
-        self, link: Link, message: messages.GatewayMessage, job_id: str | None = None, session_id: str | None = None
+        self,
+        link: RunnerConnection,
+        message: messages.GatewayMessage,
+        job_id: str | None = None,
+        session_id: str | None = None,
     ) -> None:
         """A frame to a runner."""
         self.say(events.Send(link.number, Frame(self.new_id(), message, job_id, session_id)))
 
-    def cancel(self, link: Link, job_id: str, reason: str) -> None:
+    def cancel(self, link: RunnerConnection, job_id: str, reason: str) -> None:
         """Tells a runner to stop this job."""
         self.send(link, messages.Cancel(reason=reason, grace_sec=GRACE_S), job_id)
 

@@ -20,7 +20,7 @@ def told_s(wait_s: float) -> int:
     return max(1, ceil(wait_s))
 
 
-class Ramp:
+class RateLimiter:
     """Lets in `per_s` a second, and a second's worth at once.
 
     Args:

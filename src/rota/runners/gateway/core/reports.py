@@ -14,13 +14,13 @@ from rota.runners import messages
 from rota.runners.codes import CancelReason, FailureClass, Outcome
 from rota.runners.frames import Frame
 from rota.runners.gateway.core import events
-from rota.runners.gateway.core.assignment import Dealing
-from rota.runners.gateway.core.connections import Links
+from rota.runners.gateway.core.assignment import Assignment
+from rota.runners.gateway.core.connections import Connections
 from rota.runners.gateway.core.events import Lease
 from rota.runners.gateway.core.jobs import LiveJobs
 from rota.runners.gateway.core.ops import Ops
-from rota.runners.gateway.core.outbox import Outgoing
-from rota.runners.gateway.core.state import Link, Live, State
+from rota.runners.gateway.core.outbox import Outbox
+from rota.runners.gateway.core.state import LiveJob, RunnerConnection, State
 from rota.runners.matching import failure_class, refuses
 from rota.runners.messages import OfJob
 from rota.runners.token import TokenKeys
@@ -41,7 +41,7 @@ class Reports:
     """
 
     def __init__(
-        self, out: Outgoing, links: Links, ops: Ops, jobs: LiveJobs, *, dealing: Dealing, keys: TokenKeys
+        self, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs, *, dealing: Assignment, keys: TokenKeys
     ) -> None:
         self._out = out
         self._links = links
@@ -49,14 +49,14 @@ class Reports:
         self._jobs = jobs
         self._dealing = dealing
         self._keys = keys
-        self._handlers: Mapping[type, Callable[[Link, Live, Any], None]] = MappingProxyType(
+        self._handlers: Mapping[type, Callable[[RunnerConnection, LiveJob, Any], None]] = MappingProxyType(
             {
                 messages.Accept: self._accept, messages.Reject: self._reject, messages.Progress: self._progress,
                 messages.OpResponse: self._op_response, messages.Complete: self._complete, messages.Fail: self._fail,
             }
         )  # fmt: skip
 
-    def take(self, link: Link, frame: Frame, message: OfJob) -> None:
+    def take(self, link: RunnerConnection, frame: Frame, message: OfJob) -> None:
         """A message about a job; it counts, or its runner is told to stop."""
         assert frame.job_id is not None  # its type needs one
         live = link.jobs.get(frame.job_id)
@@ -67,7 +67,7 @@ class Reports:
         elif not isinstance(message, messages.OpResponse) or frame.session_id == live.job.session_id:
             self._handlers[type(message)](link, live, message)
 
-    def unreadable(self, link: Link, event: events.Garbled) -> None:
+    def unreadable(self, link: RunnerConnection, event: events.Garbled) -> None:
         """Its answer to an op is no message: whoever waits hears so, and does not wait for what can never come."""
         live = link.jobs.get(event.job_id or "")
         if live is None or live.state is not State.RUNNING:
@@ -75,7 +75,7 @@ class Reports:
         self._ops.unreadable(live, messages.OpError(code=event.code, message=event.reason, retryable=False))
         self._jobs.watch(live)
 
-    def _proves(self, live: Live, token: str) -> bool:
+    def _proves(self, live: LiveJob, token: str) -> bool:
         if live.token is not None and live.token[0] == token:
             return live.token[1] > self._out.wall
         claims = self._keys.read(token, wall=self._out.wall)
@@ -89,7 +89,7 @@ class Reports:
         live.token = (token, claims.exp)
         return True
 
-    def _accept(self, link: Link, live: Live, _message: messages.Accept) -> None:
+    def _accept(self, link: RunnerConnection, live: LiveJob, _message: messages.Accept) -> None:
         if live.state is State.CANCELLING:  # it said so before it heard of the cancel, or it does not know of it
             self._out.cancel(link, live.job.lease.job_id, live.cancel_reason)
         if live.state is not State.OFFERED:
@@ -99,7 +99,7 @@ class Reports:
         self._jobs.watch(live)
         self._ops.send(live)
 
-    def _reject(self, link: Link, live: Live, message: messages.Reject) -> None:
+    def _reject(self, link: RunnerConnection, live: LiveJob, message: messages.Reject) -> None:
         if live.state is State.CANCELLING:  # the two have crossed: there is nothing to stop
             self._out.say(events.EndCancelled(live.job.lease))
             self._jobs.forget(live, "the job was cancelled", by_runner=True)
@@ -111,12 +111,12 @@ class Reports:
             link.reported = 0  # it will say when it has room again
         self._links.registry.place(link)
 
-    def _progress(self, _link: Link, live: Live, message: messages.Progress) -> None:
+    def _progress(self, _link: RunnerConnection, live: LiveJob, message: messages.Progress) -> None:
         if live.state is State.RUNNING and self._out.now >= live.progress_at:
             live.progress_at = self._out.now + PROGRESS_EVERY_S
             self._out.say(events.NoteProgress(live.job.lease, message))
 
-    def _op_response(self, _link: Link, live: Live, message: messages.OpResponse) -> None:
+    def _op_response(self, _link: RunnerConnection, live: LiveJob, message: messages.OpResponse) -> None:
         if live.state is State.CANCELLING:
             return
         op = self._ops.answer(live, message)
@@ -128,7 +128,7 @@ class Reports:
         else:
             self._jobs.watch(live)
 
-    def _complete(self, _link: Link, live: Live, message: messages.Complete) -> None:
+    def _complete(self, _link: RunnerConnection, live: LiveJob, message: messages.Complete) -> None:
         lease = live.job.lease
         if live.state is State.CANCELLING or message.outcome == Outcome.CANCELLED:
             self._out.say(events.EndCancelled(lease))
@@ -147,7 +147,7 @@ class Reports:
             )
         self._jobs.forget(live, "the runner has ended the session", by_runner=True)
 
-    def _fail(self, _link: Link, live: Live, message: messages.Fail) -> None:
+    def _fail(self, _link: RunnerConnection, live: LiveJob, message: messages.Fail) -> None:
         lease = live.job.lease
         if live.state is State.CANCELLING:
             self._out.say(events.EndCancelled(lease))

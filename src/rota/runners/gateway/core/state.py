@@ -1,6 +1,7 @@
 """What one replica of the gateway knows of its connections and of the jobs on them. Pure data.
 
-`Link` is a connection, `Live` a leased job whose runner is, or lately was, connected here. Which links could take a job
+`RunnerConnection` is a connection, `LiveJob` a leased job whose runner is, or lately was, connected here. Which links
+could take a job
 is kept in `Registry`, so that a queued job finds one without a look at all of them.
 
 Spec: runners, "Routing and targets", "Scaling signal".
@@ -41,7 +42,7 @@ class State(Enum):
 
 
 @dataclass(slots=True, eq=False)
-class Live:
+class LiveJob:
     """One leased job.
 
     Attributes:
@@ -61,7 +62,7 @@ class Live:
 
     job: Job
     runner_id: str
-    link: "Link | None"
+    link: "RunnerConnection | None"
     state: State
     gate: OpGate
     leased_until: float
@@ -74,7 +75,7 @@ class Live:
 
 
 @dataclass(slots=True, eq=False)
-class Link:
+class RunnerConnection:
     """One connection."""
 
     number: int
@@ -99,7 +100,7 @@ class Link:
     """Of its hello, among all that any replica found good."""
     elsewhere: dict[str, int] = field(default_factory=dict)
     """Hellos that other replicas found good while its own was looked at: the order of the last, by runner."""
-    jobs: dict[str, Live] = field(default_factory=dict)
+    jobs: dict[str, LiveJob] = field(default_factory=dict)
     beats: deque[RunnerHeartbeat] = field(default_factory=deque)
     declined: OrderedDict[str, float] = field(default_factory=OrderedDict)
     """Jobs that it declined, and until when they are not offered again."""
@@ -141,7 +142,7 @@ class RunnerView:
 
 
 @dataclass(frozen=True, slots=True)
-class Figures:
+class GatewayStats:
     """What this replica has; the names are those of the scaling answer, in our spelling."""
 
     connected_cloud_pool: int = 0
@@ -157,14 +158,14 @@ class Figures:
 class Registry:
     """The links of one replica."""
 
-    links: dict[int, Link] = field(default_factory=dict)
-    of_runner: dict[str, Link] = field(default_factory=dict)
+    links: dict[int, RunnerConnection] = field(default_factory=dict)
+    of_runner: dict[str, RunnerConnection] = field(default_factory=dict)
     """The newest link of each runner, from when it was verified."""
-    checking: dict[int, Link] = field(default_factory=dict)
+    checking: dict[int, RunnerConnection] = field(default_factory=dict)
     """Those whose hello is looked at: few of thousands."""
-    _idle: dict[tuple[str, str | None], OrderedDict[int, Link]] = field(default_factory=dict)
+    _idle: dict[tuple[str, str | None], OrderedDict[int, RunnerConnection]] = field(default_factory=dict)
 
-    def place(self, link: Link) -> None:
+    def place(self, link: RunnerConnection) -> None:
         """Sees anew whether this link could take a job; call it after each change. It comes last in its line."""
         if link.identity is None:
             return
@@ -177,7 +178,7 @@ class Registry:
         elif line is not None and line.pop(link.number, None) is not None and not line:
             del self._idle[key]
 
-    def idle(self, target: str, org_id: str) -> list[Link]:
+    def idle(self, target: str, org_id: str) -> list[RunnerConnection]:
         """The links that could take a job of this target and organisation: the one that has waited longest first."""
         line = self._idle.get((target, None if target == Target.CLOUD_POOL else org_id))
         return [] if line is None else list(line.values())
@@ -186,7 +187,7 @@ class Registry:
         """Whether any link could take a job."""
         return bool(self._idle)
 
-    def forget(self, link: Link) -> None:
+    def forget(self, link: RunnerConnection) -> None:
         """The link is over."""
         link.phase = Phase.CLOSING
         self.checking.pop(link.number, None)
@@ -204,11 +205,11 @@ class Registry:
             if link.phase is Phase.OPEN and link.identity is not None
         ]  # fmt: skip
 
-    def figures(self) -> Figures:
+    def figures(self) -> GatewayStats:
         """The counts of the scaling answer."""
         views = self.runners()
         pool = [view for view in views if view.identity.kind == RunnerKind.CLOUD_POOL]
-        return Figures(
+        return GatewayStats(
             connected_cloud_pool=len(pool),
             connected_org_runner=len(views) - len(pool),
             available_cloud_pool=sum(view.available for view in pool),

@@ -9,16 +9,16 @@ Spec: runners, "Job lifecycle, leases and fencing".
 from rota.runners.codes import CancelReason, CloseCode, ErrorCode, FailureClass
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.admission import DISABLED
-from rota.runners.gateway.core.assignment import Dealing
-from rota.runners.gateway.core.connections import Links
+from rota.runners.gateway.core.assignment import Assignment
+from rota.runners.gateway.core.connections import Connections
 from rota.runners.gateway.core.jobs import LiveJobs
 from rota.runners.gateway.core.ops import Ops
-from rota.runners.gateway.core.outbox import Outgoing
+from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.state import State
 from rota.runners.matching import Target
 
 
-class Ends:
+class Termination:
     """What ends jobs from outside, and by time.
 
     Args:
@@ -29,7 +29,7 @@ class Ends:
         dealing: takes back offers that are not answered.
     """
 
-    def __init__(self, out: Outgoing, links: Links, ops: Ops, jobs: LiveJobs, dealing: Dealing) -> None:
+    def __init__(self, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs, dealing: Assignment) -> None:
         self._out = out
         self._links = links
         self._ops = ops
@@ -61,7 +61,7 @@ class Ends:
         if live is not None:
             self._jobs.tell_and_forget(live, CancelReason.LEASE_LOST, "its lease is gone")
 
-    def moved(self, event: events.Moved) -> None:
+    def moved(self, event: events.RunnerReconnectedElsewhere) -> None:
         """The session belongs to another replica: whoever waits for its op is sent there."""
         live = self._jobs.of(event.lease)
         if live is None or live.link is not None:

@@ -30,7 +30,7 @@ UNKNOWN_CREDENTIAL: Final = Refusal(CloseCode.UNAUTHENTICATED, "the pool's crede
 Answer = events.Verified | events.Refused
 
 
-class Hellos:
+class Authenticator:
     """The checks of one replica.
 
     Args:

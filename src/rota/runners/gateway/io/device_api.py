@@ -20,7 +20,7 @@ from rota.io.logs.log import get_logger
 from rota.runners import handshake, pairing
 from rota.runners.codes import CloseCode
 from rota.runners.gateway import api
-from rota.runners.gateway.core.rate_limit import Ramp, told_s
+from rota.runners.gateway.core.rate_limit import RateLimiter, told_s
 from rota.runners.gateway.io.device_auth import prove
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.gateway.io.requests import Refused, answered, body_of, to_json
@@ -48,8 +48,8 @@ class DeviceApi:
     def __init__(self, devices: Devices, *, names: Collection[str]) -> None:
         self._devices = devices
         self._names = frozenset(names)
-        self._pairs = Ramp(PAIRS_PER_S)
-        self._rotations = Ramp(ROTATIONS_PER_S)
+        self._pairs = RateLimiter(PAIRS_PER_S)
+        self._rotations = RateLimiter(ROTATIONS_PER_S)
 
     def routes(self) -> list[BaseRoute]:
         """What to serve."""
@@ -109,7 +109,7 @@ def raw_key(text: str) -> bytes:
     return raw
 
 
-def _admit(ramp: Ramp) -> None:
+def _admit(ramp: RateLimiter) -> None:
     retry_after_s = ramp.admit(asyncio.get_running_loop().time())
     if retry_after_s is not None:
         refused = Refused(429, "rate_limited", f"Too many devices ask at once; try again in {told_s(retry_after_s)} s.")

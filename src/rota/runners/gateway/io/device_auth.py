@@ -19,14 +19,16 @@ from rota.runners.records import Device
 
 
 @dataclass(frozen=True, slots=True)
-class Proved:
+class AuthenticatedDevice:
     """A device that is who it says, and the key that it said so with."""
 
     device: Device
     key: bytes
 
 
-async def prove(devices: Devices, auth: DeviceAuth, *, host: str, next_key: str | None = None) -> Proved | Refusal:
+async def prove(
+    devices: Devices, auth: DeviceAuth, *, host: str, next_key: str | None = None
+) -> AuthenticatedDevice | Refusal:
     """Looks at a device's proof, whose shape was checked.
 
     Args:
@@ -47,7 +49,9 @@ async def prove(devices: Devices, auth: DeviceAuth, *, host: str, next_key: str 
     return used_before()
 
 
-def judge(device: Device | None, auth: DeviceAuth, *, host: str, next_key: str | None = None) -> Proved | Refusal:
+def judge(
+    device: Device | None, auth: DeviceAuth, *, host: str, next_key: str | None = None
+) -> AuthenticatedDevice | Refusal:
     """All of `prove` but the nonce, which is to be used up if this is good.
 
     Args:
@@ -69,7 +73,7 @@ def judge(device: Device | None, auth: DeviceAuth, *, host: str, next_key: str |
     key = next(good, None)
     if key is None:
         return _refused("the signature is not this device's, or is for another host than this gateway's")
-    return Proved(device, key)
+    return AuthenticatedDevice(device, key)
 
 
 def used_before() -> Refusal:

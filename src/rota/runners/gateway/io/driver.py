@@ -29,10 +29,10 @@ from rota.runners.codes import CloseCode
 from rota.runners.frames import Frame, encode
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.machine import Gateway
-from rota.runners.gateway.io.authenticator import Hellos
+from rota.runners.gateway.io.authenticator import Authenticator
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.gateway.io.store import RunnerStore
-from rota.runners.gateway.io.write_queue import Gathered, Lanes
+from rota.runners.gateway.io.write_queue import Batcher, WriteQueue
 from rota.runners.matching import RunnerKind, Target, offered
 from rota.runners.messages import DeviceAuth, Limits, Requires
 from rota.runners.records import Assigned, AuditNote, Back, End, RunnerAsk, version_key
@@ -54,7 +54,7 @@ log = get_logger("rota.gateway")
 OpAnswer = events.AnswerOp | events.RefuseOp | events.SeekOp
 
 
-class Link(Protocol):
+class Connection(Protocol):
     """Whoever hears for one runner. Neither may raise or wait."""
 
     def deliver(self, text: str) -> None:
@@ -64,7 +64,7 @@ class Link(Protocol):
         """Closes the connection after what was delivered; `leave` follows."""
 
 
-class Exchange:
+class GatewayDriver:
     """The gateway, its clock, its runners and its database.
 
     Args:
@@ -90,19 +90,19 @@ class Exchange:
         self._instance = gateway.rules.instance
         self._loop = asyncio.get_running_loop()
         self._clock = clock or self._loop.time
-        self._lanes = Lanes()
+        self._lanes = WriteQueue()
         self._numbers = count(1)
         self._asks = count(1)
-        self._links: dict[int, Link] = {}
+        self._links: dict[int, Connection] = {}
         self._shown: dict[str, bytes] = {}
         self._answers: dict[int, asyncio.Future[OpAnswer]] = {}
-        self._hellos = Hellos(devices, store, instance=self._instance)
+        self._hellos = Authenticator(devices, store, instance=self._instance)
         # One statement of each sort at a time, so that a crowd leaves most of the connections to the database alone.
-        self._greetings = Gathered(self._lanes, self._authenticate, most=BATCH_MAX, gather_s=GATHER_S)
-        self._returns = Gathered(self._lanes, self._check_held, most=BATCH_MAX, gather_s=GATHER_S)
-        self._renewals = Gathered(self._lanes, self._renew, most=BATCH_MAX, gather_s=GATHER_S)
-        self._sightings = Gathered(self._lanes, self._seen, most=BATCH_MAX, gather_s=GATHER_S)
-        self._announcements = Gathered(self._lanes, self._announce, most=BATCH_MAX, gather_s=GATHER_S)
+        self._greetings = Batcher(self._lanes, self._authenticate, most=BATCH_MAX, gather_s=GATHER_S)
+        self._returns = Batcher(self._lanes, self._check_held, most=BATCH_MAX, gather_s=GATHER_S)
+        self._renewals = Batcher(self._lanes, self._renew, most=BATCH_MAX, gather_s=GATHER_S)
+        self._sightings = Batcher(self._lanes, self._seen, most=BATCH_MAX, gather_s=GATHER_S)
+        self._announcements = Batcher(self._lanes, self._announce, most=BATCH_MAX, gather_s=GATHER_S)
         self._events: deque[events.Event] = deque()
         self._handling = False
         self._timer: asyncio.TimerHandle | None = None
@@ -110,7 +110,7 @@ class Exchange:
 
     # What happens
 
-    def join(self, link: Link, host: str) -> int:
+    def join(self, link: Connection, host: str) -> int:
         """A runner's websocket was upgraded. Returns: its number, for all that comes on it."""
         number = next(self._numbers)
         self._links[number] = link
@@ -129,7 +129,7 @@ class Exchange:
 
     def heard(self, connection: int) -> None:
         """Bytes came in, though perhaps no whole frame (S47)."""
-        self.happened(events.Heard(connection))
+        self.happened(events.BytesReceived(connection))
 
     def leave(self, connection: int) -> None:
         """A connection is gone; safe to repeat."""
@@ -144,12 +144,12 @@ class Exchange:
         answer: asyncio.Future[OpAnswer] = self._loop.create_future()
         self._answers[ask] = answer
         try:
-            self.happened(events.OpAsked(ask, session_id, op_id, op, args, timeout_s))
+            self.happened(events.OpRequested(ask, session_id, op_id, op, args, timeout_s))
             return await answer
         finally:
             del self._answers[ask]
             if answer.cancelled():
-                self.happened(events.AskGone(ask))
+                self.happened(events.OpRequestAbandoned(ask))
 
     async def look_for_barred(self) -> None:
         """Ends the connections of who may not be connected any more: revoked devices, those of disabled organisations,

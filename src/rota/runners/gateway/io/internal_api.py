@@ -27,7 +27,7 @@ from rota.runners import pairing
 from rota.runners.gateway import api
 from rota.runners.gateway.api import Problem
 from rota.runners.gateway.core.events import AnswerOp, RefuseOp
-from rota.runners.gateway.io.driver import Exchange
+from rota.runners.gateway.io.driver import GatewayDriver
 from rota.runners.gateway.io.requests import Handler, Refused, answered, body_of, to_json
 from rota.runners.gateway.io.waiters import Waiters
 from rota.runners.gateway.openapi import document
@@ -67,7 +67,7 @@ class InternalApi:
 
     def __init__(
         self,
-        exchange: Exchange,
+        exchange: GatewayDriver,
         waiters: Waiters,
         *,
         token: str | None,

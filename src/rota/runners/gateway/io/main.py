@@ -20,22 +20,22 @@ from starlette.routing import BaseRoute
 from rota.errors import DatabaseAway, SettingsError
 from rota.io.cancellation import cancelled
 from rota.io.logs.log import get_logger
-from rota.io.net.server import Place, is_loopback
+from rota.io.net.server import ListenAddress, is_loopback
 from rota.io.net.tls import trusted_gateways
 from rota.io.postgres.database import Database, Target
-from rota.io.postgres.listener import Wakeup
+from rota.io.postgres.listener import Listener
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.admission import Rules
 from rota.runners.gateway.core.machine import Gateway
 from rota.runners.gateway.io.device_api import DeviceApi
 from rota.runners.gateway.io.devices import Devices
-from rota.runners.gateway.io.driver import Exchange
+from rota.runners.gateway.io.driver import GatewayDriver
 from rota.runners.gateway.io.internal_api import InternalApi
-from rota.runners.gateway.io.metrics import Figures
+from rota.runners.gateway.io.metrics import GatewayMetrics
 from rota.runners.gateway.io.retention import Retention
 from rota.runners.gateway.io.server import GatewayServer
 from rota.runners.gateway.io.store import RunnerStore
-from rota.runners.gateway.io.usage import RECORDED_MAX, UsageBook
+from rota.runners.gateway.io.usage import RECORDED_MAX, UsageRecorder
 from rota.runners.gateway.io.waiters import Waiters
 from rota.runners.matching import Needs
 from rota.runners.messages import Requires
@@ -112,7 +112,7 @@ class Replica:
         return self._server
 
     @property
-    def exchange(self) -> Exchange:
+    def exchange(self) -> GatewayDriver:
         """Its runners and its rules, while it is started."""
         return self.server.exchange
 
@@ -133,14 +133,16 @@ class Replica:
         store, devices = RunnerStore(self._database), Devices(self._database)
         await store.depth()  # a schema that is missing is found before anybody connects
         gateway = Gateway(self._rules, self._keys, SystemRandom())
-        exchange = Exchange(gateway, store, devices, org_cap=settings.gateway_org_slots, clock=self._clock)
-        self._figures = Figures(gateway.registry)
+        exchange = GatewayDriver(gateway, store, devices, org_cap=settings.gateway_org_slots, clock=self._clock)
+        self._figures = GatewayMetrics(gateway.registry)
         self._waiters = Waiters(store)
         api = InternalApi(
             exchange, self._waiters, token=settings.gateway_token, buffer=settings.gateway_buffer_slots,
             secrets=secrets_of(settings), tls=self._tls,
         )  # fmt: skip
-        place = Place(settings.gateway_host, settings.gateway_port, settings.gateway_cert, settings.gateway_cert_key)
+        place = ListenAddress(
+            settings.gateway_host, settings.gateway_port, settings.gateway_cert, settings.gateway_cert_key
+        )
         door = DeviceApi(devices, names=self._names)
         server = GatewayServer(
             exchange, api, self._figures, place, names=self._names,
@@ -149,7 +151,7 @@ class Replica:
         await server.start()
         self._server = server
         self._address = (settings.gateway_address or server.serving.address).rstrip("/")
-        ears = Wakeup(
+        ears = Listener(
             self._target, heard=self._heard, connected=self._connected, random=Random(),  # noqa: S311 - jitter
             on=f"{self._target.schema}_runners",
         )  # fmt: skip
@@ -223,7 +225,7 @@ class Replica:
                 case "moved":
                     job_id, epoch, instance = msgspec.json.decode(rest, type=tuple[str, int, str])
                     if instance != self._rules.instance:
-                        exchange.happened(events.Moved(events.Lease(job_id, epoch)))
+                        exchange.happened(events.RunnerReconnectedElsewhere(events.Lease(job_id, epoch)))
         except msgspec.DecodeError:
             log.warning("a notification is not understood", word=word[:20])
 
@@ -267,7 +269,7 @@ class Replica:
         done = await store.reap()
         for job_id, state in done.items():
             log.info("runner job is over", job_id=str(job_id), state=state)
-        usage = UsageBook(self._database)
+        usage = UsageRecorder(self._database)
         while await usage.record() >= RECORDED_MAX:
             pass
         self._figures.waits(await store.depth())

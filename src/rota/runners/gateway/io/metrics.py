@@ -17,7 +17,7 @@ from rota.runners.matching import RunnerKind
 from rota.runners.records import DESKTOP, POOL, Depth
 
 
-class Figures(Collector):
+class GatewayMetrics(Collector):
     """The series of one replica.
 
     Args:

@@ -20,13 +20,13 @@ from starlette.websockets import WebSocket, WebSocketDisconnect
 
 from rota.errors import ProtocolError
 from rota.io.logs.log import get_logger
-from rota.io.net.send_queue import Outbox
-from rota.io.net.server import Place, QuietWebSocket, Serving
+from rota.io.net.send_queue import SendQueue
+from rota.io.net.server import HttpServer, ListenAddress, QuietWebSocket
 from rota.io.process.open_files import limit
 from rota.runners.frames import PAYLOAD_BYTES_MAX, READ_BYTES_MAX, SUBPROTOCOL, from_runner
-from rota.runners.gateway.io.driver import Exchange
+from rota.runners.gateway.io.driver import GatewayDriver
 from rota.runners.gateway.io.internal_api import InternalApi
-from rota.runners.gateway.io.metrics import Figures
+from rota.runners.gateway.io.metrics import GatewayMetrics
 from rota.runners.handshake import dialled_host
 
 CONNECTIONS_MAX: Final = 15_000
@@ -59,10 +59,10 @@ class GatewayServer:
 
     def __init__(
         self,
-        exchange: Exchange,
+        exchange: GatewayDriver,
         api: InternalApi,
-        figures: Figures,
-        place: Place,
+        figures: GatewayMetrics,
+        place: ListenAddress,
         *,
         names: Collection[str],
         metrics_token: str | None = None,
@@ -78,7 +78,7 @@ class GatewayServer:
         files = limit()
         room = CONNECTIONS_MAX if files is None else max(files // 2, files - FILES_SPARE)
         self._connections_max = min(CONNECTIONS_MAX, room)
-        self.serving = Serving(
+        self.serving = HttpServer(
             "The gateway", place, ws=_HeardProtocol, ws_max_size=READ_BYTES_MAX, ws_ping_interval=None,
             ws_ping_timeout=None, ws_per_message_deflate=False,
         )  # fmt: skip
@@ -143,11 +143,11 @@ class GatewayServer:
 class _Session:
     """One runner's websocket: what it says goes to the exchange, what it is told goes through its outbox."""
 
-    def __init__(self, websocket: WebSocket, exchange: Exchange) -> None:
+    def __init__(self, websocket: WebSocket, exchange: GatewayDriver) -> None:
         self._websocket = websocket
         self._exchange = exchange
         self._loop = asyncio.get_running_loop()
-        self._outbox = Outbox(websocket.send_text, self._loop.time, bytes_max=OUTBOX_BYTES_MAX)
+        self._outbox = SendQueue(websocket.send_text, self._loop.time, bytes_max=OUTBOX_BYTES_MAX)
         self._closing: tuple[int, str] | None = None
         self._heard_at = 0.0
 

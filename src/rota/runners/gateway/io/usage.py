@@ -12,7 +12,7 @@ RECORDED_MAX: Final = 500
 """Jobs in one pass."""
 
 
-class UsageBook(Statements):
+class UsageRecorder(Statements):
     """The usage records of one database."""
 
     async def record(

@@ -21,7 +21,7 @@ Item = TypeVar("Item")
 log = get_logger("rota.gateway")
 
 
-class Lanes:
+class WriteQueue:
     """Work in lanes."""
 
     def __init__(self) -> None:
@@ -55,7 +55,7 @@ class Lanes:
             await cancelled(late)
 
 
-class Gathered(Generic[Item]):
+class Batcher(Generic[Item]):
     """Work for many at once, in a lane of its own.
 
     Args:
@@ -66,7 +66,7 @@ class Gathered(Generic[Item]):
     """
 
     def __init__(
-        self, lanes: Lanes, work: Callable[[list[Item]], Awaitable[None]], *, most: int, gather_s: float
+        self, lanes: WriteQueue, work: Callable[[list[Item]], Awaitable[None]], *, most: int, gather_s: float
     ) -> None:
         self._lanes = lanes
         self._work = work

@@ -15,15 +15,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Literal
 
-from rota.io.cancellation import to_the_end
+from rota.io.cancellation import run_shielded
 from rota.io.host import cpu_count, memory_bytes, taken_bytes
-from rota.io.process.messages import FRAME_BYTES_MAX, Ended, Run
+from rota.io.process.messages import FRAME_BYTES_MAX, CommandExited, RunCommand
 from rota.io.process.pipes import Drain
-from rota.io.process.subreaper_pool import Keeper, KeeperDied, Keepers
+from rota.io.process.subreaper_pool import Subreaper, SubreaperDied, SubreaperPool
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
 from rota.runners.media.io.tools import Tools
-from rota.runners.media.sandbox import Isolation, Limits
+from rota.runners.media.sandbox import Limits, Sandbox
 
 TERM_GRACE_S: Final = 2.0
 """After SIGTERM ffmpeg writes the end of its file, which nobody wants any more."""
@@ -60,11 +60,11 @@ class ToolRunner:
         memory_bytes_max: what one run may take; None: `MEMORY_SHARE` of what there is.
     """
 
-    def __init__(self, tools: Tools, isolation: Isolation, *, memory_bytes_max: int | None = None) -> None:
+    def __init__(self, tools: Tools, isolation: Sandbox, *, memory_bytes_max: int | None = None) -> None:
         self._programs = {"ffmpeg": str(tools.ffmpeg), "ffprobe": str(tools.ffprobe)}
         self._isolation = isolation
         self._memory_bytes_max = int(memory_bytes() * MEMORY_SHARE) if memory_bytes_max is None else memory_bytes_max
-        self._keepers = Keepers()
+        self._keepers = SubreaperPool()
 
     async def run(
         self,
@@ -104,7 +104,7 @@ class ToolRunner:
         began_at = time.monotonic()
         try:
             ended = await self._run(command, folder, timeout_s, bytes_left, (stdout, stderr))
-        except KeeperDied as error:
+        except SubreaperDied as error:
             raise OpFailure("internal_error", f"{tool} cannot be run here: {error}", retryable=True) from None
         if ended.status is None:
             raise OpFailure("internal_error", f"{tool} cannot be started here: {ended.error}", retryable=True)
@@ -130,7 +130,7 @@ class ToolRunner:
         timeout_s: float,
         bytes_left: Callable[[], int],
         takers: Sequence[Callable[[bytes], object]],
-    ) -> Ended:
+    ) -> CommandExited:
         keeper = await self._keepers.take()
         drains: list[Drain] = []
         try:
@@ -138,7 +138,7 @@ class ToolRunner:
             try:
                 why = await _watch(ending, timeout_s, bytes_left, self._too_much_memory(keeper.pid))
             finally:
-                _, cancelled = await to_the_end(_end(keeper, ending))
+                _, cancelled = await run_shielded(_end(keeper, ending))
                 if cancelled:
                     raise asyncio.CancelledError
             for drain in drains:
@@ -165,12 +165,12 @@ class ToolRunner:
 
     async def _start(
         self,
-        keeper: Keeper,
+        keeper: Subreaper,
         command: Sequence[str],
         folder: Path,
         takers: Sequence[Callable[[bytes], object]],
         drains: list[Drain],
-    ) -> "asyncio.Future[Ended]":
+    ) -> "asyncio.Future[CommandExited]":
         with contextlib.ExitStack() as stack:
             nothing = os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
             stack.callback(os.close, nothing)
@@ -180,11 +180,11 @@ class ToolRunner:
                 stack.callback(os.close, write)
                 theirs.append(write)
                 drains.append(Drain(read, take))
-            return await keeper.run(Run(tuple(command), {}, str(folder), len(theirs)), theirs)
+            return await keeper.run(RunCommand(tuple(command), {}, str(folder), len(theirs)), theirs)
 
 
 async def _watch(
-    ending: "asyncio.Future[Ended]",
+    ending: "asyncio.Future[CommandExited]",
     timeout_s: float,
     bytes_left: Callable[[], int],
     too_much_memory: Callable[[], OpFailure | None],
@@ -206,7 +206,7 @@ async def _watch(
             return _full()
 
 
-async def _end(keeper: Keeper, ending: "asyncio.Future[Ended]") -> None:
+async def _end(keeper: Subreaper, ending: "asyncio.Future[CommandExited]") -> None:
     if ending.done():
         return
     keeper.stop(now=False)

@@ -9,14 +9,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from rota.runners.media.sandbox import Installation, Isolation, Limits, Wall, installation_of
+from rota.runners.media.sandbox import Installation, Limits, Sandbox, SandboxLayer, installation_of
 
 LAUNCHER: Final = str(Path(__file__).with_name("sandbox_launcher.py"))
 TRY_S: Final = 20.0
 _LIMITS: Final = Limits(cpu_s=10, file_bytes=1 << 20, memory_bytes=4 << 30)
 
 
-def find_walls(program: Path | str, *others: Path | str, bubblewrap: str | None = None) -> Isolation:
+def find_walls(program: Path | str, *others: Path | str, bubblewrap: str | None = None) -> Sandbox:
     """The walls that stand on this machine; it runs programs: call it in a thread.
 
     Args:
@@ -29,19 +29,19 @@ def find_walls(program: Path | str, *others: Path | str, bubblewrap: str | None 
     """
     # Without the symbolic link of a virtual environment the interpreter finds its library by itself, and faster.
     python = os.path.realpath(sys.executable)
-    plain = Isolation(python, LAUNCHER)
+    plain = Sandbox(python, LAUNCHER)
     if sys.platform != "linux":
         return plain
     plain = replace(plain, installations={str(each): _installation(each) for each in (program, *others)})
     wrapped = bubblewrap if bubblewrap is not None else shutil.which("bwrap")
     if wrapped is not None:
-        for walls in ((Wall.BUBBLEWRAP, Wall.SECCOMP), (Wall.BUBBLEWRAP,)):
+        for walls in ((SandboxLayer.BUBBLEWRAP, SandboxLayer.SECCOMP), (SandboxLayer.BUBBLEWRAP,)):
             whole = replace(plain, walls=walls, bubblewrap=os.path.abspath(wrapped))
             if _stands(whole, program):
                 return whole
     standing = [
         wall
-        for wall in (Wall.NETWORK_NAMESPACE, Wall.LANDLOCK, Wall.SECCOMP)
+        for wall in (SandboxLayer.NETWORK_NAMESPACE, SandboxLayer.LANDLOCK, SandboxLayer.SECCOMP)
         if _stands(replace(plain, walls=(wall,)), program)
     ]
     return replace(plain, walls=tuple(standing))
@@ -59,7 +59,7 @@ def _installation(program: Path | str) -> Installation:
     return installation_of(os.path.realpath(program), os.fsdecode(listing))
 
 
-def _stands(isolation: Isolation, program: Path | str) -> bool:
+def _stands(isolation: Sandbox, program: Path | str) -> bool:
     with tempfile.TemporaryDirectory(prefix="rota-wall-") as folder:
         command = isolation.command(str(program), ["-version"], folder=folder, limits=_LIMITS)
         try:

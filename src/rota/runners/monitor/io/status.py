@@ -35,10 +35,10 @@ async def read_runners(database: Database, settings: Settings) -> RunnerHealth:
 
     Raises: DatabaseAway, DatabaseError, SettingsError.
     """
-    return await Survey(database, settings).health()
+    return await RunnerStatus(database, settings).health()
 
 
-class Survey(Statements):
+class RunnerStatus(Statements):
     """What is looked at.
 
     Args:

@@ -21,10 +21,10 @@ from uuid import uuid4
 from msgspec import structs
 
 from rota.errors import ExecLost, ExecRefused, NoSlot, ProtocolError
-from rota.interfaces.commands import CALLS_TOLD, Call, CallInLine, KindShare, Place, Standing
+from rota.interfaces.commands import CALLS_TOLD, Call, ExecCapacity, KindShare, Place, QueuedCall
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.metrics import ExecTally
+from rota.metrics import ExecStats
 from rota.slots.client import claim_share
 from rota.slots.client import demand as demands
 from rota.slots.client import pool as pools
@@ -32,8 +32,8 @@ from rota.slots.client.address import Address
 from rota.slots.client.claim_share import Instance
 from rota.slots.client.demand import Demand
 from rota.slots.client.io.call import ExecRun, check_stdin, chunks_of
-from rota.slots.client.io.connection import Link, NoBroker, SocketLink
-from rota.slots.client.io.legacy import LegacyLink
+from rota.slots.client.io.connection import Connection, NoBroker, SocketConnection
+from rota.slots.client.io.legacy import LegacyConnection
 from rota.slots.client.pool import Pool
 from rota.slots.client.requests import asks_of
 from rota.slots.io.pipe_server import PipeError, Pipes
@@ -87,8 +87,8 @@ class _Site:
     number: int
     address: Address
     pool: Pool
-    links: dict[int, SocketLink] = field(default_factory=dict)
-    legacy: LegacyLink | None = None
+    links: dict[int, SocketConnection] = field(default_factory=dict)
+    legacy: LegacyConnection | None = None
     error: str | None = None
     """Why it could not be reached when that was last tried."""
     failures: int = 0
@@ -115,16 +115,16 @@ class SlotClient:
             _Site(number, address, Pool(self._random, connections_max=options.connections_max))
             for number, address in enumerate(options.addresses)
         ]
-        self._links: dict[int, Link] = {}
+        self._links: dict[int, Connection] = {}
         self._hellos: dict[int, Hello] = {}
         self._runs: dict[str, ExecRun] = {}
         self._places: dict[str, _Poll] = {}
         self._pipes: dict[str, Pipes] = {}
         self._watchers: dict[Callable[[], None], None] = {}
-        self._tally = ExecTally()
+        self._tally = ExecStats()
         self._wake = asyncio.Event()
         self._tick_at: float | None = None
-        self._ended_links: list[LegacyLink] = []
+        self._ended_links: list[LegacyConnection] = []
         self._opening: set[asyncio.Task[None]] = set()
         """Pipes for exec servers of the older protocol, which are being opened."""
         self._numbers = 0
@@ -151,7 +151,9 @@ class SlotClient:
             run.fail(ExecLost(f"{run.call.service} was given up: this program stops."))
         # What was said last goes out before the sockets close.
         await asyncio.sleep(0)
-        links: list[SocketLink | LegacyLink] = [link for site in self._sites for link in site.links.values()]
+        links: list[SocketConnection | LegacyConnection] = [
+            link for site in self._sites for link in site.links.values()
+        ]
         links += [site.legacy for site in self._sites if site.legacy is not None] + self._ended_links
         for link in links:
             link.close()
@@ -248,7 +250,7 @@ class SlotClient:
         """Calls `changed` when `room` may answer otherwise; safe to repeat."""
         self._watchers[changed] = None
 
-    def standing(self, services: Mapping[str, Sequence[str]]) -> Standing:
+    def standing(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
         """How things stand, for people; see `rota.interfaces.commands.ExecServers`."""
         instances = self.instances()
         polled = sum(site.pool.polled for site in self._sites)
@@ -264,25 +266,25 @@ class SlotClient:
         parked = sorted(self._demand.parked().items())
         wanted = sorted({service for share in kinds.values() for service in share.pool})
         times = {service: known for service in wanted if (known := self._load.range_s(service)) is not None}
-        return Standing(
+        return ExecCapacity(
             len(instances) + polled, kinds, tuple(self._in_line(run) for run in ours),
             tuple((service, priority, count) for (service, priority), count in parked), times,
         )  # fmt: skip
 
-    def _in_line(self, run: ExecRun) -> CallInLine:
+    def _in_line(self, run: ExecRun) -> QueuedCall:
         runs = self._demand.placed_on(run.job_id) is not None
         if not runs and run.job_id not in self._places:
             # What is heard of it is told the next time.
             self._locate(run.job_id).add_done_callback(lambda told: _note_place(run, told))
         call = run.call
-        return CallInLine(
+        return QueuedCall(
             call.name or "", call.service, call.priority, lease_clock() - run.wanted_at,
             None if runs else run.place_told, runs,
         )  # fmt: skip
 
-    def tally(self) -> ExecTally:
+    def tally(self) -> ExecStats:
         """What was counted so far, and how things stand."""
-        told, waiting = ExecTally(), len(self._demand.waiting())
+        told, waiting = ExecStats(), len(self._demand.waiting())
         told.add(self._tally)
         told.connections = {
             site.address.shown: sum(link.number in self._hellos for link in site.links.values()) for site in self._sites
@@ -346,7 +348,7 @@ class SlotClient:
         )
         return f"no exec server is connected ({shown})"
 
-    def _place(self, link: Link, run: ExecRun) -> None:
+    def _place(self, link: Connection, run: ExecRun) -> None:
         call, pipes = run.call, self._pipes[self._bind_host(link)]
         try:
             source = None if call.stdin is None else pipes.source(chunks_of(call.stdin, moved=call.moved))
@@ -367,7 +369,7 @@ class SlotClient:
         link.send(frame)
         call.moved()
 
-    def _bind_host(self, link: Link) -> str:
+    def _bind_host(self, link: Connection) -> str:
         """Where the pipes listen: on the one address that the exec server sees, or everywhere behind a NAT."""
         return "0.0.0.0" if self._options.pipe_host else link.local_host  # noqa: S104 - asked for by pipe_host
 
@@ -391,17 +393,17 @@ class SlotClient:
         self._numbers += 1
         number = self._numbers
 
-        async def heard(link: SocketLink, message: ServerMessage) -> None:
+        async def heard(link: SocketConnection, message: ServerMessage) -> None:
             await self._on_message(site, pool_number, link, message)
 
-        def ended(link: SocketLink, how: str | NoBroker) -> None:
+        def ended(link: SocketConnection, how: str | NoBroker) -> None:
             self._on_ended(site, pool_number, link, how)
 
-        site.links[pool_number] = SocketLink(
+        site.links[pool_number] = SocketConnection(
             number, site.address, token=self._options.token, tls=self._options.tls, heard=heard, ended=ended
         )
 
-    def _forget(self, site: _Site, pool_number: int) -> SocketLink:
+    def _forget(self, site: _Site, pool_number: int) -> SocketConnection:
         link = site.links.pop(pool_number)
         self._links.pop(link.number, None)
         if self._hellos.pop(link.number, None) is not None:
@@ -409,7 +411,7 @@ class SlotClient:
             self._changed()
         return link
 
-    def _on_ended(self, site: _Site, pool_number: int, link: SocketLink, how: str | NoBroker) -> None:
+    def _on_ended(self, site: _Site, pool_number: int, link: SocketConnection, how: str | NoBroker) -> None:
         was = self._hellos.get(link.number)
         self._forget(site, pool_number)
         if isinstance(how, NoBroker):
@@ -426,7 +428,7 @@ class SlotClient:
         site.broken += was is not None
         self._tell_pool(site, pools.Dropped(pool_number))
 
-    async def _on_message(self, site: _Site, pool_number: int, link: SocketLink, message: ServerMessage) -> None:
+    async def _on_message(self, site: _Site, pool_number: int, link: SocketConnection, message: ServerMessage) -> None:
         if isinstance(message, Hello):
             await self._on_hello(site, pool_number, link, message)
         else:
@@ -437,7 +439,7 @@ class SlotClient:
             case Offer(job_id):
                 self._tell(demands.Offered(connection, job_id))
             case Done(job_id, receipt):
-                self._tell(demands.Ended(connection, job_id, receipt))
+                self._tell(demands.CallEnded(connection, job_id, receipt))
             case Progress(job_id):
                 if (run := self._runs.get(job_id)) is not None:
                     run.call.moved()
@@ -454,7 +456,7 @@ class SlotClient:
             case _:
                 assert_never(message)
 
-    async def _on_hello(self, site: _Site, pool_number: int, link: SocketLink, hello: Hello) -> None:
+    async def _on_hello(self, site: _Site, pool_number: int, link: SocketConnection, hello: Hello) -> None:
         if link.number not in self._hellos:
             await self._open_pipes(self._bind_host(link))
         if site.links.get(pool_number) is not link:
@@ -499,7 +501,7 @@ class SlotClient:
         if on:
             self._numbers += 1
             number = self._numbers
-            site.legacy = LegacyLink(
+            site.legacy = LegacyConnection(
                 number,
                 site.address,
                 token=self._options.token,
@@ -511,7 +513,7 @@ class SlotClient:
             opening.add_done_callback(self._opening.discard)
         self._changed()
 
-    async def _announce_legacy(self, site: _Site, link: LegacyLink) -> None:
+    async def _announce_legacy(self, site: _Site, link: LegacyConnection) -> None:
         await self._open_pipes(self._bind_host(link))
         if site.legacy is link:
             self._links[link.number] = link

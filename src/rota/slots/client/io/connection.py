@@ -38,7 +38,7 @@ NO_BROKER: Final = frozenset({403, 404, 405, 426, 501})
 log = get_logger("rota.exec")
 
 
-class Link(Protocol):
+class Connection(Protocol):
     """What carries messages to one exec server."""
 
     number: int
@@ -59,7 +59,7 @@ class NoBroker(Exception):
     """The address answers, and has no `/broker`: an older exec server."""
 
 
-class SocketLink:
+class SocketConnection:
     """A websocket to an address.
 
     Args:
@@ -78,8 +78,8 @@ class SocketLink:
         *,
         token: str | None,
         tls: ssl.SSLContext | None,
-        heard: Callable[["SocketLink", ServerMessage], Awaitable[None]],
-        ended: Callable[["SocketLink", str | NoBroker], None],
+        heard: Callable[["SocketConnection", ServerMessage], Awaitable[None]],
+        ended: Callable[["SocketConnection", str | NoBroker], None],
     ) -> None:
         self.number = number
         self.address = address
@@ -172,7 +172,7 @@ class SocketLink:
                 await socket.send(await self._outbox.get(), text=True)
 
 
-def _ignored(_link: SocketLink, _how: str | NoBroker) -> None:
+def _ignored(_link: SocketConnection, _how: str | NoBroker) -> None:
     pass
 
 

@@ -45,7 +45,7 @@ RECEIPT_HEADER: Final = "X-Rota-Receipt"
 READ_BYTES: Final = 256 * 1024
 
 
-class LegacyLink:
+class LegacyConnection:
     """An address that is polled.
 
     Args:

@@ -12,7 +12,7 @@ from typing import Final
 
 from rota.durations import span
 from rota.slots.client.address import Address
-from rota.slots.client.io.connection import NoBroker, SocketLink
+from rota.slots.client.io.connection import NoBroker, SocketConnection
 from rota.slots.messages import Hello, Overview, Query, ServerMessage
 
 DIALS_MAX: Final = 32
@@ -123,7 +123,7 @@ async def _ask(number: int, address: Address, *, token: str | None, tls: ssl.SSL
         if not answered.done():
             answered.set_result(said)
 
-    async def heard(link: SocketLink, message: ServerMessage) -> None:
+    async def heard(link: SocketConnection, message: ServerMessage) -> None:
         match message:
             case Hello():
                 link.say(Query())
@@ -132,10 +132,10 @@ async def _ask(number: int, address: Address, *, token: str | None, tls: ssl.SSL
             case _:
                 pass
 
-    def ended(_link: SocketLink, how: str | NoBroker) -> None:
+    def ended(_link: SocketConnection, how: str | NoBroker) -> None:
         answer("an older exec server, without a broker" if isinstance(how, NoBroker) else how)
 
-    link = SocketLink(number, address, token=token, tls=tls, heard=heard, ended=ended)
+    link = SocketConnection(number, address, token=token, tls=tls, heard=heard, ended=ended)
     try:
         async with asyncio.timeout(ANSWER_S):
             return await answered

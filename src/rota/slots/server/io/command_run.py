@@ -11,21 +11,21 @@ import time
 from collections.abc import Callable
 
 from rota.io.logs.log import get_logger
-from rota.io.process.messages import Ended, Outputs, Run
-from rota.io.process.subreaper_pool import Keeper, KeeperDied
-from rota.io.process.usage import Look
+from rota.io.process.messages import CommandExited, Outputs, RunCommand
+from rota.io.process.subreaper_pool import Subreaper, SubreaperDied
+from rota.io.process.usage import UsageSample
 from rota.slots.messages import EndedBy, Receipt, Work
 from rota.slots.server.io.pipe_client import Streams
-from rota.slots.server.io.stdio import Flows
+from rota.slots.server.io.stdio import Stdio
 from rota.slots.server.output import Data, Stderr, Stdout
 from rota.slots.server.receipts import Facts, Reason, receipt, refused, went_well
 from rota.slots.server.service import Plan
-from rota.slots.server.stall import Moved, Movement
+from rota.slots.server.stall import ProgressSample, StallDetector
 
 log = get_logger("rota.execserver")
 
 
-class Running:
+class CommandRun:
     """One command.
 
     Attributes:
@@ -39,7 +39,7 @@ class Running:
         self._plan = plan
         self._folder = folder
         self._streams = streams
-        self._flows: Flows | None = None
+        self._flows: Stdio | None = None
         self._stdout = Stdout(plan.limits.stdout_bytes_max)
         self._stderr = Stderr()
         self._bytes_in = 0
@@ -53,11 +53,11 @@ class Running:
         self._closing: asyncio.Task[None] | None = None
         self._over: Callable[[Receipt], None] | None = None
         self._peak_bytes = 0
-        self.keeper: Keeper | None = None
+        self.keeper: Subreaper | None = None
         self.begun_at = time.monotonic()
-        self._movement = Movement(self.begun_at)
+        self._movement = StallDetector(self.begun_at)
 
-    def begin(self, keeper: Keeper, over: Callable[[Receipt], None]) -> None:
+    def begin(self, keeper: Subreaper, over: Callable[[Receipt], None]) -> None:
         """Starts it.
 
         Args:
@@ -71,15 +71,15 @@ class Running:
             return
         descriptors: tuple[int, ...] = ()
         if self._work.stdin or self._work.stdout:
-            self._flows, descriptors = Flows.open(self, self._work, self._streams)
+            self._flows, descriptors = Stdio.open(self, self._work, self._streams)
         self._over = over
         self.begun_at = time.monotonic()
         try:
-            run = Run(
+            run = RunCommand(
                 self._plan.argv, dict(self._plan.env), self._folder, len(descriptors), self._plan.limits.data_bytes_max
             )  # fmt: skip
             keeper.begin(run, descriptors, self)
-        except KeeperDied as error:
+        except SubreaperDied as error:
             self.died(error)
             return
         finally:
@@ -101,11 +101,11 @@ class Running:
 
     # What is seen of it while it runs
 
-    def moved(self) -> Moved:
+    def moved(self) -> ProgressSample:
         """How far it is."""
-        return Moved(self._bytes_in, self._stdout.count, self._stderr.last_line, self._movement.moves)
+        return ProgressSample(self._bytes_in, self._stdout.count, self._stderr.last_line, self._movement.moves)
 
-    def saw(self, look: Look, now: float) -> bool:
+    def saw(self, look: UsageSample, now: float) -> bool:
         """Takes a look at its processes, and ends it if it has stalled.
 
         Returns: whether they may hold more memory than they may, so that a closer look is due.
@@ -157,7 +157,7 @@ class Running:
     def outputs(self, so_far: Outputs, stdout: int, stderr: int) -> None:
         """It goes on for longer: its outputs are read here from now on."""
         self._take(so_far.stdout, so_far.stderr)
-        self._flows = Flows(self, stdout, stderr)
+        self._flows = Stdio(self, stdout, stderr)
         if self._reason is not None:
             self._flows.stop()
         self._limit_time()
@@ -166,7 +166,7 @@ class Running:
         """It goes on for longer, and nobody can read its outputs."""
         self.end(EndedBy.BROKEN, "The exec server has too many files open to read its outputs. Raise that limit.")
 
-    def ended(self, ended: Ended) -> None:
+    def ended(self, ended: CommandExited) -> None:
         """The command and all its processes are gone."""
         if ended.status is None:
             self._refusal = f"'{self._plan.argv[0]}' cannot be started: {ended.error}. Look at the service's command."
@@ -181,7 +181,7 @@ class Running:
         else:
             self._closing = self._loop.create_task(self._close(self._flows))
 
-    def died(self, error: KeeperDied) -> None:
+    def died(self, error: SubreaperDied) -> None:
         """What ran it is gone, and it with that."""
         self._gone(None)
         self.end(EndedBy.BROKEN, str(error))
@@ -197,7 +197,7 @@ class Running:
         if self._kill_timer is not None:
             self._kill_timer.cancel()
 
-    async def _close(self, flows: Flows) -> None:
+    async def _close(self, flows: Stdio) -> None:
         try:
             await flows.end_input()
             if self._refusal is not None:
@@ -221,7 +221,7 @@ class Running:
         if stderr:
             self.take_stderr(stderr)
 
-    def _stop(self, keeper: Keeper) -> None:
+    def _stop(self, keeper: Subreaper) -> None:
         assert self._reason is not None, "it is stopped for a reason"
         grace_s = 0.0 if self._reason.ended_by is EndedBy.MEMORY else self._plan.limits.grace_s
         if grace_s:
@@ -230,7 +230,7 @@ class Running:
         else:
             self._kill(keeper)
 
-    def _kill(self, keeper: Keeper) -> None:
+    def _kill(self, keeper: Subreaper) -> None:
         self._to_be_killed = True
         keeper.stop(now=True)
 

@@ -17,17 +17,17 @@ from msgspec import Struct
 
 from rota.errors import ArgumentsError, SettingsError
 from rota.io.logs.log import get_logger
-from rota.io.process.subreaper_pool import Keeper, KeeperDied, Keepers
+from rota.io.process.subreaper_pool import Subreaper, SubreaperDied, SubreaperPool
 from rota.io.process.usage import LOOK_S, NOTHING, look_at, shared_once_bytes
 from rota.io.scratch import Scratch
 from rota.slots.messages import EndedBy, Receipt, Work
-from rota.slots.server.io.command_run import Running
+from rota.slots.server.io.command_run import CommandRun
 from rota.slots.server.io.pipe_client import Streams
 from rota.slots.server.io.state_files import RunningRecord
 from rota.slots.server.poison import subject_of
 from rota.slots.server.receipts import refused
 from rota.slots.server.service import Plan, Service
-from rota.slots.server.stall import Moved
+from rota.slots.server.stall import ProgressSample
 
 MOVED_S: Final = 1.0
 """Between two reports of how far a command is."""
@@ -43,7 +43,7 @@ class _Job(Struct, frozen=True):
     id: str
     subject: str
     folder: str
-    running: Running
+    running: CommandRun
 
 
 class Commands:
@@ -63,7 +63,7 @@ class Commands:
         services: Mapping[str, Service],
         *,
         ended: Callable[[str, Receipt], None],
-        moved: Callable[[str, Moved], None] | None = None,
+        moved: Callable[[str, ProgressSample], None] | None = None,
         scratch: Path | None = None,
         state: Path | None = None,
         pipe_hosts: tuple[str, ...] = (),
@@ -74,12 +74,12 @@ class Commands:
         self._scratch = Scratch(scratch)
         self._record = RunningRecord(state)
         self._streams = Streams(pipe_hosts)
-        self._keepers = Keepers()
-        self._running: dict[str, Running] = {}
+        self._keepers = SubreaperPool()
+        self._running: dict[str, CommandRun] = {}
         self._waiting: set[asyncio.Task[None]] = set()
         self._quiet = asyncio.Event()
         self._quiet.set()
-        self._told: dict[str, tuple[float, Moved]] = {}
+        self._told: dict[str, tuple[float, ProgressSample]] = {}
         self._watching: asyncio.Task[None] | None = None
         self._stopping = False
 
@@ -163,7 +163,7 @@ class Commands:
         except BaseException:
             self._scratch.give_back(folder)
             raise
-        self._live(_Job(job_id, subject, folder, Running(job, plan, folder, self._streams)))
+        self._live(_Job(job_id, subject, folder, CommandRun(job, plan, folder, self._streams)))
 
     def _live(self, job: "_Job") -> None:
         self._running[job.id] = job.running
@@ -184,7 +184,7 @@ class Commands:
     async def _run_later(self, job: "_Job") -> None:
         try:
             keeper = await self._keepers.take()
-        except KeeperDied as error:
+        except SubreaperDied as error:
             self._over(job, Receipt(ended_by=EndedBy.BROKEN, error=str(error), retryable=True))
             return
         except OSError as error:
@@ -192,7 +192,7 @@ class Commands:
             return
         self._run(job, keeper)
 
-    def _run(self, job: "_Job", keeper: Keeper) -> None:
+    def _run(self, job: "_Job", keeper: Subreaper) -> None:
         self._record.began(job.subject)
 
         def over(receipt: Receipt) -> None:
@@ -240,10 +240,10 @@ class Commands:
                 self._tell(job_id, running, time.monotonic())
         self._watching = None
 
-    def _tell(self, job_id: str, running: Running, now: float) -> None:
+    def _tell(self, job_id: str, running: CommandRun, now: float) -> None:
         if self._moved is None or job_id not in self._running:
             return
-        told_at, told = self._told.get(job_id, (0.0, Moved(0, 0)))
+        told_at, told = self._told.get(job_id, (0.0, ProgressSample(0, 0)))
         moved = running.moved()
         if moved != told and now - told_at >= MOVED_S:
             self._told[job_id] = now, moved

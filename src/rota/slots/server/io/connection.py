@@ -1,6 +1,6 @@
 """One client's websocket at the exec server: what it says goes to the exchange, what it is told goes out to it.
 
-Where uvicorn's websocket has the short way (`rota.io.net.server.StraightWebSocket`), a frame in and the frames that
+Where uvicorn's websocket has the short way (`rota.io.net.server.DirectWebSocket`), a frame in and the frames that
 answer
 it are one callback; the tasks here take what does not fit through there, and see the end.
 """
@@ -15,10 +15,10 @@ from starlette.websockets import WebSocket, WebSocketDisconnect
 
 from rota.errors import ProtocolError
 from rota.io.logs.log import get_logger
-from rota.io.net.send_queue import Outbox
-from rota.io.net.server import FRAMES_IN_A_ROW, STRAIGHT, StraightWebSocket
+from rota.io.net.send_queue import SendQueue
+from rota.io.net.server import FRAMES_IN_A_ROW, STRAIGHT, DirectWebSocket
 from rota.slots.messages import Error, Offer, Queued, ServerMessage, encode, from_client
-from rota.slots.server.io.driver import Exchange
+from rota.slots.server.io.driver import BrokerDriver
 
 QUEUED_S: Final = 0.02
 """How long QUEUED waits for the OFFER that makes it old news."""
@@ -27,27 +27,27 @@ INTERNAL_ERROR: Final = 1011  # the code that websockets have for it
 log = get_logger("rota.execserver")
 
 
-class Session:
+class ClientConnection:
     """One client's websocket: what it says goes to the exchange, what it is told goes through its outbox."""
 
     def __init__(
-        self, websocket: WebSocket, receive: Receive, send: Send, exchange: Exchange, outbox_bytes_max: int
+        self, websocket: WebSocket, receive: Receive, send: Send, exchange: BrokerDriver, outbox_bytes_max: int
     ) -> None:
         self._websocket = websocket
         self._receive = receive
         self._send = send
         self._exchange = exchange
         loop = asyncio.get_running_loop()
-        self._straight: StraightWebSocket | None = websocket.scope.get("extensions", {}).get(STRAIGHT)
+        self._straight: DirectWebSocket | None = websocket.scope.get("extensions", {}).get(STRAIGHT)
         at_once = None if self._straight is None else self._straight.write_at_once
-        self._outbox = Outbox(self._write, loop.time, bytes_max=outbox_bytes_max, at_once=at_once)
+        self._outbox = SendQueue(self._write, loop.time, bytes_max=outbox_bytes_max, at_once=at_once)
         self._closing: tuple[int, str] | None = None
         self._failed: asyncio.Future[None] = loop.create_future()
         self._queued: dict[str, Queued] = {}  # not told yet
         self._timer: asyncio.TimerHandle | None = None
 
     def deliver(self, message: ServerMessage) -> None:
-        """Tells the client; see `rota.slots.server.io.driver.Link`."""
+        """Tells the client; see `rota.slots.server.io.driver.Connection`."""
         if isinstance(message, Queued):
             # No news to act on, and most lines are short: the slot may come first.
             self._queued[message.job_id] = message

@@ -19,23 +19,23 @@ from rota.slots.server.events import (
     Begin,
     Close,
     Command,
+    CommandEnded,
+    CommandProgressed,
+    ConfigReloaded,
     Connected,
     Deal,
     Drain,
     Dropped,
-    Ended,
     Event,
     Garbled,
     Kill,
-    Moved,
-    Redeclared,
-    Said,
+    MessageReceived,
     Send,
     Tick,
 )
-from rota.slots.server.io.metrics import Figures
+from rota.slots.server.io.metrics import ExecServerMetrics
 from rota.slots.server.policy import Rules
-from rota.slots.server.stall import Moved as Movement
+from rota.slots.server.stall import ProgressSample as Movement
 
 log = get_logger("rota.execserver")
 
@@ -53,7 +53,7 @@ class Runner(Protocol):
         """Lets what runs go on for so long, then ends it."""
 
 
-class Link(Protocol):
+class Connection(Protocol):
     """Whoever hears for one client. Neither may raise or wait."""
 
     def deliver(self, message: ServerMessage) -> None:
@@ -63,7 +63,7 @@ class Link(Protocol):
         """Ends the connection; `leave` follows."""
 
 
-class Exchange:
+class BrokerDriver:
     """The broker, its clock, its clients and its commands.
 
     Args:
@@ -76,21 +76,21 @@ class Exchange:
         self,
         broker: Broker,
         runner: Callable[[Callable[[str, Receipt], None], Callable[[str, Movement], None]], Runner],
-        figures: Figures,
+        figures: ExecServerMetrics,
     ) -> None:
         self.broker = broker
         self.runner = runner(self._ended, self._moved)
         self._figures = figures
         self._loop = asyncio.get_running_loop()
         self._numbers = count(1)
-        self._links: dict[int, Link] = {}
+        self._links: dict[int, Connection] = {}
         self._services: dict[str, str] = {}  # of the commands that run
         self._events: deque[Event] = deque()
         self._handling = False
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = inf  # kept here: uvloop's handle of a time that has come already does not tell it
 
-    def join(self, link: Link, *, weight: int = 1, counts: bool = True) -> int:
+    def join(self, link: Connection, *, weight: int = 1, counts: bool = True) -> int:
         """A client came. Returns: its number, for all that it says."""
         number = next(self._numbers)
         self._links[number] = link
@@ -99,7 +99,7 @@ class Exchange:
 
     def say(self, client: int, message: ClientMessage) -> None:
         """A client said something."""
-        self._happened(Said(client, message))
+        self._happened(MessageReceived(client, message))
 
     def garble(self, client: int, error: messages.Error) -> None:
         """A client sent a frame that is no good."""
@@ -116,7 +116,7 @@ class Exchange:
 
     def redeclare(self, rules: Rules) -> None:
         """Other services, waitgroups and ways to deal slots from now on; what runs goes on."""
-        self._happened(Redeclared(rules))
+        self._happened(ConfigReloaded(rules))
 
     def stop(self) -> None:
         """Nothing is timed any more, and all connections are closed; safe to repeat."""
@@ -130,10 +130,10 @@ class Exchange:
         service = self._services.pop(job_id, None)
         if service is not None:
             self._figures.ended(service, receipt)
-        self._happened(Ended(job_id, receipt))
+        self._happened(CommandEnded(job_id, receipt))
 
     def _moved(self, job_id: str, moved: Movement) -> None:
-        self._happened(Moved(messages.Progress(job_id, moved.bytes_in, moved.bytes_out, moved.line)))
+        self._happened(CommandProgressed(messages.Progress(job_id, moved.bytes_in, moved.bytes_out, moved.line)))
 
     def _happened(self, event: Event) -> None:
         self._events.append(event)

@@ -44,7 +44,7 @@ class Spread:
         family.add_metric(labels, list(zip(names, accumulate(self._counts), strict=True)), self._sum)
 
 
-class Figures(Collector):
+class ExecServerMetrics(Collector):
     """The counters of one exec server."""
 
     def __init__(self, broker: Broker) -> None:

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 from rota.errors import ArgumentsError, PipeError
 from rota.io.process.pipes import Writer
-from rota.slots.io.pipe_connection import Ended, PipeLine
+from rota.slots.io.pipe_connection import PipeClosed, PipeConnection
 from rota.slots.pipe_http import AnswerReader, BadMessage
 
 CONNECT_S_MAX: Final = 10.0
@@ -68,7 +68,7 @@ class Streams:
                     except BrokenPipeError:
                         return
                     count(len(piece))
-            except (OSError, Ended, BadMessage) as error:
+            except (OSError, PipeClosed, BadMessage) as error:
                 raise PipeError(f"stdin broke off: {_what(error)}.") from None
             line.close()
 
@@ -86,7 +86,7 @@ class Streams:
                 if sending.done():
                     sending.result()
                 answer = await answering
-            except (OSError, Ended, BadMessage) as error:
+            except (OSError, PipeClosed, BadMessage) as error:
                 raise PipeError(f"stdout broke off: {_what(error)}.") from None
             finally:
                 whole = sending.done()
@@ -98,7 +98,7 @@ class Streams:
             line.close()
 
 
-async def _send(line: PipeLine, head: bytes, chunks: AsyncIterator[memoryview]) -> None:
+async def _send(line: PipeConnection, head: bytes, chunks: AsyncIterator[memoryview]) -> None:
     await line.send(head)
     async for chunk in chunks:
         await line.send_chunk(chunk)
@@ -106,7 +106,7 @@ async def _send(line: PipeLine, head: bytes, chunks: AsyncIterator[memoryview]) 
 
 
 @contextlib.asynccontextmanager
-async def _dialed(url: str) -> AsyncIterator[PipeLine]:
+async def _dialed(url: str) -> AsyncIterator[PipeConnection]:
     """A connection to where a pipe is; cut when it is left, unless it was closed.
 
     Raises: PipeError if nobody is there.
@@ -115,7 +115,7 @@ async def _dialed(url: str) -> AsyncIterator[PipeLine]:
     host, port = str(parts.hostname), parts.port or 80
     try:
         async with asyncio.timeout(CONNECT_S_MAX):
-            line = await PipeLine.dial(host, port)
+            line = await PipeConnection.dial(host, port)
     except TimeoutError:
         raise PipeError(f"{host}:{port} did not answer within {CONNECT_S_MAX:g} s.") from None
     except (OSError, UnicodeError) as error:
@@ -135,4 +135,4 @@ def _parts(url: str) -> tuple[str, str]:
 
 def _what(error: BaseException) -> str:
     """The error without the address: its id is a credential (I10)."""
-    return "it ended before its end" if isinstance(error, Ended) else str(error) or type(error).__name__
+    return "it ended before its end" if isinstance(error, PipeClosed) else str(error) or type(error).__name__

@@ -23,14 +23,14 @@ from starlette.websockets import WebSocket
 from rota.errors import SettingsError
 from rota.io.logs.log import get_logger
 from rota.io.net.send_queue import OUTBOX_BYTES_MAX
-from rota.io.net.server import Place, Serving, StraightWebSocket, is_loopback
+from rota.io.net.server import DirectWebSocket, HttpServer, ListenAddress, is_loopback
 from rota.slots.messages import Receipt
 from rota.slots.server import overview
 from rota.slots.server.broker import Broker
-from rota.slots.server.io.connection import Session, peer_of
-from rota.slots.server.io.driver import Exchange, Runner
-from rota.slots.server.io.metrics import Figures
-from rota.slots.server.stall import Moved
+from rota.slots.server.io.connection import ClientConnection, peer_of
+from rota.slots.server.io.driver import BrokerDriver, Runner
+from rota.slots.server.io.metrics import ExecServerMetrics
+from rota.slots.server.stall import ProgressSample
 
 PING_S: Final = 10.0
 """Between two pings, and for how long a pong is awaited: a dead link is noticed within 20 seconds."""
@@ -41,7 +41,7 @@ CLIENTS_MAX: Final = 5000
 
 log = get_logger("rota.execserver")
 
-MakeRunner = Callable[[Callable[[str, Receipt], None], Callable[[str, Moved], None]], Runner]
+MakeRunner = Callable[[Callable[[str, Receipt], None], Callable[[str, ProgressSample], None]], Runner]
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,10 +90,10 @@ class ExecServer:
         self._listen = listen
         self._make_runner = runner
         self._routes = routes
-        self._exchange: Exchange | None = None
-        self._serving = Serving(
-            "The exec server", Place(listen.host, listen.port, listen.tls_cert, listen.tls_key),
-            ws=StraightWebSocket, ws_max_size=broker.rules.frame_bytes_max, ws_ping_interval=listen.ping_s,
+        self._exchange: BrokerDriver | None = None
+        self._serving = HttpServer(
+            "The exec server", ListenAddress(listen.host, listen.port, listen.tls_cert, listen.tls_key),
+            ws=DirectWebSocket, ws_max_size=broker.rules.frame_bytes_max, ws_ping_interval=listen.ping_s,
             ws_ping_timeout=listen.ping_s, ws_per_message_deflate=False,
         )  # fmt: skip
         self._sessions: set[asyncio.Task[None]] = set()
@@ -111,7 +111,7 @@ class ExecServer:
             )
 
     @property
-    def exchange(self) -> Exchange:
+    def exchange(self) -> BrokerDriver:
         """The broker in the event loop; there while the exec server is started."""
         assert self._exchange is not None, "the exec server is not started"
         return self._exchange
@@ -133,8 +133,8 @@ class ExecServer:
         """
         if self._serving.started:
             return
-        figures = Figures(self.broker)
-        self._exchange = Exchange(self.broker, self._make_runner, figures)
+        figures = ExecServerMetrics(self.broker)
+        self._exchange = BrokerDriver(self.broker, self._make_runner, figures)
         try:
             await self._serving.start(self._app(figures))
         except SettingsError:
@@ -161,7 +161,7 @@ class ExecServer:
         await self._serving.stop()
         log.info("exec server stopped")
 
-    def _app(self, figures: Figures) -> Starlette:
+    def _app(self, figures: ExecServerMetrics) -> Starlette:
         more = self._routes(self) if self._routes is not None else ()
         return Starlette(
             routes=[
@@ -219,7 +219,7 @@ class ExecServer:
         assert session is not None, "a session is a task"
         self._sessions.add(session)
         try:
-            await Session(websocket, receive, send, self.exchange, self._listen.outbox_bytes_max).run()
+            await ClientConnection(websocket, receive, send, self.exchange, self._listen.outbox_bytes_max).run()
         finally:
             self._sessions.discard(session)
 

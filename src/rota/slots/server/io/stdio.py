@@ -41,7 +41,7 @@ class _Abandoned(Exception):
     """What breaks an output off whose command did not end well."""
 
 
-class Flows:
+class Stdio:
     """The streams of one command.
 
     Attributes:
@@ -63,7 +63,7 @@ class Flows:
             self._stdout = Drain(stdout, command.take_stdout)
 
     @classmethod
-    def open(cls, command: Command, work: Work, streams: Streams) -> "tuple[Flows, tuple[int, int, int]]":
+    def open(cls, command: Command, work: Work, streams: Streams) -> "tuple[Stdio, tuple[int, int, int]]":
         """Opens the streams that a job names.
 
         Returns: them, and the descriptors of the command, which the caller closes when it has them.

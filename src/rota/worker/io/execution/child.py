@@ -27,9 +27,9 @@ from rota.io import tracing
 from rota.io.clock import lease_clock
 from rota.io.logs.records import enter_job
 from rota.io.process import flush, signals
-from rota.io.process.kill_timer import DeathTimer
+from rota.io.process.kill_timer import KillTimer
 from rota.io.process.tree import kill_own_tree
-from rota.queue.history import JobLog, LogLine
+from rota.queue.history import JobLog, LogEntry
 from rota.queue.job import Finish, NewJob
 from rota.queue.kind import Kind
 from rota.queue.outcomes import GiveBack, HandlerOutcome, Yield
@@ -41,15 +41,15 @@ from rota.worker.child_messages import (
     START_S_MAX,
     Begin,
     Closing,
-    Ended,
     Frames,
+    HandlerPath,
     Logged,
-    Moved,
+    LogWritten,
+    ProgressReported,
     Ready,
     Run,
-    Said,
+    RunEnded,
     Stop,
-    Target,
     Until,
     Waiting,
     frame,
@@ -67,7 +67,7 @@ GUARD_STEP_S = 0.25
 TREE_S = 0.1
 """How long before the end of a lease a child begins to kill what it has started, and then itself."""
 T = TypeVar("T")
-_handlers: dict[tuple[Target, str], Handler] = {}
+_handlers: dict[tuple[HandlerPath, str], Handler] = {}
 
 
 class Host:
@@ -132,7 +132,7 @@ class Host:
         self.written, self.sure = True, sure
         self.batch_id = batch_id or self.batch_id
 
-    def with_all(self, ended: Ended) -> Ended:
+    def with_all(self, ended: RunEnded) -> RunEnded:
         """The last message of a job, with what goes beside the handler's end."""
         return structs.replace(
             ended, told=self.told, follow_ups=tuple(self.follow_ups), written=self.written, sure=self.sure,
@@ -153,7 +153,7 @@ class Host:
 
     def progressed(self, progress: Any | None) -> bool:
         """Tells the worker that the job moved."""
-        self.send(Moved(progress))
+        self.send(ProgressReported(progress))
         return True
 
     def commands(self) -> Commands:
@@ -200,15 +200,15 @@ class Host:
             if self._log is not None:
                 self._say(self._log.say(level, event, fields, now=lease_clock()))
 
-    def _say(self, line: LogLine | None) -> None:
+    def _say(self, line: LogEntry | None) -> None:
         if line is not None:
-            self.send(Said(line.number, line.said_at, line.level, line.event, line.fields))
+            self.send(LogWritten(line.number, line.said_at, line.level, line.event, line.fields))
 
-    def send(self, message: Moved | Said | Logged | Closing | Ready | Asks) -> None:
+    def send(self, message: ProgressReported | LogWritten | Logged | Closing | Ready | Asks) -> None:
         """Sends a message; the handler's threads may do so at once."""
         self._send(frame(message))
 
-    def send_last(self, ended: Ended) -> None:
+    def send_last(self, ended: RunEnded) -> None:
         """Sends how the job ended."""
         self._send(last_frame(ended))
 
@@ -265,7 +265,7 @@ class _Guard:
     def __init__(self) -> None:
         self._condition = threading.Condition()
         self._deadline: float | None = None
-        self._timer = DeathTimer()
+        self._timer = KillTimer()
 
     def set(self, deadline: float | None) -> None:
         """A job begins, or ends (None)."""
@@ -328,7 +328,7 @@ def _read(wire: socket.socket, stopping: threading.Event, host: Host, orders: _O
     os._exit(0)
 
 
-def _run(order: Run, host: Host) -> Ended:
+def _run(order: Run, host: Host) -> RunEnded:
     try:
         handler = host.handler = _loaded(order, host)
     except BaseException as error:
@@ -336,7 +336,7 @@ def _run(order: Run, host: Host) -> Ended:
     try:
         payload = handler.decode(order.payload)
     except PayloadError as error:
-        return Ended(error=str(error), final=True)
+        return RunEnded(error=str(error), final=True)
     try:
         job, variables = order.job(), copy_context()
         variables.run(enter_job, job)
@@ -354,19 +354,19 @@ def _run(order: Run, host: Host) -> Ended:
     if isinstance(returned, HandlerOutcome):
         return outcome_message(returned)
     try:
-        return Ended(result=None if returned is None else encode(returned, what="result"))
+        return RunEnded(result=None if returned is None else encode(returned, what="result"))
     except PayloadError as error:
-        return Ended(error=str(error), final=True)
+        return RunEnded(error=str(error), final=True)
 
 
-def _failed(order: Run, host: Host, error: BaseException, head: str = "") -> Ended:
+def _failed(order: Run, host: Host, error: BaseException, head: str = "") -> RunEnded:
     """Logs the exception here, where its traceback is, unless it only ends a job that has to stop."""
     text = head + transitions.describe_error(error)
     if not host.stopping:
         variables = copy_context()
         tracing.stand_in(order.trace, variables)
         variables.run(log_failure, order.job(), error, text=text)
-    return Ended(error=text, error_type=tracing.error_type(error))
+    return RunEnded(error=text, error_type=tracing.error_type(error))
 
 
 def _loaded(order: Run, host: Host) -> Handler:
@@ -390,7 +390,7 @@ def _move_until(there: threading.Event, host: Host) -> None:
             return
 
 
-def _handler(target: Target, kind: str) -> Handler:
+def _handler(target: HandlerPath, kind: str) -> Handler:
     if target.main_path is not None:
         # As multiprocessing does it: the main file under another name, so that its `if __name__` part does not run.
         found: Any = runpy.run_path(target.main_path, run_name="__rota_child__")[target.name]

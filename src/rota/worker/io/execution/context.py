@@ -14,7 +14,7 @@ import msgspec
 from rota.errors import EnqueueError, LeaseLost
 from rota.ids import JobId
 from rota.interfaces.commands import Args, Call, Commands, Completed, Options, Run, Stdin
-from rota.interfaces.sessions import Session, SessionAsk, SessionOptions, Sessions, Target, org_of
+from rota.interfaces.sessions import Session, SessionOptions, SessionRequest, Sessions, Target, org_of
 from rota.io import tracing
 from rota.io.run_command import run_whole
 from rota.queue.job import ClaimedJob, Dedupe, NewJob
@@ -22,7 +22,7 @@ from rota.queue.new_job import describe, kind_of, payload_type_for
 from rota.queue.payloads.codec import cut_text, encode
 from rota.worker.handler import Handler
 from rota.worker.io.execution.finish_with import Ending, FinishWith
-from rota.worker.io.execution.job_logger import JobEvents, job_events
+from rota.worker.io.execution.job_logger import JobLogger, job_events
 
 T = TypeVar("T")
 
@@ -211,7 +211,7 @@ class Context:
         return FinishWith(conn, lease=self.job.lease, ending=self._host, result=result)
 
     @property
-    def log(self) -> JobEvents:
+    def log(self) -> JobLogger:
         """A logger whose lines carry the job's id, kind and epoch: `ctx.log.info("stored", bytes=7)`.
 
         They go where the program's logs go. From `info` up, the first thousand of a run also stay with the job, for
@@ -311,7 +311,7 @@ class Context:
         """
         host, job = self._host, self.job
         told: SessionOptions = {"priority": job.priority, **options}
-        ask = SessionAsk(
+        ask = SessionRequest(
             job_type, target, tenant or job.tenant or org_of(target), execution_id=str(job.id),
             iteration=str(job.lease.epoch), moved=lambda: _ignore(host.progressed(None)), **told,
         )  # fmt: skip

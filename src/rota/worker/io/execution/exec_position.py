@@ -10,7 +10,7 @@ from dataclasses import replace
 from rota.interfaces.commands import Call, Commands, Run
 
 
-class CallsInLine:
+class ExecPositions:
     """Implements `rota.interfaces.commands.Commands` over somebody who does the work.
 
     Args:

@@ -27,20 +27,20 @@ from rota.io.logs.records import enter_job
 from rota.lease import Lease, Loss
 from rota.queue.history import TryEnd
 from rota.queue.io.store import Store
-from rota.queue.job import ClaimedJob, Finish, Full, Outcome, State
-from rota.queue.monitor.io.recorder import Metering
+from rota.queue.job import ClaimedJob, Finish, FullKind, Outcome, State
+from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.outcomes import HandlerOutcome, Yield
 from rota.worker import transitions
-from rota.worker.child_messages import Ended
+from rota.worker.child_messages import RunEnded
 from rota.worker.handler import Handler
 from rota.worker.io.completer import Write
 from rota.worker.io.execution.context import Yielded
 from rota.worker.io.execution.job_logger import log_failure
-from rota.worker.io.execution.job_run import KILL_GRACE_S, Running, Stopped, Surroundings, Written, run_in_child
-from rota.worker.io.execution.log_writer import JobLines
-from rota.worker.io.execution.process_pool import ChildDied, Children, kill_all
-from rota.worker.io.leases.heartbeat import FENCE_WAIT_S, Last
-from rota.worker.io.leases.table import GuardedBook
+from rota.worker.io.execution.job_run import KILL_GRACE_S, JobRun, Stopped, WorkerServices, Written, run_in_child
+from rota.worker.io.execution.log_writer import LogWriter
+from rota.worker.io.execution.process_pool import ChildDied, ProcessPool, kill_all
+from rota.worker.io.leases.heartbeat import FENCE_WAIT_S, FinalWrites
+from rota.worker.io.leases.table import LockedLeaseTable
 
 TURN_S: Final = 0.005
 """How long jobs that never wait may keep the event loop before others get a turn."""
@@ -64,7 +64,7 @@ LOSS_WORDS: Final = {
 log = get_logger("rota.worker")
 
 
-class Crew:
+class Executor:
     """The running jobs of one worker.
 
     Args:
@@ -85,14 +85,14 @@ class Crew:
         self,
         handlers: Mapping[str, Handler],
         *,
-        leases: GuardedBook,
-        lines: JobLines,
+        leases: LockedLeaseTable,
+        lines: LogWriter,
         random: Random,
         store: Store,
         cancel_grace_s: float,
         ended: Callable[[str, Write | None], None],
         lost: Callable[[Lease, float], None],
-        metering: Metering | None = None,
+        metering: StatsRecorder | None = None,
         commands: Callable[[], Commands] | None = None,
         sessions: Callable[[], Sessions] | None = None,
     ) -> None:
@@ -104,20 +104,22 @@ class Crew:
         self._lost = lost
         self._metering = metering
         self._tracer = tracing.tracer()
-        self._surroundings = Surroundings(leases, lines, store.database.target.schema, store.holder, commands, sessions)
+        self._surroundings = WorkerServices(
+            leases, lines, store.database.target.schema, store.holder, commands, sessions
+        )
         self._store = store
         self._cancel_grace_s = cancel_grace_s
-        self._running: dict[JobId, Running] = {}
+        self._running: dict[JobId, JobRun] = {}
         self._asked_to_yield: set[str] = set()
         """Kinds of which some job was asked to yield."""
-        self._line: deque[Running] = deque()
+        self._line: deque[JobRun] = deque()
         """Jobs whose handlers have not been called yet."""
         self._tasks: set[asyncio.Task[None]] = set()
         self._idle = asyncio.Event()
         self._idle.set()
         threads = sum(h.kind.limit for h in handlers.values() if not h.is_async and h.kind.isolation != "process")
         in_children = sum(h.kind.limit for h in handlers.values() if h.kind.isolation == "process")
-        self._children = Children(idle_max=min(in_children, CHILDREN_IDLE_MAX))
+        self._children = ProcessPool(idle_max=min(in_children, CHILDREN_IDLE_MAX))
         self._threads = ThreadPoolExecutor(min(max(threads, 1), THREADS_MAX), thread_name_prefix="rota-job")
 
     def __len__(self) -> int:
@@ -153,7 +155,7 @@ class Crew:
                     held.unbegun = True
                     late.append(job)
                     continue
-                started = running[job.lease.job_id] = Running(job, handler, held, self._surroundings)
+                started = running[job.lease.job_id] = JobRun(job, handler, held, self._surroundings)
                 line.append(started)
                 if kind is not seen:
                     first_s, seen = min(first_s, book.first_look_s(kind.lease_s, kind.heartbeat_s)), kind
@@ -204,13 +206,13 @@ class Crew:
         if running is not None and running.stop_seen_at is None:
             running.stop()
 
-    def full(self, free: Collection[str]) -> list[Full]:
+    def full(self, free: Collection[str]) -> list[FullKind]:
         """The kinds that run and are not among those with a free slot, with the least urgent job of each."""
         running: dict[str, list[int]] = {}
         for one in self._running.values():
             if one.job.kind not in free:
                 running.setdefault(one.job.kind, []).append(one.job.priority)
-        return [Full(kind, len(priorities), min(priorities)) for kind, priorities in running.items()]
+        return [FullKind(kind, len(priorities), min(priorities)) for kind, priorities in running.items()]
 
     def make_room(self, urgent: Mapping[str, Sequence[int]]) -> None:
         """Asks jobs to yield to more urgent ones that wait, by kind, and takes back what was asked of others."""
@@ -249,7 +251,7 @@ class Crew:
         seen = since if running.stop_seen_at is None else running.stop_seen_at
         return lease_clock() - seen > LOOP_BLOCKED_S
 
-    def last_words(self, stuck: Lease) -> Last:
+    def last_words(self, stuck: Lease) -> FinalWrites:
         """What to write before this process ends because of that job. No job takes another step after this, in child
         processes neither: they would go on under jobs that are given back."""
         # First who runs: whoever finds its lease abandoned ends without a word.
@@ -261,7 +263,7 @@ class Crew:
         # A tree takes a while to be killed, and what it started would outlive this process.
         killing = threading.Thread(target=kill_all, args=(children,), name="rota-kill", daemon=True)
         killing.start()
-        last = Last([], [], killing)
+        last = FinalWrites([], [], killing)
         named = self._running.get(stuck.job_id)
         stepping = self._leases.slate.stepping
         if named is not None and not named.in_thread and stepping is not None:
@@ -316,7 +318,7 @@ class Crew:
                 began = lease_clock()
                 turn_ends = began + TURN_S
 
-    async def _run(self, running: Running, *, now: float) -> float:
+    async def _run(self, running: JobRun, *, now: float) -> float:
         """Runs one job. Returns: the clock at its end."""
         write: Write | None = None
         try:
@@ -379,7 +381,7 @@ class Crew:
         )
         return transitions.give_back_unbegun(job, kind=self._handlers[job.kind].kind)
 
-    async def _outcome(self, running: Running, *, now: float) -> Write | None:
+    async def _outcome(self, running: JobRun, *, now: float) -> Write | None:
         job, handler = running.job, running.handler
         left_s = running.held.deadline - now
         if left_s <= 0 or running.ordered_to_stop:
@@ -417,7 +419,7 @@ class Crew:
             return self._stopped(running)
         return transitions.settle(job, kind=handler.kind, returned=returned, random=self._random)
 
-    def _raised(self, running: Running, error: BaseException) -> Write | None:
+    def _raised(self, running: JobRun, error: BaseException) -> Write | None:
         job = running.job
         if running.must_stop():
             return self._stopped(running)
@@ -427,7 +429,7 @@ class Crew:
             self._failed(running, error)
         return transitions.raised(job, kind=running.handler.kind, error=error, random=self._random)
 
-    def _failed(self, running: Running, error: BaseException, *, text: str | None = None) -> None:
+    def _failed(self, running: JobRun, error: BaseException, *, text: str | None = None) -> None:
         """Logs the exception that has ended a try, within the try's span."""
         variables = copy_context()
         if running.span is not None:
@@ -435,7 +437,7 @@ class Crew:
             running.span.error_type = tracing.error_type(error)
         variables.run(log_failure, running.job, error, text=text)
 
-    async def _unless_ended(self, running: Running, written: Written, write: Write | None) -> Write | None:
+    async def _unless_ended(self, running: JobRun, written: Written, write: Write | None) -> Write | None:
         """What is left to write of a job whose success its handler wrote: nothing, if that was committed."""
         lease = running.job.lease
         try:
@@ -451,7 +453,7 @@ class Crew:
             log.warning("the end of a job could not be looked at", job_id=str(lease.job_id), error=str(error))
         return None
 
-    async def _child_outcome(self, running: Running) -> Write | None:
+    async def _child_outcome(self, running: JobRun) -> Write | None:
         job, kind = running.job, running.handler.kind
         self._add_task()
         noted = self._leases.slate.begins_apart(job.id)
@@ -460,7 +462,7 @@ class Crew:
         except (asyncio.CancelledError, ChildDied) as error:
             if running.must_stop():
                 return self._stopped(running)
-            ended = Ended(error=str(error) or "The job was cancelled by its worker")
+            ended = RunEnded(error=str(error) or "The job was cancelled by its worker")
             self._failed(running, error, text=ended.error)
         finally:
             self._leases.slate.ended_apart(noted)
@@ -473,7 +475,7 @@ class Crew:
             running.span.error_type = ended.error_type
         return transitions.settle_child(job, kind=kind, ended=ended, random=self._random)
 
-    def _stopped(self, running: Running) -> Write | None:
+    def _stopped(self, running: JobRun) -> Write | None:
         if self._leases.book.abandoned:
             # The heart has given it back, and writes alone.
             return None

@@ -27,7 +27,7 @@ def _keep_nothing(_level: str, _event: str, _fields: dict[str, Any]) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class JobEvents(Events):
+class JobLogger(Events):
     """A logger bound to one run of a job.
 
     Attributes:
@@ -38,9 +38,9 @@ class JobEvents(Events):
     own: Mapping[str, Any] = field(default_factory=dict)
     keep: Keep = _keep_nothing
 
-    def bind(self, **fields: Any) -> "JobEvents":
+    def bind(self, **fields: Any) -> "JobLogger":
         """The same logger with more fields."""
-        return JobEvents(self.name, {**self.fields, **fields}, {**self.own, **fields}, self.keep)
+        return JobLogger(self.name, {**self.fields, **fields}, {**self.own, **fields}, self.keep)
 
     def _emit(self, level: int, event: str, fields: Mapping[str, Any]) -> None:
         if level >= logging.INFO:
@@ -55,10 +55,10 @@ class JobEvents(Events):
         Events._emit(self, level, event, fields)
 
 
-def job_events(job: ClaimedJob, *, keep: Keep) -> JobEvents:
+def job_events(job: ClaimedJob, *, keep: Keep) -> JobLogger:
     """The logger of a job."""
     bound = {"job_id": str(job.id), "kind": job.kind, "epoch": job.lease.epoch}
-    return JobEvents("rota.job", bound, {}, keep)
+    return JobLogger("rota.job", bound, {}, keep)
 
 
 def log_failure(job: ClaimedJob, error: BaseException, *, text: str | None = None) -> None:

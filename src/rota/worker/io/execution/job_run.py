@@ -26,17 +26,28 @@ from rota.interfaces.sessions import Sessions
 from rota.io.clock import lease_clock
 from rota.io.run_command import run_whole
 from rota.io.tracing import RunSpan
-from rota.lease import Held, Loss
-from rota.queue.history import LogLine
+from rota.lease import HeldLease, Loss
+from rota.queue.history import LogEntry
 from rota.queue.job import ClaimedJob, Finish, NewJob
 from rota.worker.child_calls import Asks, answered, call_of, failed
-from rota.worker.child_messages import Closing, Ended, Logged, Message, Moved, Said, Target, Until, Waiting, run_message
+from rota.worker.child_messages import (
+    Closing,
+    HandlerPath,
+    Logged,
+    LogWritten,
+    Message,
+    ProgressReported,
+    RunEnded,
+    Until,
+    Waiting,
+    run_message,
+)
 from rota.worker.handler import Handler
 from rota.worker.io.execution import child_logs
 from rota.worker.io.execution.context import ONLY_IN_A_THREAD, Context
-from rota.worker.io.execution.log_writer import JobLines
-from rota.worker.io.execution.process_pool import Child, ChildDied, Children
-from rota.worker.io.leases.table import GuardedBook
+from rota.worker.io.execution.log_writer import LogWriter
+from rota.worker.io.execution.process_pool import ChildDied, ChildProcess, ProcessPool
+from rota.worker.io.leases.table import LockedLeaseTable
 from rota.worker.io.leases.watchdog_process import ID_BYTES
 
 LOOK_S: Final = 0.2
@@ -76,7 +87,7 @@ class Stopped(BaseException):
 
 
 @dataclass(frozen=True, slots=True)
-class Surroundings:
+class WorkerServices:
     """What all running jobs of a worker share.
 
     Attributes:
@@ -89,8 +100,8 @@ class Surroundings:
         pid: the worker's process.
     """
 
-    leases: GuardedBook
-    lines: JobLines
+    leases: LockedLeaseTable
+    lines: LogWriter
     schema: str
     holder: Holder | None
     commands: Callable[[], Commands] | None = None
@@ -104,7 +115,7 @@ class Surroundings:
             os._exit(FORKED_EXIT)
 
 
-class Running:
+class JobRun:
     """A claimed job and what runs it.
 
     Attributes:
@@ -135,7 +146,7 @@ class Running:
         "written", "yield_asked",
     )  # fmt: skip
 
-    def __init__(self, job: ClaimedJob, handler: Handler, held: Held, worker: Surroundings) -> None:
+    def __init__(self, job: ClaimedJob, handler: Handler, held: HeldLease, worker: WorkerServices) -> None:
         self.job = job
         self.handler = handler
         self.held = held
@@ -144,7 +155,7 @@ class Running:
         self.cancel_asked = False
         self.given_back = False
         self.in_thread = False
-        self.child: Child | None = None
+        self.child: ChildProcess | None = None
         self.killed = False
         self.started = False
         self.told = False
@@ -194,12 +205,12 @@ class Running:
         if self.held.ended_at is None:
             self._worker.lines.say(self.job.lease, level, event, fields)
 
-    def heard_from(self, child: Child, message: Message) -> None:
+    def heard_from(self, child: ChildProcess, message: Message) -> None:
         """Does what the handler in a child process asks for on its way."""
         match message:
-            case Moved(progress):
+            case ProgressReported(progress):
                 self.progressed(progress)
-            case Said():
+            case LogWritten():
                 self._said_by_child(message)
             case Logged():
                 child_logs.replay(message, self.job)
@@ -210,8 +221,10 @@ class Running:
             case _:
                 pass
 
-    def _said_by_child(self, said: Said) -> None:
-        self._worker.lines.keep(LogLine(self.job.lease, said.number, said.said_at, said.level, said.event, said.fields))
+    def _said_by_child(self, said: LogWritten) -> None:
+        self._worker.lines.keep(
+            LogEntry(self.job.lease, said.number, said.said_at, said.level, said.event, said.fields)
+        )
 
     def commands(self) -> Commands:
         """Who runs commands for the handler."""
@@ -270,7 +283,7 @@ class Running:
             self.child.say(Waiting(asked))
         self.yield_asked = asked
 
-    def _call_in_task(self, asked: Asks, child: Child) -> None:
+    def _call_in_task(self, asked: Asks, child: ChildProcess) -> None:
         task = asyncio.get_running_loop().create_task(self._call_for_child(asked, child))
         if self.calls is None:
             # Most jobs make no calls, and have no set.
@@ -285,7 +298,7 @@ class Running:
         for task in list(self.calls or ()):
             task.cancel()
 
-    async def _call_for_child(self, asked: Asks, child: Child) -> None:
+    async def _call_for_child(self, asked: Asks, child: ChildProcess) -> None:
         call = call_of(asked, name=str(self.job.id), moved=lambda: _ignore(self.progressed(None)))
         try:
             answer = answered(asked.number, await self._run_whole(call))
@@ -310,7 +323,7 @@ class Running:
         if self.task is not None and not self.in_thread:
             self.task.cancel()
 
-    def _kill(self, child: Child) -> None:
+    def _kill(self, child: ChildProcess) -> None:
         self.killed = self.killed or (self.child is child and child.alive)
         child.kill()
 
@@ -363,7 +376,7 @@ def _ignore(_kept: bool) -> None:
     """Who lost its lease is stopped in other ways."""
 
 
-async def run_in_child(running: Running, children: Children) -> Ended:
+async def run_in_child(running: JobRun, children: ProcessPool) -> RunEnded:
     """Runs a job in a child process, and returns what the child says at its end.
 
     Raises: ChildDied.
@@ -381,7 +394,7 @@ async def run_in_child(running: Running, children: Children) -> Ended:
         telling = asyncio.create_task(_tell_deadlines(running.held, child))
         while True:
             for message in await child.messages():
-                if isinstance(message, Ended):
+                if isinstance(message, RunEnded):
                     return message
                 running.heard_from(child, message)
     except ChildDied:
@@ -405,7 +418,7 @@ async def run_in_child(running: Running, children: Children) -> Ended:
         await children.give_back(child)
 
 
-async def _tell_deadlines(held: Held, child: Child) -> None:
+async def _tell_deadlines(held: HeldLease, child: ChildProcess) -> None:
     """Tells a child of each extension of its lease, soon after it was written."""
     told = held.deadline
     while True:
@@ -416,23 +429,23 @@ async def _tell_deadlines(held: Held, child: Child) -> None:
             child.say(Until(told))
 
 
-def target_of(function: Callable[..., Any]) -> Target:
+def target_of(function: Callable[..., Any]) -> HandlerPath:
     """How a child process finds a handler's function."""
     if function.__module__ != "__main__":
-        return Target(function.__module__, function.__qualname__)
+        return HandlerPath(function.__module__, function.__qualname__)
     main = sys.modules["__main__"]
     if main.__spec__ is not None:
-        return Target(main.__spec__.name, function.__qualname__)
-    return Target("__main__", function.__qualname__, main.__file__)
+        return HandlerPath(main.__spec__.name, function.__qualname__)
+    return HandlerPath("__main__", function.__qualname__, main.__file__)
 
 
 @types.coroutine
 def _stepped(
     coroutine: Coroutine[Any, Any, Any],
-    held: Held,
+    held: HeldLease,
     variables: Variables,
     waits: Callable[[], None],
-    worker: Surroundings,
+    worker: WorkerServices,
 ) -> Generator[Any, Any, Any]:
     """Steps a handler's coroutine, and looks at its lease before each step but the first."""
     run, slate = variables.run, worker.leases.slate

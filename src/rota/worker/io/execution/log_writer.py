@@ -17,7 +17,7 @@ from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.lease import Lease
-from rota.queue.history import JobLog, LogLine
+from rota.queue.history import JobLog, LogEntry
 from rota.queue.io.store import Store
 
 GATHER_S: Final = 0.25
@@ -30,7 +30,7 @@ PENDING_MAX: Final = 20_000
 log = get_logger("rota.worker")
 
 
-class JobLines:
+class LogWriter:
     """The lines of one worker's jobs. `say`, `keep` and `close` may be called from any thread.
 
     Args:
@@ -43,7 +43,7 @@ class JobLines:
         self._random = random
         self._lock = threading.Lock()
         self._logs: dict[Lease, JobLog] = {}
-        self._pending: deque[LogLine] = deque(maxlen=PENDING_MAX)
+        self._pending: deque[LogEntry] = deque(maxlen=PENDING_MAX)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._news = asyncio.Event()
 
@@ -57,7 +57,7 @@ class JobLines:
         if line is not None:
             self.keep(line)
 
-    def keep(self, line: LogLine) -> None:
+    def keep(self, line: LogEntry) -> None:
         """Takes a line as it is to be kept."""
         with self._lock:
             first = not self._pending
@@ -108,11 +108,11 @@ class JobLines:
                 log.warning("lines of jobs cannot be kept", count=len(batch), error=str(error))
         return True
 
-    def _put_back(self, batch: list[LogLine]) -> None:
+    def _put_back(self, batch: list[LogEntry]) -> None:
         with self._lock:
             room = PENDING_MAX - len(self._pending)
             self._pending.extendleft(reversed(batch[max(0, len(batch) - room) :]))
 
-    def _next(self) -> list[LogLine]:
+    def _next(self) -> list[LogEntry]:
         with self._lock:
             return [self._pending.popleft() for _ in range(min(BATCH_MAX, len(self._pending)))]

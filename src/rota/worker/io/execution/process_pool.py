@@ -29,7 +29,7 @@ class ChildDied(Exception):
     """The child ended in the middle of a job, by itself or because it was killed."""
 
 
-class Child:
+class ChildProcess:
     """One child process.
 
     Attributes:
@@ -154,15 +154,15 @@ class Child:
             return await self._process.wait()
 
 
-class Children:
+class ProcessPool:
     """The idle children of one worker, and the way to new ones."""
 
     def __init__(self, *, idle_max: int) -> None:
         self._idle_max = idle_max
-        self._idle: list[Child] = []
-        self._all: set[Child] = set()
+        self._idle: list[ChildProcess] = []
+        self._all: set[ChildProcess] = set()
 
-    async def take(self, *, starting: Callable[[], None]) -> Child:
+    async def take(self, *, starting: Callable[[], None]) -> ChildProcess:
         """A child that is ready for a job.
 
         Args:
@@ -177,7 +177,7 @@ class Children:
             await self._discard(child)
         return await self._start(starting)
 
-    async def give_back(self, child: Child) -> None:
+    async def give_back(self, child: ChildProcess) -> None:
         """Returns a child whose job has ended; one that died or was killed is replaced when it is needed."""
         if child.alive and len(self._idle) < self._idle_max:
             self._idle.append(child)
@@ -190,11 +190,11 @@ class Children:
         await asyncio.gather(*(child.close() for child in list(self._all)))
         self._all.clear()
 
-    async def _discard(self, child: Child) -> None:
+    async def _discard(self, child: ChildProcess) -> None:
         self._all.discard(child)
         await child.close()
 
-    async def _start(self, starting: Callable[[], None]) -> Child:
+    async def _start(self, starting: Callable[[], None]) -> ChildProcess:
         ours, theirs = socket.socketpair()
         ours.setblocking(False)
         with theirs:
@@ -203,7 +203,7 @@ class Children:
                 sys.executable, "-P", "-m", "rota.worker.io.execution.child", str(theirs.fileno()), str(os.getpid()),
                 pass_fds=(theirs.fileno(),), start_new_session=True, stdin=asyncio.subprocess.DEVNULL,
             )  # fmt: skip
-        child = Child(process, ours)
+        child = ChildProcess(process, ours)
         self._all.add(child)
         telling = asyncio.create_task(_tell(starting))
         try:
@@ -228,7 +228,7 @@ async def _tell(starting: Callable[[], None]) -> None:
         await asyncio.sleep(MOVES_S)
 
 
-def kill_all(children: Iterable[Child]) -> None:
+def kill_all(children: Iterable[ChildProcess]) -> None:
     """Kills children, and everything that they started."""
     for child in children:
         child.kill()

@@ -6,7 +6,7 @@ Whom it cannot stop in any other way it stops by ending the process (I2): first 
 step, then it gives back what else the process runs, to be taken up a moment after the process is gone. It also asks
 which jobs somebody cancelled where the event loop, which usually does, has not asked for long.
 
-The rules are those of `rota.lease.LeaseBook`; this file only watches the clock, speaks to the database and shouts.
+The rules are those of `rota.lease.LeaseTable`; this file only watches the clock, speaks to the database and shouts.
 """
 
 import asyncio
@@ -26,13 +26,13 @@ from rota.ids import Holder, JobId
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Target
-from rota.io.process.kill_timer import DeathTimer
+from rota.io.process.kill_timer import KillTimer
 from rota.lease import Lease, Loss, Renewal
 from rota.queue.io.store import Store
 from rota.queue.job import Finish, Release, State
 from rota.worker.io.leases.renewals import Answers, RenewalConnection
-from rota.worker.io.leases.table import GuardedBook
-from rota.worker.io.leases.watchdog import Warden
+from rota.worker.io.leases.table import LockedLeaseTable
+from rota.worker.io.leases.watchdog import Watchdog
 
 FENCE_EXIT: Final = 70
 """The exit status of a process that ended itself to keep I2 (EX_SOFTWARE of sysexits.h)."""
@@ -65,7 +65,7 @@ log = get_logger("rota.worker")
 
 
 @dataclass(frozen=True, slots=True)
-class Last:
+class FinalWrites:
     """What a process writes before it ends itself: how jobs ended, among them the stuck one, and what it gives back.
     `killing`: a thread that kills child processes meanwhile."""
 
@@ -74,7 +74,7 @@ class Last:
     killing: threading.Thread
 
 
-class Heart:
+class HeartbeatThread:
     """The thread. Its callbacks are called from it.
 
     Args:
@@ -94,7 +94,7 @@ class Heart:
 
     def __init__(
         self,
-        leases: GuardedBook,
+        leases: LockedLeaseTable,
         *,
         target: Target,
         holder: Holder,
@@ -103,7 +103,7 @@ class Heart:
         cancelled: Callable[[JobId], None],
         loop_late: Callable[[], bool],
         stuck: Callable[[Lease, float], bool],
-        last: Callable[[Lease], Last],
+        last: Callable[[Lease], FinalWrites],
         wrote_last: Callable[[Mapping[JobId, State]], None],
         random: Random,
     ) -> None:
@@ -124,8 +124,8 @@ class Heart:
         self._last = last
         self._wrote_last = wrote_last
         self._thread: threading.Thread | None = None
-        self._warden = Warden(leases.slate, target=replace(target, application="rota warden"), holder=holder)
-        self._timer = DeathTimer()
+        self._warden = Watchdog(leases.slate, target=replace(target, application="rota warden"), holder=holder)
+        self._timer = KillTimer()
         self._ending = threading.Event()
         self._renewing: asyncio.Task[None] | None = None
         self._asking: asyncio.Task[None] | None = None

@@ -14,7 +14,7 @@ from rota.ids import Holder
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.lease import Lease
-from rota.queue.history import Stopped
+from rota.queue.history import OverlapReport
 from rota.queue.io.store import Store
 
 PENDING_MAX: Final = 1000
@@ -27,7 +27,7 @@ GIVE_UP_S: Final = 120.0
 log = get_logger("rota.worker")
 
 
-class Stops:
+class OverlapReporter:
     """One background task of a worker.
 
     Args:
@@ -79,7 +79,9 @@ class Stops:
             async with self._store.database.acquire() as conn:
                 # Read only now: the time that it took to get a connection is no time that the run went on.
                 now = lease_clock()
-                stops = [Stopped(lease, max(0.0, now - stopped_at)) for lease, stopped_at in self._pending.items()]
+                stops = [
+                    OverlapReport(lease, max(0.0, now - stopped_at)) for lease, stopped_at in self._pending.items()
+                ]
                 noted = await self._store.stopped(stops, holder=self._holder, conn=conn)
             for lease, overlap_s in noted.items():
                 self._pending.pop(lease, None)

@@ -8,17 +8,17 @@ from typing import Any
 
 from rota.ids import JobId
 from rota.io.clock import lease_clock
-from rota.lease import Held, Lease, LeaseBook
-from rota.worker.io.leases.watchdog_state import Slate
+from rota.lease import HeldLease, Lease, LeaseTable
+from rota.worker.io.leases.watchdog_state import WatchdogState
 
 
 @dataclass(slots=True)
-class GuardedBook:
+class LockedLeaseTable:
     """A lease book and the lock that its two threads share."""
 
-    book: LeaseBook = field(default_factory=LeaseBook)
+    book: LeaseTable = field(default_factory=LeaseTable)
     lock: threading.Lock = field(default_factory=threading.Lock)
-    slate: Slate = field(default_factory=Slate)
+    slate: WatchdogState = field(default_factory=WatchdogState)
     """Whose coroutine the event loop steps at this moment, and what runs apart from it."""
     warned: Callable[[float], None] = lambda _look_by: None
     """Told by when somebody has to look at the book again, or the process has to end; the warden."""
@@ -38,7 +38,7 @@ class GuardedBook:
             self.tell(look_by)
             self.hurried(look_by)
 
-    def begins_in_thread(self, held: Held) -> None:
+    def begins_in_thread(self, held: HeldLease) -> None:
         """Notes that a run begins in a thread."""
         with self.lock:
             held.in_thread = True

@@ -22,14 +22,14 @@ from rota.ids import Holder
 from rota.io.logs.log import get_logger, log_settings
 from rota.io.postgres.database import Target
 from rota.worker.io.leases import watchdog_process
-from rota.worker.io.leases.watchdog_state import Slate
+from rota.worker.io.leases.watchdog_state import WatchdogState
 
 PROGRAM: Final = Path(watchdog_process.__file__)
 
 log = get_logger("rota.worker")
 
 
-class Warden:
+class Watchdog:
     """Starts the process, and starts it again should it end; without one a worker works, and says so in its log.
 
     Args:
@@ -38,7 +38,7 @@ class Warden:
         holder: who holds them.
     """
 
-    def __init__(self, slate: Slate, *, target: Target, holder: Holder) -> None:
+    def __init__(self, slate: WatchdogState, *, target: Target, holder: Holder) -> None:
         self._slate = slate
         self._told = {"target": asdict(target), "holder": holder}
         self._process: subprocess.Popen[bytes] | None = None

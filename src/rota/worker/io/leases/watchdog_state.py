@@ -22,7 +22,7 @@ FREE: Final = bytes(ID_BYTES)
 NO_PLACE: Final = -1
 
 
-class Slate:
+class WatchdogState:
     """The memory. A step is noted by the event loop's thread alone; the rest may be called from any thread.
 
     Attributes:

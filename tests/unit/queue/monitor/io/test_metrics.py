@@ -8,9 +8,9 @@ import msgspec
 from rota.errors import DatabaseAway
 from rota.metrics import Family
 from rota.queue.job import State
-from rota.queue.monitor.io.metrics import KEEP_S, WAIT_S, MeterFolder, QueueMetrics, Standing
+from rota.queue.monitor.io.metrics import KEEP_S, WAIT_S, QueueMetrics, QueueSnapshot, StatsFolder
 from rota.queue.monitor.overview import JobCount
-from rota.queue.monitor.worker_stats import Meters
+from rota.queue.monitor.worker_stats import WorkerStats
 
 
 class Asked:
@@ -27,7 +27,7 @@ class Asked:
         self._takes_s = takes_s
         self._history_s = history_s
 
-    async def __call__(self, ended: bool) -> Standing:
+    async def __call__(self, ended: bool) -> QueueSnapshot:
         self.times += 1
         await asyncio.sleep(0)
         await self.answers.wait()
@@ -46,10 +46,10 @@ class Asked:
         ]
         if ended and self._history_s:
             counts.append(JobCount("film", State.DONE, 1000 * self.histories))
-        return Standing(counts, ["lost"])
+        return QueueSnapshot(counts, ["lost"])
 
-    def metrics(self, meters: Meters | None = None, *, wait_s: float = WAIT_S) -> QueueMetrics:
-        return QueueMetrics(lambda: meters or Meters(), self, wait_s=wait_s, clock=lambda: self.now)
+    def metrics(self, meters: WorkerStats | None = None, *, wait_s: float = WAIT_S) -> QueueMetrics:
+        return QueueMetrics(lambda: meters or WorkerStats(), self, wait_s=wait_s, clock=lambda: self.now)
 
 
 def values(families: list[Family], name: str) -> dict[tuple[str, ...], float]:
@@ -112,7 +112,7 @@ async def test_a_scrape_leaves_the_count_of_a_history_to_go_on() -> None:
 
 async def test_a_database_that_hangs_holds_neither_a_scrape_nor_the_stop() -> None:
     asked, before = Asked(history_s=100.0), asyncio.all_tasks()
-    metrics = asked.metrics(Meters(fenced=1), wait_s=0.05)
+    metrics = asked.metrics(WorkerStats(fenced=1), wait_s=0.05)
     await metrics.families()
     asked.now += 1000
     asked.answers.clear()
@@ -141,7 +141,7 @@ async def test_what_the_database_says_becomes_families() -> None:
 
 
 async def test_without_a_database_its_numbers_are_left_out_and_the_others_stay() -> None:
-    asked, meters = Asked(), Meters()
+    asked, meters = Asked(), WorkerStats()
     meters.failed("film")
     metrics = asked.metrics(meters)
     await metrics.families()
@@ -154,7 +154,7 @@ async def test_without_a_database_its_numbers_are_left_out_and_the_others_stay()
 
 
 async def test_what_workers_counted_becomes_families() -> None:
-    meters = Meters(overlap_s=0.5, loop_lag_s=0.25)
+    meters = WorkerStats(overlap_s=0.5, loop_lag_s=0.25)
     meters.stalled("film", how="fenced")
     meters.lost("unwritten")
     meters.waited("film", [0.02, 400.0, 5000.0])
@@ -172,14 +172,14 @@ async def test_what_workers_counted_becomes_families() -> None:
 
 
 def write(folder: Path, pid: int, failures: int, lag_s: float = 0.0) -> Path:
-    file = MeterFolder.file(folder, pid)
-    file.write_bytes(msgspec.json.encode(Meters(failures={"film": failures}, loop_lag_s=lag_s)))
+    file = StatsFolder.file(folder, pid)
+    file.write_bytes(msgspec.json.encode(WorkerStats(failures={"film": failures}, loop_lag_s=lag_s)))
     return file
 
 
 def test_totals_never_go_back_when_a_process_ends(tmp_path: Path) -> None:
     living = {1, 2}
-    folder = MeterFolder(tmp_path, living=lambda: living)
+    folder = StatsFolder(tmp_path, living=lambda: living)
     write(tmp_path, 1, 3)
     write(tmp_path, 2, 4, lag_s=9.0)
     assert (folder.read().failures, folder.read().loop_lag_s) == ({"film": 7}, 9.0)
@@ -194,7 +194,7 @@ def test_totals_never_go_back_when_a_process_ends(tmp_path: Path) -> None:
 
 
 def test_a_file_that_is_no_good_spoils_nothing(tmp_path: Path) -> None:
-    folder = MeterFolder(tmp_path, living=lambda: {1, 2})
+    folder = StatsFolder(tmp_path, living=lambda: {1, 2})
     write(tmp_path, 1, 3)
-    MeterFolder.file(tmp_path, 2).write_bytes(b"{")
+    StatsFolder.file(tmp_path, 2).write_bytes(b"{")
     assert folder.read().failures == {"film": 3}

@@ -12,8 +12,8 @@ import pytest
 from rota.ids import JobId
 from rota.lease import Lease
 from rota.queue.job import ClaimedJob
-from rota.queue.monitor.io.recorder import Metering
-from rota.queue.monitor.worker_stats import Meters
+from rota.queue.monitor.io.recorder import StatsRecorder
+from rota.queue.monitor.worker_stats import WorkerStats
 
 
 def claimed(kind: str, *, due_ago_s: float) -> ClaimedJob:
@@ -34,8 +34,8 @@ def claimed(kind: str, *, due_ago_s: float) -> ClaimedJob:
     )
 
 
-def written(file: Path) -> Meters:
-    return msgspec.json.decode(file.read_bytes(), type=Meters)
+def written(file: Path) -> WorkerStats:
+    return msgspec.json.decode(file.read_bytes(), type=WorkerStats)
 
 
 def from_the_heart(call: Callable[[], None]) -> None:
@@ -45,7 +45,7 @@ def from_the_heart(call: Callable[[], None]) -> None:
 
 
 def test_a_snapshot_has_all_that_was_noted_once() -> None:
-    metering = Metering()
+    metering = StatsRecorder()
     metering.claimed([claimed("film", due_ago_s=100), claimed("sound", due_ago_s=-5)], took_s=0.004)
     metering.claimed([], took_s=0.002)
     metering.ran("film", 2.0)
@@ -59,8 +59,8 @@ def test_a_snapshot_has_all_that_was_noted_once() -> None:
 
 def test_numbers_for_a_parent_are_written_whole(tmp_path: Path) -> None:
     file = tmp_path / "7.json"
-    metering = Metering(file)
-    assert metering.is_for_parent and not Metering().is_for_parent
+    metering = StatsRecorder(file)
+    assert metering.is_for_parent and not StatsRecorder().is_for_parent
     metering.ran("film", 2.0)
     metering.write()
     assert written(file).run["film"].total == 2.0
@@ -69,7 +69,7 @@ def test_numbers_for_a_parent_are_written_whole(tmp_path: Path) -> None:
 
 def test_a_process_that_is_about_to_end_writes_once_more_from_its_heart(tmp_path: Path) -> None:
     file = tmp_path / "7.json"
-    metering = Metering(file)
+    metering = StatsRecorder(file)
     metering.ran("film", 2.0)
     from_the_heart(lambda: metering.fenced("film"))
     assert written(file).fenced == 1
@@ -84,7 +84,7 @@ def test_what_the_heart_writes_last_is_not_overwritten_by_older_numbers(
 ) -> None:
     """The event loop has its numbers ready, and the heart is quicker to write its own."""
     file = tmp_path / "7.json"
-    metering = Metering(file)
+    metering = StatsRecorder(file)
     write_bytes = Path.write_bytes
 
     def slowly(path: Path, data: bytes) -> int:
@@ -98,13 +98,13 @@ def test_what_the_heart_writes_last_is_not_overwritten_by_older_numbers(
 
 
 def test_a_folder_that_is_gone_stops_nothing(tmp_path: Path) -> None:
-    metering = Metering(tmp_path / "gone" / "7.json")
+    metering = StatsRecorder(tmp_path / "gone" / "7.json")
     metering.write()
     assert metering.snapshot().fenced == 0
 
 
 def test_times_do_not_heap_up_where_nobody_scrapes() -> None:
-    metering = Metering()
+    metering = StatsRecorder()
     metering.ran("film", 2.5)
     metering.write()
     assert metering.meters.run["film"].total == 2.5

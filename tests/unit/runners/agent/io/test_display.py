@@ -2,9 +2,18 @@
 
 import pytest
 
-from rota.runners.agent.events import Answer, EndSession, OpEnded, OpenSession, OpMoved, RunOp, SessionEnded, Tell
-from rota.runners.agent.io.capabilities import Ability
-from rota.runners.agent.io.display import LinesShown, TerminalShown, facts_of, shown_for
+from rota.runners.agent.events import (
+    Answer,
+    EndSession,
+    Notify,
+    OpEnded,
+    OpenSession,
+    OpProgressed,
+    RunOp,
+    SessionEnded,
+)
+from rota.runners.agent.io.capabilities import HostCapabilities
+from rota.runners.agent.io.display import LogDisplay, TerminalDisplay, facts_of, shown_for
 from rota.runners.messages import Assign, Capabilities, Limits, OpError, Requires
 from rota.runners.ops import PathArgs
 
@@ -14,22 +23,22 @@ ASSIGN = Assign(
     limits=Limits(max_output_bytes=1, idle_timeout_sec=60), requires=Requires(), spec={"key": "canary"}, org_id="o",
 )  # fmt: skip
 SEEN = [
-    Tell("goodbye", "The gateway says goodbye: \x1b[2Jevil.", urgent=True),
+    Notify("goodbye", "The gateway says goodbye: \x1b[2Jevil.", urgent=True),
     OpenSession(JOB, ASSIGN),
     RunOp(JOB, 1, "video.compile", "op-1", "stat", PathArgs(path="canary"), 60.0),
-    OpMoved(JOB, 1, "op-1", "ffmpeg", 25.0, "frame \x1b]0;title\x07 25"),
+    OpProgressed(JOB, 1, "op-1", "ffmpeg", 25.0, "frame \x1b]0;title\x07 25"),
     OpEnded(JOB, 1, "op-1", Answer(error=OpError(code="timeout", message="canary", retryable=True))),
     OpEnded(JOB, 1, "op-2", Answer(result={"content": "canary"})),
     EndSession(JOB, 1, 10.0, "user"),
     SessionEnded(JOB, 1),
     SessionEnded("0197c0de-0000-7000-8000-000000000002", 1),
-    OpMoved("0197c0de-0000-7000-8000-000000000002", 1, "op-9", "ffmpeg", None, None),
+    OpProgressed("0197c0de-0000-7000-8000-000000000002", 1, "op-9", "ffmpeg", None, None),
 ]
 
 
 def test_elsewhere_than_on_a_terminal_events_are_log_lines(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level("INFO")
-    shown = LinesShown()
+    shown = LogDisplay()
     for what in SEEN:
         shown.saw(what)
     shown.close()
@@ -40,7 +49,7 @@ def test_elsewhere_than_on_a_terminal_events_are_log_lines(caplog: pytest.LogCap
 
 
 def test_on_a_terminal_sessions_are_bars_that_follow_their_ops(capfd: pytest.CaptureFixture[str]) -> None:
-    shown = TerminalShown()
+    shown = TerminalDisplay()
     bars: list[tuple[str, str]] = []
     try:
         for what in SEEN:
@@ -60,10 +69,10 @@ def test_on_a_terminal_sessions_are_bars_that_follow_their_ops(capfd: pytest.Cap
 
 
 def test_the_clock_of_a_session_goes_on_when_an_op_is_done() -> None:
-    shown = TerminalShown()
+    shown = TerminalDisplay()
     try:
         shown.saw(OpenSession(JOB, ASSIGN))
-        shown.saw(OpMoved(JOB, 1, "op", "stage", 100.0, None))
+        shown.saw(OpProgressed(JOB, 1, "op", "stage", 100.0, None))
         (task,) = shown.progress.tasks
         assert task.fields["percent"] == "100 %"
         assert not task.finished
@@ -76,14 +85,14 @@ def test_the_facts_say_what_a_runner_lacks() -> None:
         protocol_version="1.0", agent_version="1", os="linux", arch="amd64", slots=1, container="none",
         runtime_image_digest=None, ffmpeg_version="none", fontset_version="0", job_types=(), max_output_bytes=1,
     )  # fmt: skip
-    facts = dict(facts_of(Ability(can, None, lacks="ffmpeg is missing"), gateway="wss://g", who="mac-7"))
+    facts = dict(facts_of(HostCapabilities(can, None, lacks="ffmpeg is missing"), gateway="wss://g", who="mac-7"))
     assert facts["ffmpeg"] == "none: ffmpeg is missing"
     assert facts["jobs"] == "none, until ffmpeg is here"
     assert facts["isolation"] == "the argv gate alone"
 
 
 def test_a_terminal_gets_bars_and_a_log_gets_lines() -> None:
-    assert isinstance(shown_for(terminal=False), LinesShown)
+    assert isinstance(shown_for(terminal=False), LogDisplay)
     shown = shown_for(terminal=True)
-    assert isinstance(shown, TerminalShown)
+    assert isinstance(shown, TerminalDisplay)
     shown.close()

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from rota.errors import SettingsError
-from rota.runners.agent.address import Gateway
+from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.io import auth as proof
 from rota.runners.agent.io.identity import (
     BEGUN_NAME,
@@ -82,7 +82,7 @@ def test_a_device_signs_for_the_host_that_it_dials() -> None:
     private, public = new_key()
     identity = Identity("wss://runner.example", "device-1", "org-1", "mac-7", private)
     key, other = (decoded(text) for text in (public, new_key()[1]))
-    prove = proof.of_device(lambda: identity, Gateway("runner.example", 443, True))
+    prove = proof.of_device(lambda: identity, GatewayAddress("runner.example", 443, True))
     first, second = prove(1_800_000_000.0), prove(1_800_000_000.0)
     assert isinstance(first, DeviceAuth)
     assert isinstance(second, DeviceAuth)

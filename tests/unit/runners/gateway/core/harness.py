@@ -86,7 +86,7 @@ class Desk:
         return proof
 
     def ask(self, ask: int = 1, op_id: str | None = "op-1", op: str = "stat", timeout_s: int | None = 30) -> list[Any]:
-        return self(events.OpAsked(ask, SESSION[:-2] + "a1", op_id, op, {"path": "a"}, timeout_s))
+        return self(events.OpRequested(ask, SESSION[:-2] + "a1", op_id, op, {"path": "a"}, timeout_s))
 
     def answer(self, proof: dict[str, Any], op_id: str = "op-1", **options: Any) -> list[Any]:
         said = {"ok": True, "result": {"x": 1}, **options}

@@ -34,7 +34,7 @@ def test_a_lease_that_is_not_renewed_is_lost_here_as_well() -> None:
     desk.connect()
     desk.run()
     desk.now += 30
-    desk(events.Heard(1))
+    desk(events.BytesReceived(1))
     said = desk.wait(16)
     assert [message.reason for message in messages_of(said)] == ["lease_lost"]
     assert desk.ask() == [events.SeekOp(1, "op-1")]

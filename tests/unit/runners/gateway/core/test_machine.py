@@ -59,7 +59,7 @@ def test_silence_ends_a_connection_and_any_bytes_are_life() -> None:
     desk = Desk()
     desk.connect()
     desk.wait(40)
-    desk(events.Heard(1))
+    desk(events.BytesReceived(1))
     assert closes(desk.wait(44)) == []
     assert closes(desk.wait(2)) == [4408]
     assert desk(events.Lost(1)) == []
@@ -113,7 +113,7 @@ def test_nothing_is_said_or_kept_when_nothing_is_left() -> None:
     desk.connect()
     proof = desk.run()
     desk.ask()
-    desk(events.AskGone(1))
+    desk(events.OpRequestAbandoned(1))
     desk.answer(proof)
     desk.hear(messages.Complete(**proof, outcome="succeeded"), job_id=JOB)
     desk.hello(2)

@@ -110,6 +110,6 @@ def test_what_waits_for_a_session_that_moved_is_sought_anew() -> None:
     desk.connect()
     desk.run()
     desk.ask()
-    assert desk(events.Moved(Lease(JOB, 1))) == [], "its runner is here"
+    assert desk(events.RunnerReconnectedElsewhere(Lease(JOB, 1))) == [], "its runner is here"
     desk(events.Lost(1))
-    assert desk(events.Moved(Lease(JOB, 1))) == [events.SeekOp(1, "op-1")]
+    assert desk(events.RunnerReconnectedElsewhere(Lease(JOB, 1))) == [events.SeekOp(1, "op-1")]

@@ -47,7 +47,7 @@ def test_a_job_that_somebody_else_has_ended_is_stopped_and_its_op_released() -> 
     desk = Desk()
     desk.connect()
     desk.run()
-    desk(events.OpAsked(7, SESSION[:-2] + "a1", "op-1", "stat", {}, None))
+    desk(events.OpRequested(7, SESSION[:-2] + "a1", "op-1", "stat", {}, None))
     said = desk(events.JobEnded(JOB))
     assert [m.reason for m in messages_of(said)] == ["execution_ended"]
     assert [(one.ask, one.status, one.code) for one in of(events.RefuseOp, said)] == [(7, 410, "session_lost")]

@@ -8,7 +8,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from rota.runners import handshake, messages
 from rota.runners.gateway.core import events
-from rota.runners.gateway.io.authenticator import Hellos
+from rota.runners.gateway.io.authenticator import Authenticator
 from rota.runners.records import Device
 
 KEY, OLD, OTHER = (bytes([number]) * 32 for number in (1, 2, 3))
@@ -85,7 +85,7 @@ async def test_each_of_many_has_its_own_answer_and_all_cost_four_statements() ->
         asked(8, messages.PoolAuth(credential="secret", worker_name="w")), copied,
         copy_of(copied, 10), asked(11, messages.PoolAuth(credential="guess", worker_name="w")),
     ]  # fmt: skip
-    hellos = Hellos(cast(Any, tables), cast(Any, tables), instance="gateway-0")
+    hellos = Authenticator(cast(Any, tables), cast(Any, tables), instance="gateway-0")
     answers = await hellos.check(batch, waits=lambda connection: connection != 9)
     assert [answer.connection for answer in answers] == list(range(1, 12))
     assert {one.connection: one.identity.runner_id for one in answers if isinstance(one, events.Verified)} == {
@@ -102,7 +102,7 @@ async def test_each_of_many_has_its_own_answer_and_all_cost_four_statements() ->
 
 async def test_a_crowd_of_the_pool_alone_asks_for_no_devices() -> None:
     tables = Tables(credentials=frozenset({"secret"}))
-    hellos = Hellos(cast(Any, tables), cast(Any, tables), instance="gateway-0")
+    hellos = Authenticator(cast(Any, tables), cast(Any, tables), instance="gateway-0")
     workers = [asked(number, messages.PoolAuth(credential="secret", worker_name=f"w{number}")) for number in range(40)]
     answers = await hellos.check(workers, waits=lambda _: True)
     assert all(isinstance(answer, events.Verified) for answer in answers)

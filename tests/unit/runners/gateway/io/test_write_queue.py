@@ -4,24 +4,24 @@ import asyncio
 
 import pytest
 
-from rota.runners.gateway.io.write_queue import Gathered, Lanes
+from rota.runners.gateway.io.write_queue import Batcher, WriteQueue
 
 
-async def settle(lanes: Lanes) -> None:
+async def settle(lanes: WriteQueue) -> None:
     """Until nothing is under way."""
     while lanes._tasks:
         await asyncio.sleep(0)
 
 
 async def test_what_comes_while_work_is_under_way_goes_with_the_next() -> None:
-    lanes, done = Lanes(), asyncio.Event()
+    lanes, done = WriteQueue(), asyncio.Event()
     batches: list[list[int]] = []
 
     async def work(batch: list[int]) -> None:
         batches.append(batch)
         await done.wait()
 
-    gathered = Gathered(lanes, work, most=3, gather_s=0)
+    gathered = Batcher(lanes, work, most=3, gather_s=0)
     gathered.put(1)
     gathered.put(2)
     while not batches:
@@ -34,7 +34,7 @@ async def test_what_comes_while_work_is_under_way_goes_with_the_next() -> None:
 
 
 async def test_work_that_fails_is_logged_and_the_next_is_done(capsys: pytest.CaptureFixture[str]) -> None:
-    lanes = Lanes()
+    lanes = WriteQueue()
     batches: list[list[str]] = []
 
     async def work(batch: list[str]) -> None:
@@ -42,7 +42,7 @@ async def test_work_that_fails_is_logged_and_the_next_is_done(capsys: pytest.Cap
         if batch == ["bad"]:
             raise RuntimeError("of the test")
 
-    gathered = Gathered(lanes, work, most=1, gather_s=0)
+    gathered = Batcher(lanes, work, most=1, gather_s=0)
     for word in ("bad", "good"):
         gathered.put(word)
     await settle(lanes)
@@ -50,7 +50,7 @@ async def test_work_that_fails_is_logged_and_the_next_is_done(capsys: pytest.Cap
 
 
 async def test_a_lane_keeps_its_order_and_others_do_not_wait() -> None:
-    lanes, done = Lanes(), asyncio.Event()
+    lanes, done = WriteQueue(), asyncio.Event()
     said: list[str] = []
 
     async def slow() -> None:

@@ -10,8 +10,8 @@ import pytest
 from rota.slots.messages import Done, Error, Job, Offer, Queued, Receipt, ServerMessage, Want, Work
 from rota.slots.runtimes import Load
 from rota.slots.server.broker import Broker
-from rota.slots.server.io.driver import Exchange
-from rota.slots.server.io.metrics import Figures
+from rota.slots.server.io.driver import BrokerDriver
+from rota.slots.server.io.metrics import ExecServerMetrics
 from rota.slots.server.policy import Rules
 
 PROCESSES = 3
@@ -56,7 +56,7 @@ class Crew:
 class Line:
     """A client that is cut off at a moment of its own: as its offer is made, after it, after its job, or never."""
 
-    def __init__(self, exchange: Exchange, chance: random.Random, job_id: str) -> None:
+    def __init__(self, exchange: BrokerDriver, chance: random.Random, job_id: str) -> None:
         self.exchange, self.chance, self.job_id = exchange, chance, job_id
         self.cut_at = chance.choice(["want", "queued", "offer", "offer", "job", "later", "never"])
         self.over = asyncio.Event()
@@ -92,9 +92,9 @@ class Line:
         self.cut()
 
 
-def exchange_of(**rules: Any) -> tuple[Broker, Exchange, Crew]:
+def exchange_of(**rules: Any) -> tuple[Broker, BrokerDriver, Crew]:
     broker = Broker(Rules("box:1", {"cut": "cpu"}, {"cpu": PROCESSES}, **rules), Load(learns=False))
-    exchange = Exchange(broker, Crew, Figures(broker))
+    exchange = BrokerDriver(broker, Crew, ExecServerMetrics(broker))
     crew = exchange.runner
     assert isinstance(crew, Crew)
     return broker, exchange, crew

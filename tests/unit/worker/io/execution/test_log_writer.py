@@ -12,9 +12,9 @@ import pytest
 from rota.errors import DatabaseAway
 from rota.ids import JobId
 from rota.lease import Lease
-from rota.queue.history import LOG_LINES_MAX, LogLine
+from rota.queue.history import LOG_LINES_MAX, LogEntry
 from rota.worker.io.execution import log_writer
-from rota.worker.io.execution.log_writer import JobLines
+from rota.worker.io.execution.log_writer import LogWriter
 
 LEASE = Lease(JobId(UUID(int=1)), 1)
 
@@ -28,7 +28,7 @@ class FakeStore:
         self.answers = asyncio.Event()
         self.answers.set()
 
-    async def log(self, lines: Sequence[LogLine], *, clock: float) -> None:
+    async def log(self, lines: Sequence[LogEntry], *, clock: float) -> None:
         await self.answers.wait()
         if self.raises is not None:
             raise self.raises
@@ -41,12 +41,12 @@ def store() -> FakeStore:
 
 
 @pytest.fixture
-def lines(store: FakeStore) -> JobLines:
+def lines(store: FakeStore) -> LogWriter:
     made: Any = store
-    return JobLines(made, random=Random(1))
+    return LogWriter(made, random=Random(1))
 
 
-async def test_lines_wait_for_the_database(store: FakeStore, lines: JobLines) -> None:
+async def test_lines_wait_for_the_database(store: FakeStore, lines: LogWriter) -> None:
     store.raises = DatabaseAway("away")
     lines.say(LEASE, "info", "first", {})
     assert not await lines.write()
@@ -57,7 +57,7 @@ async def test_lines_wait_for_the_database(store: FakeStore, lines: JobLines) ->
 
 
 async def test_lines_whose_statement_is_broken_off_by_a_stop_are_written_then(
-    store: FakeStore, lines: JobLines
+    store: FakeStore, lines: LogWriter
 ) -> None:
     store.answers.clear()
     lines.say(LEASE, "info", "first", {})
@@ -71,11 +71,11 @@ async def test_lines_whose_statement_is_broken_off_by_a_stop_are_written_then(
     assert store.taken == ["first", "second"]
 
 
-async def test_lines_that_wait_are_bounded(store: FakeStore, lines: JobLines, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_lines_that_wait_are_bounded(store: FakeStore, lines: LogWriter, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(log_writer, "BATCH_MAX", 100)
     store.raises = DatabaseAway("away")
     for number in range(log_writer.PENDING_MAX + 5):
-        lines.keep(LogLine(LEASE, number, 0.0, "info", str(number), None))
+        lines.keep(LogEntry(LEASE, number, 0.0, "info", str(number), None))
     assert not await lines.write()
     store.raises = None
     assert await lines.write()
@@ -88,7 +88,7 @@ async def test_where_all_room_is_taken_meanwhile_the_oldest_go(
 ) -> None:
     monkeypatch.setattr(log_writer, "PENDING_MAX", 2)
     made: Any = store
-    lines = JobLines(made, random=Random(1))
+    lines = LogWriter(made, random=Random(1))
     store.answers.clear()
     store.raises = DatabaseAway("away")
     for event in ("first", "second"):
@@ -104,7 +104,7 @@ async def test_where_all_room_is_taken_meanwhile_the_oldest_go(
     assert store.taken == ["third", "fourth"]
 
 
-async def test_lines_that_are_refused_hold_up_no_others(store: FakeStore, lines: JobLines) -> None:
+async def test_lines_that_are_refused_hold_up_no_others(store: FakeStore, lines: LogWriter) -> None:
     store.raises = asyncpg.exceptions.DataError("no")
     lines.say(LEASE, "info", "bad", {})
     assert await lines.write()
@@ -114,7 +114,7 @@ async def test_lines_that_are_refused_hold_up_no_others(store: FakeStore, lines:
     assert store.taken == ["good"]
 
 
-async def test_what_was_dropped_is_said_at_the_end(store: FakeStore, lines: JobLines) -> None:
+async def test_what_was_dropped_is_said_at_the_end(store: FakeStore, lines: LogWriter) -> None:
     for number in range(LOG_LINES_MAX + 1):
         lines.say(LEASE, "info", str(number), {})
     lines.close(LEASE)
@@ -124,7 +124,7 @@ async def test_what_was_dropped_is_said_at_the_end(store: FakeStore, lines: JobL
 
 
 async def test_lines_are_written_a_moment_after_they_were_said(
-    store: FakeStore, lines: JobLines, monkeypatch: pytest.MonkeyPatch
+    store: FakeStore, lines: LogWriter, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(log_writer, "GATHER_S", 0.0)
     running = asyncio.create_task(lines.run())

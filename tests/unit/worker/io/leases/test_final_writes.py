@@ -19,8 +19,8 @@ from rota.queue.job import ClaimedJob, Finish, Outcome, State
 from rota.queue.kind import Kind
 from rota.worker import transitions
 from rota.worker.handler import make_handler
-from rota.worker.io.leases.heartbeat import Last
-from rota.worker.io.leases.table import GuardedBook
+from rota.worker.io.leases.heartbeat import FinalWrites
+from rota.worker.io.leases.table import LockedLeaseTable
 from rota.worker.io.worker import Worker
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
@@ -82,13 +82,13 @@ async def test_a_job_that_finds_its_lease_abandoned_meanwhile_is_given_back(monk
         while True:
             await asyncio.sleep(0)
 
-    abandon = GuardedBook.abandon
+    abandon = LockedLeaseTable.abandon
 
-    def abandon_and_wait(leases: GuardedBook) -> None:
+    def abandon_and_wait(leases: LockedLeaseTable) -> None:
         abandon(leases)
         stepped.wait(30)
 
-    monkeypatch.setattr(GuardedBook, "abandon", abandon_and_wait)
+    monkeypatch.setattr(LockedLeaseTable, "abandon", abandon_and_wait)
     worker = Worker({"film": make_handler(film, kind=Kind("film"))}, target=Target("postgresql:///"))
     stuck, innocent = claimed(1), claimed(2)
     worker._slots.took([stuck, innocent])
@@ -115,7 +115,7 @@ async def test_a_job_that_ends_again_before_its_first_end_is_answered_is_written
     worker._ending.hand_over()
     worker._ending.begins("film", done)
     worker._ending.arrived([(went_back, State.QUEUED)])
-    assert worker._ending.with_these(Last([], [], threading.Thread())).finishes == [done]
+    assert worker._ending.with_these(FinalWrites([], [], threading.Thread())).finishes == [done]
     assert worker._ending.kind_of(second.lease.job_id) == "film"
     worker._ending.hand_over()
     worker._ending.arrived([(done, State.DONE)])

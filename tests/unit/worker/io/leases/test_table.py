@@ -8,13 +8,13 @@ import pytest
 from rota.ids import JobId
 from rota.io.clock import lease_clock
 from rota.lease import Lease
-from rota.worker.io.leases.table import GuardedBook
+from rota.worker.io.leases.table import LockedLeaseTable
 
 LEASE = Lease(JobId(UUID(int=1)), 1)
 
 
-def listened() -> tuple[GuardedBook, list[float], list[float]]:
-    leases, looks, ends = GuardedBook(), list[float](), list[float]()
+def listened() -> tuple[LockedLeaseTable, list[float], list[float]]:
+    leases, looks, ends = LockedLeaseTable(), list[float](), list[float]()
     leases.warned, leases.timed = looks.append, ends.append
     return leases, looks, ends
 

@@ -7,8 +7,8 @@ import pytest
 
 from rota.ids import Holder
 from rota.io.postgres.database import Target
-from rota.worker.io.leases.watchdog import Warden
-from rota.worker.io.leases.watchdog_state import Slate
+from rota.worker.io.leases.watchdog import Watchdog
+from rota.worker.io.leases.watchdog_state import WatchdogState
 
 
 def open_files() -> set[str]:
@@ -16,7 +16,7 @@ def open_files() -> set[str]:
 
 
 def test_a_worker_without_a_free_file_works_without_a_warden_and_says_so_once(caplog: pytest.LogCaptureFixture) -> None:
-    warden = Warden(Slate(), target=Target("postgresql:///"), holder=Holder("here:1:00000001"))
+    warden = Watchdog(WatchdogState(), target=Target("postgresql:///"), holder=Holder("here:1:00000001"))
     lowest = os.dup(0)
     os.close(lowest)
     before, (soft, hard) = open_files(), resource.getrlimit(resource.RLIMIT_NOFILE)

@@ -4,13 +4,13 @@ from math import inf
 
 import pytest
 
-from rota.lease import Lease, LeaseBook
+from rota.lease import Lease, LeaseTable
 from rota.worker.io.leases.watchdog_process import prepares_at
 
 
 @pytest.mark.parametrize(("lease_s", "heartbeat_s"), [(10, 3), (20, 20 / 3), (60, 20), (300, 30)])
 def test_it_starts_after_a_healthy_worker_has_stopped_a_stalled_job_and_before_the_kill(lease_s, heartbeat_s):
-    book = LeaseBook()
+    book = LeaseTable()
     book.grant(Lease("job", 1), lease_s=lease_s, heartbeat_s=heartbeat_s, sent_at=0)
     look_by = book.look_by(now=0)
     assert book.next_look() < prepares_at(look_by, heard_at=0) <= look_by - 1

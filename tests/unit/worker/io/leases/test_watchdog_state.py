@@ -17,7 +17,7 @@ from rota.worker.io.leases.watchdog_process import (
     busy_of,
     ticks_of,
 )
-from rota.worker.io.leases.watchdog_state import Slate
+from rota.worker.io.leases.watchdog_state import WatchdogState
 
 MAIN = 100
 NOBODY: set[int] = set()
@@ -27,16 +27,16 @@ def job(number: int) -> JobId:
     return JobId(UUID(int=(1 << 120) + number))
 
 
-def step(slate: Slate, job_id: JobId) -> None:
+def step(slate: WatchdogState, job_id: JobId) -> None:
     slate.memory[:ID_BYTES] = job_id.bytes
 
 
-def read(slate: Slate) -> Noted:
+def read(slate: WatchdogState) -> Noted:
     """As the warden does: from the file, after the worker."""
     return Noted.of(os.pread(slate.descriptor, SLATE_BYTES, 0))
 
 
-def suspects(slate: Slate, *busy: int) -> set[str]:
+def suspects(slate: WatchdogState, *busy: int) -> set[str]:
     return read(slate).suspects(set(busy), main=MAIN)
 
 
@@ -45,13 +45,13 @@ def ids(*numbers: int) -> set[str]:
 
 
 def test_nobody_is_suspect_where_nothing_runs() -> None:
-    slate = Slate()
+    slate = WatchdogState()
     assert suspects(slate) == suspects(slate, MAIN) == NOBODY
     assert slate.stepping is None
 
 
 def test_whose_step_runs_is_suspect_until_it_has_ended() -> None:
-    slate = Slate()
+    slate = WatchdogState()
     step(slate, job(1))
     assert suspects(slate) == suspects(slate, MAIN) == ids(1)
     assert slate.stepping == job(1).bytes
@@ -61,7 +61,7 @@ def test_whose_step_runs_is_suspect_until_it_has_ended() -> None:
 
 
 def test_of_what_runs_in_threads_the_one_that_computes_is_suspect() -> None:
-    slate = Slate()
+    slate = WatchdogState()
     places = [slate.begins_apart(job(number), thread=200 + number) for number in (2, 3)]
     assert suspects(slate, 203) == ids(3)
     step(slate, job(1))
@@ -76,13 +76,13 @@ def test_of_what_runs_in_threads_the_one_that_computes_is_suspect() -> None:
 
 
 def test_where_the_event_loop_computes_between_steps_nobody_is_suspect() -> None:
-    slate = Slate()
+    slate = WatchdogState()
     slate.begins_apart(job(2), thread=202)
     assert suspects(slate, MAIN) == suspects(slate, MAIN, 202) == NOBODY, "it may be a task that somebody has started"
 
 
 def test_where_nobody_computes_all_who_may_wait_in_c_code_are_suspects() -> None:
-    slate = Slate()
+    slate = WatchdogState()
     slate.begins_apart(job(2), thread=202)
     assert suspects(slate) == NOBODY, "or it is a task that a coroutine has started"
     step(slate, job(1))
@@ -90,7 +90,7 @@ def test_where_nobody_computes_all_who_may_wait_in_c_code_are_suspects() -> None
 
 
 def test_what_runs_in_a_child_process_is_no_suspect_and_is_known() -> None:
-    slate = Slate()
+    slate = WatchdogState()
     step(slate, job(1))
     slate.begins_apart(job(5))
     assert suspects(slate) == ids(1)
@@ -98,7 +98,7 @@ def test_what_runs_in_a_child_process_is_no_suspect_and_is_known() -> None:
 
 
 def test_where_not_everybody_could_be_noted_nobody_can_be_told_from_the_others() -> None:
-    slate = Slate()
+    slate = WatchdogState()
     step(slate, job(0))
     places = [slate.begins_apart(job(number), thread=number) for number in range(1, APART_MAX + 1)]
     assert len(suspects(slate)) == 1 + APART_MAX
@@ -113,7 +113,7 @@ def test_where_not_everybody_could_be_noted_nobody_can_be_told_from_the_others()
 
 
 def test_its_file_is_closed_with_it() -> None:
-    slate = Slate()
+    slate = WatchdogState()
     descriptor = slate.descriptor
     del slate
     with pytest.raises(OSError, match="Bad file descriptor"):

@@ -18,7 +18,7 @@ NAME_BYTES: Final = 4096
 
 
 @dataclass(frozen=True, slots=True)
-class Lack:
+class DiskShortage:
     """Why no work can be taken now.
 
     Attributes:
@@ -31,7 +31,7 @@ class Lack:
 
 
 @dataclass(frozen=True, slots=True)
-class Room:
+class DiskQuota:
     """The bounds of a runner's folder of sessions.
 
     Attributes:
@@ -42,7 +42,7 @@ class Room:
     floor_bytes: int
     quota_bytes: int
 
-    def lacks(self, folder: Path) -> Lack | None:
+    def lacks(self, folder: Path) -> DiskShortage | None:
         """Why there is no room; None: there is. It reads the disk: call it in a thread.
 
         Args:
@@ -52,10 +52,14 @@ class Room:
         """
         used = used_bytes(folder)
         if used >= self.quota_bytes:
-            return Lack(f"the sessions take {used // MIB:,} MiB of disk; allowed are {self.quota_bytes // MIB:,}", True)
+            return DiskShortage(
+                f"the sessions take {used // MIB:,} MiB of disk; allowed are {self.quota_bytes // MIB:,}", True
+            )
         free = shutil.disk_usage(folder).free
         if free < self.floor_bytes:
-            return Lack(f"only {free // MIB:,} MiB of disk are free; {self.floor_bytes // MIB:,} must stay", False)
+            return DiskShortage(
+                f"only {free // MIB:,} MiB of disk are free; {self.floor_bytes // MIB:,} must stay", False
+            )
         return None
 
 

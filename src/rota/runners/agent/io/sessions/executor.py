@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, Final, Protocol
 
 from rota.io.logs.log import get_logger, redact
-from rota.io.logs.rotating import RingLog
+from rota.io.logs.rotating import RotatingLog
 from rota.io.scratch import Scratch
 from rota.runners.agent.events import (
     Answer,
@@ -26,7 +26,7 @@ from rota.runners.agent.events import (
     KeepAnswer,
     OpEnded,
     OpenSession,
-    OpMoved,
+    OpProgressed,
     Recall,
     Recalled,
     RunOp,
@@ -34,7 +34,7 @@ from rota.runners.agent.events import (
     SessionEnded,
 )
 from rota.runners.agent.io.sessions.disk import used_bytes
-from rota.runners.agent.io.sessions.op_results import Answers
+from rota.runners.agent.io.sessions.op_results import OpResults
 from rota.runners.codes import OpCode
 from rota.runners.messages import Assign, OpError, Part
 from rota.runners.ops import plain
@@ -75,7 +75,7 @@ MakeMedia = Callable[[Path, Assign], Media]
 """What makes a session's ops work: its folder of files, and the job."""
 
 
-class Workshop:
+class SessionExecutor:
     """All sessions of one runner.
 
     Args:
@@ -85,7 +85,9 @@ class Workshop:
         ring: where it is written down which ops ran.
     """
 
-    def __init__(self, scratch: Scratch, *, make_media: MakeMedia, say: Callable[[Event], None], ring: RingLog) -> None:
+    def __init__(
+        self, scratch: Scratch, *, make_media: MakeMedia, say: Callable[[Event], None], ring: RotatingLog
+    ) -> None:
         self._scratch = scratch
         self._make_media = make_media
         self._say = say
@@ -147,10 +149,10 @@ class _Session:
         *,
         make_media: MakeMedia,
         say: Callable[[Event], None],
-        ring: RingLog,
+        ring: RotatingLog,
     ) -> None:
         self.folder = ""
-        self.answers = Answers(Path("."))
+        self.answers = OpResults(Path("."))
         self._job_id = command.job_id
         self._assign = command.assign
         self._scratch = scratch
@@ -168,7 +170,7 @@ class _Session:
             self.folder = self._scratch.take()
             files = Path(self.folder) / FILES
             os.mkdir(files, 0o700)
-            self.answers = Answers(Path(self.folder) / ANSWERS)
+            self.answers = OpResults(Path(self.folder) / ANSWERS)
             self._media = self._make_media(files, self._assign)
         except OSError as error:
             why = f"no folder could be made for this session: {error.strerror}"
@@ -222,7 +224,7 @@ class _Session:
 
         def moved(fraction: float | None, detail: str | None) -> None:
             percent = None if fraction is None else round(min(max(fraction, 0.0), 1.0) * 100, 2)
-            self._say(OpMoved(command.job_id, command.epoch, command.op_id, command.op, percent, detail))
+            self._say(OpProgressed(command.job_id, command.epoch, command.op_id, command.op, percent, detail))
 
         try:
             async with asyncio.timeout(command.timeout_s + LATE_S):

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from rota.errors import ArgvNotAllowed, ProtocolError
-from rota.io.cancellation import to_the_end
+from rota.io.cancellation import run_shielded
 from rota.runners import ops
 from rota.runners.agent.io.sessions.disk import is_full, used_bytes
 from rota.runners.agent.io.sessions.files import NewFile, make_folders, open_to_read, size_of
@@ -27,7 +27,7 @@ from rota.runners.argv import Compiled, compile_argv
 from rota.runners.codes import JobType, OpCode
 from rota.runners.failures import OpFailure
 from rota.runners.frames import PAYLOAD_BYTES_MAX
-from rota.runners.media.ffmpeg_output import Complaints, ProgressReader, expected_s
+from rota.runners.media.ffmpeg_output import ProgressReader, StderrTail, expected_s
 from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.io.session_folder import SessionFolder
 from rota.runners.messages import OpError, Part
@@ -105,7 +105,7 @@ class MediaSession:
             stop.cancel()
             if not work.done():
                 work.cancel()
-                _, gone = await to_the_end(_ended(work))
+                _, gone = await run_shielded(_ended(work))
                 if gone:
                     raise asyncio.CancelledError
         if work.cancelled():
@@ -124,7 +124,7 @@ class MediaSession:
         work = self._running
         if work is not None and not work.done():
             work.cancel()
-            await to_the_end(_ended(work))
+            await run_shielded(_ended(work))
 
     def _work(self, args: Part, op: str, timeout_s: float, progress: OnProgress) -> Coroutine[None, None, Part]:
         match args:
@@ -167,7 +167,7 @@ class MediaSession:
                 )
             await asyncio.to_thread(part.keep)
         finally:
-            await to_the_end(asyncio.to_thread(part.discard))
+            await run_shielded(asyncio.to_thread(part.discard))
         return moved
 
     async def _publish(self, args: ops.PublishArgs, progress: OnProgress) -> Part:
@@ -185,7 +185,7 @@ class MediaSession:
     async def _ffmpeg(self, args: ops.FfmpegArgs, timeout_s: float, progress: OnProgress) -> Part:
         compiled = await asyncio.to_thread(self._compiled, "ffmpeg", args)
         before = await asyncio.to_thread(_snapshot, self._folder)
-        said, report = Complaints(), ProgressReader(None)
+        said, report = StderrTail(), ProgressReader(None)
         furthest = 0.0
 
         def reported(data: bytes) -> None:
@@ -214,12 +214,12 @@ class MediaSession:
         finally:
             if not good:
                 # What a failed run has begun is never taken for its output.
-                await to_the_end(asyncio.to_thread(_remove_new, self._folder, before))
+                await run_shielded(asyncio.to_thread(_remove_new, self._folder, before))
         return ops.FfmpegResult(exit_code=end.exit_code, stderr_tail=said.tail, duration_ms=end.duration_ms)
 
     async def _ffprobe(self, args: ops.FfmpegArgs, timeout_s: float) -> Part:
         compiled = await asyncio.to_thread(self._compiled, "ffprobe", args)
-        said, out, over = Complaints(), bytearray(), False
+        said, out, over = StderrTail(), bytearray(), False
 
         def take(data: bytes) -> None:
             nonlocal over

@@ -23,7 +23,7 @@ class _Kept(msgspec.Struct, frozen=True):
     error: OpError | None
 
 
-class Answers:
+class OpResults:
     """The answers of one session; `folder` is made with the first large one. Its calls may read and write files."""
 
     def __init__(self, folder: Path) -> None:

@@ -26,7 +26,7 @@ from rota.hosts import is_here, is_near
 from rota.io.net.tls import proxy_to
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
-from rota.runners.ops import Moved
+from rota.runners.ops import TransferResult
 
 CHUNK_BYTES: Final = 1024 * 1024
 PIECE_BYTES: Final = 256 * 1024
@@ -79,7 +79,7 @@ class Transfers:
 
     async def get(
         self, url: str, write: Callable[[bytes], None], *, bytes_max: int, too_large: OpFailure, moved: OnBytes
-    ) -> Moved:
+    ) -> TransferResult:
         """Reads an object.
 
         Args:
@@ -117,9 +117,9 @@ class Transfers:
             await self._while_it_moves(read(), lambda: count)
         except (aiohttp.ClientError, OSError, TimeoutError, ValueError, _NearError) as error:
             raise _broken(error, OpCode.STAGE_FAILED) from None
-        return Moved(bytes=count, sha256=digest.hexdigest())
+        return TransferResult(bytes=count, sha256=digest.hexdigest())
 
-    async def put(self, url: str, file: BinaryIO, *, size: int, content_type: str, moved: OnBytes) -> Moved:
+    async def put(self, url: str, file: BinaryIO, *, size: int, content_type: str, moved: OnBytes) -> TransferResult:
         """Writes an object: the first `size` bytes of a file, which has to hold as many.
 
         Args:
@@ -167,7 +167,7 @@ class Transfers:
             if sent < size and _caused_by(error, short):
                 raise short from None
             raise _broken(error, OpCode.PUBLISH_FAILED) from None
-        return Moved(bytes=size, sha256=digest.hexdigest())
+        return TransferResult(bytes=size, sha256=digest.hexdigest())
 
     async def close(self) -> None:
         """Closes all connections; safe to repeat."""

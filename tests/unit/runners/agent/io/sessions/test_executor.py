@@ -8,7 +8,7 @@ from typing import TypeVar
 
 import pytest
 
-from rota.io.logs.rotating import FILE_NAME, RingLog
+from rota.io.logs.rotating import FILE_NAME, RotatingLog
 from rota.io.scratch import Scratch
 from rota.runners.agent.events import (
     Answer,
@@ -18,7 +18,7 @@ from rota.runners.agent.events import (
     KeepAnswer,
     OpEnded,
     OpenSession,
-    OpMoved,
+    OpProgressed,
     Recall,
     Recalled,
     RunOp,
@@ -26,7 +26,7 @@ from rota.runners.agent.events import (
     SessionEnded,
 )
 from rota.runners.agent.io.sessions import executor as workshop_module
-from rota.runners.agent.io.sessions.executor import Workshop
+from rota.runners.agent.io.sessions.executor import SessionExecutor
 from rota.runners.messages import Assign, Limits, Requires
 from rota.runners.ops import PathArgs, args_of
 from tests.runner_media import Made
@@ -52,10 +52,10 @@ class Bench:
         self.folder = folder
         self.made = Made()
         self.events: asyncio.Queue[Event] = asyncio.Queue()
-        self.ring = RingLog(folder / "log")
+        self.ring = RotatingLog(folder / "log")
         self.left: list[str] = []
         scratch = Scratch(folder / "scratch", prefix="runner-", left=self.left.append)
-        self.workshop = Workshop(scratch, make_media=self.made, say=self.events.put_nowait, ring=self.ring)
+        self.workshop = SessionExecutor(scratch, make_media=self.made, say=self.events.put_nowait, ring=self.ring)
 
     async def next(self, kind: type[E]) -> E:
         async with asyncio.timeout(WAIT_S):
@@ -103,7 +103,7 @@ async def test_ops_run_in_a_folder_of_the_sessions_own(bench: Bench) -> None:
 async def test_progress_is_told_in_percent(bench: Bench) -> None:
     bench.open()
     bench.ffmpeg("wait")
-    assert await bench.next(OpMoved) == OpMoved(JOB, 1, "op-1", "ffmpeg", 25.0, "frame 25")
+    assert await bench.next(OpProgressed) == OpProgressed(JOB, 1, "op-1", "ffmpeg", 25.0, "frame 25")
     bench.made.sessions[0].go_on.set()
     assert (await bench.next(OpEnded)).answer.result == {"exitCode": 0, "stderrTail": "", "durationMs": 1}
     await bench.workshop.close()
@@ -115,7 +115,7 @@ async def test_a_session_that_ends_ends_its_op_which_is_answered(bench: Bench, a
     bench.ffmpeg(argv)
     await bench.made.sessions[0].began.wait()
     bench.workshop.obey(EndSession(JOB, 1, 0.2, "cancelled"))
-    while not isinstance(event := await bench.next(OpEnded | OpMoved), OpEnded):  # type: ignore[arg-type]
+    while not isinstance(event := await bench.next(OpEnded | OpProgressed), OpEnded):  # type: ignore[arg-type]
         pass
     assert event.answer.error is not None
     assert event.answer.error.code == "cancelled"

@@ -3,12 +3,12 @@
 from pathlib import Path
 
 from rota.runners.agent.events import Answer
-from rota.runners.agent.io.sessions.op_results import INLINE_BYTES_MAX, Answers
+from rota.runners.agent.io.sessions.op_results import INLINE_BYTES_MAX, OpResults
 from rota.runners.messages import OpError
 
 
 def test_small_and_large_answers_come_back_as_they_were(tmp_path: Path) -> None:
-    answers = Answers(tmp_path / "answers")
+    answers = OpResults(tmp_path / "answers")
     small = Answer(result={"bytes": 3, "sha256": "ab", "odd": [None, 1.5, "ü"]})
     large = Answer(result={"content": "x" * INLINE_BYTES_MAX})
     failed = Answer(error=OpError(code="timeout", message="it took over 3 s", retryable=True))
@@ -19,7 +19,7 @@ def test_small_and_large_answers_come_back_as_they_were(tmp_path: Path) -> None:
 
 
 def test_what_is_forgotten_takes_no_disk(tmp_path: Path) -> None:
-    answers = Answers(tmp_path / "answers")
+    answers = OpResults(tmp_path / "answers")
     for number in range(5):
         answers.keep(str(number), Answer(result={"content": "x" * INLINE_BYTES_MAX * 2}))
     for number in range(4):
@@ -33,10 +33,10 @@ def test_what_is_forgotten_takes_no_disk(tmp_path: Path) -> None:
 def test_without_a_disk_they_stay_in_memory_and_a_lost_file_is_no_answer(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     large = Answer(result={"content": "x" * INLINE_BYTES_MAX})
-    blocked = Answers(tmp_path / "file")
+    blocked = OpResults(tmp_path / "file")
     blocked.keep("a", large)
     assert blocked.recall("a") == large
-    kept = Answers(tmp_path / "answers")
+    kept = OpResults(tmp_path / "answers")
     kept.keep("a", large)
     (tmp_path / "answers" / "1").write_bytes(b"\xc1")
     assert kept.recall("a") is None
