@@ -33,7 +33,10 @@ SHORT = (
 )
 LOADS = {
     **dict.fromkeys(("jobs", "passes", "pause", "resume", "admin", "doctor", "migrate"), (*SHORT, "rota.cli.migrate")),
-    **{name: (f"rota.cli.{name}", "structlog", "uvloop") for name in ("worker", "execserver", "gateway", "runner")},
+    **{
+        module.rpartition(".")[2]: (f"rota.cli.{module}", "structlog", "uvloop")
+        for module in ("worker", "slots.execserver", "runners.gateway", "runners.runner")
+    },
     "exec": ("rota.cli.slots.exec",),
 }
 """The commands, and what each loads."""

@@ -162,6 +162,7 @@ def logged() -> Iterator[tuple[str, str]]:
         *SOURCE.glob("queue/**/*.py"),
         *SOURCE.glob("worker/**/*.py"),
         SOURCE / "io/process/supervisor.py",
+        SOURCE / "io/postgres/listener.py",
         SOURCE / "io/postgres/parameters.py",
     ]:
         for node in ast.walk(ast.parse(path.read_text())):

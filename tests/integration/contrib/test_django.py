@@ -21,7 +21,7 @@ from tests.integration.contrib.django_project import SITE, environment, run
 
 pytest.importorskip("django")
 shop, shop_template = django_project.shop, django_project.shop_template
-STEPS = Path(migrate.__file__).parents[1] / "contrib" / "django" / "migrations"
+STEPS = Path(migrate.__file__).parents[2] / "contrib" / "django" / "migrations"
 
 
 @contextmanager

@@ -87,7 +87,7 @@ def test_a_script_resolves_a_host_name_sees_errors_and_exits(dsn: str, patch: st
     script = f"""
 from gevent import monkey; monkey.{patch}
 import asyncio, gevent, socket
-from rota.io import blocking
+from rota.io import sync_bridge
 
 async def resolve():
     return (await asyncio.get_running_loop().getaddrinfo("localhost", 1, family=socket.AF_INET))[0][4][0]
@@ -96,11 +96,11 @@ async def fail():
     raise KeyError("inside")
 
 barrier = asyncio.Barrier(20)
-gevent.joinall([gevent.spawn(blocking.wait_for, barrier.wait()) for _ in range(20)], raise_error=True)
+gevent.joinall([gevent.spawn(sync_bridge.wait_for, barrier.wait()) for _ in range(20)], raise_error=True)
 try:
-    blocking.wait_for(fail())
+    sync_bridge.wait_for(fail())
 except KeyError as error:
-    print(error, blocking.wait_for(resolve()), asyncio._get_running_loop())
+    print(error, sync_bridge.wait_for(resolve()), asyncio._get_running_loop())
 """
     assert run(dsn, "-c", script).strip() == "'inside' 127.0.0.1 None"
 
@@ -108,7 +108,8 @@ except KeyError as error:
 def test_tls_works_when_gevent_patches_after_rota_was_imported(tls, dsn: str) -> None:
     """That is the order under `gunicorn --preload`."""
     script = f"""
-from rota.io import blocking, postgres
+from rota.io import sync_bridge
+from rota.io.postgres import database as postgres
 from gevent import monkey; monkey.patch_all()
 
 async def uses_tls():
@@ -118,6 +119,6 @@ async def uses_tls():
     finally:
         await conn.close()
 
-print(blocking.wait_for(uses_tls()))
+print(sync_bridge.wait_for(uses_tls()))
 """
     assert run(dsn, "-c", script).strip() == "True"

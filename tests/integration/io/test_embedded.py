@@ -42,7 +42,7 @@ import signal
 import sys
 from pathlib import Path
 from rota.errors import EmbeddedError
-from rota.io import embedded_binaries
+from rota.io.postgres.embedded import binaries as embedded_binaries
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 
 folder, binaries, mode = sys.argv[1:]
@@ -165,13 +165,8 @@ def source_tree(fast_place: Path) -> Path:
     """A copy of the module that every user can read."""
     tree = Path(tempfile.mkdtemp(dir=fast_place))
     tree.chmod(0o755)
-    here = Path(module.__file__).parent
-    (tree / "rota" / "io").mkdir(parents=True)
-    (tree / "rota" / "__init__.py").touch()
-    (tree / "rota" / "io" / "__init__.py").touch()
-    shutil.copy(here.parent / "errors.py", tree / "rota")
-    for file in (*here.glob("embedded*.py"), here / "install_hint.py"):
-        shutil.copy(file, tree / "rota" / "io")
+    shutil.copytree(Path(module.__file__).parents[3], tree / "rota", ignore=shutil.ignore_patterns("__pycache__"))
+    (tree / "rota" / "__init__.py").write_text("")  # the real one imports libraries that the other user cannot read
     return tree
 
 

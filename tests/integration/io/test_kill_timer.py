@@ -10,9 +10,9 @@ PROGRAM = """
 import sys, time
 from math import inf
 from rota.io.clock import lease_clock
-from rota.io.process.kill_timer import DeathTimer
+from rota.io.process.kill_timer import KillTimer
 
-timer = DeathTimer()
+timer = KillTimer()
 timer.set(lease_clock() + 0.2)
 if sys.argv[1] == "put off":
     timer.set(inf)

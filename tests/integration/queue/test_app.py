@@ -550,7 +550,7 @@ def test_a_program_brings_its_own_database(tmp_path: Path) -> None:
     place.mkdir()
     (place / "own.py").write_text(
         "import asyncio, rota\n"
-        "from rota.io import migrate\n"
+        "from rota.io.postgres import migrate\n"
         "async def main():\n"
         "    app = rota.App(dsn='embedded:data')\n"
         "    await migrate.up(app.target)\n"

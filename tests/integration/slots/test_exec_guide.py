@@ -15,7 +15,7 @@ from tests.pages import ROOT, SOURCE, blocks_of
 
 PAGE: Final = ROOT / "docs/guide/exec-servers.md"
 OPERATING: Final = ROOT / "docs/OPERATING.md"
-LOGGING: Final = ("commands", "exchange", "execserver", "keepers", "server", "session", "state")
+LOGGING: Final = (*SOURCE.glob("slots/server/io/*.py"), SOURCE / "io/process/subreaper_pool.py")
 
 
 def config() -> str:
@@ -55,7 +55,7 @@ def test_its_tables_are_those_of_the_code() -> None:
 
 def test_the_table_of_log_events_is_that_of_the_code() -> None:
     found = {}
-    for path in (SOURCE / "slots" / "io" / f"{name}.py" for name in LOGGING):
+    for path in LOGGING:
         for node in ast.walk(ast.parse(path.read_text())):
             match node:
                 case ast.Call(func=ast.Attribute(ast.Name("log"), level), args=[ast.Constant(str(event))]):

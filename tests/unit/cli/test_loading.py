@@ -53,7 +53,7 @@ def test_the_list_of_commands_loads_none_of_them() -> None:
 @pytest.mark.parametrize("words", [("jobs", "list"), ("worker",), ("passes", "list"), ("pause",), ("migrate",)])
 def test_a_command_does_not_load_what_others_need(words: tuple[str, ...]) -> None:
     modules = rota(*words, "--help")
-    assert f"rota.cli.{words[0]}" in modules
+    assert f"rota.cli.{COMMANDS[words[0]].module}" in modules
     assert modules & HEAVY == set()
 
 

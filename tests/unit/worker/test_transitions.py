@@ -323,7 +323,7 @@ def _raised(error: Exception) -> Exception:
 
 
 def test_an_error_in_one_line() -> None:
-    here = "test_dispatcher.py:"
+    here = "test_transitions.py:"
     assert describe_error(_raised(ValueError("no frame"))).startswith(f"ValueError: no frame ({here}")
     assert describe_error(_raised(KeyError("a"))).startswith(f"KeyError: 'a' ({here}")
     assert describe_error(_raised(RuntimeError())).startswith(f"RuntimeError ({here}")

@@ -181,7 +181,7 @@ def test_without_a_setup_events_go_to_the_logging_of_the_program(caplog: pytest.
 
 def test_lines_of_other_libraries_have_the_same_form() -> None:
     program = (
-        "import logging; from rota.io import log; from rota.settings import Settings\n"
+        "import logging; from rota.io.logs import log; from rota.settings import Settings\n"
         "log.setup(Settings(log_format='json'))\n"
         "logging.getLogger('asyncpg').warning('lost %s', 'a://u:hunter2@h')\n"
         "logging.getLogger('asyncpg').info('not this')\n"
