@@ -8,7 +8,7 @@ from typing import Final
 LONG: Final = (
     "simulation/test_histories.py",
     "faults/test_worker_faults.py",
-    "integration/project/test_readme.py",
+    "integration/project/test_guides.py",
     "faults/test_gateway_replicas.py",
     "integration/project/test_bench.py",
     "faults/test_process_exits.py",

@@ -1,6 +1,5 @@
 """The guide of exec servers is true: its files are taken, its tables are those of the code, its commands run."""
 
-import ast
 import re
 from dataclasses import fields
 from pathlib import Path
@@ -11,11 +10,9 @@ from rota.slots.server.config import ServerSection, read_exec_config
 from rota.slots.server.service import Limits
 from rota.slots.server.template import KINDS
 from tests.integration.slots.exec_bench import bench, pieces
-from tests.pages import ROOT, SOURCE, blocks_of
+from tests.pages import ROOT, blocks_of
 
 PAGE: Final = ROOT / "docs/guide/exec-servers.md"
-OPERATING: Final = ROOT / "docs/OPERATING.md"
-LOGGING: Final = (*SOURCE.glob("slots/server/io/*.py"), SOURCE / "io/process/subreaper_pool.py")
 
 
 def config() -> str:
@@ -51,13 +48,3 @@ def test_its_tables_are_those_of_the_code() -> None:
     assert set(first_cells("The server")) - {"key"} == {keys.get(at.name, at.name) for at in fields(ServerSection)}
     assert {kind.split()[0] for kind in first_cells("Arguments")} == set(KINDS.split(", "))
     assert set(first_cells("Receipts")) - {"ended_by"} == {ended_by.value for ended_by in EndedBy}
-
-
-def test_the_table_of_log_events_is_that_of_the_code() -> None:
-    found = {}
-    for path in LOGGING:
-        for node in ast.walk(ast.parse(path.read_text())):
-            match node:
-                case ast.Call(func=ast.Attribute(ast.Name("log"), level), args=[ast.Constant(str(event))]):
-                    found[event] = "error" if level == "exception" else level
-    assert first_cells("Logs of exec servers", OPERATING) == found

@@ -1,7 +1,6 @@
 """Handlers that run commands on exec servers: what becomes of their jobs, and how many are claimed."""
 
 import asyncio
-import re
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -22,7 +21,7 @@ from rota.slots.messages import Cancel, EndedBy, Receipt, Want
 from rota.worker.io import registration
 from tests.integration.slots.exec_stand_in import StandIn, Streams, cat, fail, hang, say
 from tests.integration.slots.real_exec_server import real_exec_server
-from tests.pages import ROOT, SOURCE, blocks_of
+from tests.pages import ROOT, blocks_of
 
 COMMANDS = {"cat": cat, "say": say, "fail": fail, "hang": hang}
 WAIT_S = 60.0
@@ -283,14 +282,6 @@ async def test_the_program_of_the_guide_does_what_it_says(migrated_dsn: str) -> 
             row = await bench.ends((await app.enqueue("measure", "12345")).id)
         assert row.result == "5"
         await app.stop()
-
-
-def test_the_exec_events_of_the_page_are_those_of_the_code() -> None:
-    page = (ROOT / "docs/OPERATING.md").read_text().partition("## Logs of exec calls")[2].partition("## ")[0]
-    shown = dict(re.findall(r"^\| `([^`]+)` \| (\w+) \|", page, flags=re.MULTILINE))
-    code = "".join((SOURCE / "slots/client/io" / name).read_text() for name in ("client.py", "connection.py"))
-    logged = re.findall(r'log\.(\w+)\(\s*"([^"]+)"', code)
-    assert shown == {event: "error" if level == "exception" else level for level, event in logged}
 
 
 async def test_a_place_in_line_counts_what_is_parked_and_what_no_worker_has_claimed(

@@ -295,7 +295,7 @@ def translated(error: Exception, target: Target) -> Exception:  # noqa: PLR0912 
         case asyncpg.InsufficientPrivilegeError():
             return DatabaseError(
                 f"The database at {target.shown} does not allow this user to do that: {error}. "
-                "docs/OPERATING.md lists the grants that each role needs."
+                "docs/operations/database.md lists the grants that each role needs."
             )
         case (
             asyncpg.UndefinedObjectError()

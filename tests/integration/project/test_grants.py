@@ -1,0 +1,105 @@
+"""The database roles that the manual recommends have all the privileges that they need."""
+
+import asyncio
+import json
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from rota.runners.gateway.io.retention import Retention
+from rota.runners.gateway.io.usage import UsageRecorder
+from rota.runners.monitor.io.status import read_runners
+from rota.settings import Settings
+from tests.integration.project.reader import Place, place
+from tests.integration.runners.gateways import Engine, connected, gateway, pair
+from tests.pages import ROOT, blocks_of
+from tests.postgres_servers import Psql
+
+PROGRAM = """
+import rota
+
+app = rota.App()
+
+
+@app.job("greet")
+async def greet(ctx: rota.Context, job: dict) -> str:
+    return job["name"]
+"""
+
+
+@pytest.fixture
+def granted(migrated_dsn: str, psql: Psql) -> Iterator[Callable[[str], str]]:
+    """Makes the page's roles in a database, and gives the address of it for each; roles belong to the whole server."""
+    roles = ("rota_worker", "rota_enqueuer", "rota_reader", "rota_gateway")
+    (grants,) = [block for block in blocks_of(ROOT / "docs/OPERATING.md") if "CREATE ROLE" in block.text]
+    psql(migrated_dsn, grants.text)
+    try:
+        yield lambda role: migrated_dsn.replace("//rota@", f"//{role}@")
+    finally:
+        for role in roles:
+            psql(migrated_dsn, f"DROP OWNED BY {role}; DROP ROLE {role}")
+
+
+def test_the_grants_are_enough(granted: Callable[[str], str], tmp_path: Path, psql: Psql) -> None:
+    for scope in ("open", "queued", "forever", "replace", "merge", "debounce"):
+        job = f"""'greet', '{{"name": "Ada"}}', dedupe_key => 'ada', dedupe_scope => '{scope}'"""
+        psql(granted("rota_enqueuer"), f"SELECT rota.enqueue({job})")
+    with place(tmp_path, granted("rota_worker")) as worker:
+        (tmp_path / "greet.py").write_text(PROGRAM)
+        worker.start_worker("rota worker greet:app")
+        worker.settle()
+        reader = Place(tmp_path, granted("rota_reader"))
+        listed = reader.run("rota jobs list --json")
+        shown = reader.run(f"rota jobs show --logs --json {json.loads(listed)['jobs'][0]['id']}")
+        for line in ("rota top --once", "rota admin jobs", "rota jobs why --key ada"):
+            assert reader.run(line)
+    assert listed.count('"state": "done"') == 3
+    assert '"tries_kept": []' in shown and '"logs": []' in shown
+
+
+async def test_the_gateways_grants_are_enough(granted: Callable[[str], str]) -> None:
+    async with gateway(granted("rota_gateway"), gateway_org_slots=5) as replica, Engine(replica) as engine:
+        device = await pair(replica, engine)
+        devices, exchange = replica.exchange.devices, replica.exchange
+        credential = await devices.new_credential()
+        async with connected(replica, device.auth()) as runner:
+            job = await engine.create()
+            assign = await runner.take()
+            running = await engine.until(job, "Running")
+            assert (await engine.ask("POST", f"/internal/v1/jobs/{job['jobId']}/staging"))[0] == 200
+            op = asyncio.create_task(engine.op(running["sessionId"], "stat", {"path": "a"}))
+            await runner.answer(assign, {"exists": True, "bytes": 1})
+            assert (await op)[0] == 200
+            held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
+            await runner.say("heartbeat", {"freeSlots": 0, "running": held})
+            await runner.hear("heartbeat")
+            await runner.of_job("progress", assign, stage="cutting")
+            await runner.of_job("complete", assign, outcome="succeeded")
+            await engine.until(job, "Succeeded")
+            refused = await engine.create()
+            assign = await runner.take()
+            await engine.until(refused, "Running")
+            assert (await engine.ask("POST", f"/internal/v1/jobs/{refused['jobId']}/verdict", json={}))[0] == 200
+            waits = await engine.create(execution="e")
+            assert (await engine.ask("DELETE", "/internal/v1/executions/e"))[1] == {"jobs": 1}
+            assert (await engine.job(waits))["state"] == "Cancelled"
+        pool = {"kind": "pool", "credential": credential, "workerName": "vm-1"}
+        async with connected(replica, pool) as runner:
+            job = await engine.create(target="CloudPool")
+            await runner.say("ready", {"freeSlots": 1})
+            await runner.of_job("reject", await runner.hear("assign"), reason="busy")
+            await engine.until(job, "Queued")
+            await exchange.look_for_barred()
+        await devices.rename(device.device_id, "studio")
+        await devices.rotate_key(device.device_id, b"n" * 32)
+        await devices.disable_org("acme")
+        assert await devices.enable_org("acme")
+        await devices.revoke(device.device_id)
+        await exchange.store.reap()
+        await UsageRecorder(exchange.store.database).record()
+        retention = Retention(exchange.store.database, keep_s=0, keep_failed_s=0, audit_s=0)
+        await retention.remove()
+        settings = Settings(dsn=granted("rota_gateway"))
+        assert (await read_runners(exchange.store.database, settings)).waiting == 1
+        assert (await engine.ask("GET", "/internal/v1/scaling"))[0] == 200
