@@ -1,28 +1,32 @@
-"""Numbers that several parts count and one shows: a histogram, and what a client of exec servers counts. Pure.
+"""Metric declarations, and the histogram that every process counts in. This module is pure.
 
-The queue shows them beside its own (`rota.queue.monitor.worker_stats`) and knows nothing of slots; `rota.slots` fills
-them in and
-knows nothing of scrapes.
+Each process that serves `/metrics` declares a `METRICS` sequence of `Metric` objects. On every scrape, `collect` reads
+their current values and `rota.io.net.prometheus` renders them as text.
 
-Numbers for a scraper, as plain values: a family is one name with its samples.
-
-What they mean is said where they are made; how they become text is in `rota.io.net.prometheus`, which needs a web
-server.
+`ExecStats` is defined here because `rota.slots` fills it in and `rota.queue` exports it, and neither package may import
+the other.
 """
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, Literal
+from itertools import accumulate
+from typing import Any, Final, Generic, Literal, TypeVar
 
 from msgspec import Struct, field
 
 GRANT_S: Final = (0.001, 0.005, 0.02, 0.1, 0.5, 2.0, 10.0, 60.0, 300.0, 1800.0, 7200.0)
-"""Bounds of what a call waits for its slot: from a free one on this machine to the hours of a long line."""
+"""Bucket bounds for the time that a call waits for a slot: from a free local slot to hours in a long queue."""
 
 
 class Histogram(Struct):
-    """Counts of values between bounds; the last count is of those beyond the highest."""
+    """A histogram with fixed buckets. It is cheap to update and can be serialised and summed across processes.
+
+    Attributes:
+        bounds: The inclusive upper bound of each bucket, in ascending order.
+        counts: The number of values in each bucket, plus a last entry for values above the highest bound.
+        total: The sum of all values.
+    """
 
     bounds: tuple[float, ...]
     counts: list[int]
@@ -30,11 +34,11 @@ class Histogram(Struct):
 
     @classmethod
     def over(cls, bounds: Sequence[float]) -> "Histogram":
-        """An empty one."""
+        """Returns an empty histogram with the given bucket bounds."""
         return cls(tuple(bounds), [0] * (len(bounds) + 1))
 
     def observe(self, values: Iterable[float]) -> None:
-        """Counts values, in seconds; a negative one, which a clock can make, counts as 0."""
+        """Records durations in seconds. A negative one, which a clock adjustment can cause, counts as 0."""
         bounds, counts, total = self.bounds, self.counts, 0.0
         for value in values:
             if value > 0:
@@ -45,23 +49,72 @@ class Histogram(Struct):
         self.total += total
 
     def add(self, other: "Histogram") -> None:
-        """Adds the counts of another one with the same bounds."""
+        """Adds the counts of another histogram. One with different bounds is ignored."""
         if self.bounds == other.bounds:
-            self.counts = [one + more for one, more in zip(self.counts, other.counts, strict=True)]
+            self.counts = [own + added for own, added in zip(self.counts, other.counts, strict=True)]
             self.total += other.total
+
+    def buckets(self) -> list[tuple[float, int]]:
+        """Returns `(upper bound, cumulative count)` pairs as Prometheus expects them. The last bound is infinity."""
+        return list(zip((*self.bounds, float("inf")), accumulate(self.counts), strict=True))
+
+
+Value = float | Histogram
+Reading = Value | Mapping[str, Value] | Mapping[tuple[str, str], Value]
+"""The current state of a metric: a single value if it has no labels, otherwise a value for each label or label pair."""
+
+Source = TypeVar("Source")
+
+
+@dataclass(frozen=True, slots=True)
+class Metric(Generic[Source]):
+    """The declaration of a metric. The metrics reference in the manual is generated from these.
+
+    Attributes:
+        name: The exposed name, without a configurable prefix. A counter's name ends in `_total`.
+        type: The Prometheus metric type.
+        labels: The label names.
+        help: The description, in the exposition and in the manual.
+        read: Extracts the current values from the object that `collect` is given.
+    """
+
+    name: str
+    type: Literal["counter", "gauge", "histogram"]
+    labels: tuple[str, ...]
+    help: str
+    read: Callable[[Source], Reading]
+
+
+@dataclass(frozen=True, slots=True)
+class Family:
+    """A metric with its values at one scrape, keyed by label values."""
+
+    metric: Metric[Any]
+    series: Mapping[tuple[str, ...], Value]
+
+
+def collect(metrics: Iterable[Metric[Source]], source: Source) -> list[Family]:
+    """Reads the current values of each metric from `source`."""
+    return [Family(metric, _series(metric.read(source))) for metric in metrics]
+
+
+def _series(reading: Reading) -> dict[tuple[str, ...], Value]:
+    if not isinstance(reading, Mapping):
+        return {(): reading}
+    return {key if isinstance(key, tuple) else (key,): value for key, value in reading.items()}
 
 
 class ExecStats(Struct):
-    """What one client of exec servers, or several together, counted. Addresses come from settings, so they are few.
+    """Statistics of one exec client, or the sum of several. Addresses come from settings, so there are few of them.
 
     Attributes:
-        connections: those that are greeted now, by address.
-        parked: calls that wait for a slot now.
-        running: calls that have one now.
-        offers: offers by what was said to them: `taken`, or `surplus` where another exec server was faster.
-        grant: from when a call asked for a slot until an offer was taken.
-        no_slot: calls that were given up because no slot came in time.
-        reconnects: connections that were made again after one had broken, by address.
+        connections: Connections that have completed the handshake, by address.
+        parked: Calls that are waiting for a slot.
+        running: Calls that hold a slot.
+        offers: Slot offers by the client's answer: `taken`, or `surplus` if another exec server was faster.
+        grant: The time from requesting a slot to accepting an offer.
+        no_slot: Calls that timed out waiting for a slot.
+        reconnects: Connections that were re-established after a failure, by address.
     """
 
     connections: dict[str, int] = {}
@@ -73,7 +126,7 @@ class ExecStats(Struct):
     reconnects: dict[str, int] = {}
 
     def add(self, other: "ExecStats") -> None:
-        """Adds the numbers of another client."""
+        """Adds the statistics of another client."""
         for mine, theirs in (
             (self.connections, other.connections),
             (self.offers, other.offers),
@@ -87,29 +140,6 @@ class ExecStats(Struct):
         self.grant.add(other.grant)
 
     def ended(self) -> None:
-        """Its process is over, and its connections and calls with it."""
+        """Resets the gauges after the client's process has exited. The counters keep their values."""
         self.connections = dict.fromkeys(self.connections, 0)
         self.parked = self.running = 0
-
-
-FamilyType = Literal["counter", "gauge", "histogram"]
-
-
-@dataclass(frozen=True, slots=True)
-class Sample:
-    """One value and its labels; of a histogram also the counts up to each bound, and `value` is the sum."""
-
-    labels: Sequence[str]
-    value: float
-    buckets: Sequence[tuple[float, int]] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class Family:
-    """Samples of one name. A counter's name ends in `_total`."""
-
-    name: str
-    type: FamilyType
-    help: str
-    labels: Sequence[str] = ()
-    samples: Sequence[Sample] = ()

@@ -1,4 +1,4 @@
-"""Metrics of a command that runs workers: where its processes put their numbers, and who answers scrapes."""
+"""Wires up metrics for the commands that run workers: each process records statistics, and one serves `/metrics`."""
 
 import contextlib
 import os
@@ -19,7 +19,7 @@ from rota.settings import Settings
 
 @contextlib.contextmanager
 def meters_folder(settings: Settings) -> Iterator[Path | None]:
-    """A folder for the numbers of worker processes, for as long as the block runs; None where nobody scrapes."""
+    """Yields a temporary directory for the statistics of worker processes, or `None` if metrics are disabled."""
     if settings.metrics_port is None:
         yield None
     else:
@@ -28,34 +28,38 @@ def meters_folder(settings: Settings) -> Iterator[Path | None]:
 
 
 def metering_of(settings: Settings, *, folder: Path | None, alone: bool) -> StatsRecorder | None:
-    """What counts in this worker process: for its parent, for itself if it is alone, or nothing."""
+    """Returns this worker process's recorder, or `None` if metrics are disabled.
+
+    A supervised process writes to a file that its parent reads. A process started with `--alone` keeps its statistics
+    in memory.
+    """
     if folder is not None:
         return StatsRecorder(StatsFolder.file(folder, os.getpid()))
     return StatsRecorder() if alone and settings.metrics_port is not None else None
 
 
 @contextlib.asynccontextmanager
-async def scraped(app: App, meters: Callable[[], WorkerStats] | None) -> AsyncIterator[None]:
-    """Answers scrapes for as long as the block runs.
+async def scraped(app: App, read_stats: Callable[[], WorkerStats] | None) -> AsyncIterator[None]:
+    """Serves `/metrics` for the duration of the block.
 
     Args:
-        app: the program, whose database is counted when somebody scrapes.
-        meters: gives what its workers counted; None answers nobody.
+        app: The application, whose database is queried on a scrape.
+        read_stats: Returns the statistics of the worker processes. If `None`, nothing is served.
     """
-    if meters is None:
+    if read_stats is None:
         yield
         return
-    # A web server takes a moment to import, and most commands need none.
+    # Imported here because the web server is slow to import, and most commands do not need it.
     from rota.io.net.prometheus import MetricsServer  # noqa: PLC0415
 
-    async def standing(ended: bool) -> QueueSnapshot:
+    async def query_snapshot(ended: bool) -> QueueSnapshot:
         database = await app.database()
         orphans = await Store(database).orphan_kinds()
         return QueueSnapshot(await MonitorQueries(database).counts(ended=ended), [orphan.kind for orphan in orphans])
 
     settings = app.settings
-    declared = zeros(app.handlers, exec_calls=bool(settings.exec_addresses))
-    metrics = QueueMetrics(lambda: add_up([declared, meters()]), standing)
+    initial = zeros(app.handlers, exec_calls=bool(settings.exec_addresses))
+    metrics = QueueMetrics(lambda: add_up([initial, read_stats()]), query_snapshot)
     server = MetricsServer(
         metrics.families,
         prefix=settings.metrics_prefix, host=settings.metrics_host, port=settings.metrics_port or 0,
@@ -72,5 +76,5 @@ async def scraped(app: App, meters: Callable[[], WorkerStats] | None) -> AsyncIt
 
 
 def meters_of(tree: ProcessTree, folder: Path | None) -> Callable[[], WorkerStats] | None:
-    """What gives the numbers of a tree of worker processes."""
+    """Returns a function that sums the statistics of the supervised processes, or `None` if metrics are disabled."""
     return None if folder is None else StatsFolder(folder, living=lambda: tree.pids).read

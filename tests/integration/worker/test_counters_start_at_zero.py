@@ -1,12 +1,12 @@
-"""Counters exist at 0 before their first step, which `rate(…) > 0` would otherwise miss."""
+"""Counters are exported as 0 before their first increment, which `rate(…) > 0` would otherwise miss."""
 
 import socket
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from rota.metrics import ExecStats
-from rota.queue.monitor.io.metrics import of_exec
+from rota.metrics import ExecStats, collect
+from rota.queue.monitor.io.metrics import EXEC_METRICS
 from rota.slots.server.broker import Broker
 from rota.slots.server.io.metrics import ExecServerMetrics
 from rota.slots.server.policy import Rules
@@ -28,10 +28,10 @@ def test_the_first_scrape_has_every_declared_kind(options, tmp_path, migrated_ds
     assert values["rota_exec_no_slot_total",] == 0
 
 
-def test_each_address_has_a_counter_of_reconnects():
-    families = of_exec(ExecStats(connections={"a:1": 1, "b:1": 1}, reconnects={"b:1": 2}))
-    (reconnects,) = [family for family in families if family.name == "exec_reconnects_total"]
-    assert [(*sample.labels, sample.value) for sample in reconnects.samples] == [("a:1", 0), ("b:1", 2)]
+def test_every_address_has_a_reconnect_counter():
+    families = collect(EXEC_METRICS, ExecStats(connections={"a:1": 1, "b:1": 1}, reconnects={"b:1": 2}))
+    (reconnects,) = [family for family in families if family.metric.name == "exec_reconnects_total"]
+    assert reconnects.series == {("a:1",): 0, ("b:1",): 2}
 
 
 def test_an_exec_server_has_the_series_of_every_declared_service():

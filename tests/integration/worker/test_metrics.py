@@ -1,4 +1,4 @@
-"""Scrapes of real workers: one process and several, one that ends itself, with and without a token."""
+"""Scrapes of real workers: single and multi-process, after a process terminates itself, and with a token."""
 
 import json
 import signal
@@ -51,7 +51,7 @@ def worker(folder: Path, dsn: str, *args: str, **settings: str) -> Any:
 
 
 def port_of(program: Program) -> int:
-    """The port that the program says it answers on."""
+    """Returns the metrics port that the program logged."""
     program.says("metrics are served")
     until(lambda: program.err.rpartition("metrics are served")[2].count("\n"), "the whole line")
     (line,) = [line for line in program.err.splitlines() if "metrics are served" in line]
@@ -60,10 +60,10 @@ def port_of(program: Program) -> int:
 
 
 def scrape(port: int, **headers: str) -> dict[tuple[str, ...], float]:
-    """The values by name and the values of the labels."""
+    """Scrapes the endpoint. Returns the values by metric name and label values."""
     request = urllib.request.Request(f"http://127.0.0.1:{port}/metrics", headers=headers)
-    with urllib.request.urlopen(request, timeout=30) as answer:
-        text = answer.read().decode()
+    with urllib.request.urlopen(request, timeout=30) as response:
+        text = response.read().decode()
     return {
         (sample.name, *sample.labels.values()): sample.value
         for family in text_string_to_metric_families(text)
@@ -75,7 +75,7 @@ def add(psql: Psql, dsn: str, kind: str, count: int = 1) -> None:
     psql(dsn, f"SELECT count(rota.enqueue('{kind}')) FROM generate_series(1, {count})")
 
 
-def test_the_parent_adds_up_its_workers_also_one_that_had_to_end_itself(
+def test_the_parent_sums_its_workers_including_one_that_terminated_itself(
     folder: Path, migrated_dsn: str, psql: Psql
 ) -> None:
     add(psql, migrated_dsn, "hello", 40)
@@ -88,28 +88,30 @@ def test_the_parent_adds_up_its_workers_also_one_that_had_to_end_itself(
         assert scrape(port)["kairos_fenced_total",] == 0
         add(psql, migrated_dsn, "deaf")
         program.says("a process ended; it starts again")
-        until(lambda: scrape(port)["kairos_fenced_total",] == 1, "the process that ended itself is counted")
+        until(lambda: scrape(port)["kairos_fenced_total",] == 1, "the process that terminated itself is counted")
         program.says("worker started", count=3)
-        seen = scrape(port)
-        assert seen["kairos_job_run_seconds_count", "hello"] == 40, "what the process had counted is still there"
-        assert seen["kairos_job_lease_kills_total", "deaf"] == 1
-        assert seen["kairos_stall_kills_total", "fenced"] == 1
-        assert seen["kairos_job_failures_total", "deaf"] == 1
-        assert seen["kairos_overlap_seconds_total",] == 0
-        assert seen["kairos_job_wait_seconds_count", "hello"] == 40
-        assert seen["kairos_claim_seconds_count",] > 0
-        assert seen["kairos_database_up",] == 1
-        assert ("kairos_jobs", 'odd "kind"\\ with\nlines', "queued") in seen
+        values = scrape(port)
+        assert values["kairos_job_run_seconds_count", "hello"] == 40, "the counts of the exited process are retained"
+        assert values["kairos_job_lease_kills_total", "deaf"] == 1
+        assert values["kairos_stall_kills_total", "fenced"] == 1
+        assert values["kairos_job_failures_total", "deaf"] == 1
+        assert values["kairos_overlap_seconds_total",] == 0
+        assert values["kairos_job_wait_seconds_count", "hello"] == 40
+        assert values["kairos_claim_seconds_count",] > 0
+        assert values["kairos_database_up",] == 1
+        assert ("kairos_jobs", 'odd "kind"\\ with\nlines', "queued") in values
         program.signal(signal.SIGTERM)
         assert program.status() == 0
 
 
-def test_a_worker_without_a_parent_answers_for_itself(folder: Path, migrated_dsn: str, psql: Psql) -> None:
+def test_a_standalone_worker_serves_its_own_metrics_and_checks_the_token(
+    folder: Path, migrated_dsn: str, psql: Psql
+) -> None:
     add(psql, migrated_dsn, "hello", 3)
     with worker(folder, migrated_dsn, "--alone", ROTA_METRICS_TOKEN="of the scraper") as program:
         port = port_of(program)
-        told = {"Authorization": "Bearer of the scraper"}
-        until(lambda: scrape(port, **told).get(("rota_job_run_seconds_count", "hello")) == 3, "all runs are counted")
+        headers = {"Authorization": "Bearer of the scraper"}
+        until(lambda: scrape(port, **headers).get(("rota_job_run_seconds_count", "hello")) == 3, "all runs are counted")
         for wrong in ({}, {"Authorization": "Bearer of another"}, {"Authorization": "Basic of the scraper"}):
             with pytest.raises(urllib.error.HTTPError, match="401") as refused:
                 scrape(port, **wrong)
@@ -122,17 +124,18 @@ def test_a_worker_without_a_parent_answers_for_itself(folder: Path, migrated_dsn
         assert "of the scraper" not in program.err
 
 
-def test_a_port_that_is_taken_is_said(folder: Path, migrated_dsn: str) -> None:
+def test_a_port_in_use_is_reported(folder: Path, migrated_dsn: str) -> None:
     with worker(folder, migrated_dsn, "--alone") as first:
         port = port_of(first)
         with worker(folder, migrated_dsn, ROTA_METRICS_PORT=str(port)) as second:
             assert second.status() == 2
-            assert f"metrics_port = {port} on 127.0.0.1 cannot be had" in second.err
+            assert f"cannot listen on 127.0.0.1:{port}: another program has this port" in second.err
+            assert "needs its own metrics_port" in second.err
         first.signal(signal.SIGTERM)
         assert first.status() == 0
 
 
-def test_without_a_port_nothing_is_served_and_nothing_counted(folder: Path, migrated_dsn: str) -> None:
+def test_no_metrics_are_served_without_a_port(folder: Path, migrated_dsn: str) -> None:
     with running([*ROTA, "worker", "shop:app"], folder=folder, environ={"ROTA_DSN": migrated_dsn}) as program:
         program.says("worker started")
         assert "metrics are served" not in program.err
@@ -152,25 +155,27 @@ waitgroup = "all"
 """
 
 
-def test_what_a_worker_has_to_do_with_exec_servers(folder: Path, migrated_dsn: str, psql: Psql) -> None:
+def test_exec_client_metrics_track_offers_waiting_calls_and_reconnects(
+    folder: Path, migrated_dsn: str, psql: Psql
+) -> None:
     (folder / "exec.toml").write_text(EXEC)
-    told = folder / "address"
-    serve = [*ROTA, "execserver", "--address-file", str(told), "--port"]
+    address_file = folder / "address"
+    serve = [*ROTA, "execserver", "--address-file", str(address_file), "--port"]
 
     def series(port: int, name: str, *labels: str) -> float | None:
         return scrape(port).get((f"rota_exec_{name}", *labels))
 
     with running([*serve, "0"], folder=folder, name="server") as server:
-        until(lambda: told.exists() and told.read_text().endswith("\n"), "its address")
-        address = told.read_text().strip().removeprefix("http://")
-        shown = f"http://{address}"
+        until(lambda: address_file.exists() and address_file.read_text().endswith("\n"), "its address")
+        address = address_file.read_text().strip().removeprefix("http://")
+        url = f"http://{address}"
         with worker(folder, migrated_dsn, ROTA_EXEC_ADDRESSES=address) as program:
             port = port_of(program)
             add(psql, migrated_dsn, "copy", 3)
             until(lambda: series(port, "offers_total", "taken") == 3, "three calls had a slot")
             assert series(port, "grant_seconds_count") == 3
             assert series(port, "offers_total", "surplus") == 0
-            assert series(port, "connections", shown) == 1
+            assert series(port, "connections", url) == 1
             with running([*ROTA, "exec", "--exec-addresses", address, "hold"], folder=folder, name="holder"):
                 overview = f"http://{address}/overview"
                 until(
@@ -181,10 +186,10 @@ def test_what_a_worker_has_to_do_with_exec_servers(folder: Path, migrated_dsn: s
             until(lambda: series(port, "offers_total", "taken") == 4, "it had its slot")
             server.signal(signal.SIGTERM)
             assert server.status() == 0
-            until(lambda: series(port, "connections", shown) == 0, "the connection is gone")
+            until(lambda: series(port, "connections", url) == 0, "the connection is gone")
             with running([*serve, address.rpartition(":")[2]], folder=folder, name="next"):
-                until(lambda: series(port, "connections", shown) == 1, "it is connected again")
-                # Once more, if it came back to the one that was ending.
-                assert series(port, "reconnects_total", shown) in (1, 2)
+                until(lambda: series(port, "connections", url) == 1, "it is connected again")
+                # There is a second reconnect if the first one reached the server that was shutting down.
+                assert series(port, "reconnects_total", url) in (1, 2)
             program.signal(signal.SIGTERM)
             assert program.status() == 0

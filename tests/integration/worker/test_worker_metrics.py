@@ -1,4 +1,4 @@
-"""Who answers scrapes, on a real database whose history takes for ever to count."""
+"""The metrics endpoint against a real database in which counting the history never finishes."""
 
 import asyncio
 
@@ -15,13 +15,13 @@ ENDLESS_HISTORY = """
     CREATE VIEW rota.ended_jobs AS SELECT aside.* FROM pg_sleep(600) LEFT JOIN rota.aside ON true"""
 
 
-async def test_open_jobs_are_shown_while_the_history_is_counted(migrated_dsn: str, psql: Psql) -> None:
+async def test_open_jobs_are_exported_while_the_history_count_is_running(migrated_dsn: str, psql: Psql) -> None:
     psql(migrated_dsn, f"SELECT rota.enqueue('film'); {ENDLESS_HISTORY}")
     port = free_port()
     async with (
         asyncio.timeout(25),
         scraped(App(settings=Settings(dsn=migrated_dsn, metrics_port=port)), WorkerStats),
-        aiohttp.request("GET", f"http://127.0.0.1:{port}/metrics") as answer,
+        aiohttp.request("GET", f"http://127.0.0.1:{port}/metrics") as response,
     ):
-        shown = [line for line in (await answer.text()).splitlines() if line.startswith(("rota_jobs{", "rota_data"))]
-    assert shown == ['rota_jobs{kind="film",state="queued"} 1.0', "rota_database_up 1.0"]
+        lines = [line for line in (await response.text()).splitlines() if line.startswith(("rota_jobs{", "rota_data"))]
+    assert lines == ['rota_jobs{kind="film",state="queued"} 1.0', "rota_database_up 1.0"]

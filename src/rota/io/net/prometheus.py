@@ -1,19 +1,11 @@
-"""Numbers for Prometheus: their text by prometheus-client, and a small server for scrapes.
+"""Renders metrics in the Prometheus exposition formats, and serves them for processes without an HTTP server."""
 
-It knows nothing of jobs: what to show comes from a function that is asked at each scrape. The server shares the
-caller's event loop, leaves signals to it, and answers nobody without the token where one is set.
-"""
-
-import asyncio
-import contextlib
-import hmac
 import socket
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Final
 
-import uvicorn
-from prometheus_client import CollectorRegistry
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
+from prometheus_client import CollectorRegistry, Metric
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.exposition import choose_encoder
 from prometheus_client.registry import Collector
 from starlette.applications import Starlette
@@ -22,30 +14,31 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from rota.errors import SettingsError
-from rota.io.net.server import BoundedHeads, is_loopback
-from rota.metrics import Family
+from rota.io.net.server import HttpServer, ListenAddress, has_bearer_token, is_loopback
+from rota.metrics import Family, Histogram
 
-STOP_S: Final = 2
-"""How long a scrape that is under way may hold up the end of the server."""
+SHUTDOWN_TIMEOUT_S: Final = 2
+"""How long a scrape in progress may delay the server's shutdown."""
 
 
-def render(families: Sequence[Family], *, prefix: str, accept: str = "") -> tuple[bytes, str]:
-    """The families as text, in the form that the scraper accepts.
+def render(families: Sequence[Family], *, prefix: str | None = None, accept: str = "") -> tuple[bytes, str]:
+    """Renders metric families in the format that the scraper accepts.
 
     Args:
-        families: what to show.
-        prefix: goes before each name.
-        accept: the scraper's Accept header.
+        families: The metrics and their values.
+        prefix: Prepended to every name, with an underscore.
+        accept: The scraper's `Accept` header. The default selects the Prometheus text format.
 
-    Returns: the text and its content type.
+    Returns:
+        The response body and its content type.
     """
     registry = CollectorRegistry(auto_describe=False)
-    registry.register(_Fixed([_metric(family, prefix) for family in families]))
+    registry.register(_StaticCollector([_convert(family, prefix) for family in families]))
     encode, content_type = choose_encoder(accept)
     return encode(registry), content_type
 
 
-class _Fixed(Collector):
+class _StaticCollector(Collector):
     def __init__(self, metrics: Sequence[Metric]) -> None:
         self._metrics = metrics
 
@@ -53,41 +46,37 @@ class _Fixed(Collector):
         return iter(self._metrics)
 
 
-def _metric(family: Family, prefix: str) -> Metric:
-    name = f"{prefix}_{family.name}"
-    if family.type == "histogram":
-        histogram = HistogramMetricFamily(name, family.help, labels=family.labels)
-        for sample in family.samples:
-            buckets = [
-                ("+Inf" if bound == float("inf") else f"{bound}", float(count)) for bound, count in sample.buckets
-            ]
-            histogram.add_metric(sample.labels, buckets, sample.value)
+def _convert(family: Family, prefix: str | None) -> Metric:
+    """Converts a family to the type that prometheus-client renders."""
+    metric = family.metric
+    name = metric.name if prefix is None else f"{prefix}_{metric.name}"
+    if metric.type == "histogram":
+        histogram = HistogramMetricFamily(name, metric.help, labels=metric.labels)
+        for labels, value in family.series.items():
+            assert isinstance(value, Histogram), f"{name} is declared as a histogram"
+            buckets = [("+Inf" if bound == float("inf") else str(bound), count) for bound, count in value.buckets()]
+            histogram.add_metric(labels, buckets, value.total)
         return histogram
-    make = CounterMetricFamily if family.type == "counter" else GaugeMetricFamily
-    metric = make(name, family.help, labels=family.labels)
-    for sample in family.samples:
-        metric.add_metric(sample.labels, sample.value)
-    return metric
-
-
-class _Quiet(uvicorn.Server):
-    @contextlib.contextmanager
-    def capture_signals(self) -> Iterator[None]:
-        """Signals are the program's own business."""
-        yield
+    family_class = CounterMetricFamily if metric.type == "counter" else GaugeMetricFamily
+    scalar = family_class(name, metric.help, labels=metric.labels)
+    for labels, value in family.series.items():
+        assert not isinstance(value, Histogram), f"{name} is declared as a {metric.type}"
+        scalar.add_metric(labels, value)
+    return scalar
 
 
 class MetricsServer:
-    """Answers GET /metrics. `start` and `stop` may be called twice and in any order.
+    """Serves `GET /metrics` on the caller's event loop. `start` and `stop` may be called twice and in any order.
 
     Args:
-        families: asked at each scrape.
-        prefix: goes before each name.
-        host: the address to listen on.
-        port: the port; 0 takes a free one.
-        token: what a scraper has to show as `Authorization: Bearer …`; None lets everybody in.
+        families: Called on every scrape.
+        prefix: Prepended to every metric name.
+        host: The address to listen on.
+        port: The port to listen on; 0 picks a free one.
+        token: The bearer token that scrapers must send; `None` disables authentication.
 
-    Raises: SettingsError for an address beyond this machine without a token.
+    Raises:
+        SettingsError: `host` is not a loopback address and there is no token.
     """
 
     def __init__(
@@ -106,55 +95,42 @@ class MetricsServer:
             )
         self._families = families
         self._prefix = prefix
-        self._host = host
         self._token = token
-        self.port = port
-        self._server: uvicorn.Server | None = None
-        self._serving: asyncio.Task[None] | None = None
+        address = ListenAddress(host, port, family=socket.AF_INET6 if ":" in host else socket.AF_INET)
+        self._server = HttpServer(
+            "The metrics server", address, ws="none", timeout_graceful_shutdown=SHUTDOWN_TIMEOUT_S
+        )
+
+    @property
+    def port(self) -> int:
+        """The port that the started server listens on."""
+        return self._server.port
 
     async def start(self) -> None:
-        """Listens.
+        """Starts listening.
 
-        Raises: SettingsError if the address cannot be had.
+        Raises:
+            SettingsError: The address cannot be bound.
         """
-        if self._serving is not None:
+        if self._server.started:
             return
         try:
-            family = socket.AF_INET6 if ":" in self._host else socket.AF_INET
-            listener = socket.create_server((self._host, self.port), family=family)
-        except OSError as error:
-            raise SettingsError(
-                f"metrics_port = {self.port} on {self._host} cannot be had: {error.strerror or error}. "
-                "Is another worker's parent there? Give each a port of its own."
-            ) from None
-        self.port = listener.getsockname()[1]
-        app = Starlette(routes=[Route("/metrics", self._answer, methods=["GET"])])
-        config = uvicorn.Config(
-            app, http=BoundedHeads, log_config=None, access_log=False, lifespan="off", ws="none", server_header=False,
-            timeout_graceful_shutdown=STOP_S,
-        )  # fmt: skip
-        self._server = _Quiet(config)
-        self._serving = asyncio.create_task(self._server.serve(sockets=[listener]))
+            await self._server.start(Starlette(routes=[Route("/metrics", self._scrape, methods=["GET"])]))
+        except SettingsError as error:
+            raise SettingsError(f"{error} Each worker command on a host needs its own metrics_port.") from None
 
     async def stop(self) -> None:
-        """Answers what was asked, and ends."""
-        server, serving, self._server, self._serving = self._server, self._serving, None, None
-        if server is not None and serving is not None:
-            server.should_exit = True
-            await asyncio.gather(serving, return_exceptions=True)
+        """Finishes the scrapes in progress and stops listening."""
+        await self._server.stop()
 
-    async def _answer(self, request: Request) -> Response:
-        if self._token is not None and not _shows(request.headers, self._token):
+    async def _scrape(self, request: Request) -> Response:
+        if self._token is not None and not has_bearer_token(request.headers, self._token):
             return PlainTextResponse(
-                "Show the token: Authorization: Bearer …\n", status_code=401, headers={"WWW-Authenticate": "Bearer"}
+                "The token is missing or wrong: send Authorization: Bearer TOKEN (ROTA_METRICS_TOKEN).\n",
+                status_code=401,
+                headers={"WWW-Authenticate": "Bearer"},
             )
-        text, content_type = render(
+        body, content_type = render(
             await self._families(), prefix=self._prefix, accept=request.headers.get("accept", "")
         )
-        return Response(text, headers={"Content-Type": content_type})
-
-
-def _shows(headers: Mapping[str, str], token: str) -> bool:
-    scheme, _, shown = headers.get("authorization", "").partition(" ")
-    # In constant time: how long a refusal takes says nothing of the token.
-    return scheme.lower() == "bearer" and hmac.compare_digest(shown.strip().encode(), token.encode())
+        return Response(body, headers={"Content-Type": content_type})

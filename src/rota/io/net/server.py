@@ -1,17 +1,18 @@
-"""What every server of Rota's on the network is made of: a bound socket, and uvicorn inside a program of our own.
+"""The embedded HTTP and WebSocket server behind the exec server, the gateway and the worker's metrics endpoint.
 
-The exec server and the gateway serve an ASGI app on it. A link that is half open is noticed by the kernel, where
-nothing that is written is acknowledged.
+It runs an ASGI app under uvicorn on the caller's event loop and leaves signal handling to the caller. On top of uvicorn
+it adds limits on request headers, a kernel timeout for half-open connections and a fast path for WebSocket frames.
 """
 
 import asyncio
 import contextlib
 import errno
+import hmac
 import ipaddress
 import logging
 import socket
 import ssl
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, cast
 
@@ -29,55 +30,61 @@ from rota.io.net.batched_transport import BatchedTransport
 from rota.io.net.pem import pem_file
 from rota.textfiles import TextFileError
 
-STRAIGHT: Final = "rota.straight"
+DIRECT_WEBSOCKET: Final = "rota.straight"
 FRAMES_IN_A_ROW: Final = 64
-"""After so many frames of one client others get their turn."""
+"""After this many consecutive frames from one client, other clients get a turn."""
 BACKLOG: Final = 2048
 HEAD_S_MAX: Final = 10.0
-"""How long a request may take to say what it wants. Who says nothing, or a byte now and then, holds a descriptor."""
+"""The time limit for a request's line and headers. Without it, a silent or slow client holds a file descriptor."""
 HEAD_BYTES_MAX: Final = 1024 * 1024
-"""How long what it says may be. The older protocol of exec servers has a whole job in its URL, 768 KiB at most."""
+"""The size limit for a request's line and headers. The legacy exec protocol puts a whole job of up to 768 KiB in its
+URL.
+"""
 UNACKNOWLEDGED_S: Final = 20.0
-"""A peer that acknowledges nothing for so long is given up."""
+"""The kernel drops a connection whose peer has acknowledged nothing for this long."""
 
 
-class _Denials(logging.Filter):
-    """uvicorn takes an answer that denies a websocket for one that never came, and calls that an error."""
+class _DenialFilter(logging.Filter):
+    """Drops the error that uvicorn logs for a denied WebSocket handshake, which it mistakes for an unanswered one."""
 
     def filter(self, record: logging.LogRecord) -> bool:
         return record.msg != "ASGI callable returned without completing handshake."
 
 
-_DENIALS: Final = _Denials()
+_DENIAL_FILTER: Final = _DenialFilter()
 
 
 @dataclass(frozen=True, slots=True)
 class ListenAddress:
-    """Where to listen.
+    """The address that a server listens on.
 
     Attributes:
-        host, port: the address; port 0 is any that is free.
-        tls_cert, tls_key: files of a certificate and its key; None: no TLS.
+        host: The host name or IP address.
+        port: The port; 0 picks a free one.
+        tls_cert: The certificate file; `None` disables TLS.
+        tls_key: The file with the certificate's private key.
+        family: Restricts the resolution of `host` to IPv4 or IPv6.
     """
 
     host: str = "127.0.0.1"
     port: int = 0
     tls_cert: str | None = None
     tls_key: str | None = None
+    family: socket.AddressFamily = socket.AF_UNSPEC
 
 
 class HttpServer:
-    """An app on a socket, for as long as it is started. `stop` may be called twice.
+    """Serves an ASGI app between `start` and `stop`. `stop` may be called twice.
 
     Args:
-        what: the server's name in messages, such as `The gateway`.
-        place: where it listens.
-        options: more of uvicorn's, such as the limits of websockets.
+        name: The server's name in error messages, such as `The gateway`.
+        listen: The address to listen on.
+        options: Additional uvicorn options, such as WebSocket limits.
     """
 
-    def __init__(self, what: str, place: ListenAddress, **options: Any) -> None:
-        self._what = what
-        self._place = place
+    def __init__(self, name: str, listen: ListenAddress, **options: Any) -> None:
+        self._name = name
+        self._listen = listen
         self._options = options
         self._socket: socket.socket | None = None
         self._server: _Server | None = None
@@ -85,49 +92,50 @@ class HttpServer:
 
     @property
     def started(self) -> bool:
-        """Whether it serves."""
+        """Whether the server is running."""
         return self._server is not None
 
     @property
     def port(self) -> int:
-        """The port that it listens on."""
+        """The port that the server listens on."""
         assert self._socket is not None, "the server is not started"
         port: int = self._socket.getsockname()[1]
         return port
 
     @property
     def address(self) -> str:
-        """Its address, such as `http://127.0.0.1:8750`."""
-        host = f"[{self._place.host}]" if ":" in self._place.host else self._place.host
-        return f"{'https' if self._place.tls_cert else 'http'}://{host}:{self.port}"
+        """The server's URL, such as `http://127.0.0.1:8750`."""
+        host = f"[{self._listen.host}]" if ":" in self._listen.host else self._listen.host
+        return f"{'https' if self._listen.tls_cert else 'http'}://{host}:{self.port}"
 
     async def start(self, app: Starlette) -> None:
-        """Begins to listen.
+        """Starts listening.
 
-        Raises: SettingsError if the address or the certificate cannot be used.
+        Raises:
+            SettingsError: The address or the certificate cannot be used.
         """
-        options: dict[str, Any] = {"ws": QuietWebSocket, **self._options}
+        options: dict[str, Any] = {"ws": QuietWebSocket, "timeout_graceful_shutdown": 1, **self._options}
         config = uvicorn.Config(
-            app, http=BoundedHeads, loop="none", lifespan="off", log_config=None, access_log=False, server_header=False,
-            proxy_headers=False, backlog=BACKLOG, timeout_graceful_shutdown=1, **options,
+            app, http=HeaderLimitProtocol, loop="none", lifespan="off", log_config=None, access_log=False,
+            server_header=False, proxy_headers=False, backlog=BACKLOG, **options,
         )  # fmt: skip
         try:
             with contextlib.ExitStack() as stack:
                 config.ssl_certfile, config.ssl_keyfile = (
                     stack.enter_context(pem_file(path)) if path else None
-                    for path in (self._place.tls_cert, self._place.tls_key)
+                    for path in (self._listen.tls_cert, self._listen.tls_key)
                 )
                 config.load()
         except (OSError, ssl.SSLError, TextFileError) as error:
-            raise SettingsError(f"The certificate {self._place.tls_cert} cannot be used: {error}.") from None
-        logging.getLogger("uvicorn.error").addFilter(_DENIALS)
+            raise SettingsError(f"The certificate {self._listen.tls_cert} cannot be used: {error}.") from None
+        logging.getLogger("uvicorn.error").addFilter(_DENIAL_FILTER)
         self._socket = self._bind()
         self._server = _Server(config)
         self._task = asyncio.create_task(self._server.serve(sockets=[self._socket]))
         await self._server.ready.wait()
 
     async def stop(self) -> None:
-        """Ends the connections and stops listening."""
+        """Closes all connections and stops listening."""
         server, self._server = self._server, None
         if server is None or self._task is None:
             return
@@ -135,25 +143,25 @@ class HttpServer:
         await asyncio.wait({self._task})
 
     def _bind(self) -> socket.socket:
-        host, port = self._place.host, self._place.port
+        host, port = self._listen.host, self._listen.port
         try:
-            family, _, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
+            family, _, _, _, address = socket.getaddrinfo(host, port, self._listen.family, socket.SOCK_STREAM)[0]
             bound = socket.create_server(address[:2], family=family, backlog=BACKLOG)
         except (OSError, UnicodeError) as error:
-            taken = isinstance(error, OSError) and error.errno == errno.EADDRINUSE
-            said = "another program has this port. Stop it, or take another" if taken else str(error)
-            raise SettingsError(f"{self._what} cannot listen on {host}:{port}: {said}.") from None
+            in_use = isinstance(error, OSError) and error.errno == errno.EADDRINUSE
+            reason = "another program has this port. Stop it, or choose another port" if in_use else str(error)
+            raise SettingsError(f"{self._name} cannot listen on {host}:{port}: {reason}.") from None
         if hasattr(socket, "TCP_USER_TIMEOUT"):
-            # Also for what is accepted: a peer that acknowledges nothing is given up even if nothing can be written.
+            # Accepted sockets inherit this. It detects a dead peer even when the send buffer is too full for a ping.
             bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(UNACKNOWLEDGED_S * 1000))
-        # Also for what is accepted: asyncio sets it only on sockets that were made with the protocol's number. Without
-        # it a small frame waits for the acknowledgement of the one before, which takes up to 40 ms.
+        # Accepted sockets inherit this too. asyncio sets it only on sockets created with an explicit protocol number.
+        # Without it, a small frame waits up to 40 ms for the acknowledgement of the previous one.
         bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return bound
 
 
 class QuietWebSocket(WebSocketsSansIOProtocol):
-    """uvicorn's websocket, whose library tells nothing of what passes."""
+    """uvicorn's WebSocket protocol with the library's debug logging, which includes frame contents, turned off."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -162,48 +170,54 @@ class QuietWebSocket(WebSocketsSansIOProtocol):
 
 
 class DirectWebSocket(QuietWebSocket):
-    """uvicorn's websocket with a short way: frames go between the socket and the session within one callback.
+    """A WebSocket protocol with a fast path that passes frames between socket and app within a single callback.
 
-    An app finds it in its scope's extensions, as STRAIGHT, and may do without: each frame can go either way, in order.
-    Through the app's queue a frame costs a task's turn and two calls to the system more.
+    The app finds this object in its ASGI scope's extensions under `DIRECT_WEBSOCKET`. Using it is optional: each frame
+    may take either path, and the order is preserved. The ordinary path through the ASGI queue costs a task switch and
+    two more system calls per frame.
 
     Attributes:
-        taker: called with each text frame that nothing is before in the app's queue; None: all go through the queue.
+        on_text: Called with each text frame that arrives while the ASGI queue is empty. If `None`, all frames go
+            through the queue.
     """
 
-    taker: Callable[[bytes], None] | None = None
-    _left = 0
+    on_text: Callable[[bytes], None] | None = None
+    _frames_left = 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """What is written in one turn of the event loop goes out at once."""
+        """Wraps the transport so that all writes of one event loop iteration are sent together."""
         super().connection_made(cast(asyncio.Transport, BatchedTransport(cast(asyncio.Transport, transport))))
 
     def handle_connect(self, event: WebSocketRequest) -> None:
-        """Lets the app find it."""
+        """Adds this object to the ASGI scope."""
         super().handle_connect(event)
         scope: Any = getattr(self, "scope", None)
         if scope is not None:
-            scope["extensions"][STRAIGHT] = self
+            scope["extensions"][DIRECT_WEBSOCKET] = self
 
     def data_received(self, data: bytes) -> None:
-        """Begins a row of frames."""
-        self._left = FRAMES_IN_A_ROW
+        """Resets the number of frames that may take the fast path before other clients get a turn."""
+        self._frames_left = FRAMES_IN_A_ROW
         super().data_received(data)
 
     def handle_text(self, event: Frame) -> None:
-        """Hands a frame to the taker, or to the app's queue."""
-        if self.taker is None or not event.fin or not self._left or self.close_sent or not self.queue.empty():
+        """Passes a frame to `on_text` if possible, and otherwise to the ASGI queue."""
+        if self.on_text is None or not event.fin or not self._frames_left or self.close_sent or not self.queue.empty():
             super().handle_text(event)
             return
-        self._left -= 1
-        self.taker(bytes(event.data))
+        self._frames_left -= 1
+        self.on_text(bytes(event.data))
 
     def abort(self) -> None:
-        """Ends the connection without waiting for a peer that does not read."""
+        """Closes the connection without waiting for the peer to read buffered data."""
         self.transport.abort()
 
-    def write_at_once(self, frame: str) -> bool:
-        """Writes a frame; False: not now, it has to go by the app's `send`, which waits or says why not."""
+    def try_write(self, frame: str) -> bool:
+        """Writes a text frame immediately, if possible.
+
+        Returns:
+            `False` if nothing was written. The caller must then use the ASGI `send`, which waits or raises.
+        """
         if not self.handshake_complete or self.close_sent or self.transport.is_closing() or not self.writable.is_set():
             return False
         try:
@@ -215,7 +229,7 @@ class DirectWebSocket(QuietWebSocket):
 
 
 class _Server(uvicorn.Server):
-    """uvicorn inside a program that has its own signals."""
+    """A uvicorn server that installs no signal handlers and reports when it is ready."""
 
     def __init__(self, config: uvicorn.Config) -> None:
         super().__init__(config)
@@ -230,18 +244,18 @@ class _Server(uvicorn.Server):
         self.ready.set()
 
 
-class BoundedHeads(HttpToolsProtocol):
-    """uvicorn's protocol for HTTP, with bounds for the head of a request: it has none, neither of time nor of size."""
+class HeaderLimitProtocol(HttpToolsProtocol):
+    """uvicorn's HTTP protocol with time and size limits on the request line and headers, which uvicorn lacks."""
 
     _head_timer: asyncio.TimerHandle | None = None
     _head_bytes = 0
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
-        self._head_begins()
+        self._start_head()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._head_ends()
+        self._finish_head()
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
@@ -255,24 +269,43 @@ class BoundedHeads(HttpToolsProtocol):
     def on_message_begin(self) -> None:
         super().on_message_begin()
         if self._head_timer is None:
-            self._head_begins()
+            self._start_head()
 
     def on_headers_complete(self) -> None:
-        self._head_ends()
+        self._finish_head()
         super().on_headers_complete()
 
-    def _head_begins(self) -> None:
+    def _start_head(self) -> None:
         self._head_bytes = 0
         self._head_timer = asyncio.get_running_loop().call_later(HEAD_S_MAX, self.transport.abort)
 
-    def _head_ends(self) -> None:
+    def _finish_head(self) -> None:
         timer, self._head_timer = self._head_timer, None
         if timer is not None:
             timer.cancel()
 
 
+def has_bearer_token(headers: Mapping[str, str], token: str, *, allow_bare: bool = False) -> bool:
+    """Returns whether a request's `Authorization` header carries the given bearer token.
+
+    Args:
+        headers: The request headers, as Starlette decodes them.
+        token: The expected token.
+        allow_bare: Also accept a header that holds only the token, without the `Bearer` scheme.
+    """
+    header = headers.get("authorization", "")
+    scheme, _, received = header.partition(" ")
+    if scheme.lower() != "bearer":  # Scheme names are case-insensitive (RFC 9110, section 11.1).
+        if not allow_bare:
+            return False
+        received = header
+    # Headers are decoded as latin-1, so encoding restores the bytes that were sent. The comparison takes constant time,
+    # so that its duration does not reveal how much of a guess is right.
+    return hmac.compare_digest(received.encode("latin-1").strip(), token.encode())
+
+
 def is_loopback(host: str) -> bool:
-    """Whether only this machine reaches what listens there."""
+    """Returns whether a server listening on `host` can be reached only from this machine."""
     if host == "localhost":
         return True
     try:

@@ -1,17 +1,22 @@
-"""The text of metrics, and who may ask for it."""
+"""Rendering metrics, and the addresses on which the metrics server requires a token."""
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from rota.errors import SettingsError
 from rota.io.net.prometheus import MetricsServer, render
-from rota.metrics import Family, Sample
+from rota.metrics import Family, Histogram, Metric, collect
 
-ODD = 'a "kind"\\ with\nall, {that}=hurts \\n ü'
+AWKWARD_LABEL = 'a "kind"\\ with\nall, {that}=hurts \\n ü'
 
 
-def parsed(*families: Family, prefix: str = "rota") -> dict[str, float]:
-    """The values by name and labels, as a scraper reads them."""
+def family(name, metric_type, labels, reading) -> Family:
+    (collected,) = collect([Metric(name, metric_type, labels, "Help.", lambda source: source)], reading)
+    return collected
+
+
+def parsed(*families: Family, prefix: str | None = "rota") -> dict[str, float]:
+    """Renders and parses the families as a scraper would. Returns the values by name and labels."""
     text, _ = render(families, prefix=prefix)
     return {
         f"{sample.name} {sorted(sample.labels.items())}": sample.value
@@ -20,21 +25,21 @@ def parsed(*families: Family, prefix: str = "rota") -> dict[str, float]:
     }
 
 
-def test_odd_names_of_kinds_keep_the_format_whole_S98() -> None:
-    jobs = Family("jobs", "gauge", "Jobs.", ("kind", "state"), [Sample((ODD, "queued"), 3), Sample(("b", "done"), 1)])
+def test_special_characters_in_label_values_are_escaped() -> None:
+    jobs = family("jobs", "gauge", ("kind", "state"), {(AWKWARD_LABEL, "queued"): 3, ("b", "done"): 1})
     assert parsed(jobs) == {
-        f"rota_jobs [('kind', {ODD!r}), ('state', 'queued')]": 3.0,
+        f"rota_jobs [('kind', {AWKWARD_LABEL!r}), ('state', 'queued')]": 3.0,
         "rota_jobs [('kind', 'b'), ('state', 'done')]": 1.0,
     }
     text, content_type = render([jobs], prefix="rota")
     assert content_type.startswith("text/plain")
-    assert len(text.decode().splitlines()) == 4, "two comments and two samples: no name begins a line of its own"
+    assert len(text.decode().splitlines()) == 4, "two comments and two samples: no label value starts a new line"
 
 
-def test_each_type_has_its_form_and_the_prefix() -> None:
+def test_counters_and_histograms_are_rendered_with_the_prefix() -> None:
     values = parsed(
-        Family("failures_total", "counter", "F.", (), [Sample((), 2)]),
-        Family("run_seconds", "histogram", "R.", ("kind",), [Sample(("a",), 1.5, [(0.1, 1), (float("inf"), 4)])]),
+        family("failures_total", "counter", (), 2),
+        family("run_seconds", "histogram", ("kind",), {"a": Histogram((0.1,), [1, 3], 1.5)}),
         prefix="kairos",
     )
     assert values["kairos_failures_total []"] == 2
@@ -44,24 +49,29 @@ def test_each_type_has_its_form_and_the_prefix() -> None:
     assert values["kairos_run_seconds_sum [('kind', 'a')]"] == 1.5
 
 
-def test_a_scraper_gets_the_form_that_it_accepts() -> None:
-    up = Family("up", "gauge", "U.", (), [Sample((), 1)])
+def test_without_a_prefix_names_and_bucket_bounds_keep_their_spelling() -> None:
+    values = parsed(family("run_seconds", "histogram", (), Histogram.over((2, 5.0))), prefix=None)
+    assert {"run_seconds_bucket [('le', '2')]", "run_seconds_bucket [('le', '5.0')]"} <= values.keys()
+
+
+def test_the_accept_header_selects_the_format() -> None:
+    up = family("up", "gauge", (), 1)
     text, content_type = render([up], prefix="rota", accept="application/openmetrics-text; version=1.0.0")
     assert content_type.startswith("application/openmetrics-text")
     assert text.endswith(b"# EOF\n")
 
 
-async def nothing() -> list[Family]:
+async def no_metrics() -> list[Family]:
     return []
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "::", "10.0.0.1", "metrics.internal"])
-def test_an_address_beyond_this_machine_needs_a_token(host: str) -> None:
+def test_a_non_loopback_address_requires_a_token(host: str) -> None:
     with pytest.raises(SettingsError, match="metrics_token"):
-        MetricsServer(nothing, prefix="rota", host=host, port=0, token=None)
-    MetricsServer(nothing, prefix="rota", host=host, port=0, token="secret")
+        MetricsServer(no_metrics, prefix="rota", host=host, port=0, token=None)
+    MetricsServer(no_metrics, prefix="rota", host=host, port=0, token="secret")
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost", "::1", "127.8.0.1"])
-def test_this_machine_needs_none(host: str) -> None:
-    MetricsServer(nothing, prefix="rota", host=host, port=0, token=None)
+def test_a_loopback_address_requires_no_token(host: str) -> None:
+    MetricsServer(no_metrics, prefix="rota", host=host, port=0, token=None)

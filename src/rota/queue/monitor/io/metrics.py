@@ -1,54 +1,179 @@
-"""The queue's metrics: what the database counts and what worker processes counted, as families for Prometheus.
+"""The worker's Prometheus metrics: job counts from the database, and statistics from the worker processes.
 
-The database is asked at a scrape, and the answer is kept for 15 seconds, and for twenty times as long as the question
-took. Where the history takes so long to count, the open jobs are counted alone meanwhile: alerts hang on those.
-While the database is away its families are left out, because old numbers would look like new ones.
-
-Spec: job queue, "What to watch".
+A scrape queries the database, and the result is cached for 15 seconds or for twenty times the query's duration,
+whichever is longer. If a long history makes the full count that slow, open jobs are counted separately in between,
+because alerts depend on them. While the database is unavailable its metrics are omitted, because stale values would
+look current.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import accumulate
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from rota.io.cancellation import cancelled
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.metrics import ExecStats, Family, FamilyType, Histogram, Sample
+from rota.metrics import ExecStats, Family, Metric, collect
 from rota.queue.job import ENDED
 from rota.queue.monitor.overview import JobCount
 from rota.queue.monitor.worker_stats import WorkerStats, add_up
 
-KEEP_S: Final = 15.0
-"""Seed 003: one grouped query, whose result a server keeps for 15 seconds."""
-SHARE: Final = 20
-"""A question that took a second is asked again after so many seconds at the soonest."""
+CACHE_S: Final = 15.0
+"""The minimum time for which the result of a query is cached."""
+CACHE_FACTOR: Final = 20
+"""A result is also cached for this multiple of the query's duration, which bounds the load on the database."""
 WAIT_S: Final = 8.0
-"""How long a scrape waits for the database at most; Prometheus gives up after 10 seconds."""
+"""The longest that a scrape waits for the database. Prometheus times out after 10 seconds."""
 
 log = get_logger("rota.metrics")
 
 
 @dataclass(frozen=True, slots=True)
 class QueueSnapshot:
-    """What the database says: how many jobs there are, and the kinds with due work that no live server takes."""
+    """The job counts in the database, and the kinds that have due jobs but no live worker."""
 
     counts: Sequence[JobCount]
     orphans: Sequence[str] = ()
 
 
+WORKER_METRICS: Final[Sequence[Metric[WorkerStats]]] = (
+    Metric(
+        "job_failures_total", "counter", ("kind",),
+        "Jobs that this worker recorded as failed.",
+        lambda stats: stats.failures,
+    ),
+    Metric(
+        "job_lease_kills_total", "counter", ("kind",),
+        "Jobs that this worker stopped because they made no progress.",
+        lambda stats: stats.lease_kills,
+    ),
+    Metric(
+        "stall_kills_total", "counter", ("how",),
+        "Jobs stopped for making no progress, by method: `stopped` (the handler was stopped), `killed` (its child "
+        "process was killed) or `fenced` (the worker process terminated itself).",
+        lambda stats: {"stopped": 0, "killed": 0, "fenced": 0} | stats.stall_kills,
+    ),
+    Metric(
+        "lease_lost_total", "counter", ("why",),
+        "Leases that this worker lost: `taken` by another worker, or `unwritten` (not renewed within the lease time).",
+        lambda stats: {"taken": 0, "unwritten": 0} | stats.lease_lost,
+    ),
+    Metric(
+        "fenced_total", "counter", (),
+        "Worker processes that terminated themselves so that a job would not outlive its lease.",
+        lambda stats: stats.fenced,
+    ),
+    Metric(
+        "overlap_seconds_total", "counter", (),
+        "The time during which two workers ran the same job at once. It must stay 0.",
+        lambda stats: stats.overlap_s,
+    ),
+    Metric(
+        "loop_lag_seconds", "gauge", (),
+        "The worst event loop lag of any worker process in the last 15 seconds.",
+        lambda stats: stats.loop_lag_s,
+    ),
+    Metric(
+        "job_wait_seconds", "histogram", ("kind",),
+        "Queue latency: the time from when a job was due until it was claimed.",
+        lambda stats: stats.wait,
+    ),
+    Metric(
+        "job_run_seconds", "histogram", ("kind",),
+        "How long handlers ran.",
+        lambda stats: stats.run,
+    ),
+    Metric(
+        "claim_seconds", "histogram", (),
+        "How long claim queries took.",
+        lambda stats: stats.claim,
+    ),
+)  # fmt: skip
+
+EXEC_METRICS: Final[Sequence[Metric[ExecStats]]] = (
+    Metric(
+        "exec_connections", "gauge", ("address",),
+        "Open connections to exec servers; 0 for an address that is unreachable.",
+        lambda stats: stats.connections,
+    ),
+    Metric(
+        "exec_reconnects_total", "counter", ("address",),
+        "Connections to exec servers that were re-established after a failure.",
+        lambda stats: dict.fromkeys(stats.connections, 0) | stats.reconnects,
+    ),
+    Metric(
+        "exec_calls_parked", "gauge", (),
+        "Exec calls that are waiting for a slot.",
+        lambda stats: stats.parked,
+    ),
+    Metric(
+        "exec_calls_running", "gauge", (),
+        "Exec calls that hold a slot.",
+        lambda stats: stats.running,
+    ),
+    Metric(
+        "exec_offers_total", "counter", ("answer",),
+        "Slot offers: `taken`, or `surplus` (declined because another exec server was faster).",
+        lambda stats: {"taken": 0, "surplus": 0} | stats.offers,
+    ),
+    Metric(
+        "exec_grant_seconds", "histogram", (),
+        "The time from the start of an exec call until it accepted a slot offer.",
+        lambda stats: stats.grant,
+    ),
+    Metric(
+        "exec_no_slot_total", "counter", (),
+        "Exec calls that timed out waiting for a slot.",
+        lambda stats: stats.no_slot,
+    ),
+)  # fmt: skip
+"""Exported if `exec_addresses` is set, or as soon as a worker uses an exec server."""
+
+DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
+    Metric(
+        "jobs", "gauge", ("kind", "state"),
+        "Jobs in the database, across all tenants. Ended jobs are omitted if counting them takes over 30 seconds.",
+        lambda queue: {(row.kind, row.state.value): row.count for row in queue.counts},
+    ),
+    Metric(
+        "job_oldest_due_seconds", "gauge", ("kind",),
+        "How long the oldest due job has been waiting.",
+        lambda queue: {row.kind: row.oldest_due_s for row in queue.counts if row.oldest_due_s is not None},
+    ),
+    Metric(
+        "jobs_lease_overdue", "gauge", ("kind",),
+        "Leased (running) jobs whose lease has expired and that no worker has recovered yet.",
+        lambda queue: {row.kind: row.overdue for row in queue.counts if row.overdue},
+    ),
+    Metric(
+        "orphan_kinds", "gauge", ("kind",),
+        "1 for a kind with due jobs, or a pass (periodic task), that no live worker handles.",
+        lambda queue: dict.fromkeys(queue.orphans, 1),
+    ),
+)  # fmt: skip
+
+DATABASE_UP: Final[Metric[QueueSnapshot | None]] = Metric(
+    "database_up", "gauge", (),
+    "1 if the database answered the last query in time, otherwise 0. While it is 0, the gauges that come from the "
+    "database are omitted.",
+    lambda queue: int(queue is not None),
+)  # fmt: skip
+
+METRICS: Final[Sequence[Metric[Any]]] = (*DATABASE_METRICS, DATABASE_UP, *WORKER_METRICS, *EXEC_METRICS)
+"""Every metric that a worker exports. The `metrics_prefix` setting is prepended to each name."""
+
+
 class StatsFolder:
-    """The files of a tree of worker processes; the numbers of those that have ended are kept.
+    """Sums the statistics files that worker processes write, and retains the totals of processes that have exited.
 
     Args:
-        folder: where they are, one for each process, by its id.
-        living: asked for the ids of the processes that live.
+        folder: The directory with one file per process, named by its process id.
+        living: Returns the ids of the running processes.
     """
 
     def __init__(self, folder: Path, *, living: Callable[[], set[int]]) -> None:
@@ -58,225 +183,146 @@ class StatsFolder:
 
     @staticmethod
     def file(folder: Path, pid: int) -> Path:
-        """Where a process writes its numbers."""
+        """Returns the file to which a process writes its statistics."""
         return folder / f"{pid}.json"
 
     def read(self) -> WorkerStats:
-        """The numbers of all processes, also of those that have ended."""
-        living, met = self._living(), []
+        """Returns the sum over all processes, including those that have exited."""
+        living, running = self._living(), []
         for file in sorted(self._folder.glob("*.json")):
             alive = int(file.stem) in living
             try:
-                meters = msgspec.json.decode(file.read_bytes(), type=WorkerStats)
+                stats = msgspec.json.decode(file.read_bytes(), type=WorkerStats)
                 if not alive:
                     file.unlink()
             except (OSError, msgspec.DecodeError) as error:
                 log.warning("the numbers of a process cannot be read", pid=file.stem, error=str(error))
                 continue
             if alive:
-                met.append(meters)
+                running.append(stats)
             else:
-                meters.ended()
-                self._ended = add_up([self._ended, meters])
-        return add_up([self._ended, *met])
+                stats.ended()
+                self._ended = add_up([self._ended, stats])
+        return add_up([self._ended, *running])
 
 
-class _Question:
-    """A question to the database that all scrapes share. It goes on when they can wait no longer.
+class _CachedQuery:
+    """A cached database query that all scrapes share. It keeps running when a scrape stops waiting for it.
 
     Args:
-        ask: asks it.
-        about: what a warning calls the jobs that it counts.
-        wait_s: how long a scrape waits for it.
-        insists: after a failure it is asked again soon, however long that failure took.
-        clock: seconds of a clock that never steps.
+        query: Runs the query.
+        scope: Which jobs the query counts, for the log.
+        wait_s: How long a scrape waits for the result.
+        retry_soon: After a failure, retry after `CACHE_S` however long the failed query took.
+        clock: A monotonic clock, in seconds.
 
     Attributes:
-        answer: the last; None after a failure.
+        result: The latest result; `None` after a failure.
     """
 
     def __init__(
         self,
-        ask: Callable[[], Awaitable[QueueSnapshot]],
+        query: Callable[[], Awaitable[QueueSnapshot]],
         *,
-        about: str,
+        scope: str,
         wait_s: float,
-        insists: bool,
+        retry_soon: bool,
         clock: Callable[[], float],
     ) -> None:
-        self.answer: QueueSnapshot | None = None
-        self._ask = ask
-        self._about = about
+        self.result: QueueSnapshot | None = None
+        self._query = query
+        self._scope = scope
         self._wait_s = wait_s
-        self._insists = insists
+        self._retry_soon = retry_soon
         self._clock = clock
         self._task: asyncio.Task[None] | None = None
         self._due = self._fresh_until = -float("inf")
 
     @property
     def fresh(self) -> bool:
-        """Whether the answer is no older than one that came in time may be."""
+        """Whether the result is no older than the cached result of a query that finished in time can be."""
         return self._clock() < self._fresh_until
 
-    async def answered(self) -> QueueSnapshot | None:
-        """Asks if it is time. Returns: the answer; None if the question failed or is still under way."""
+    async def get(self) -> QueueSnapshot | None:
+        """Runs the query if the cache has expired. Returns `None` if it failed or is still running."""
         if self._task is None and self._clock() >= self._due:
             self._task = asyncio.create_task(self._run())
         if self._task is not None:
             await asyncio.wait([self._task], timeout=self._wait_s)
-        return self.answer if self._task is None else None
+        return self.result if self._task is None else None
 
     async def stop(self) -> None:
-        """Gives it up, if it is under way."""
+        """Cancels the query if it is running."""
         if self._task is not None:
             await cancelled([self._task])
 
     async def _run(self) -> None:
-        began = self._clock()
+        started = self._clock()
         try:
-            self.answer = await self._ask()
+            self.result = await self._query()
         except Exception as error:
-            # Whatever it is: nobody may be waiting to be told, and the workers' own numbers are still good.
-            log.warning("the database cannot be counted", jobs=self._about, error=str(error))
-            self.answer = None
-        took_s = self._clock() - began
-        rest_s = KEEP_S if self.answer is None and self._insists else max(KEEP_S, SHARE * took_s)
-        self._due = began + took_s + rest_s
-        self._fresh_until = began + min(took_s, self._wait_s) + KEEP_S
+            # Catch everything: there may be no scrape waiting to receive the error, and the workers' own statistics are
+            # still valid.
+            log.warning("the database cannot be counted", jobs=self._scope, error=str(error))
+            self.result = None
+        took_s = self._clock() - started
+        cache_s = CACHE_S if self.result is None and self._retry_soon else max(CACHE_S, CACHE_FACTOR * took_s)
+        self._due = started + took_s + cache_s
+        self._fresh_until = started + min(took_s, self._wait_s) + CACHE_S
         self._task = None
 
 
 class QueueMetrics:
-    """Answers scrapes.
+    """Collects the worker's metrics for each scrape.
 
     Args:
-        meters: gives the numbers that the worker processes counted.
-        standing: asks the database; it is told whether ended jobs are counted too.
-        wait_s: how long a scrape waits for that at most, a quarter of it for the count with ended jobs.
-        clock: seconds of a clock that never steps.
+        read_stats: Returns the statistics of the worker processes.
+        query_snapshot: Queries the database. Its argument is whether to count ended jobs too.
+        wait_s: The longest that a scrape waits for the database. A quarter of it goes to the count that includes ended
+            jobs.
+        clock: A monotonic clock, in seconds.
     """
 
     def __init__(
         self,
-        meters: Callable[[], WorkerStats],
-        standing: Callable[[bool], Awaitable[QueueSnapshot]],
+        read_stats: Callable[[], WorkerStats],
+        query_snapshot: Callable[[bool], Awaitable[QueueSnapshot]],
         *,
         wait_s: float = WAIT_S,
         clock: Callable[[], float] = lease_clock,
     ) -> None:
-        self._meters = meters
-        self._all = _Question(partial(standing, True), about="all", wait_s=wait_s / 4, insists=False, clock=clock)
-        self._open = _Question(partial(standing, False), about="open", wait_s=wait_s * 3 / 4, insists=True, clock=clock)
+        self._read_stats = read_stats
+        self._all = _CachedQuery(
+            partial(query_snapshot, True), scope="all", wait_s=wait_s / 4, retry_soon=False, clock=clock
+        )
+        self._open = _CachedQuery(
+            partial(query_snapshot, False), scope="open", wait_s=wait_s * 3 / 4, retry_soon=True, clock=clock
+        )
 
     async def families(self) -> list[Family]:
-        """All families, for one scrape."""
-        standing = await self._kept()
-        shown = of_meters(self._meters())
-        counted = [] if standing is None else of_standing(standing)
-        up = _one("database_up", "gauge", "Whether the database answered the last question.", standing is not None)
-        return [*shown, *counted, up]
+        """Returns the current values of all metrics."""
+        snapshot = await self._snapshot()
+        stats = self._read_stats()
+        families = collect(WORKER_METRICS, stats)
+        if stats.exec is not None:
+            families += collect(EXEC_METRICS, stats.exec)
+        if snapshot is not None:
+            families += collect(DATABASE_METRICS, snapshot)
+        return families + collect([DATABASE_UP], snapshot)
 
     async def stop(self) -> None:
-        """Gives up the questions that are under way."""
+        """Cancels the running queries."""
         await self._all.stop()
         await self._open.stop()
 
-    async def _kept(self) -> QueueSnapshot | None:
-        whole = await self._all.answered()
-        if whole is not None and self._all.fresh:
-            return whole
-        now = await self._open.answered()
-        before = self._all.answer
-        if now is None or before is None:
-            return now
-        return QueueSnapshot([*now.counts, *(one for one in before.counts if one.state in ENDED)], now.orphans)
-
-
-def of_standing(standing: QueueSnapshot) -> list[Family]:
-    """What the database says, as families."""
-    counts = standing.counts
-    return [
-        Family(
-            "jobs", "gauge", "The jobs in the table now, of all tenants.", ("kind", "state"),
-            [Sample((one.kind, one.state.value), one.count) for one in counts],
-        ),
-        _by(
-            "kind", "job_oldest_due_seconds", "gauge", "How long the oldest due job of a kind has waited.",
-            {one.kind: one.oldest_due_s for one in counts if one.oldest_due_s is not None},
-        ),
-        _by(
-            "kind", "jobs_lease_overdue", "gauge", "Leased jobs whose lease has run out and that no sweep has met.",
-            {one.kind: one.overdue for one in counts if one.overdue},
-        ),
-        _by(
-            "kind", "orphan_kinds", "gauge", "Kinds with due jobs that no live server takes.",
-            dict.fromkeys(standing.orphans, 1),
-        ),
-    ]  # fmt: skip
-
-
-def of_meters(meters: WorkerStats) -> list[Family]:
-    """What worker processes counted, as families."""
-    return [
-        _by("kind", "job_failures_total", "counter", "Jobs that this server wrote as failed.", meters.failures),
-        _by(
-            "kind", "job_lease_kills_total", "counter", "Jobs that the watchdog stopped for no progress.",
-            meters.lease_kills,
-        ),
-        _by(
-            "how", "stall_kills_total", "counter", "The same by how: stopped, killed (child), fenced (process).",
-            {"stopped": 0, "killed": 0, "fenced": 0} | meters.stall_kills,
-        ),
-        _by(
-            "why", "lease_lost_total", "counter", "Leases that this server lost: taken by another, unwritten.",
-            {"taken": 0, "unwritten": 0} | meters.lease_lost,
-        ),
-        _one("fenced_total", "counter", "Worker processes that ended themselves to keep a lease.", meters.fenced),
-        _one("overlap_seconds_total", "counter", "How long two holders ran one job; it has to be 0.", meters.overlap_s),
-        _one("loop_lag_seconds", "gauge", "The worst lateness of an event loop in the last 15 s.", meters.loop_lag_s),
-        Family(
-            "job_wait_seconds", "histogram", "From when a job was due until its claim.", ("kind",),
-            [_sample((kind,), histogram) for kind, histogram in meters.wait.items()],
-        ),
-        Family(
-            "job_run_seconds", "histogram", "How long a handler ran.", ("kind",),
-            [_sample((kind,), histogram) for kind, histogram in meters.run.items()],
-        ),
-        Family("claim_seconds", "histogram", "How long a claim's statement took.", (), [_sample((), meters.claim)]),
-        *([] if meters.exec is None else of_exec(meters.exec)),
-    ]  # fmt: skip
-
-
-def of_exec(tally: ExecStats) -> list[Family]:
-    """What the clients of exec servers in worker processes counted, as families."""
-    return [
-        _by("address", "exec_connections", "gauge", "Connections to exec servers.", tally.connections),
-        _by(
-            "address", "exec_reconnects_total", "counter", "Connections that were made again after one had broken.",
-            dict.fromkeys(tally.connections, 0) | tally.reconnects,
-        ),
-        _one("exec_calls_parked", "gauge", "Calls that wait for a slot.", tally.parked),
-        _one("exec_calls_running", "gauge", "Calls that have a slot.", tally.running),
-        _by(
-            "answer", "exec_offers_total", "counter", "Offers of slots: taken, or surplus (another was faster).",
-            {"taken": 0, "surplus": 0} | tally.offers,
-        ),
-        Family(
-            "exec_grant_seconds", "histogram", "From a call until its offer was taken.", (),
-            [_sample((), tally.grant)],
-        ),
-        _one("exec_no_slot_total", "counter", "Calls that were given up because no slot came in time.", tally.no_slot),
-    ]  # fmt: skip
-
-
-def _one(name: str, type_: FamilyType, words: str, value: float) -> Family:
-    return Family(name, type_, words, (), [Sample((), value)])
-
-
-def _by(label: str, name: str, type_: FamilyType, words: str, values: Mapping[str, float]) -> Family:
-    return Family(name, type_, words, (label,), [Sample((key,), value) for key, value in values.items()])
-
-
-def _sample(labels: Sequence[str], histogram: Histogram) -> Sample:
-    bounds = (*histogram.bounds, float("inf"))
-    return Sample(labels, histogram.total, list(zip(bounds, accumulate(histogram.counts), strict=True)))
+    async def _snapshot(self) -> QueueSnapshot | None:
+        """Returns the full count if it is fresh, otherwise current open jobs plus the last count of ended jobs."""
+        full = await self._all.get()
+        if full is not None and self._all.fresh:
+            return full
+        current = await self._open.get()
+        previous = self._all.result
+        if current is None or previous is None:
+            return current
+        ended = [row for row in previous.counts if row.state in ENDED]
+        return QueueSnapshot([*current.counts, *ended], current.orphans)

@@ -1,66 +1,69 @@
-"""What a gateway tells Prometheus: the three series of the scaling signal, under the protocol's names.
+"""The gateway's Prometheus metrics: the three inputs for autoscaling a runner pool.
 
-How much waits is read from the database by the reaper, so that a scrape costs no statement; who is connected is this
-replica's, and summed over replicas by whoever reads the series.
-
-Spec: runners, "Scaling signal".
+The `reelbolt_` names are defined by the runner protocol (docs/protocol/runners.md). The reaper reads the queue depth
+from the database periodically, so a scrape runs no query. The other two metrics cover only this replica's connections;
+sum them over all replicas.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
 
-from prometheus_client import CollectorRegistry, generate_latest
-from prometheus_client.core import GaugeMetricFamily, Metric
-from prometheus_client.registry import Collector
-
+from rota.io.net.prometheus import render
+from rota.metrics import Metric, collect
 from rota.runners.gateway.core.state import Registry
 from rota.runners.matching import RunnerKind
 from rota.runners.records import DESKTOP, POOL, Depth
 
 
-class GatewayMetrics(Collector):
-    """The series of one replica.
+class GatewayMetrics:
+    """The metrics of one gateway replica.
 
-    Args:
-        registry: its connections.
+    Attributes:
+        registry: The runners connected to this replica.
+        queued: The number of queued runner jobs, by target and job type.
     """
 
     def __init__(self, registry: Registry) -> None:
-        self._runners = registry
-        self._depths: tuple[Depth, ...] = ()
-        self._metrics = CollectorRegistry()
-        self._metrics.register(self)
+        self.registry = registry
+        self.queued: dict[tuple[str, str], int] = {}
 
     def waits(self, depths: Iterable[Depth]) -> None:
-        """What the reaper saw."""
-        # A series that was there falls to 0, and does not just end.
-        known = {(one.target, one.job_type): 0 for one in self._depths}
-        known |= {(one.target, one.job_type): one.jobs for one in depths if one.state == "queued"}
-        self._depths = tuple(Depth(target, kind, "queued", jobs) for (target, kind), jobs in sorted(known.items()))
+        """Stores the queue depths that the reaper read."""
+        # The series of a queue that has emptied drops to 0 instead of disappearing.
+        queued = dict.fromkeys(self.queued, 0)
+        queued |= {(depth.target, depth.job_type): depth.jobs for depth in depths if depth.state == "queued"}
+        self.queued = dict(sorted(queued.items()))
 
     def text(self) -> bytes:
-        """All of it in Prometheus's text format."""
-        return generate_latest(self._metrics)
+        """Returns all metrics in the Prometheus text format."""
+        body, _ = render(collect(METRICS, self))
+        return body
 
-    def describe(self) -> list[Metric]:
-        """Nothing: what is there is only known when it is asked for."""
-        return []
 
-    def collect(self) -> Iterator[Metric]:
-        """The series as they are now."""
-        depth = GaugeMetricFamily(
-            "reelbolt_runner_queue_depth", "Runner jobs that are queued.", labels=["target", "job_type"]
-        )
-        for one in self._depths:
-            depth.add_metric([one.target, one.job_type], one.jobs)
-        figures = self._runners.figures()
-        free = GaugeMetricFamily(
-            "reelbolt_runner_free_slots", "Free slots of runners on this gateway.", labels=["target"]
-        )
-        free.add_metric([POOL], figures.free_slots_cloud_pool)
-        free.add_metric([DESKTOP], figures.free_slots_org_runner)
-        connected = GaugeMetricFamily(
-            "reelbolt_runner_connected", "Runners connected to this gateway.", labels=["kind"]
-        )
-        connected.add_metric([RunnerKind.CLOUD_POOL], figures.connected_cloud_pool)
-        connected.add_metric([RunnerKind.DESKTOP], figures.connected_org_runner)
-        yield from (depth, free, connected)
+def _free_slots(gateway: GatewayMetrics) -> Mapping[str, int]:
+    counts = gateway.registry.figures()
+    return {POOL: counts.free_slots_cloud_pool, DESKTOP: counts.free_slots_org_runner}
+
+
+def _connected(gateway: GatewayMetrics) -> Mapping[str, int]:
+    counts = gateway.registry.figures()
+    return {RunnerKind.CLOUD_POOL: counts.connected_cloud_pool, RunnerKind.DESKTOP: counts.connected_org_runner}
+
+
+METRICS: Final[Sequence[Metric[GatewayMetrics]]] = (
+    Metric(
+        "reelbolt_runner_queue_depth", "gauge", ("target", "job_type"),
+        "Queued runner jobs across all replicas. Read from the database every ten seconds.",
+        lambda gateway: gateway.queued,
+    ),
+    Metric(
+        "reelbolt_runner_free_slots", "gauge", ("target",),
+        "Free slots of the runners connected to this replica.",
+        _free_slots,
+    ),
+    Metric(
+        "reelbolt_runner_connected", "gauge", ("kind",),
+        "Runners connected to this replica.",
+        _connected,
+    ),
+)  # fmt: skip

@@ -16,7 +16,7 @@ from starlette.websockets import WebSocket, WebSocketDisconnect
 from rota.errors import ProtocolError
 from rota.io.logs.log import get_logger
 from rota.io.net.send_queue import SendQueue
-from rota.io.net.server import FRAMES_IN_A_ROW, STRAIGHT, DirectWebSocket
+from rota.io.net.server import DIRECT_WEBSOCKET, FRAMES_IN_A_ROW, DirectWebSocket
 from rota.slots.messages import Error, Offer, Queued, ServerMessage, encode, from_client
 from rota.slots.server.io.driver import BrokerDriver
 
@@ -38,8 +38,8 @@ class ClientConnection:
         self._send = send
         self._exchange = exchange
         loop = asyncio.get_running_loop()
-        self._straight: DirectWebSocket | None = websocket.scope.get("extensions", {}).get(STRAIGHT)
-        at_once = None if self._straight is None else self._straight.write_at_once
+        self._straight: DirectWebSocket | None = websocket.scope.get("extensions", {}).get(DIRECT_WEBSOCKET)
+        at_once = None if self._straight is None else self._straight.try_write
         self._outbox = SendQueue(self._write, loop.time, bytes_max=outbox_bytes_max, at_once=at_once)
         self._closing: tuple[int, str] | None = None
         self._failed: asyncio.Future[None] = loop.create_future()
@@ -80,12 +80,12 @@ class ClientConnection:
         reader = asyncio.create_task(self._read(number))
         writer = asyncio.create_task(self._outbox.run())
         if self._straight is not None:
-            self._straight.taker = lambda frame: self._take_straight(number, frame)
+            self._straight.on_text = lambda frame: self._take_straight(number, frame)
         try:
             await asyncio.wait({reader, writer, self._failed}, return_when=asyncio.FIRST_COMPLETED)
         finally:
             if self._straight is not None:
-                self._straight.taker = None
+                self._straight.on_text = None
             if self._timer is not None:
                 self._timer.cancel()
             # However it ends: with the connection go its wants and its offers (S31).

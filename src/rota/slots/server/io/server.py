@@ -7,7 +7,6 @@ where they cannot be written, by the kernel (S39).
 """
 
 import asyncio
-import hmac
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -23,7 +22,7 @@ from starlette.websockets import WebSocket
 from rota.errors import SettingsError
 from rota.io.logs.log import get_logger
 from rota.io.net.send_queue import OUTBOX_BYTES_MAX
-from rota.io.net.server import DirectWebSocket, HttpServer, ListenAddress, is_loopback
+from rota.io.net.server import DirectWebSocket, HttpServer, ListenAddress, has_bearer_token, is_loopback
 from rota.slots.messages import Receipt
 from rota.slots.server import overview
 from rota.slots.server.broker import Broker
@@ -179,14 +178,10 @@ class ExecServer:
         if "origin" in connection.headers:
             return PlainTextResponse("Pages in a browser are not served here.\n", 403)
         token = self._listen.token
-        if token is not None:
-            said = connection.headers.get("authorization", "").removeprefix("Bearer ")
-            # In constant time: how long a comparison takes would tell how much of a guess is right.
-            # A header is read as latin-1, so this is what was sent, byte for byte.
-            if not hmac.compare_digest(said.encode("latin-1"), token.encode()):
-                return PlainTextResponse(
-                    "The token is missing or wrong: send Authorization: Bearer TOKEN (ROTA_EXEC_TOKEN).\n", 401
-                )
+        if token is not None and not has_bearer_token(connection.headers, token, allow_bare=True):
+            return PlainTextResponse(
+                "The token is missing or wrong: send Authorization: Bearer TOKEN (ROTA_EXEC_TOKEN).\n", 401
+            )
         return None
 
     def _guarded(self, answer: Callable[[], Response]) -> Callable[[Request], Awaitable[Response]]:

@@ -1,23 +1,23 @@
-"""Histograms, and what a client of exec servers counts."""
+"""Histograms and exec client statistics."""
 
 import msgspec
 
 from rota.metrics import ExecStats, Histogram
 
 
-def test_a_histogram_counts_up_to_and_with_each_bound() -> None:
+def test_histogram_bounds_are_inclusive() -> None:
     histogram = Histogram.over((1.0, 5.0))
     histogram.observe([0.5, 1.0, 1.5, 5.0, 7.0])
     assert (histogram.counts, histogram.total) == ([2, 2, 1], 15.0)
 
 
-def test_what_a_clock_makes_negative_counts_as_nothing() -> None:
+def test_negative_and_nan_durations_count_as_zero() -> None:
     histogram = Histogram.over((1.0,))
     histogram.observe([-3.0, float("nan")])
     assert (histogram.counts, histogram.total) == ([2, 0], 0.0)
 
 
-def test_numbers_of_clients_are_added_and_what_has_ended_has_no_connections() -> None:
+def test_client_statistics_add_up_and_gauges_reset_when_the_process_exits() -> None:
     one = ExecStats({"a:1": 1}, 2, 3, {"taken": 4, "surplus": 1}, no_slot=1, reconnects={"a:1": 2})
     one.grant.observe((0.3, 5000.0))
     total = ExecStats()
@@ -29,5 +29,5 @@ def test_numbers_of_clients_are_added_and_what_has_ended_has_no_connections() ->
     assert sum(total.grant.counts) == 4 and total.grant.total == 10_000.6
     total.ended()
     assert (total.connections, total.parked, total.running) == ({"a:1": 0}, 0, 0)
-    assert total.offers["taken"] == 8, "what happened, happened"
-    assert one.connections == {"a:1": 1}, "what was added up is left as it was"
+    assert total.offers["taken"] == 8, "counters keep their values"
+    assert one.connections == {"a:1": 1}, "the added statistics are not modified"
