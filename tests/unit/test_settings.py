@@ -1,7 +1,7 @@
-"""Settings: where each one comes from, which source wins, and what a bad one says of itself."""
+"""Settings: their sources, which source wins, and the messages for unknown and invalid ones."""
 
 import re
-from dataclasses import FrozenInstanceError, replace
+from dataclasses import FrozenInstanceError, fields, replace
 from pathlib import Path
 from typing import Any
 
@@ -14,26 +14,26 @@ SECRET = "postgresql://app:hunter2@db/shop"
 
 
 def loaded(folder: Path, *, toml: str | None = None, flags: dict[str, Any] | None = None, **environ: str) -> Settings:
-    """What a program in this folder gets."""
+    """Loads the settings as a process in this folder would."""
     if toml is not None:
         (folder / "rota.toml").write_text(toml, encoding="utf-8")
     return load(folder=folder, flags=flags, environ=environ)
 
 
-def refusal(folder: Path, **sources: Any) -> str:
-    """What is said of bad settings."""
+def error_message(folder: Path, **sources: Any) -> str:
+    """Returns the message with which these settings are rejected."""
     with pytest.raises(SettingsError) as caught:
         loaded(folder, **sources)
     return str(caught.value)
 
 
-def test_without_any_source_the_defaults_stand(tmp_path: Path) -> None:
+def test_defaults_apply_without_any_source(tmp_path: Path) -> None:
     assert loaded(tmp_path) == Settings()
     assert Settings().dsn is None
 
 
 def test_each_setting_can_come_from_each_source(tmp_path: Path) -> None:
-    told: dict[str, Any] = {
+    values: dict[str, Any] = {
         "dsn": "postgresql://h/d", "schema": "jobs", "pooler": "transaction", "job_pool_size": 7, "pool_size": 5,
         "lease_s": 120.0, "heartbeat_s": 12.5, "max_tries": 9, "limit": 2, "poll_s": 0.5, "stop_grace_s": 3.0,
         "cancel_grace_s": 4.0, "keep_failed_days": 2.5,
@@ -45,22 +45,22 @@ def test_each_setting_can_come_from_each_source(tmp_path: Path) -> None:
         "runner_scratch": "/scratch", "runner_slots": 3, "runner_quota_mib": 5, "runner_floor_mib": 6,
         "runner_output_mib": 7, "runner_memory_mib": 64, "runner_fontset": "3",
     }  # fmt: skip
-    expected = Settings(**told)
-    as_text = {f"ROTA_{name.upper()}": str(value) for name, value in told.items()}
-    lines = [f"{name} = {value!r}" for name, value in told.items()]
+    expected = Settings(**values)
+    as_text = {f"ROTA_{name.upper()}": str(value) for name, value in values.items()}
+    lines = [f"{name} = {value!r}" for name, value in values.items()]
     assert loaded(tmp_path, **as_text) == expected
-    assert loaded(tmp_path, flags=told) == expected
+    assert loaded(tmp_path, flags=values) == expected
     assert loaded(tmp_path, toml="\n".join(lines)) == expected
-    assert all(getattr(expected, name) != getattr(Settings(), name) for name in told), "each differs from its default"
+    assert all(getattr(expected, name) != getattr(Settings(), name) for name in values), "each differs from its default"
 
 
-def test_flags_go_before_the_environment_and_that_before_the_file(tmp_path: Path) -> None:
+def test_flags_override_the_environment_which_overrides_the_file(tmp_path: Path) -> None:
     toml = "schema = 'from_file'\npool_size = 2\nmax_tries = 2"
     settings = loaded(tmp_path, toml=toml, flags={"schema": "from_flag"}, ROTA_SCHEMA="from_env", ROTA_POOL_SIZE="3")
     assert (settings.schema, settings.pool_size, settings.max_tries) == ("from_flag", 3, 2)
 
 
-def test_an_unset_flag_hides_nothing_and_a_default_said_aloud_does(tmp_path: Path) -> None:
+def test_an_unset_flag_overrides_nothing_but_an_explicit_default_does(tmp_path: Path) -> None:
     toml = "schema = 'from_file'\nlimit = 4"
     settings = loaded(tmp_path, toml=toml, flags={"schema": None, "limit": Settings().limit})
     assert settings.schema == "from_file"
@@ -76,9 +76,17 @@ def test_settings_are_frozen() -> None:
         Settings().schema = "other"
 
 
-# --- bad values ---
+def test_each_setting_declares_its_help_allowed_values_and_group() -> None:
+    declared = {setting.name: setting.metadata for setting in fields(Settings)}
+    assert not declared.pop("fallback_dsn")
+    assert all(entry["help"].endswith(".") and entry["allowed"] and entry["group"] for entry in declared.values())
+    assert declared["job_pool_size"]["allowed"] == "2 to 100"
+    assert declared["pooler"]["allowed"] == "none or transaction"
 
-WRONG: dict[str, list[Any]] = {
+
+# --- invalid values ---
+
+INVALID: dict[str, list[Any]] = {
     "dsn": ["", "   ", 5],
     "schema": ["Rota", "pg_rota", "1st", "a-b", 'a"b', "s" * 42, "", 7],
     "pooler": ["pgbouncer", "", True],
@@ -146,13 +154,13 @@ WRONG: dict[str, list[Any]] = {
 }
 
 
-def test_each_setting_has_wrong_values_here() -> None:
-    assert {*WRONG, *LIMIT_TABLES, "roles", "fallback_dsn"} == set(Settings.__dataclass_fields__)
+def test_each_setting_has_invalid_examples() -> None:
+    assert {*INVALID, *LIMIT_TABLES, "roles", "fallback_dsn"} == set(Settings.__dataclass_fields__)
 
 
-@pytest.mark.parametrize(("name", "value"), [(name, value) for name, values in WRONG.items() for value in values])
-def test_a_bad_value_names_itself_and_its_source(tmp_path: Path, name: str, value: Any) -> None:
-    said = refusal(tmp_path, flags={name: value})
+@pytest.mark.parametrize(("name", "value"), [(name, value) for name, values in INVALID.items() for value in values])
+def test_an_invalid_value_is_reported_with_its_source(tmp_path: Path, name: str, value: Any) -> None:
+    message = error_message(tmp_path, flags={name: value})
     flag = "--" + name.replace("_", "-")
     secrets = {
         "dsn",
@@ -164,14 +172,14 @@ def test_a_bad_value_names_itself_and_its_source(tmp_path: Path, name: str, valu
         "runner_credential",
     }
     shown = "(hidden)" if name in secrets else repr(value)
-    assert said.startswith(f"{flag} = {shown} is no good: give ")
+    assert message.startswith(f"Invalid {flag} {shown}: use ")
     if isinstance(value, str):
         variable = f"ROTA_{name.upper()}"
         if value.strip():
-            assert refusal(tmp_path, **{variable: value}).startswith(f"{variable} = {shown} is no good: give ")
+            assert error_message(tmp_path, **{variable: value}).startswith(f"Invalid {variable} {shown}: use ")
         quoted = value.replace('"', '\\"')
-        toml = refusal(tmp_path, toml=f'{name} = "{quoted}"')
-        assert toml.startswith(f"{tmp_path / 'rota.toml'}: {name} = {shown} is no good: give ")
+        toml = error_message(tmp_path, toml=f'{name} = "{quoted}"')
+        assert toml.startswith(f"Invalid {name} {shown} in {tmp_path / 'rota.toml'}: use ")
 
 
 @pytest.mark.parametrize(
@@ -184,54 +192,56 @@ def test_a_bad_value_names_itself_and_its_source(tmp_path: Path, name: str, valu
         ("gateway_wait_s", 0.1, 86_400),
     ],
 )  # fmt: skip
-def test_the_limits_of_numbers_belong_to_them(tmp_path: Path, name: str, low: float, high: float) -> None:
+def test_the_bounds_of_a_number_are_inclusive(tmp_path: Path, name: str, low: float, high: float) -> None:
     for value in (low, high):
         flags = {name: value, "heartbeat_s": 0.1}
         assert getattr(loaded(tmp_path, flags=flags), name) == value
-        assert f"from {low:g} to {high:,g}" in refusal(tmp_path, flags={name: high * 2})
+        assert f"from {low:g} to {high:,g}" in error_message(tmp_path, flags={name: high * 2})
 
 
-def test_a_heartbeat_of_more_than_half_the_lease_is_refused_by_the_name_of_what_was_set(tmp_path: Path) -> None:
-    assert refusal(tmp_path, ROTA_LEASE_S="40").startswith("ROTA_LEASE_S is no good: heartbeat_s (30) must be at most")
-    both = refusal(tmp_path, ROTA_LEASE_S="40", flags={"heartbeat_s": 21})
-    assert both.startswith("--heartbeat-s is no good: heartbeat_s (21) must be at most half of lease_s (40)")
+def test_a_heartbeat_over_half_the_lease_is_reported_for_the_setting_that_was_given(tmp_path: Path) -> None:
+    assert error_message(tmp_path, ROTA_LEASE_S="40").startswith(
+        "Invalid ROTA_LEASE_S '40': heartbeat_s (30) must be at"
+    )
+    both = error_message(tmp_path, ROTA_LEASE_S="40", flags={"heartbeat_s": 21})
+    assert both.startswith("Invalid --heartbeat-s 21: heartbeat_s (21) must be at most half of lease_s (40)")
     assert loaded(tmp_path, ROTA_LEASE_S="40", ROTA_HEARTBEAT_S="20").heartbeat_s == 20
 
 
-def test_an_address_is_never_shown(tmp_path: Path) -> None:
-    for said in (
-        refusal(tmp_path, toml=f"dsn = ['{SECRET}']"),
-        refusal(tmp_path, toml=f"dsnn = '{SECRET}'"),
-        refusal(tmp_path, toml=f"dsn = '{SECRET}"),
-        refusal(tmp_path, toml=f"dsn = '{SECRET}'\ndsn = '{SECRET}'"),
-        refusal(tmp_path, toml="", flags={"dsn": [SECRET]}),
-        refusal(tmp_path, toml="", ROTA_DATABASE=SECRET),
-        refusal(tmp_path, toml="", ROTA_DSN=SECRET, ROTA_LIMIT="-1"),
+def test_a_dsn_never_appears_in_a_message(tmp_path: Path) -> None:
+    for message in (
+        error_message(tmp_path, toml=f"dsn = ['{SECRET}']"),
+        error_message(tmp_path, toml=f"dsnn = '{SECRET}'"),
+        error_message(tmp_path, toml=f"dsn = '{SECRET}"),
+        error_message(tmp_path, toml=f"dsn = '{SECRET}'\ndsn = '{SECRET}'"),
+        error_message(tmp_path, toml="", flags={"dsn": [SECRET]}),
+        error_message(tmp_path, toml="", ROTA_DATABASE=SECRET),
+        error_message(tmp_path, toml="", ROTA_DSN=SECRET, ROTA_LIMIT="-1"),
     ):
-        assert "hunter2" not in said and "app:" not in said
+        assert "hunter2" not in message and "app:" not in message
 
 
 # --- unknown names ---
 
 
-@pytest.mark.parametrize(("name", "meant"), [("pool_sizes", "pool_size"), ("Schema", "schema"), ("lease", "lease_s")])
-def test_an_unknown_name_is_refused_with_the_nearest_one(tmp_path: Path, name: str, meant: str) -> None:
-    said = refusal(tmp_path, toml=f"{name} = 1")
-    assert said == f"{tmp_path / 'rota.toml'}: {name} is no setting of Rota. Did you mean {meant}?"
+@pytest.mark.parametrize(
+    ("name", "suggestion"), [("pool_sizes", "pool_size"), ("Schema", "schema"), ("lease", "lease_s")]
+)
+def test_an_unknown_key_is_rejected_with_a_suggestion(tmp_path: Path, name: str, suggestion: str) -> None:
+    message = error_message(tmp_path, toml=f"{name} = 1")
+    assert message == f"Unknown setting {name} in {tmp_path / 'rota.toml'}. Did you mean {suggestion}?"
 
 
-def test_an_unknown_variable_is_refused_with_the_nearest_one(tmp_path: Path) -> None:
-    said = refusal(tmp_path, ROTA_POOLSIZE="1")
-    assert said == "ROTA_POOLSIZE is no setting of Rota. Did you mean ROTA_POOL_SIZE?"
+def test_an_unknown_variable_is_rejected_with_a_suggestion(tmp_path: Path) -> None:
+    message = error_message(tmp_path, ROTA_POOLSIZE="1")
+    assert message == "Unknown setting ROTA_POOLSIZE. Did you mean ROTA_POOL_SIZE?"
 
 
-def test_a_name_like_no_other_is_sent_to_the_page_that_lists_them_all(tmp_path: Path) -> None:
-    assert refusal(tmp_path, ROTA_QQQ="1").endswith("The page docs/OPERATING.md lists all of them.")
-    page = (Path(__file__).parents[2] / "docs/OPERATING.md").read_text()
-    assert [name for name in WRONG if f"ROTA_{name.upper()}" not in page] == []
+def test_an_unknown_name_without_a_close_match_points_to_the_reference(tmp_path: Path) -> None:
+    assert error_message(tmp_path, ROTA_QQQ="1").endswith("All settings are listed in docs/reference/settings.md.")
 
 
-def test_variables_of_others_and_of_the_dev_door_are_left_alone(tmp_path: Path) -> None:
+def test_unrelated_and_development_variables_are_ignored(tmp_path: Path) -> None:
     assert (
         loaded(tmp_path, ROTATION="1", MY_ROTA_DSN="x", rota_dsn="x", ROTA_DEV_VENV="/v", ROTA_DEV_ANY="") == Settings()
     )
@@ -245,24 +255,24 @@ def test_rota_config_names_another_file(tmp_path: Path) -> None:
     named.write_text("schema = 'elsewhere'")
     assert loaded(tmp_path, toml="schema = 'here'", ROTA_CONFIG=str(named)).schema == "elsewhere"
     named.write_text("schema = 5")
-    assert refusal(tmp_path, ROTA_CONFIG=str(named)).startswith(f"{named}: schema = 5 is no good")
+    assert error_message(tmp_path, ROTA_CONFIG=str(named)).startswith(f"Invalid schema 5 in {named}: ")
 
 
-def test_a_file_that_rota_config_names_must_be_there(tmp_path: Path) -> None:
-    said = refusal(tmp_path, ROTA_CONFIG=str(tmp_path / "gone.toml"))
-    assert said == f"ROTA_CONFIG names {tmp_path / 'gone.toml'}, and there is no such file."
-    assert "no such file" in refusal(tmp_path, ROTA_CONFIG=str(tmp_path))
+def test_the_file_that_rota_config_names_must_exist(tmp_path: Path) -> None:
+    message = error_message(tmp_path, ROTA_CONFIG=str(tmp_path / "gone.toml"))
+    assert message == f"ROTA_CONFIG names {tmp_path / 'gone.toml'}, but there is no such file."
+    assert "no such file" in error_message(tmp_path, ROTA_CONFIG=str(tmp_path))
     assert loaded(tmp_path, ROTA_CONFIG="") == Settings()
 
 
 @pytest.mark.parametrize("content", [b"schema = ", b"schema\n", b"a = 1\na = 2", b"schema = '\xff'", b"[limits\n"])
-def test_a_broken_file_is_refused_by_its_name(tmp_path: Path, content: bytes) -> None:
+def test_a_malformed_file_is_reported_by_name(tmp_path: Path, content: bytes) -> None:
     (tmp_path / "rota.toml").write_bytes(content)
     with pytest.raises(SettingsError, match=re.escape(f"{tmp_path / 'rota.toml'} cannot be read: ")):
         load(folder=tmp_path, environ={})
 
 
-def test_a_folder_of_that_name_is_no_file(tmp_path: Path) -> None:
+def test_a_folder_named_rota_toml_is_ignored(tmp_path: Path) -> None:
     (tmp_path / "rota.toml").mkdir()
     assert loaded(tmp_path) == Settings()
 
@@ -270,7 +280,7 @@ def test_a_folder_of_that_name_is_no_file(tmp_path: Path) -> None:
 # --- limits of kinds ---
 
 
-def test_limits_come_from_the_file_and_the_environment_which_goes_first(tmp_path: Path) -> None:
+def test_a_limit_in_the_environment_overrides_one_in_the_file(tmp_path: Path) -> None:
     settings = loaded(tmp_path, toml="[limits]\n'send-mail' = 3\nbuild = 2", ROTA_LIMIT_SEND_MAIL="5", ROTA_LIMIT="7")
     assert settings.limit == 7
     assert limit_of(settings, "send-mail") == 5
@@ -278,21 +288,21 @@ def test_limits_come_from_the_file_and_the_environment_which_goes_first(tmp_path
     assert limit_of(settings, "other") is None
 
 
-def test_a_limit_of_zero_is_a_limit(tmp_path: Path) -> None:
+def test_a_limit_of_zero_is_kept(tmp_path: Path) -> None:
     assert limit_of(loaded(tmp_path, ROTA_LIMIT_BUILD="0"), "build") == 0
 
 
-def test_a_kind_has_a_variable_whatever_its_name() -> None:
+def test_any_kind_name_maps_to_a_variable() -> None:
     assert limit_variable("send-mail.v2") == "ROTA_LIMIT_SEND_MAIL_V2"
     assert limit_variable("größe") == "ROTA_LIMIT_GR_SSE"
 
 
 @pytest.mark.parametrize("value", ["-1", "100001", "few", "1.5"])
-def test_a_bad_limit_names_itself_and_its_source(tmp_path: Path, value: str) -> None:
-    said = refusal(tmp_path, ROTA_LIMIT_BUILD=value)
-    assert said == f"ROTA_LIMIT_BUILD = {value!r} is no good: give a whole number from 0 to 100,000."
-    said = refusal(tmp_path, toml=f"[limits]\nbuild = '{value}'")
-    assert said.startswith(f"{tmp_path / 'rota.toml'}: limits.build = {value!r} is no good")
+def test_an_invalid_limit_is_reported_with_its_source(tmp_path: Path, value: str) -> None:
+    message = error_message(tmp_path, ROTA_LIMIT_BUILD=value)
+    assert message == f"Invalid ROTA_LIMIT_BUILD {value!r}: use a whole number from 0 to 100,000."
+    message = error_message(tmp_path, toml=f"[limits]\nbuild = '{value}'")
+    assert message.startswith(f"Invalid limits.build {value!r} in {tmp_path / 'rota.toml'}: ")
 
 
 def test_limits_that_name_no_kind_are_found(tmp_path: Path) -> None:
@@ -301,7 +311,7 @@ def test_limits_that_name_no_kind_are_found(tmp_path: Path) -> None:
     assert unknown_limits(settings, ["build", "mail", "buidl", "MIAL"]) == []
 
 
-def test_limits_of_the_fleet_have_a_table_and_variables_of_their_own(tmp_path: Path) -> None:
+def test_fleet_limits_have_their_own_table_and_variables(tmp_path: Path) -> None:
     settings = loaded(
         tmp_path, toml="[fleet_limits]\nbuild = 2\nmial = 1", ROTA_FLEET_LIMIT_MAIL="5", ROTA_LIMIT_MAIL="1"
     )
@@ -309,14 +319,14 @@ def test_limits_of_the_fleet_have_a_table_and_variables_of_their_own(tmp_path: P
     assert limit_of(settings, "mail", table="fleet_limits") == 5
     assert limit_of(settings, "build") is None
     assert unknown_limits(settings, ["build", "mail"]) == ["mial"]
-    said = refusal(tmp_path, ROTA_FLEET_LIMIT_MAIL="0")
-    assert said == "ROTA_FLEET_LIMIT_MAIL = '0' is no good: give a whole number from 1 to 100,000."
+    message = error_message(tmp_path, ROTA_FLEET_LIMIT_MAIL="0")
+    assert message == "Invalid ROTA_FLEET_LIMIT_MAIL '0': use a whole number from 1 to 100,000."
 
 
-# --- the address ---
+# --- addresses ---
 
 
-def test_a_program_that_needs_a_database_says_how_to_name_one() -> None:
+def test_a_missing_database_is_reported_with_how_to_set_one() -> None:
     with pytest.raises(SettingsError, match=r"No database is set\. Set ROTA_DSN="):
         Settings().require_dsn()
     assert replace(Settings(), dsn=SECRET).require_dsn() == SECRET
@@ -336,11 +346,11 @@ def test_a_role_is_one_name_or_a_list(tmp_path: Path) -> None:
     assert loaded(tmp_path, toml="role = ['api', 'builds']").role == ("api", "builds")
 
 
-def test_a_table_says_which_kinds_a_role_has(tmp_path: Path) -> None:
+def test_the_roles_table_assigns_kinds_to_roles(tmp_path: Path) -> None:
     settings = loaded(tmp_path, toml="[roles]\napi = ['mail', 'import']\nworker = 'build'")
     assert settings.roles == {"api": ("mail", "import"), "worker": ("build",)}
-    said = refusal(tmp_path, toml="[roles]\napi = [1]")
-    assert said == f"{tmp_path / 'rota.toml'}: roles.api = [1] is no good: give a name, or a list of names (of kinds)."
+    message = error_message(tmp_path, toml="[roles]\napi = [1]")
+    assert message == f"Invalid roles.api [1] in {tmp_path / 'rota.toml'}: use a name or a list of names."
 
 
 def test_servers_with_equal_settings_have_an_equal_digest() -> None:
@@ -353,7 +363,7 @@ def test_servers_with_equal_settings_have_an_equal_digest() -> None:
         assert digest(replace(plain, **other)) != digest(plain)
 
 
-def test_a_file_of_windows_with_a_byte_order_mark_and_its_line_ends_is_read(tmp_path: Path) -> None:
+def test_a_file_with_a_byte_order_mark_and_crlf_is_read(tmp_path: Path) -> None:
     (tmp_path / "rota.toml").write_bytes(b"\xef\xbb\xbfpool_size = 2\r\nlimit = 3\r\n")
     settings = loaded(tmp_path)
     assert (settings.pool_size, settings.limit) == (2, 3)
@@ -362,13 +372,13 @@ def test_a_file_of_windows_with_a_byte_order_mark_and_its_line_ends_is_read(tmp_
 @pytest.mark.parametrize(
     ("toml", "name"), [("limits = 3", "limits"), ("fleet_limits = [1]", "fleet_limits"), ("roles = ['a']", "roles")]
 )
-def test_a_table_that_is_none_is_said_to_be_one(tmp_path: Path, toml: str, name: str) -> None:
-    assert refusal(tmp_path, toml=toml).endswith(f"is no good: give a table, [{name}].")
+def test_a_table_setting_rejects_other_values(tmp_path: Path, toml: str, name: str) -> None:
+    assert error_message(tmp_path, toml=toml).endswith(f": use a table, [{name}].")
 
 
-def test_a_path_may_begin_with_a_home_folder_that_is_known(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_path_expands_a_known_home_folder(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", "/home/ada")
     assert path_of("~/.rota/runner") == Path("/home/ada/.rota/runner")
     assert path_of(Path("/srv/~x")) == Path("/srv/~x")
-    with pytest.raises(SettingsError, match="'~nobody-of-that-name/x': this home folder is not known"):
+    with pytest.raises(SettingsError, match="'~nobody-of-that-name/x': the home folder is unknown"):
         path_of("~nobody-of-that-name/x")

@@ -113,7 +113,7 @@ def test_files_give_the_same_result_in_any_unicode_encoding(loaded, tmp_path, en
         ("#" * (17 << 20), "limit of 16 MiB"),
         ("limit = 0x" + "f" * 5000, "whole number from 0"),
         (f"limit = {[1] * 10_000}", "whole number from 0"),
-        ("a" * 10_000 + " = 1", "is no setting"),
+        ("a" * 10_000 + " = 1", "Unknown setting"),
     ],
     ids=["depth", "size", "digits", "value", "name"],
 )

@@ -151,8 +151,8 @@ def test_options_that_make_no_sense_are_refused(rota: Rota) -> None:
         (("--limit", "10001"), "Invalid value for '--limit'"),
         (("--limit", "few"), "Invalid value for '--limit'"),
         (("--after", "last"), "'last' is no job id"),
-        (("--schema", "Rota"), "--schema = 'Rota' is no good: give lower-case letters"),
-        (("--schema", "pg_x"), "--schema = 'pg_x' is no good"),
+        (("--schema", "Rota"), "Invalid --schema 'Rota': use up to 41 lower-case letters"),
+        (("--schema", "pg_x"), "Invalid --schema 'pg_x'"),
         (("--colour", "red"), "No such option: --colour"),
         (("more",), "unexpected extra argument"),
     ]
@@ -169,9 +169,9 @@ def test_settings_that_make_no_sense_are_refused_by_every_command(rota: Rota) ->
     (rota.folder / "rota.toml").write_text("poll = 3")
     (rota.folder / "empty.toml").touch()
     cases: list[tuple[tuple[str, ...], dict[str, str], str]] = [
-        (("jobs", "list"), {"ROTA_DNS": "x"}, "ROTA_DNS is no setting of Rota. Did you mean ROTA_DSN?"),
-        (("migrate", "--sql"), {"ROTA_POOL_SIZE": "0"}, "ROTA_POOL_SIZE = '0' is no good: give a whole number from 1"),
-        (("worker", "shop:app"), {"ROTA_LEASE_S": "soon"}, "ROTA_LEASE_S = 'soon' is no good"),
+        (("jobs", "list"), {"ROTA_DNS": "x"}, "Unknown setting ROTA_DNS. Did you mean ROTA_DSN?"),
+        (("migrate", "--sql"), {"ROTA_POOL_SIZE": "0"}, "Invalid ROTA_POOL_SIZE '0': use a whole number from 1"),
+        (("worker", "shop:app"), {"ROTA_LEASE_S": "soon"}, "Invalid ROTA_LEASE_S 'soon'"),
         (
             ("dev", "shop:app"),
             {"ROTA_LIMIT_NOTHING": "1"},
@@ -180,7 +180,7 @@ def test_settings_that_make_no_sense_are_refused_by_every_command(rota: Rota) ->
         (
             ("demo",),
             {"ROTA_LOG_LEVEL": "loud"},
-            "ROTA_LOG_LEVEL = 'loud' is no good: give debug, info, warning or error",
+            "Invalid ROTA_LOG_LEVEL 'loud': use debug, info, warning, error or critical",
         ),
         (
             ("migrate", "status"),
@@ -192,7 +192,7 @@ def test_settings_that_make_no_sense_are_refused_by_every_command(rota: Rota) ->
         answers = pool.map(lambda case: rota(*case[0], environ={"ROTA_CONFIG": "empty.toml", **case[1]}), cases)
         for (_, _, said), done in zip(cases, answers, strict=True):
             refused(done, said, status=2)
-    refused(rota("jobs", "list"), f"{rota.folder / 'rota.toml'}: poll is no setting of Rota.", status=2)
+    refused(rota("jobs", "list"), f"Unknown setting poll in {rota.folder / 'rota.toml'}.", status=2)
 
 
 def test_a_full_disk_is_said_in_one_sentence(rota: Rota) -> None:

@@ -1,0 +1,134 @@
+"""Validates and converts the values of settings, for `rota.toml`, the environment and `exec.toml`."""
+
+import contextlib
+import functools
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Final, Generic, TypeVar
+
+from rota.units import DAY_S, MIB, parse_duration, parse_size
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Check(Generic[T]):
+    """Validates one value, and describes the values that it accepts.
+
+    Attributes:
+        convert: Returns the converted value. For an invalid one it returns None or raises `ValueError`.
+        allowed: The accepted values in short, for the settings reference: `2 to 100`.
+        expected: The same as a noun phrase, for error messages, if `allowed` is not one already.
+    """
+
+    convert: Callable[[Any], T | None]
+    allowed: str
+    expected: str = ""
+
+    def __call__(self, value: Any) -> T:
+        """Returns the converted value.
+
+        Raises:
+            ValueError: The value is invalid. The message is a clause that says what to use instead.
+        """
+        with contextlib.suppress(ValueError):
+            if (converted := self.convert(value)) is not None:
+                return converted
+        raise ValueError(f"use {self.expected or self.allowed}")
+
+
+def stripped(value: str) -> str:
+    """Removes surrounding whitespace, and the byte order mark of a file that the value was copied from."""
+    return value.strip().removeprefix("\ufeff").strip()
+
+
+def _to_text(value: Any) -> str | None:
+    return (stripped(value) or None) if isinstance(value, str) else None
+
+
+def _to_comma_separated(value: Any) -> str | None:
+    return ",".join(map(text, value)) if isinstance(value, list) else _to_text(value)
+
+
+def _to_names(value: Any) -> tuple[str, ...] | None:
+    words = value.split(",") if isinstance(value, str) else value
+    if isinstance(words, list | tuple) and words and all(isinstance(word, str) and word.strip() for word in words):
+        return tuple(dict.fromkeys(word.strip() for word in words))
+    return None
+
+
+def _matching(pattern: str) -> Callable[[Any], str | None]:
+    return lambda value: found if re.fullmatch(pattern, found := text(value)) else None
+
+
+text: Final = Check(_to_text, "text", "text that is not blank")
+comma_separated: Final = Check(_to_comma_separated, "comma-separated text, or a list")
+names: Final = Check(_to_names, "a name or a list of names")
+token: Final = Check(
+    _matching(r"[\x20-\x7e]+"), "printable ASCII", "printable ASCII characters, because it is sent in an HTTP header"
+)
+schema_name: Final = Check(
+    _matching(r"(?!pg_)[a-z_][a-z0-9_]{0,40}"),
+    "up to 41 lower-case letters, digits and underscores, not starting with a digit or pg_",
+)
+metric_prefix: Final = Check(
+    _matching(r"[a-zA-Z_][a-zA-Z0-9_]{0,40}"), "up to 41 letters, digits and underscores, not starting with a digit"
+)
+
+
+def one_of(*choices: str, **aliases: str) -> Check[str]:
+    """Accepts one of `choices` in any letter case. Each alias is converted to the choice that it maps to."""
+    accepted = {choice: choice for choice in choices} | aliases
+    return Check(lambda value: accepted.get(text(value).lower()), f"{', '.join(choices[:-1])} or {choices[-1]}")
+
+
+def whole(low: int, high: int) -> Check[int]:
+    """Accepts a whole number from `low` to `high`, also as text."""
+
+    def convert(value: Any) -> int | None:
+        if isinstance(value, str) and re.fullmatch(r"[+-]?\d{1,12}", value.strip()):
+            value = int(value)
+        return value if isinstance(value, int) and not isinstance(value, bool) and low <= value <= high else None
+
+    bounds = f"{low} to {high:,}"
+    return Check(convert, bounds, f"a whole number from {bounds}")
+
+
+port: Final = whole(0, 65_535)
+
+
+def number(
+    low: float, high: float, *, parse: Callable[[str], float] = float, expected: str = "a number from {}"
+) -> Check[float]:
+    """Accepts a number from `low` to `high`, or text that `parse` turns into one."""
+
+    def convert(value: Any) -> float | None:
+        if isinstance(value, str):
+            value = parse(value)
+        is_number = isinstance(value, int | float) and not isinstance(value, bool)
+        return float(value) if is_number and low <= value <= high else None
+
+    bounds = f"{low:g} to {high:,.0f}"
+    return Check(convert, bounds, expected.format(bounds))
+
+
+def seconds(low: float, high: float) -> Check[float]:
+    """Accepts a number of seconds, or a duration with a unit."""
+    return number(low, high, parse=parse_duration, expected="seconds from {}, or a duration such as 30s or 5m")
+
+
+def days(low: float, high: float) -> Check[float]:
+    """Accepts a number of days, or a duration with a unit."""
+    parse = functools.partial(parse_duration, unit_s=DAY_S)
+    return number(low, high, parse=parse, expected="days from {}, or a duration such as 36h or 7d")
+
+
+def mebibytes(low: int, high: int) -> Check[int]:
+    """Accepts a whole number of MiB, or a size with a unit."""
+    in_range = whole(low, high)
+    return Check(
+        lambda value: in_range(parse_size(value, unit_bytes=MIB) if isinstance(value, str) else value),
+        in_range.allowed,
+        f"a whole number of MiB from {in_range.allowed}, or a size such as 512Mi or 2GB",
+    )

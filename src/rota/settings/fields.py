@@ -1,0 +1,461 @@
+"""Declares every setting, with its default, its check and its help text.
+
+To add a setting, add one field to `Settings`. docs/reference/settings.md is generated from these fields.
+"""
+
+import hashlib
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields
+from typing import Any, Final, Literal
+
+from rota import dsn as dsns
+from rota.errors import SettingsError
+from rota.settings import checks
+from rota.settings.checks import Check
+
+URL_VARIABLE: Final = "DATABASE_URL"
+LIMIT_TABLES: Final = {"limits": "ROTA_LIMIT_", "fleet_limits": "ROTA_FLEET_LIMIT_"}
+"""The settings that hold a limit for each kind, and the prefix of their environment variables."""
+
+# The headings of the settings reference.
+DATABASE: Final = "Database"
+WORKERS: Final = "Workers"
+RETENTION: Final = "Retention"
+OBSERVABILITY: Final = "Logs and metrics"
+EXEC_SERVERS: Final = "Exec servers"
+OBJECT_STORE: Final = "Object store"
+GATEWAY: Final = "Gateway"
+RUNNER: Final = "Runner"
+
+
+def _setting(default: Any, check: Check[Any], group: str, help: str, *, secret: bool = False) -> Any:
+    """Declares a setting with a single value. The value of a secret is left out of `repr` and of all messages."""
+    metadata = {"check": check, "allowed": check.allowed, "group": group, "help": help, "secret": secret}
+    return field(default=default, repr=not secret, metadata=metadata)
+
+
+def _table(check: Check[Any], group: str, help: str) -> Any:
+    """Declares a setting that is a table, empty by default. `check` applies to each of its values."""
+    metadata = {"entry_check": check, "allowed": check.allowed, "group": group, "help": help}
+    return field(default_factory=dict, metadata=metadata)
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """The settings of one process. Each field is described in docs/reference/settings.md.
+
+    `App` loads them from `rota.toml` and the environment. A setting has the name of its field in the file, and that
+    name in upper case with the prefix `ROTA_` in the environment. A `Settings` that you construct yourself is used as
+    given: its values are not validated.
+    """
+
+    dsn: str | None = _setting(
+        None,
+        checks.text,
+        DATABASE,
+        "The database: a URL, a `key=value` connection string, or `embedded:FOLDER` for an embedded PostgreSQL. If "
+        "unset, Rota uses `DATABASE_URL`, then the `PG*` variables.",
+        secret=True,
+    )
+    schema: str = _setting("rota", checks.schema_name, DATABASE, "The PostgreSQL schema that holds Rota's tables.")
+    pooler: Literal["none", "transaction"] = _setting(
+        "none",
+        checks.one_of("none", "transaction"),
+        DATABASE,
+        "Set this to `transaction` when connecting through PgBouncer in transaction mode.",
+    )
+    job_pool_size: int = _setting(
+        6,
+        checks.whole(2, 100),
+        DATABASE,
+        "Connections that each worker process uses to claim, complete and poll for jobs.",
+    )
+    pool_size: int = _setting(
+        4,
+        checks.whole(1, 100),
+        DATABASE,
+        "Connections that an application uses for its own enqueues and lookups, per event loop.",
+    )
+    lease_s: float = _setting(
+        300.0,
+        checks.seconds(1, 86_400),
+        WORKERS,
+        "How long a job may run without reporting progress, unless its kind sets this.",
+    )
+    heartbeat_s: float = _setting(
+        30.0,
+        checks.seconds(0.1, 43_200),
+        WORKERS,
+        "How often a job's progress is written, unless its kind sets this. It must be at most half of `lease_s`.",
+    )
+    max_tries: int = _setting(
+        3, checks.whole(1, 1000), WORKERS, "Tries (attempts) before a job fails, unless its kind sets this."
+    )
+    limit: int = _setting(
+        10,
+        checks.whole(0, 100_000),
+        WORKERS,
+        "The concurrency limit of each kind in one worker process, unless the kind sets this.",
+    )
+    limits: Mapping[str, int] = _table(
+        checks.whole(0, 100_000),
+        WORKERS,
+        "Concurrency limits in one worker process, by kind: `[limits]` in the file, or `ROTA_LIMIT_<KIND>`. They "
+        "override the limits in the code. A limit of 0 turns the kind off.",
+    )
+    fleet_limits: Mapping[str, int] = _table(
+        checks.whole(1, 100_000),
+        WORKERS,
+        "Concurrency limits across all workers, by kind: `[fleet_limits]` in the file, or `ROTA_FLEET_LIMIT_<KIND>`. "
+        "They override the limits in the code.",
+    )
+    role: tuple[str, ...] = _setting(
+        ("all",),
+        checks.names,
+        WORKERS,
+        "The roles (queues) whose kinds this worker runs: `all`, one role, or a list such as `api,builds`.",
+    )
+    roles: Mapping[str, tuple[str, ...]] = _table(
+        checks.names,
+        WORKERS,
+        "The kinds of each role, as `[roles]` in the file. An entry replaces the kinds that the code gives to that "
+        "role.",
+    )
+    poll_s: float = _setting(1.0, checks.seconds(0.05, 60), WORKERS, "How often an idle worker polls for jobs.")
+    stop_grace_s: float = _setting(
+        25.0, checks.seconds(0, 3600), WORKERS, "How long running jobs may continue during a graceful shutdown."
+    )
+    cancel_grace_s: float = _setting(
+        10.0, checks.seconds(0, 3600), WORKERS, "How long a cancelled job may take to stop before it is killed."
+    )
+    start_s: float = _setting(
+        120.0,
+        checks.seconds(1, 3600),
+        WORKERS,
+        "How long a worker process may take to start and poll for the first time. After that it is replaced.",
+    )
+    keep_days: float = _setting(
+        7.0, checks.days(0.001, 3650), RETENTION, "How long ended jobs are kept, unless their kind sets this."
+    )
+    keep_failed_days: float = _setting(
+        7.0,
+        checks.days(0.001, 3650),
+        RETENTION,
+        "How long failed jobs are kept, unless their kind sets this. They are never deleted sooner than other jobs.",
+    )
+    log_format: Literal["auto", "text", "json"] = _setting(
+        "auto",
+        checks.one_of("auto", "text", "json"),
+        OBSERVABILITY,
+        "The format of the log. `auto` writes text to a terminal, and JSON otherwise.",
+    )
+    log_level: Literal["debug", "info", "warning", "error", "critical"] = _setting(
+        "info",
+        checks.one_of("debug", "info", "warning", "error", "critical", warn="warning", fatal="critical"),
+        OBSERVABILITY,
+        "The lowest level that is logged.",
+    )
+    metrics_port: int | None = _setting(
+        None,
+        checks.port,
+        OBSERVABILITY,
+        "The port on which `rota worker` serves Prometheus metrics at `/metrics`, for all its processes. 0 picks a "
+        "free port. If unset, no metrics are served.",
+    )
+    metrics_host: str = _setting(
+        "127.0.0.1",
+        checks.text,
+        OBSERVABILITY,
+        "The listen address for metrics. An address that other machines can reach requires `metrics_token`.",
+    )
+    metrics_token: str | None = _setting(
+        None,
+        checks.token,
+        OBSERVABILITY,
+        "The token that a scraper must send as `Authorization: Bearer TOKEN`.",
+        secret=True,
+    )
+    metrics_prefix: str = _setting("rota", checks.metric_prefix, OBSERVABILITY, "The prefix of every metric name.")
+    ffmpeg: str | None = _setting(
+        None,
+        checks.text,
+        RUNNER,
+        "The ffmpeg that runners, output verification and the demo use: the program, or a folder that holds ffmpeg "
+        "and ffprobe. If unset, it is found on `PATH`.",
+    )
+    exec_addresses: str | None = _setting(
+        None,
+        checks.comma_separated,
+        EXEC_SERVERS,
+        "The exec servers, or the load balancers in front of them, each as `host:port` or `http(s)://host:port`.",
+    )
+    exec_token: str | None = _setting(
+        None, checks.token, EXEC_SERVERS, "The token that the exec servers require.", secret=True
+    )
+    exec_ca: str | None = _setting(
+        None,
+        checks.text,
+        EXEC_SERVERS,
+        "A file of CA certificates to trust for `https` addresses. If unset, the system's are used.",
+    )
+    exec_wait_s: float = _setting(
+        120.0, checks.seconds(0.1, 86_400), EXEC_SERVERS, "How long an exec call waits for a slot."
+    )
+    pipe_host: str | None = _setting(
+        None,
+        checks.text,
+        EXEC_SERVERS,
+        "The name or address at which exec servers reach this process, if it differs from the one that they see, as "
+        "behind a NAT. The process then listens for streams on all interfaces.",
+    )
+    pipe_port: int = _setting(
+        0,
+        checks.port,
+        EXEC_SERVERS,
+        "The port on which this process listens for the streams of exec servers. 0 picks a free port; keep 0 if a "
+        "machine runs several worker processes.",
+    )
+    gateway_url: str | None = _setting(
+        None,
+        checks.text,
+        GATEWAY,
+        "The URL at which applications (engines) reach the gateway's internal API, such as `http://gateway:8760`.",
+    )
+    gateway_ca: str | None = _setting(
+        None,
+        checks.text,
+        GATEWAY,
+        "A file of CA certificates to trust for an `https` `gateway_url`, and between gateway replicas. If unset, the "
+        "system's are used.",
+    )
+    gateway_wait_s: float = _setting(
+        120.0, checks.seconds(0.1, 86_400), GATEWAY, "How long a session waits for a runner."
+    )
+    objects: str | None = _setting(
+        None,
+        checks.text,
+        OBJECT_STORE,
+        "The object store: `s3://BUCKET`, or `folder:PATH` for a folder that the gateway serves.",
+    )
+    objects_url: str | None = _setting(
+        None,
+        checks.text,
+        OBJECT_STORE,
+        "The URL at which runners reach the object store. For S3, set it only if it differs from `objects_endpoint`.",
+    )
+    objects_endpoint: str | None = _setting(
+        None, checks.text, OBJECT_STORE, "The URL at which this process reaches an S3 store."
+    )
+    objects_region: str = _setting("us-east-1", checks.text, OBJECT_STORE, "The region of the S3 bucket.")
+    objects_key_id: str | None = _setting(None, checks.text, OBJECT_STORE, "The S3 access key ID.")
+    objects_secret: str | None = _setting(None, checks.text, OBJECT_STORE, "The S3 secret access key.", secret=True)
+    gateway_host: str = _setting("127.0.0.1", checks.text, GATEWAY, "The address on which the gateway listens.")
+    gateway_port: int = _setting(
+        8760, checks.port, GATEWAY, "The port on which the gateway listens. 0 picks a free port."
+    )
+    gateway_names: str | None = _setting(
+        None,
+        checks.comma_separated,
+        GATEWAY,
+        "The host names by which runners reach the gateway. A device signs one of them when it connects. Required "
+        "unless the gateway listens on loopback only.",
+    )
+    gateway_address: str | None = _setting(
+        None,
+        checks.text,
+        GATEWAY,
+        "The URL at which other replicas reach this gateway, such as `http://10.0.0.5:8760`. If unset, its listen "
+        "address is used.",
+    )
+    gateway_cert: str | None = _setting(
+        None, checks.text, GATEWAY, "The gateway's TLS certificate file, if no proxy terminates TLS."
+    )
+    gateway_cert_key: str | None = _setting(None, checks.text, GATEWAY, "The private key file of that certificate.")
+    gateway_token: str | None = _setting(
+        None,
+        checks.token,
+        GATEWAY,
+        "The token of the internal API, which engines send. Without it, that API is off and answers 503.",
+        secret=True,
+    )
+    gateway_key: str | None = _setting(
+        None,
+        checks.text,
+        GATEWAY,
+        "The key that signs job tokens: at least 32 characters, and the same on all replicas. To rotate it, give "
+        "several keys separated by commas: the first one signs, and all are accepted.",
+        secret=True,
+    )
+    gateway_org_slots: int | None = _setting(
+        None,
+        checks.whole(1, 100_000),
+        GATEWAY,
+        "How many jobs of one organisation may run in the pool at once. If unset, there is no limit.",
+    )
+    gateway_buffer_slots: int = _setting(
+        0,
+        checks.whole(0, 100_000),
+        GATEWAY,
+        "Spare pool slots that the scaling signal requests beyond the waiting and running jobs.",
+    )
+    gateway_min_agent: str | None = _setting(
+        None, checks.text, GATEWAY, "The oldest runner version that is given jobs."
+    )
+    gateway_hellos_per_s: float = _setting(
+        500.0,
+        checks.number(1, 100_000),
+        GATEWAY,
+        "How many runners may connect to a gateway per second. Runners that hold jobs are counted separately.",
+    )
+    gateway_audit_days: float = _setting(
+        365.0, checks.days(1, 36_500), GATEWAY, "How long events of the runners' audit trail are kept."
+    )
+    runner_gateway: str | None = _setting(
+        None, checks.text, RUNNER, "The gateway that a runner connects to: `wss://host` or `wss://host:port/prefix`."
+    )
+    runner_tls: Literal["required", "development"] = _setting(
+        "required",
+        checks.one_of("required", "development"),
+        RUNNER,
+        "`development` also allows unencrypted `ws://` connections to other machines.",
+    )
+    runner_ca: str | None = _setting(
+        None,
+        checks.text,
+        RUNNER,
+        "A file of CA certificates to trust for the gateway and the object store, in addition to the system's.",
+    )
+    runner_credential: str | None = _setting(
+        None, checks.text, RUNNER, "The pool's secret, for `rota runner run --pool`.", secret=True
+    )
+    runner_name: str | None = _setting(
+        None, checks.text, RUNNER, "The runner's name. If unset, the machine's name is used."
+    )
+    runner_state: str | None = _setting(
+        None, checks.text, RUNNER, "The folder for the runner's key and logs. If unset, it is `~/.rota/runner`."
+    )
+    runner_scratch: str | None = _setting(
+        None,
+        checks.text,
+        RUNNER,
+        "The folder for the runner's sessions. If unset, it is `scratch` in the state folder.",
+    )
+    runner_slots: int = _setting(1, checks.whole(1, 64), RUNNER, "How many sessions the runner runs at once.")
+    runner_quota_mib: int = _setting(
+        20_480,
+        checks.mebibytes(1, 1_000_000_000),
+        RUNNER,
+        "The disk space that the files of all sessions may use together.",
+    )
+    runner_floor_mib: int = _setting(
+        1024,
+        checks.mebibytes(0, 1_000_000_000),
+        RUNNER,
+        "The runner accepts no work while the free disk space is below this.",
+    )
+    runner_output_mib: int = _setting(
+        4096, checks.mebibytes(1, 1_000_000), RUNNER, "The size of the largest object that the runner publishes."
+    )
+    runner_memory_mib: int | None = _setting(
+        None,
+        checks.mebibytes(64, 100_000_000),
+        RUNNER,
+        "The memory limit of one ffmpeg process. If unset, it is three quarters of the available memory, divided by "
+        "`runner_slots`.",
+    )
+    runner_fontset: str = _setting(
+        "0", checks.text, RUNNER, "The version of the font set that the runner has for overlays."
+    )
+    # Not a setting: the database that DATABASE_URL or the PG* variables name. Only `require_dsn` uses it, so it does
+    # not redirect `rota dev` and Django, which have a database of their own when `dsn` is unset.
+    fallback_dsn: str | None = field(default=None, repr=False)
+
+    def __post_init__(self) -> None:
+        # Code that builds its own Settings often reads a secret from a file, with the trailing newline.
+        for name in SECRET:
+            if isinstance(value := getattr(self, name), str):
+                object.__setattr__(self, name, checks.stripped(value))
+
+    def require_dsn(self) -> str:
+        """Returns the connection string: `dsn` if it is set, then `DATABASE_URL`, then that of the `PG*` variables.
+
+        Raises:
+            SettingsError: None of them names a PostgreSQL database.
+        """
+        if self.dsn:
+            return self.dsn
+        if self.fallback_dsn and dsns.is_for_postgres(self.fallback_dsn):
+            return self.fallback_dsn
+        fallback = "is not a PostgreSQL URL" if self.fallback_dsn else "and the PG* variables work too"
+        raise SettingsError(
+            "No database is set. Set ROTA_DSN=postgresql://user@host/database (or embedded:./rota-data for an "
+            f"embedded PostgreSQL), or set dsn in rota.toml. {URL_VARIABLE} {fallback}."
+        )
+
+
+def _metadata(key: str) -> dict[str, Any]:
+    return {setting.name: setting.metadata[key] for setting in fields(Settings) if setting.metadata.get(key)}
+
+
+CHECKS: Final[Mapping[str, Check[Any]]] = _metadata("check")
+"""The check of each setting that has a single value."""
+TABLE_CHECKS: Final[Mapping[str, Check[Any]]] = _metadata("entry_check")
+"""The check for the values of each setting that is a table."""
+SECRET: Final = frozenset(_metadata("secret"))
+"""The settings whose values never appear in a message. A DSN counts, because it may contain a password."""
+
+PER_SERVER: Final = frozenset(
+    {
+        "dsn", "role", "log_format", "log_level", "pool_size", "job_pool_size", "ffmpeg", "start_s", "metrics_port",
+        "metrics_host", "metrics_token", "metrics_prefix", "fallback_dsn",
+        *(setting.name for setting in fields(Settings) if setting.name.startswith(("runner_", "gateway_"))),
+    }
+)  # fmt: skip
+"""The settings that may differ between the servers of one database, and that `digest` therefore leaves out."""
+
+
+def digest(settings: Settings) -> str:
+    """Returns a short hash of the settings that affect how jobs run, to detect servers that disagree on them."""
+    shared = {name: getattr(settings, name) for name in Settings.__dataclass_fields__ if name not in PER_SERVER}
+    canonical = repr(
+        sorted((name, sorted(value.items()) if isinstance(value, Mapping) else value) for name, value in shared.items())
+    )
+    return hashlib.sha256(canonical.encode()).hexdigest()[:12]
+
+
+def secrets_of(settings: Settings) -> set[str]:
+    """Returns every secret that is set, and its parts (each key of a list, a DSN's password), to detect leaks."""
+    found: set[str] = set()
+    for name in SECRET:
+        value = getattr(settings, name)
+        if value:
+            found |= {value, *(part.strip() for part in value.split(","))}
+    if settings.fallback_dsn and settings.fallback_dsn != dsns.ONLY_VARIABLES:
+        found.add(settings.fallback_dsn)
+    return found | dsns.secrets_in(settings.dsn or settings.fallback_dsn or "")
+
+
+def limit_variable(kind: str, *, table: str = "limits") -> str:
+    """Returns the name of the environment variable that sets this kind's limit."""
+    return LIMIT_TABLES[table] + re.sub(r"[^A-Z0-9]", "_", kind.upper())
+
+
+def limit_of(settings: Settings, kind: str, *, table: str = "limits") -> int | None:
+    """Returns the limit that the settings give to this kind, or None.
+
+    A limit from the environment is stored under its variable's name, and overrides one from the file, which is stored
+    under the kind's name.
+    """
+    limits: Mapping[str, int] = getattr(settings, table)
+    variable = limit_variable(kind, table=table)
+    return limits[variable] if variable in limits else limits.get(kind)
+
+
+def unknown_limits(settings: Settings, kinds: list[str]) -> list[str]:
+    """Returns the names of the limits that match none of `kinds`."""
+    found: list[str] = []
+    for table in LIMIT_TABLES:
+        known = {*kinds, *(limit_variable(kind, table=table) for kind in kinds)}
+        found += sorted(name for name in getattr(settings, table) if name not in known)
+    return found
