@@ -1,4 +1,8 @@
-"""Rota: background work for services that already run PostgreSQL. The public names; everything else may change."""
+"""Rota: background jobs for services that already run PostgreSQL.
+
+Start with `App`. The names exported here are the public API, together with `rota.testing` and `rota.contrib`. All other
+modules are internal and may change.
+"""
 
 from rota.app import App
 from rota.errors import (
@@ -24,12 +28,15 @@ from rota.errors import (
     NoRunner,
     NoSlot,
     NotNow,
+    ObjectError,
+    ObjectNotFound,
     OpCancelled,
     OpFailed,
     OpInFlight,
     OpTimeout,
     PayloadError,
     ProgramFailed,
+    ProtocolError,
     ResultTimeout,
     RotaError,
     SchemaError,
@@ -110,6 +117,8 @@ __all__ = [
     "NoRunner",
     "NoSlot",
     "NotNow",
+    "ObjectError",
+    "ObjectNotFound",
     "OpCancelled",
     "OpFailed",
     "OpInFlight",
@@ -118,6 +127,7 @@ __all__ = [
     "Pause",
     "PayloadError",
     "ProgramFailed",
+    "ProtocolError",
     "Rate",
     "ResultTimeout",
     "Retry",

@@ -1,76 +1,40 @@
-"""Every error that Rota raises, as one tree.
+"""The exceptions that Rota raises. All of them derive from `RotaError`.
 
-    RotaError
-    ├── SettingsError        a setting is unknown or wrong; names the setting and its source
-    ├── PayloadError         a payload cannot be stored or does not fit its type; names the field
-    ├── EnqueueError         an enqueue was refused for another reason (kind, key, connection)
-    ├── DatabaseError        the database cannot be used
-    │   ├── DatabaseAway     it does not answer now; trying again later is right
-    │   └── SchemaError      it answers, but its schema is missing, older or newer than this program
-    ├── EmbeddedError        the embedded PostgreSQL cannot be started or its data folder cannot be used
-    ├── MediaError           ffmpeg or ffprobe is missing or failed
-    ├── ObjectError          an object store cannot be used, or a key is none
-    │   └── ObjectNotFound   it has no object with this key
-    ├── VerificationFailed   what a runner has published is not what was asked for; it is removed
-    ├── ArgumentsError       arguments, environment or streams of a command do not fit its service; names the place
-    ├── PipeError            a one-time stream ended early, was never fetched, or is not what was sent
-    ├── JobNotFound          no job has this id
-    ├── ProtocolError        a frame between a client and an exec server is no good or too large; names the field
-    ├── NotNow               what the job needs is not to be had now; if its handler lets it through, no try counts
-    ├── ExecError            a command in a slot of an exec server did not go well
-    │   ├── NoSlot           no slot came free in time (a NotNow too)
-    │   ├── ExecStopped      the exec server handed it back, unharmed (a NotNow too)
-    │   ├── ExecRefused      it was not run, and the same call never will be
-    │   ├── ExecFailed       it ran and ended badly; `receipt` tells how
-    │   └── ExecLost         the connection to its exec server broke while it ran
-    ├── SessionError         a session on a runner did not go well
-    │   ├── NoRunner         no runner took the session in time (a NotNow too)
-    │   ├── GatewayAbsent    there is no gateway here, or it serves no engine (a NotNow too)
-    │   ├── GatewayAway      the gateway does not answer now (a NotNow too)
-    │   ├── GatewayRefused   the gateway did not take a request, and the same one never goes better
-    │   ├── SessionNotFound  no such session was ever opened
-    │   ├── SessionLost      the session is over: its runner, its lease or its kept answers are gone
-    │   ├── OpInFlight       the session does one op at a time, and one runs
-    │   ├── OpCancelled      the session was cancelled while the op ran
-    │   ├── OpTimeout        the runner did not answer in time
-    │   ├── OpFailed         the runner could not do the op; `code` says why
-    │   └── ProgramFailed    ffmpeg or ffprobe ended with a status other than 0
-    ├── RunnerError          this machine could not be paired, or its gateway refuses it; says what to do
-    ├── BatchNotFound        no batch has this id
-    ├── DeviceNotFound       no paired device has this id
-    ├── OrganisationDisabled this organisation may not use runners now
-    ├── PairingError         a device was not paired; `code` says why
-    ├── JobEnded             a job whose result was waited for has none
-    │   ├── JobFailed        it failed or expired; says why
-    │   └── JobCancelled     somebody wanted it to end
-    ├── ResultTimeout        a job has not ended in the time that its result was waited for; a TimeoutError too
-    ├── PathNotAllowed       a path of a session could mean something outside of it
-    ├── ArgvNotAllowed       a command line for ffmpeg or ffprobe is refused; names the argument
-    └── LeaseLost            what was said came under a lease that is over; a normal answer, never a crash
-
-Each message is one or two sentences for a person: what is wrong, then what to do.
+A message is one or two sentences for a person: what is wrong, then what to do. Every error that can reach a handler or
+a caller of the public API is exported from `rota`. Those in the last section of this file are internal.
 """
 
 import re
 from typing import Any
 from uuid import UUID
 
-_QUERY = re.compile(r"(://[^\s'\"?]*)\?[^\s'\"]*")
-"""The query of a URL inside of a text: it may hold a signature."""
+_URL_QUERY = re.compile(r"(://[^\s'\"?]*)\?[^\s'\"]*")
+"""Matches the query of a URL within a text. A query may contain a signature."""
 
 
 class RotaError(Exception):
-    """The root: `except rota.RotaError` catches all that Rota raises on purpose."""
+    """The base class of Rota's errors. `except rota.RotaError` catches every error that Rota raises on purpose."""
 
 
 class SettingsError(RotaError):
-    """A setting is unknown or has a bad value. The message names the setting and where it came from."""
+    """A setting or the declaration of a handler is unknown, missing or invalid.
+
+    The message names the setting and its source. Correct it and restart; a retry does not help. The `rota` command
+    exits with status 2 on this error.
+    """
+
+
+# --- Enqueueing, results and leases ---
 
 
 class PayloadError(RotaError):
-    """A payload cannot be stored, or does not fit the handler's type.
+    """A payload or a result cannot be stored as JSON, or does not match its declared type.
 
-    `path` is the place in the payload, such as `$.width` or `$.parts[2].name`; `$` is the whole payload.
+    It is also raised for a kind, tenant or key that PostgreSQL cannot store. Correct the value; a retry does not help.
+    A job whose stored payload does not match its handler's type fails without being retried.
+
+    Attributes:
+        path: Where the problem is, such as `$.width` or `$.parts[2].name`. `$` is the whole payload.
     """
 
     def __init__(self, message: str, *, path: str = "$") -> None:
@@ -79,55 +43,32 @@ class PayloadError(RotaError):
 
 
 class EnqueueError(RotaError):
-    """An enqueue was refused: a bad kind, key or connection. Nothing was written."""
+    """An argument of an enqueue or a pause is invalid: the kind, priority, key, time, number of tries or connection.
 
-
-class DatabaseError(RotaError):
-    """The database cannot be used. The message says why and what to do."""
-
-
-class DatabaseAway(DatabaseError):
-    """The database does not answer now; the same call may go through later."""
-
-
-class SchemaError(DatabaseError):
-    """The schema in the database is missing, older or newer than this program."""
-
-
-class EmbeddedError(RotaError):
-    """The embedded PostgreSQL cannot be started, or its data folder cannot be used."""
-
-
-class MediaError(RotaError):
-    """ffmpeg or ffprobe is missing, or it failed on a file."""
-
-
-class ObjectError(RotaError):
-    """A store of objects cannot be used, or a key is not one that it can keep."""
-
-
-class ObjectNotFound(ObjectError):
-    """The store has no object with this key."""
-
-
-class VerificationFailed(RotaError):
-    """What a runner has published is not what was asked for, and was removed. The step fails with class `runner`."""
-
-
-class ArgumentsError(RotaError):
-    """What was asked of a service does not fit its declaration. The message names the argument and what is allowed."""
-
-
-class PipeError(RotaError):
-    """A one-time stream did not arrive whole: it ended early, nobody came for it, or its reader went away."""
+    Nothing was written. Correct the call; a retry does not help.
+    """
 
 
 class JobNotFound(RotaError):
-    """No job has this id."""
+    """No job has this ID.
+
+    The job may have been deleted after its retention period, or the transaction that enqueued it has not committed.
+    """
+
+
+class BatchNotFound(RotaError):
+    """No batch has this ID.
+
+    The batch may have been deleted after its retention period, or the transaction that created it has not committed.
+    """
 
 
 class JobEnded(RotaError):
-    """A job whose result was waited for ended without one. `job_id` is the job's."""
+    """The job whose result you waited for ended without one. The base class of `JobFailed` and `JobCancelled`.
+
+    Attributes:
+        job_id: The job's ID.
+    """
 
     def __init__(self, message: str, *, job_id: UUID) -> None:
         super().__init__(message)
@@ -135,22 +76,132 @@ class JobEnded(RotaError):
 
 
 class JobFailed(JobEnded):
-    """The job failed, or it expired. The message has its last error."""
+    """The job whose result you waited for failed or expired.
+
+    The message contains its last error. Once the cause is fixed, `rota jobs retry` runs the job again.
+    """
 
 
 class JobCancelled(JobEnded):
-    """The job was cancelled. The message has the reason."""
+    """The job whose result you waited for was cancelled. The message contains the reason."""
 
 
 class ResultTimeout(RotaError, TimeoutError):
-    """The job has not ended in the time that its result was waited for; it goes on."""
+    """The job did not end within the timeout of the wait for its result.
+
+    The job is not affected: wait again, or cancel it. This is also a built-in `TimeoutError`.
+    """
+
+
+class LeaseLost(RotaError):
+    """The running job must stop, because its lease has ended or the job was cancelled.
+
+    Another worker may already be running the job, and this one can no longer update it (fencing). This is an expected
+    event, not a crash: clean up, and let the exception propagate from the handler.
+    """
+
+
+class NotNow(RotaError):
+    """Something that the job needs is temporarily unavailable.
+
+    If this propagates from a handler, the job is given back (requeued) and the try (attempt) does not count. A handler
+    may raise it too.
+
+    Attributes:
+        after_s: How many seconds the job waits before it may run again.
+    """
+
+    def __init__(self, message: str, *, after_s: float) -> None:
+        super().__init__(message)
+        self.after_s = after_s
+
+
+# --- The database ---
+
+
+class DatabaseError(RotaError):
+    """The database cannot be used, for example because it rejects the login. The message says why and what to do."""
+
+
+class DatabaseAway(DatabaseError):
+    """The database is unavailable. The same call may succeed later, so retry it with a backoff.
+
+    Workers retry their own statements. If the connection broke during a write, the write may have been committed; give
+    a job a key to make a repeated enqueue safe.
+    """
+
+
+class SchemaError(DatabaseError):
+    """Rota's schema is missing from the database, or does not match this version of Rota.
+
+    Run `rota migrate up` if the schema is missing or older. Upgrade Rota if the schema is too new.
+    """
+
+
+class EmbeddedError(RotaError):
+    """The embedded PostgreSQL cannot be started, or its data folder cannot be used. The message says what to do."""
+
+
+# --- Exec servers ---
+
+
+class ExecError(RotaError):
+    """A command on an exec server did not succeed. The base class of the errors of `ctx.exec` and `ctx.stream`."""
+
+
+class NoSlot(NotNow, ExecError):
+    """No slot became free within the call's `wait_s`, so the command did not run.
+
+    Let it propagate: the job is requeued, and the try does not count. If it happens often, add slots.
+    """
+
+
+class ExecStopped(NotNow, ExecError):
+    """The exec server returned the command unfinished, because the server is shutting down or had no capacity.
+
+    Let it propagate: the job is requeued for 5 seconds, and the try does not count.
+    """
+
+
+class ExecRefused(ExecError):
+    """The command was not run, because its arguments are invalid or too large.
+
+    The same call can never succeed, so a job whose handler lets this propagate fails without being retried.
+    """
+
+
+class ExecFailed(ExecError):
+    """The command ran and failed, exceeded a limit, or its input or output was not transferred completely.
+
+    If this propagates from a handler, the try fails and the job is retried as usual.
+
+    Attributes:
+        receipt: How the command ended, with its exit status and the end of its stderr.
+    """
+
+    def __init__(self, message: str, *, receipt: Any) -> None:
+        super().__init__(message)
+        self.receipt = receipt
+
+
+class ExecLost(ExecError):
+    """The connection to the exec server broke while the command ran.
+
+    The server kills the command, and it is unknown how far it got. If this propagates from a handler, the try fails
+    and the job is retried as usual.
+    """
 
 
 class ProtocolError(RotaError):
-    """A frame between a client and an exec server is no good, or too large to be sent.
+    """A message to or from an exec server, a gateway or a runner is invalid or too large.
 
-    `code` is the word that an ERROR frame carries, `job_id` the exec call or the job that it was about and `type` what
-    it was, each if it was named.
+    A handler sees this when a runner answers an op with a malformed result, which must not be trusted. Let it
+    propagate, so that the try fails, and check the version of that runner.
+
+    Attributes:
+        code: The protocol's error code, such as `invalid_result`.
+        job_id: The exec call or job that the message was about, if known.
+        type: The type of the message, if known.
     """
 
     def __init__(self, message: str, *, code: str, job_id: str | None = None, type: str | None = None) -> None:
@@ -160,71 +211,57 @@ class ProtocolError(RotaError):
         self.type = type
 
 
-class NotNow(RotaError):
-    """What a job needs is not to be had now. If its handler lets this through, the job goes back to the queue for
-    `after_s` seconds, and no try counts."""
-
-    def __init__(self, message: str, *, after_s: float) -> None:
-        super().__init__(message)
-        self.after_s = after_s
-
-
-class ExecError(RotaError):
-    """A command in a slot of an exec server did not go well."""
-
-
-class NoSlot(NotNow, ExecError):
-    """No slot came free within the time that the call was willing to wait."""
-
-
-class ExecStopped(NotNow, ExecError):
-    """The exec server handed the command back, because it ends or had no room; it may run elsewhere or later."""
-
-
-class ExecRefused(ExecError):
-    """The command was not run: its arguments do not fit, or it is too large. The same call never goes better, so a
-    job whose handler lets this through fails at once."""
-
-
-class ExecFailed(ExecError):
-    """The command ran and ended badly, or its output did not arrive whole. `receipt` tells how it ended."""
-
-    def __init__(self, message: str, *, receipt: Any) -> None:
-        super().__init__(message)
-        self.receipt = receipt
-
-
-class ExecLost(ExecError):
-    """The connection to the exec server broke while the command ran. It is killed there; how far it came is unknown."""
+# --- Sessions on runners ---
 
 
 class SessionError(RotaError):
-    """A session on a runner did not go well. `code` is the protocol's word; `retryable`: trying again may help."""
+    """A session on a runner did not succeed. The base class of the errors of `ctx.session`.
+
+    If one that is not also a `NotNow` propagates from a handler, the try fails and the job is retried as usual.
+
+    Attributes:
+        code: The protocol's error code.
+        retryable: Whether trying again may help. Return `rota.Fail` from the handler to skip the remaining tries.
+    """
 
     code = "session_error"
     retryable = True
 
 
 class NoRunner(NotNow, SessionError):
-    """No runner took the session within the time that the call was willing to wait."""
+    """No runner accepted the session within the call's `wait_s`.
+
+    Let it propagate: the job is requeued for a minute, and the try does not count.
+    """
 
     code = "no_runner"
 
 
 class GatewayAbsent(NotNow, SessionError):
-    """No gateway is set, or it has no token for engines: there are no runners here. Do without, if you can."""
+    """This deployment has no runners: no gateway is configured, or its internal API is off.
+
+    Do the work without a runner if you can, or set `gateway_url` and `gateway_token`. If this propagates, the job is
+    requeued for five minutes, and the try does not count.
+    """
 
     code = "internal_api_disabled"
 
 
 class GatewayAway(NotNow, SessionError):
-    """The gateway does not answer now, or its replica that holds the session does not."""
+    """The gateway, or the replica that holds the session, is unavailable.
+
+    Let it propagate: the job is requeued for 30 seconds, and the try does not count.
+    """
 
     code = "gateway_away"
 
 
 class GatewayRefused(SessionError):
-    """The gateway did not take a request, for a reason that stays. `code` is its word for it."""
+    """The gateway rejected a request, and would reject it again. Correct the request.
+
+    Attributes:
+        code: The reason, such as `credential_not_allowed` for a request that appears to contain a secret.
+    """
 
     retryable = False
 
@@ -234,14 +271,20 @@ class GatewayRefused(SessionError):
 
 
 class SessionNotFound(SessionError):
-    """No such session was ever opened. Do not try again."""
+    """The gateway has no record of this session. A retry does not help."""
 
     code = "session_not_found"
     retryable = False
 
 
 class SessionLost(SessionError):
-    """The session is over and cannot serve an op. `reason` says why. Open a new one, or fail."""
+    """The session has ended, for example because its runner slept, died or was revoked.
+
+    Open a new session, or let this propagate so that the next try opens one.
+
+    Attributes:
+        reason: Why the session ended.
+    """
 
     code = "session_lost"
 
@@ -251,26 +294,34 @@ class SessionLost(SessionError):
 
 
 class OpInFlight(SessionError):
-    """The session does one op at a time, and one runs."""
+    """Another op is still running. A session runs one op at a time: await each before you start the next."""
 
     code = "op_in_flight"
 
 
 class OpCancelled(SessionError):
-    """The session was cancelled, or its execution ended, while the op ran."""
+    """The session was cancelled, or its execution ended, while the op ran. Stop using the session."""
 
     code = "op_cancelled"
     retryable = False
 
 
 class OpTimeout(SessionError):
-    """The runner did not answer the op in time; it may still be at it."""
+    """The runner did not answer within the op's timeout, and may still be working on it.
+
+    Let it propagate to retry the job, and give slow ops a longer timeout.
+    """
 
     code = "op_timeout"
 
 
 class OpFailed(SessionError):
-    """The runner could not do an op. `code` is the protocol's word for why, such as `argv_not_allowed`."""
+    """The runner could not perform an op.
+
+    Attributes:
+        code: The reason, such as `argv_not_allowed`.
+        retryable: Whether trying again may help.
+    """
 
     def __init__(self, message: str, *, code: str, retryable: bool) -> None:
         super().__init__(message)
@@ -279,7 +330,12 @@ class OpFailed(SessionError):
 
 
 class ProgramFailed(SessionError):
-    """ffmpeg or ffprobe ran on the runner and ended with another status than 0. `stderr_tail` has its last words."""
+    """ffmpeg or ffprobe ran on the runner and exited with a non-zero status. Check its input and its arguments.
+
+    Attributes:
+        exit_code: The exit status.
+        stderr_tail: The last lines that the program wrote to stderr.
+    """
 
     code = "program_failed"
     retryable = False
@@ -290,46 +346,82 @@ class ProgramFailed(SessionError):
         self.stderr_tail = stderr_tail
 
 
+class VerificationFailed(RotaError):
+    """The output that a runner published is not what was expected, and has been deleted.
+
+    The session has ended, and its runner job has failed with the class `runner`. Let this propagate to retry the job.
+    If it happens on every try, check the `rota.Media` that describes the output.
+    """
+
+
+class MediaError(RotaError):
+    """ffmpeg or ffprobe is missing on this machine, or failed on a file.
+
+    A worker needs ffprobe to verify the outputs of runners. Install it, or name it with the setting `ffmpeg`.
+    """
+
+
+class ObjectError(RotaError):
+    """The object store is unavailable or rejected a request, or an object key is invalid.
+
+    A handler sees this when a session stages an input or publishes an output. Let it propagate to retry the job. If
+    it persists, check the key and the `objects` settings.
+    """
+
+
+class ObjectNotFound(ObjectError):
+    """The object store has no object with this key. Check the key, and that the object's upload has finished."""
+
+
+# --- Internal: caught within Rota, or reported by the `rota` command ---
+
+
+class ArgumentsError(RotaError):
+    """The arguments of an exec call do not match its service. The message names the argument and what is allowed."""
+
+
+class PipeError(RotaError):
+    """A one-time stream was not transferred completely: it ended early, was never fetched, or lost its reader."""
+
+
 class RunnerError(RotaError):
-    """This machine cannot be a runner as it is: it was not paired, or its gateway refuses it for good."""
-
-
-class BatchNotFound(RotaError):
-    """No batch has this id."""
+    """This machine cannot act as a runner: pairing failed, or its gateway has rejected it permanently."""
 
 
 class PathNotAllowed(RotaError):
-    """A path of a session could mean something outside of it. The message is a clause: what is wrong with the path."""
+    """A path could refer to something outside its session. The message is a clause that says what is wrong with it."""
 
 
 class ArgvNotAllowed(RotaError):
-    """A command line for ffmpeg or ffprobe is refused: the op's error `argv_not_allowed`.
+    """The argv gate rejected a command line for ffmpeg or ffprobe. The op then fails with `argv_not_allowed`.
 
-    `argument` is the element of the argv, with what was found inside of it where that helps; `reason` is the rest.
+    Attributes:
+        argument: The rejected argument, with the offending part of it where that helps.
+        reason: Why it was rejected.
     """
 
     def __init__(self, argument: str, reason: str) -> None:
-        # A signed address that was put in a command line must not go on into logs and answers.
-        self.argument = _QUERY.sub(r"\1?…", argument)
-        self.reason = _QUERY.sub(r"\1?…", reason)
+        # A presigned URL in a command line must not leak into logs and responses.
+        self.argument = _URL_QUERY.sub(r"\1?…", argument)
+        self.reason = _URL_QUERY.sub(r"\1?…", reason)
         super().__init__(f"{self.argument}: {self.reason}.")
 
 
 class DeviceNotFound(RotaError):
-    """No paired device has this id, or it is revoked."""
+    """No paired device has this ID, or the device has been revoked."""
 
 
 class OrganisationDisabled(RotaError):
-    """This organisation may not use runners now."""
+    """Runners are disabled for this organisation."""
 
 
 class PairingError(RotaError):
-    """A device was not paired. `code` is the word for it: invalid_code, wrong, used, expired, locked or try_again."""
+    """Pairing a device failed.
+
+    Attributes:
+        code: The reason: `invalid_code`, `wrong`, `used`, `expired`, `locked` or `try_again`.
+    """
 
     def __init__(self, message: str, *, code: str) -> None:
         super().__init__(message)
         self.code = code
-
-
-class LeaseLost(RotaError):
-    """The lease under which this was said is over: another holder may run the job, or it has ended."""
