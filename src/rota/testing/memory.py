@@ -30,7 +30,7 @@ from rota.testing.added import Added, Wanted, check_enqueued, check_not_enqueued
 from rota.testing.answers import Answers, Asked, NoAnswer, Output
 from rota.testing.backend import MemoryBackend
 from rota.testing.clock import FakeClock
-from rota.testing.ran import Call, Ran, Seat, ran_of, run_handler, state_of
+from rota.testing.ran import Call, MemoryHost, Ran, ran_of, run_handler, state_of
 from rota.testing.turns import Turns, rows_of
 from rota.worker.handler import Handler
 
@@ -231,13 +231,13 @@ class Memory:
 
     async def _run(self, job: ClaimedJob, call: Call, *, reraise: bool) -> Ran:
         handler, lease = self._app.handlers[job.kind], job.lease
-        seat = self._seat(
+        host = self._host(
             handler,
             cancel_asked=lambda: self._reference.show(lease.job_id)[0].cancel_asked_at is not None,
             moved=lambda progress: bool(self._reference.renew([Renewal(lease, handler.kind.lease_s, progress)])),
         )
-        write, returned, error = await run_handler(job, seat, call=call, random=self._random)
-        ran = ran_of(job, seat, write, returned=returned, error=error, state=self._write(write))
+        write, returned, error = await run_handler(job, host, call=call, random=self._random)
+        ran = ran_of(job, host, write, returned=returned, error=error, state=self._write(write))
         self.ran.append(ran)
         _raise(error, every=reraise)
         return ran
@@ -264,10 +264,10 @@ class Memory:
             new.max_tries or handler.kind.max_tries, now.timestamp(), now.timestamp(), None,
             None if progress is None else encode(progress), new.trace,
         )  # fmt: skip
-        seat = self._seat(handler, cancel_asked=lambda: stop_asked, moved=lambda _progress: True)
-        seat.yield_asked = yield_asked
-        write, returned, error = await run_handler(job, seat, call=call, random=self._random)
-        ran = ran_of(job, seat, write, returned=returned, error=error, state=state_of(write))
+        host = self._host(handler, cancel_asked=lambda: stop_asked, moved=lambda _progress: True)
+        host.yield_asked = yield_asked
+        write, returned, error = await run_handler(job, host, call=call, random=self._random)
+        ran = ran_of(job, host, write, returned=returned, error=error, state=state_of(write))
         self.ran.append(ran)
         _raise(error, every=reraise)
         return ran
@@ -279,8 +279,8 @@ class Memory:
             raise EnqueueError(f"This app has no handler for the kind {kind!r}. Its kinds: {known}.")
         return handler
 
-    def _seat(self, handler: Handler, *, cancel_asked: Callable[[], bool], moved: Callable[[Any], bool]) -> Seat:
-        return Seat(handler, self.clock, self.answers, cancel_asked, moved, lambda: self._app.sessions)
+    def _host(self, handler: Handler, *, cancel_asked: Callable[[], bool], moved: Callable[[Any], bool]) -> MemoryHost:
+        return MemoryHost(handler, self.clock, self.answers, cancel_asked, moved, lambda: self._app.sessions)
 
     def _write(self, write: Finish | Release) -> State:
         if isinstance(write, Finish):

@@ -15,7 +15,6 @@ from random import Random
 from typing import Any
 
 from rota.errors import NotNow, PayloadError, SettingsError
-from rota.ids import BatchId, Holder
 from rota.interfaces.commands import Call as ExecCall
 from rota.interfaces.commands import Commands, Completed
 from rota.interfaces.sessions import Sessions
@@ -29,6 +28,7 @@ from rota.worker import transitions
 from rota.worker.child_calls import asks, call_of
 from rota.worker.handler import Handler
 from rota.worker.io.execution.context import NO_SESSIONS_IN_A_CHILD, NOT_IN_A_CHILD, ONLY_IN_A_THREAD, Context, Yielded
+from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.job_logger import log_failure
 
 Call = Callable[[Coroutine[Any, Any, Any]], Awaitable[Any]]
@@ -73,40 +73,33 @@ class Ran:
     follow_ups: tuple[NewJob, ...]
 
 
-@dataclass(slots=True)
-class Seat:
-    """What a handler's context speaks to, in a test.
+@dataclass
+class MemoryHost(Host):
+    """The host of a handler's context in a test.
 
-    Args:
-        handler: the handler of the job's kind.
-        clock: says when its lease is over.
-        answers: who answers its commands.
-        cancel_asked: says whether somebody cancelled the job.
-        moved: told of progress, which may be None; False if the lease is gone.
-        opens: gives whoever opens its sessions on runners.
-        yield_asked: somebody more urgent waits.
-        schema: where Rota's tables would be.
-        holder: nobody: there is no table with leases.
+    Attributes:
+        handler: The job's handler.
+        clock: The queue's clock, on which the lease expires.
+        answers: Answers the handler's exec calls.
+        cancel_asked: Returns whether the job was cancelled.
+        renew: Renews the lease and stores the progress, which may be None. Returns False if the lease is lost.
+        get_sessions: Returns the client that opens sessions on runners.
+        own_finish: The success that the handler wrote with `ctx.finish_with`, if any.
     """
 
     handler: Handler
     clock: Callable[[], datetime]
     answers: Commands
     cancel_asked: Callable[[], bool]
-    moved: Callable[[Any], bool]
-    opens: Callable[[], Sessions]
-    yield_asked: bool = False
-    schema: str = "rota"
-    holder: Holder | None = None
-    follow_ups: list[NewJob] = field(default_factory=list)
+    renew: Callable[[Any], bool]
+    get_sessions: Callable[[], Sessions]
     progress: list[dict[str, Any]] = field(default_factory=list)
     logs: list[Logged] = field(default_factory=list)
-    told: bool = False
-    own_end: Finish | None = None
-    """The success that the handler wrote itself."""
+    own_finish: Finish | None = None
     lease_until: datetime = field(init=False)
 
     def __post_init__(self) -> None:
+        self.reset()
         self.lease_until = self.clock() + timedelta(seconds=self.kind.lease_s)
 
     @property
@@ -123,39 +116,23 @@ class Seat:
         """Whether the job may not go on."""
         return self.over or self.cancel_asked()
 
-    def told_to_stop(self) -> bool:
-        """The same, asked by the handler: what it returns afterwards is no result."""
-        self.told = self.told or self.must_stop()
-        return self.told
-
     def progressed(self, progress: Any | None) -> bool:
         """Notes that the job moved."""
-        if self.must_stop() or not self.moved(progress):
+        if self.must_stop() or not self.renew(progress):
             return False
         self.lease_until = self.clock() + timedelta(seconds=self.kind.lease_s)
         if progress is not None:
             self.progress.append(progress)
         return True
 
-    def said(self, level: str, event: str, fields: dict[str, Any]) -> None:
+    def store_log(self, level: str, event: str, fields: dict[str, Any]) -> None:
         """Keeps a line that the handler logged."""
         self.logs.append(Logged(level, event, fields))
 
-    def follow(self, job: NewJob) -> None:
-        """Keeps a job that is to be added with the success."""
-        self.follow_ups.append(job)
-
-    def closing(self) -> bool:
-        """Whether the handler may write the job's end."""
-        return not self.must_stop()
-
     def takes(self, finish: Finish) -> bool:
         """Keeps the success: there is no table to write it to."""
-        self.own_end = finish
+        self.own_finish = finish
         return True
-
-    def ended(self, *, batch_id: BatchId | None, sure: bool) -> None:
-        """Nothing: whether the handler raised says whether it was committed."""
 
     def commands(self) -> Commands:
         """Who runs commands for the handler; nobody where it would run in a child process."""
@@ -167,7 +144,7 @@ class Seat:
         """Who opens sessions on runners: what the test gave to `app.use_sessions`."""
         if self.kind.isolation == "process":
             raise SettingsError(NO_SESSIONS_IN_A_CHILD)
-        return self.opens()
+        return self.get_sessions()
 
     def run_call(self, call: ExecCall) -> Completed:
         """Runs a command whole beside the handler, which may stand in an event loop."""
@@ -181,13 +158,13 @@ class Seat:
 
 
 async def run_handler(
-    job: ClaimedJob, seat: Seat, *, call: Call, random: Random
+    job: ClaimedJob, host: MemoryHost, *, call: Call, random: Random
 ) -> tuple[Finish | Release, Any, BaseException | None]:
     """Runs a handler and decides what its end means.
 
     Returns: what to write; what it returned; what it raised.
     """
-    handler, kind = seat.handler, seat.kind
+    handler, kind = host.handler, host.kind
     try:
         payload = handler.decode(job.payload)
     except PayloadError as unfit:
@@ -196,44 +173,50 @@ async def run_handler(
     error: BaseException | None = None
     try:
         with in_job(job):
-            given = handler.call(Context(job, payload, host=seat), payload)
+            given = handler.call(Context(job, payload, host=host), payload)
             returned = await call(given) if handler.is_async else given
     except Yielded:
         returned = Yield()
     except (Exception, SystemExit) as raised:
         error = raised
-        if not isinstance(error, NotNow) and not seat.must_stop():
+        if not isinstance(error, NotNow) and not host.must_stop():
             log_failure(job, error)
-    write = _own_end(job, seat, error, random) or _settled(job, seat, returned, error, random)
-    write = transitions.with_follow_ups(write, seat.follow_ups)
+    write = _own_completion(job, host, error, random) or _settled(job, host, returned, error, random)
+    write = transitions.with_follow_ups(write, host.follow_ups)
     return transitions.of_pass(write, kind), returned, error
 
 
-def _own_end(job: ClaimedJob, seat: Seat, error: BaseException | None, random: Random) -> Finish | Release | None:
-    if seat.own_end is None or error is None:
-        return seat.own_end
-    # An error that leaves the handler has left its transaction, too.
-    return transitions.not_committed(job, kind=seat.kind, write=None, random=random)
+def _own_completion(
+    job: ClaimedJob, host: MemoryHost, error: BaseException | None, random: Random
+) -> Finish | Release | None:
+    if host.own_finish is None or error is None:
+        return host.own_finish
+    # An exception that escapes from the handler has also rolled back its transaction.
+    return transitions.not_committed(job, kind=host.kind, write=None, random=random)
 
 
 def _settled(
-    job: ClaimedJob, seat: Seat, returned: Any, error: BaseException | None, random: Random
+    job: ClaimedJob, host: MemoryHost, returned: Any, error: BaseException | None, random: Random
 ) -> Finish | Release:
-    kind = seat.kind
-    ignored = error is not None or (seat.told and not isinstance(returned, HandlerOutcome))
-    if seat.over or (ignored and seat.must_stop()):
-        loss = Loss.STALLED if seat.over else None
-        why = transitions.Stop(loss=loss, cancel_asked=seat.cancel_asked())
+    kind = host.kind
+    ignored = error is not None or (host.stop_seen and not isinstance(returned, HandlerOutcome))
+    if host.over or (ignored and host.must_stop()):
+        loss = Loss.STALLED if host.over else None
+        why = transitions.Stop(loss=loss, cancel_asked=host.cancel_asked())
         stopped = transitions.stopped(job, kind=kind, why=why, random=random)
         assert stopped is not None, "this lease is not taken"
         return stopped
-    if error is not None:
-        return transitions.raised(job, kind=kind, error=error, random=random)
-    return transitions.settle(job, kind=kind, returned=returned, random=random)
+    return transitions.settle(job, kind=kind, returned=returned, error=error, random=random)
 
 
 def ran_of(
-    job: ClaimedJob, seat: Seat, write: Finish | Release, *, returned: Any, error: BaseException | None, state: State
+    job: ClaimedJob,
+    host: MemoryHost,
+    write: Finish | Release,
+    *,
+    returned: Any,
+    error: BaseException | None,
+    state: State,
 ) -> Ran:
     """What became of a run, once its end is written."""
     result = write.result if isinstance(write, Finish) else None
@@ -245,8 +228,8 @@ def ran_of(
         None if result is None else json.loads(result),
         write.error if isinstance(write, Finish) else write.reason,
         write.wait_s if state is State.QUEUED else None,
-        seat.progress,
-        seat.logs,
+        host.progress,
+        host.logs,
         write.follow_ups if isinstance(write, Finish) and state is not State.CANCELLED else (),
     )
 

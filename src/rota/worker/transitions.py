@@ -22,9 +22,13 @@ from rota.queue import outcomes
 from rota.queue.history import TryEnd
 from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, Scope
 from rota.queue.kind import Kind
+from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import TEXT_BYTES_MAX, cut_text, encode
 from rota.queue.retry import WAIT_S_MAX, Fixed, wait_after
 from rota.worker.child_messages import RunEnded, outcome_of
+
+Write = Finish | Release
+"""A completion: the database write that ends a run, by finishing the try or by returning the job to the queue."""
 
 START_SHARE: Final = 0.5
 """A job begins only while so much of its lease is left."""
@@ -39,24 +43,54 @@ NOT_COMMITTED: Final = "The transaction of ctx.finish_with was not committed"
 UNWRITTEN: Final = "The job's heartbeat could not be written for the lease time; its worker stopped it"
 
 
-def settle(job: ClaimedJob, *, kind: Kind, returned: Any, random: Random) -> Finish | Release:
-    """Decides what becomes of a job whose handler returned.
+def handler_outcome(returned: Any, error: BaseException | None) -> HandlerOutcome | str | None:
+    """Interprets how a handler ended. Workers, child processes and `rota.testing` all use this function.
 
     Args:
-        job: the claimed job.
-        kind: its settings.
-        returned: an outcome such as `Retry(…)`, or any other value: the job's result.
-        random: for the jitter of waits.
+        returned: The handler's return value.
+        error: The exception that it raised, if any.
 
-    Returns: what to write.
+    Returns:
+        An outcome such as `Retry` or `Fail`. For a success, the result as JSON text, or None if there is no result.
     """
-    if returned is None:
+    if error is not None:
+        if isinstance(error, NotNow):
+            return outcomes.GiveBack(str(error), error.after_s)
+        if isinstance(error, ExecRefused):
+            # The same call would be refused again.
+            return outcomes.Fail(describe_error(error))
+        return outcomes.Retry(error=describe_error(error))
+    if returned is None or isinstance(returned, HandlerOutcome):
+        return returned
+    try:
+        return encode(returned, what="result")
+    except PayloadError as unstorable:
+        # A retry would repeat the work and fail in the same way.
+        return outcomes.Fail(str(unstorable))
+
+
+def settle(
+    job: ClaimedJob, *, kind: Kind, returned: Any = None, error: BaseException | None = None, random: Random
+) -> Write:
+    """Returns the completion of a job whose handler has returned or raised.
+
+    Args:
+        job: The claimed job.
+        kind: The settings of its kind.
+        returned: An outcome such as `Retry(…)`, or any other value, which is the job's result.
+        error: The exception that the handler raised, if any.
+        random: The source of retry jitter.
+    """
+    if returned is None and error is None:
         return Finish(job.lease, _DONE)
+    outcome = handler_outcome(returned, error)
+    if outcome is None or isinstance(outcome, str):
+        return Finish(job.lease, _DONE, result=outcome)
     keyed = job.dedupe_scope is Scope.QUEUED
-    match returned:
-        case outcomes.Retry(after_s, error):
+    match outcome:
+        case outcomes.Retry(after_s, reason):
             return failed_try(
-                job, kind=kind, error=error or "The handler asked for a retry", random=random, after_s=after_s
+                job, kind=kind, error=reason or "The handler asked for a retry", random=random, after_s=after_s
             )
         case outcomes.Snooze(after_s, reason):
             return Release(job.lease, wait_s=_bounded(after_s), reason=_clean(reason), keyed=keyed, how=TryEnd.SNOOZED)
@@ -70,12 +104,6 @@ def settle(job: ClaimedJob, *, kind: Kind, returned: Any, random: Random) -> Fin
             return Finish(job.lease, Outcome.FAILED, error=cut_text(reason))
         case outcomes.Cancelled(reason):
             return Finish(job.lease, Outcome.CANCELLED, error=_clean(reason))
-        case _:
-            try:
-                return Finish(job.lease, Outcome.DONE, result=encode(returned, what="result"))
-            except PayloadError as error:
-                # Trying again would do the work again and end the same way.
-                return Finish(job.lease, Outcome.FAILED, error=cut_text(str(error)))
 
 
 def settle_child(job: ClaimedJob, *, kind: Kind, ended: RunEnded, random: Random) -> Finish | Release:
@@ -116,17 +144,6 @@ def failed_try(
         keyed=job.dedupe_scope is Scope.QUEUED,
         how=how,
     )
-
-
-def raised(job: ClaimedJob, *, kind: Kind, error: BaseException, random: Random) -> Finish | Release:
-    """Decides what becomes of a job whose handler raised."""
-    match error:
-        case NotNow():
-            return settle(job, kind=kind, returned=outcomes.GiveBack(str(error), error.after_s), random=random)
-        case ExecRefused():
-            return Finish(job.lease, Outcome.FAILED, error=cut_text(describe_error(error)))
-        case _:
-            return failed_try(job, kind=kind, error=describe_error(error), random=random)
 
 
 def unfit(job: ClaimedJob, error: PayloadError) -> Finish:

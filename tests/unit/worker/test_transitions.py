@@ -36,7 +36,6 @@ from rota.worker.transitions import (
     give_back,
     not_committed,
     of_pass,
-    raised,
     settle,
     stopped,
     unfit,
@@ -356,19 +355,19 @@ def test_an_error_that_was_never_raised_has_no_place() -> None:
 
 
 def test_a_handler_that_lets_no_slot_through_sends_its_job_back_without_a_try() -> None:
-    write = raised(claimed(), kind=KIND, error=NoSlot("No slot came.", after_s=60.0), random=Random(1))
+    write = settle(claimed(), kind=KIND, error=NoSlot("No slot came.", after_s=60.0), random=Random(1))
     assert write == Release(LEASE, wait_s=60.0, reason="No slot came.", keyed=False)
 
 
 def test_a_command_that_never_fits_fails_its_job_at_once() -> None:
-    write = raised(claimed(), kind=KIND, error=ExecRefused("no such argument"), random=Random(1))
+    write = settle(claimed(), kind=KIND, error=ExecRefused("no such argument"), random=Random(1))
     assert isinstance(write, Finish)
     assert (write.outcome, write.error) == (Outcome.FAILED, "ExecRefused: no such argument")
 
 
 def test_any_other_error_is_a_failed_try() -> None:
     error = ValueError("odd")
-    assert raised(claimed(), kind=KIND, error=error, random=Random(1)) == failed_try(
+    assert settle(claimed(), kind=KIND, error=error, random=Random(1)) == failed_try(
         claimed(), kind=KIND, error="ValueError: odd", random=Random(1)
     )
 

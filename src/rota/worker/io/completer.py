@@ -21,6 +21,7 @@ from rota.queue.io.completion import GOING_ON
 from rota.queue.io.store import Store
 from rota.queue.job import Finish, Outcome, Release, State
 from rota.queue.key_order import has_keys
+from rota.worker.transitions import Write
 
 BATCH_MAX: Final = 1000
 """Ends in one statement, as many as one claim brings."""
@@ -40,7 +41,6 @@ SINGLES_MAX: Final = 64
 LATE_S: Final = 3.0
 """A statement that takes so long shows that the database is in trouble."""
 
-Write = Finish | Release
 log = get_logger("rota.worker")
 
 
@@ -64,26 +64,23 @@ def _met_a_lock(error: BaseException) -> bool:
 
 
 class Completer:
-    """One background task that owns the writes of one worker.
+    """The background task that writes all completions of one worker.
 
     Args:
-        store: where to write.
-        written: told of ends with their new states, or None where the database refused one: the lease was lost.
-        random: for the jitter of waits.
-        singles_writers: connections that write ends which are commits of their own: their commits wait for the disk
-            together, so more of them write more in a second.
+        store: The queue.
+        random: The source of backoff jitter.
+        singles_writers: How many connections write the completions that need a commit of their own. Their commits
+            wait for the disk together, so more connections give more throughput.
+
+    Attributes:
+        on_written: Receives written completions, each with the job's new state. The state is None if the database
+            rejected the completion because the lease was lost. Set it before calling `run`.
     """
 
-    def __init__(
-        self,
-        store: Store,
-        *,
-        written: Callable[[list[tuple[Write, State | None]]], None],
-        random: Random,
-        singles_writers: int = 1,
-    ) -> None:
+    on_written: Callable[[list[tuple[Write, State | None]]], None]
+
+    def __init__(self, store: Store, *, random: Random, singles_writers: int = 1) -> None:
         self._store = store
-        self._written = written
         self._random = random
         self._pending: list[Write] = []
         self._writing = 0
@@ -171,7 +168,7 @@ class Completer:
                     count = min(SINGLES_MAX, -(-len(self._singles) // self._singles_writers_max))
                     taken = [self._singles.popleft() for _ in range(count)]
                     states = await self._store.finish_each(taken, conn=conn)
-                    self._written([(finish, states.get(finish.lease.job_id)) for finish in taken])
+                    self.on_written([(finish, states.get(finish.lease.job_id)) for finish in taken])
                     self._writing -= len(taken)
                     taken = []
                     if not self.waiting:
@@ -285,7 +282,7 @@ class Completer:
         if unsure:
             # What is refused now may have been written before, by the statement whose answer was lost.
             written = [(write, state or State.DONE) for write, state in written]
-        self._written(written)
+        self.on_written(written)
 
     def _without_what_is_refused(self, write: Write, error: Exception) -> list[Write]:
         """The job fails with the reason; if even that is refused, its lease is left to run out."""
@@ -296,5 +293,5 @@ class Completer:
         if isinstance(write, Finish) and write.follow_ups:
             reason = f"The jobs that follow cannot be added: {error}"
             return [Finish(write.lease, Outcome.FAILED, error=reason)]
-        self._written([(write, None)])
+        self.on_written([(write, None)])
         return []

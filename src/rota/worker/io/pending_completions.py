@@ -19,10 +19,11 @@ from rota.worker.capacity import Slots
 from rota.worker.handler import Handler
 from rota.worker.io.claim_loop import ClaimLoop
 from rota.worker.io.claimer import Claimer
-from rota.worker.io.completer import Completer, Write
+from rota.worker.io.completer import Completer
 from rota.worker.io.leases.heartbeat import FinalWrites
 from rota.worker.io.leases.overlap import OverlapReporter
 from rota.worker.io.leases.table import LockedLeaseTable
+from rota.worker.transitions import Write
 
 UNKNOWN: Final = ("", None)
 

@@ -49,7 +49,7 @@ from rota.worker.capacity import Slots
 from rota.worker.handler import Handler
 from rota.worker.io.claim_loop import ClaimLoop
 from rota.worker.io.claimer import Claimer
-from rota.worker.io.completer import Completer, Write
+from rota.worker.io.completer import Completer
 from rota.worker.io.execution.exec_position import ExecPositions
 from rota.worker.io.execution.executor import Executor
 from rota.worker.io.execution.log_writer import LogWriter
@@ -157,12 +157,12 @@ class Worker:
         self._metering = self._options.metering
         self._crew = Executor(
             handlers, leases=self._leases, lines=self._lines, random=self._random, store=self._store,
-            cancel_grace_s=self._options.cancel_grace_s, ended=self._on_ended, metering=self._metering,
+            cancel_grace_s=self._options.cancel_grace_s, metering=self._metering,
             commands=None if commands is None else lambda: ExecPositions(commands(), self._unclaimed),
             sessions=sessions, lost=lambda lease, at: self.stops.add(lease, stopped_at=at),
         )  # fmt: skip
         self._completer = Completer(
-            self._store, written=self._on_written, random=self._random,
+            self._store, random=self._random,
             # The others of the pool are for claims, and for looks and ends that share a commit.
             singles_writers=max(1, self._options.job_pool_size - 2),
         )  # fmt: skip
@@ -188,6 +188,10 @@ class Worker:
             handlers, slots=self._slots, claims=self._claims, claiming=self._claiming, completer=self._completer,
             leases=self._leases, stops=self.stops, metering=self._metering,
         )  # fmt: skip
+        # A completion goes from the executor through the pending completions to the completer, whose confirmation
+        # comes back. These are connected last because they form a cycle with the claim loop.
+        self._crew.on_ended = self._ending.begins
+        self._completer.on_written = self._ending.arrived
         self.ends: Counter[TryEnd] = self._ending.counts
 
     def stop(self, *, now: bool = False) -> None:
@@ -344,12 +348,6 @@ class Worker:
             self._asides.begin(self._looking.look())
         elif said in self._handlers:
             self._claiming.want(said)
-
-    def _on_ended(self, kind: str, write: Write | None) -> None:
-        self._ending.begins(kind, write)
-
-    def _on_written(self, written: list[tuple[Write, State | None]]) -> None:
-        self._ending.arrived(written)
 
     def _on_overlap(self, overlap_s: float) -> None:
         if self._metering is not None:

@@ -15,12 +15,12 @@ import sys
 import threading
 from contextvars import copy_context
 from math import inf
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec import structs
 
 from rota.errors import ExecRefused, LeaseLost, NotNow, PayloadError, SettingsError
-from rota.ids import BatchId, Holder
+from rota.ids import Holder
 from rota.interfaces.commands import Call, Commands, Completed
 from rota.interfaces.sessions import Sessions
 from rota.io import tracing
@@ -30,10 +30,8 @@ from rota.io.process import flush, signals
 from rota.io.process.kill_timer import KillTimer
 from rota.io.process.tree import kill_own_tree
 from rota.queue.history import JobLog, LogEntry
-from rota.queue.job import Finish, NewJob
 from rota.queue.kind import Kind
-from rota.queue.outcomes import GiveBack, HandlerOutcome, Yield
-from rota.queue.payloads.codec import encode
+from rota.queue.outcomes import Fail, HandlerOutcome, Yield
 from rota.worker import transitions
 from rota.worker.child_calls import Answered, Asks, asks, completed
 from rota.worker.child_messages import (
@@ -60,20 +58,18 @@ from rota.worker.handler import PAYLOAD_TYPE, Handler, make_handler
 from rota.worker.io.execution import child_subreaper
 from rota.worker.io.execution.child_logs import ChildLogs
 from rota.worker.io.execution.context import NO_SESSIONS_IN_A_CHILD, NOT_IN_A_CHILD, Context, Yielded
+from rota.worker.io.execution.host import Host, Written
 from rota.worker.io.execution.job_logger import log_failure
 
 READ_BYTES = 1 << 20
 GUARD_STEP_S = 0.25
 TREE_S = 0.1
 """How long before the end of a lease a child begins to kill what it has started, and then itself."""
-T = TypeVar("T")
 _handlers: dict[tuple[HandlerPath, str], Handler] = {}
 
 
-class Host:
-    """What a handler's context speaks to, in a child."""
-
-    handler: Handler
+class ChildHost(Host):
+    """The host of a handler's context in a child process. It forwards the handler's calls to the worker."""
 
     def __init__(self, wire: socket.socket, stopping: threading.Event, guard: "_Guard") -> None:
         self._wire = wire
@@ -87,22 +83,24 @@ class Host:
         self._told: dict[int, Answered] = {}
         self._calls = 0
         self.logs = ChildLogs(self.send)
-        self._forget("rota", None)
+        self._schema = "rota"
+        self._holder: Holder | None = None
+        self.reset()
 
-    def _forget(self, schema: str, holder: Holder | None) -> None:
-        self.told = False
-        """The handler has seen that it should stop."""
-        self.yield_asked = False
-        self.schema = schema
-        self.holder = holder
-        self.follow_ups: list[NewJob] = []
-        self.written = False
-        self.sure = False
-        self.batch_id: BatchId | None = None
+    @property
+    def schema(self) -> str:
+        """The PostgreSQL schema of Rota's tables."""
+        return self._schema
+
+    @property
+    def holder(self) -> Holder | None:
+        """The holder of the job's lease."""
+        return self._holder
 
     def begin(self, order: Run) -> None:
-        """Begins another job."""
-        self._forget(order.schema, order.holder)
+        """Prepares for the next job."""
+        self.reset()
+        self._schema, self._holder = order.schema, order.holder
         self._log = JobLog(order.job().lease)
 
     def end(self) -> None:
@@ -112,39 +110,29 @@ class Host:
                 self._say(self._log.close(now=lease_clock()))
             self._log = None
 
-    def follow(self, job: NewJob) -> None:
-        """Keeps a job that is to be added with the success."""
-        self.follow_ups.append(job)
-
     def closing(self) -> bool:
         """Tells the worker that the handler writes the job's end itself; False if it has to stop."""
-        if self.told_to_stop():
+        if self.should_stop():
             return False
         self.send(Closing())
         return True
 
-    def takes(self, finish: Finish) -> bool:
-        """Nothing: the queue is in the database."""
-        return False
-
-    def ended(self, *, batch_id: BatchId | None, sure: bool) -> None:
-        """Notes that the handler has written the job's success."""
-        self.written, self.sure = True, sure
-        self.batch_id = batch_id or self.batch_id
-
-    def with_all(self, ended: RunEnded) -> RunEnded:
-        """The last message of a job, with what goes beside the handler's end."""
+    def with_run_state(self, report: RunEnded) -> RunEnded:
+        """Adds to a job's final message what the handler did through its context."""
+        written = self.written or Written()
         return structs.replace(
-            ended, told=self.told, follow_ups=tuple(self.follow_ups), written=self.written, sure=self.sure,
-            batch_id=self.batch_id,
+            report, told=self.stop_seen, follow_ups=tuple(self.follow_ups), written=self.written is not None,
+            sure=written.sure, batch_id=written.batch_id,
         )  # fmt: skip
 
-    def told_to_stop(self) -> bool:
-        """Whether the worker wants the job to end. Where its lease is over this process ends here: one that stood still
-        may come here before its guard does."""
+    def must_stop(self) -> bool:
+        """Returns whether the worker has asked the job to stop.
+
+        If the lease has expired, this kills the process. After a suspension, the handler may get here before the guard
+        thread wakes up.
+        """
         self._guard.look()
-        self.told = self.told or self._stopping.is_set()
-        return self.told
+        return self._stopping.is_set()
 
     @property
     def stopping(self) -> bool:
@@ -176,7 +164,7 @@ class Host:
             except (TypeError, ValueError, OverflowError) as error:
                 raise ExecRefused(f"{call.service!r} was not run: its arguments cannot be sent ({error}).") from None
             with self._answers:
-                self._answers.wait_for(lambda: number in self._told or self.told_to_stop())
+                self._answers.wait_for(lambda: number in self._told or self.should_stop())
                 answer = self._told.get(number)
         finally:
             with self._answers:
@@ -193,7 +181,7 @@ class Host:
                 self._told[answer.number] = answer
             self._answers.notify_all()
 
-    def said(self, level: str, event: str, fields: dict[str, Any]) -> None:
+    def store_log(self, level: str, event: str, fields: dict[str, Any]) -> None:
         """Tells the worker a line that the handler logged."""
         with self._counting:
             # A thread that a job left behind speaks for nobody.
@@ -226,12 +214,12 @@ def main(fd: int, parent: int) -> None:
     flush.by_lines()
     wire = socket.socket(fileno=fd)
     stopping, orders, guard = threading.Event(), _Orders(), _Guard()
-    host = Host(wire, stopping, guard)
+    host = ChildHost(wire, stopping, guard)
     threading.Thread(target=_read, args=(wire, stopping, host, orders, guard), name="rota-orders", daemon=True).start()
     threading.Thread(target=guard.run, name="rota-guard", daemon=True).start()
     host.send(Ready(os.getpid()))
     while (order := orders.next()) is not None:
-        ended = host.with_all(_run(order, host))
+        ended = host.with_run_state(_run(order, host))
         # Once its worker knows of the end, this process may be killed at any time.
         flush.flush()
         guard.set(None)
@@ -299,7 +287,7 @@ class _Guard:
                     self._condition.wait(min(left, GUARD_STEP_S))
 
 
-def _read(wire: socket.socket, stopping: threading.Event, host: Host, orders: _Orders, guard: _Guard) -> None:
+def _read(wire: socket.socket, stopping: threading.Event, host: ChildHost, orders: _Orders, guard: _Guard) -> None:
     frames = Frames()
     while data := wire.recv(READ_BYTES):
         for message in frames.feed(data):
@@ -328,7 +316,7 @@ def _read(wire: socket.socket, stopping: threading.Event, host: Host, orders: _O
     os._exit(0)
 
 
-def _run(order: Run, host: Host) -> RunEnded:
+def _run(order: Run, host: ChildHost) -> RunEnded:
     try:
         handler = host.handler = _loaded(order, host)
     except BaseException as error:
@@ -343,23 +331,19 @@ def _run(order: Run, host: Host) -> RunEnded:
         tracing.stand_in(order.trace, variables)
         returned = variables.run(handler.call, Context(job, payload, host=host), payload)
     except Yielded:
-        return outcome_message(Yield())
-    except NotNow as error:
-        return outcome_message(GiveBack(str(error), error.after_s))
-    except ExecRefused as error:
-        # The same call never goes better.
-        return structs.replace(_failed(order, host, error), final=True)
+        returned = Yield()
     except BaseException as error:
-        return _failed(order, host, error)
-    if isinstance(returned, HandlerOutcome):
-        return outcome_message(returned)
-    try:
-        return RunEnded(result=None if returned is None else encode(returned, what="result"))
-    except PayloadError as error:
-        return RunEnded(error=str(error), final=True)
+        outcome = transitions.handler_outcome(None, error)
+        if not isinstance(error, NotNow):
+            return structs.replace(_failed(order, host, error), final=isinstance(outcome, Fail))
+        returned = outcome
+    outcome = transitions.handler_outcome(returned, None)
+    if isinstance(outcome, Fail) and outcome is not returned:  # The result cannot be stored.
+        return RunEnded(error=outcome.reason, final=True)
+    return outcome_message(outcome) if isinstance(outcome, HandlerOutcome) else RunEnded(result=outcome)
 
 
-def _failed(order: Run, host: Host, error: BaseException, head: str = "") -> RunEnded:
+def _failed(order: Run, host: ChildHost, error: BaseException, head: str = "") -> RunEnded:
     """Logs the exception here, where its traceback is, unless it only ends a job that has to stop."""
     text = head + transitions.describe_error(error)
     if not host.stopping:
@@ -369,7 +353,7 @@ def _failed(order: Run, host: Host, error: BaseException, head: str = "") -> Run
     return RunEnded(error=text, error_type=tracing.error_type(error))
 
 
-def _loaded(order: Run, host: Host) -> Handler:
+def _loaded(order: Run, host: ChildHost) -> Handler:
     """The handler; while its program is loaded, which may take long, the job counts as one that moves."""
     key = order.target, order.kind
     if key not in _handlers:
@@ -383,7 +367,7 @@ def _loaded(order: Run, host: Host) -> Handler:
     return _handlers[key]
 
 
-def _move_until(there: threading.Event, host: Host) -> None:
+def _move_until(there: threading.Event, host: ChildHost) -> None:
     for _ in range(round(START_S_MAX / MOVES_S)):
         host.progressed(None)
         if there.wait(MOVES_S):

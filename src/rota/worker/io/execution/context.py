@@ -7,24 +7,22 @@ do.
 from collections.abc import Callable, Generator
 from contextlib import AbstractAsyncContextManager
 from datetime import datetime
-from typing import Any, Final, Protocol, TypeVar, Unpack
+from typing import Any, Final, Unpack
 
 import msgspec
 
 from rota.errors import EnqueueError, LeaseLost
 from rota.ids import JobId
-from rota.interfaces.commands import Args, Call, Commands, Completed, Options, Run, Stdin
-from rota.interfaces.sessions import Session, SessionOptions, SessionRequest, Sessions, Target, org_of
+from rota.interfaces.commands import Args, Call, Completed, Options, Run, Stdin
+from rota.interfaces.sessions import Session, SessionOptions, SessionRequest, Target, org_of
 from rota.io import tracing
 from rota.io.run_command import run_whole
-from rota.queue.job import ClaimedJob, Dedupe, NewJob
+from rota.queue.job import ClaimedJob, Dedupe
 from rota.queue.new_job import describe, kind_of, payload_type_for
 from rota.queue.payloads.codec import cut_text, encode
-from rota.worker.handler import Handler
-from rota.worker.io.execution.finish_with import Ending, FinishWith
+from rota.worker.io.execution.finish_with import FinishWith
+from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.job_logger import JobLogger, job_events
-
-T = TypeVar("T")
 
 NOT_IN_A_CHILD: Final = (
     "ctx.exec and ctx.run need an event loop, and a child process has none: use ctx.run_sync, or isolation='thread'."
@@ -40,58 +38,6 @@ FACTS_BYTES_MAX: Final = 64 * 1024
 
 class Yielded(BaseException):
     """Raised by `ctx.yield_if_waiting`; no `except Exception` of a handler catches it."""
-
-
-class Host(Ending, Protocol):
-    """What runs the job, as its context sees it."""
-
-    @property
-    def handler(self) -> Handler:
-        """The handler of the job."""
-        ...
-
-    @property
-    def yield_asked(self) -> bool:
-        """Whether a more urgent job of the kind waits for this one's slot."""
-        ...
-
-    def follow(self, job: NewJob) -> None:
-        """Keeps a job that is to be added with the success."""
-        ...
-
-    def told_to_stop(self) -> bool:
-        """Whether the job has to end; if so, the handler knows it from now on."""
-        ...
-
-    def progressed(self, progress: Any | None) -> bool:
-        """Notes that the job moved; False if its lease is gone."""
-        ...
-
-    def said(self, level: str, event: str, fields: dict[str, Any]) -> None:
-        """Keeps a line that the handler logged."""
-        ...
-
-    def commands(self) -> Commands:
-        """Who runs commands in slots of exec servers.
-
-        Raises: SettingsError if nobody does.
-        """
-        ...
-
-    def sessions(self) -> Sessions:
-        """Who opens sessions on runners.
-
-        Raises: SettingsError if nobody does.
-        """
-        ...
-
-    def run_call(self, call: Call) -> Completed:
-        """Runs a command whole and waits for it, from the handler's thread or child process.
-
-        Raises: SettingsError where the handler is a coroutine, or nobody runs commands; LeaseLost once the job must
-            stop; as `Commands.exec`.
-        """
-        ...
 
 
 class Noted:
@@ -117,7 +63,7 @@ class Context:
 
     __slots__ = ("_host", "job", "payload")
 
-    def __init__(self, job: ClaimedJob, payload: Any, host: "Host") -> None:
+    def __init__(self, job: ClaimedJob, payload: Any, host: Host) -> None:
         # No keyword: to call a class with one takes a dictionary, and this is made for every job.
         self.job = job
         self.payload = payload
@@ -135,7 +81,7 @@ class Context:
         A coroutine is stopped anyway; a thread or a child process has to look here now and then, and should return
         soon: whatever it returns then, but for an outcome, is not taken for the job's result.
         """
-        return self._host.told_to_stop()
+        return self._host.should_stop()
 
     @property
     def should_yield(self) -> bool:
@@ -190,7 +136,7 @@ class Context:
                 f"Job {self.job.id} is followed by {FOLLOW_UPS_MAX:,} jobs, and may not have more. "
                 "Add many with app.enqueue_many, or let one job add the next piece."
             )
-        self._host.follow(job)
+        self._host.add_follow_up(job)
         return _NOTED
 
     def finish_with(self, conn: Any, *, result: Any = None) -> FinishWith:
@@ -217,7 +163,7 @@ class Context:
         They go where the program's logs go. From `info` up, the first thousand of a run also stay with the job, for
         `rota jobs show ID --logs`.
         """
-        return job_events(self.job, keep=self._host.said)
+        return job_events(self.job, keep=self._host.store_log)
 
     def progress(self, fraction: float | None = None, text: str | None = None, **facts: Any) -> Noted:
         """Says that the job moved: its lease follows (I4). Call it after each piece of work; it costs almost nothing.
@@ -239,7 +185,7 @@ class Context:
                 progress["fraction"] = min(1.0, max(0.0, float(fraction)))
             if text is not None:
                 progress["text"] = cut_text(text, bytes_max=2000)
-        if self._host.told_to_stop() or not self._host.progressed(progress):
+        if self._host.should_stop() or not self._host.progressed(progress):
             raise LeaseLost(f"Job {self.job.id} must stop: its lease is over, or somebody cancelled it.")
         return _NOTED
 

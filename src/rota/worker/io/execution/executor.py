@@ -33,14 +33,15 @@ from rota.queue.outcomes import HandlerOutcome, Yield
 from rota.worker import transitions
 from rota.worker.child_messages import RunEnded
 from rota.worker.handler import Handler
-from rota.worker.io.completer import Write
 from rota.worker.io.execution.context import Yielded
+from rota.worker.io.execution.host import Written
 from rota.worker.io.execution.job_logger import log_failure
-from rota.worker.io.execution.job_run import KILL_GRACE_S, JobRun, Stopped, WorkerServices, Written, run_in_child
+from rota.worker.io.execution.job_run import KILL_GRACE_S, JobRun, Stopped, WorkerServices, run_in_child
 from rota.worker.io.execution.log_writer import LogWriter
 from rota.worker.io.execution.process_pool import ChildDied, ProcessPool, kill_all
 from rota.worker.io.leases.heartbeat import FENCE_WAIT_S, FinalWrites
 from rota.worker.io.leases.table import LockedLeaseTable
+from rota.worker.transitions import Write
 
 TURN_S: Final = 0.005
 """How long jobs that never wait may keep the event loop before others get a turn."""
@@ -68,18 +69,23 @@ class Executor:
     """The running jobs of one worker.
 
     Args:
-        handlers: by kind.
-        leases: where their leases stand.
-        lines: where what they log goes.
-        random: for the jitter of waits.
-        store: asked what became of jobs that their handlers ended themselves.
-        cancel_grace_s: how long a job that somebody cancelled may take to stop.
-        ended: told of a job's end: its kind, and what to write; None where the lease is gone.
-        lost: told of runs that ended after their leases were lost, and when they ended.
-        metering: counts, if anybody does.
-        commands: gives whoever runs commands for the handlers; None where nobody does.
-        sessions: gives whoever opens sessions on runners for them; None where nobody does.
+        handlers: The handlers, by kind.
+        leases: The worker's lease table.
+        log_writer: Stores what handlers log.
+        random: The source of retry jitter.
+        store: Used to check whether a handler's own transaction (`ctx.finish_with`) has committed.
+        cancel_grace_s: How long a cancelled job may take to stop.
+        lost: Called with the lease and the end time of each run that ended after its lease was lost.
+        metering: Records metrics, if given.
+        commands: Returns the exec client for handlers, if the worker has one.
+        sessions: Returns the client that opens sessions on runners, if the worker has one.
+
+    Attributes:
+        on_ended: Receives the kind and the completion of each run that ends. The completion is None if there is
+            nothing to write, as when the lease is lost. Set it before calling `start`.
     """
+
+    on_ended: Callable[[str, Write | None], None]
 
     def __init__(
         self,
@@ -90,7 +96,6 @@ class Executor:
         random: Random,
         store: Store,
         cancel_grace_s: float,
-        ended: Callable[[str, Write | None], None],
         lost: Callable[[Lease, float], None],
         metering: StatsRecorder | None = None,
         commands: Callable[[], Commands] | None = None,
@@ -99,7 +104,6 @@ class Executor:
         self._handlers = handlers
         self._leases = leases
         self._random = random
-        self._ended = ended
         self._lines = lines
         self._lost = lost
         self._metering = metering
@@ -161,7 +165,7 @@ class Executor:
                     first_s, seen = min(first_s, book.first_look_s(kind.lease_s, kind.heartbeat_s)), kind
             self._leases.granted(look_by=sent_at + first_s)
         for job in late:
-            self._ended(job.kind, self._too_late(job, left_s=handlers[job.kind].kind.lease_s - waited_s))
+            self.on_ended(job.kind, self._too_late(job, left_s=handlers[job.kind].kind.lease_s - waited_s))
         if line:
             self._idle.clear()
             self._add_task()
@@ -331,7 +335,7 @@ class Executor:
                 log.exception("try failed around its handler", job_id=str(job.id), kind=job.kind, tries=job.tries)
                 if running.span is not None:
                     running.span.error_type = tracing.error_type(error)
-                write = transitions.raised(job, kind=running.handler.kind, error=error, random=self._random)
+                write = transitions.settle(job, kind=running.handler.kind, error=error, random=self._random)
             self._surroundings.end_if_forked()
             if running.written is not None:
                 write = await self._unless_ended(running, running.written, write)
@@ -359,7 +363,7 @@ class Executor:
                 self._end_span(running.span, write)
             if write is None:
                 self._leases.drop([lease])
-            self._ended(running.job.kind, write)
+            self.on_ended(running.job.kind, write)
             if not self._running:
                 self._idle.set()
         return now
@@ -415,7 +419,7 @@ class Executor:
             raise
         except BaseException as error:
             return self._raised(running, error)
-        if running.told and not isinstance(returned, HandlerOutcome):
+        if running.stop_seen and not isinstance(returned, HandlerOutcome):
             return self._stopped(running)
         return transitions.settle(job, kind=handler.kind, returned=returned, random=self._random)
 
@@ -427,7 +431,7 @@ class Executor:
             log.info("job goes back: it cannot run now", job_id=str(job.id), kind=job.kind, reason=str(error))
         else:
             self._failed(running, error)
-        return transitions.raised(job, kind=running.handler.kind, error=error, random=self._random)
+        return transitions.settle(job, kind=running.handler.kind, error=error, random=self._random)
 
     def _failed(self, running: JobRun, error: BaseException, *, text: str | None = None) -> None:
         """Logs the exception that has ended a try, within the try's span."""
@@ -468,7 +472,7 @@ class Executor:
             self._leases.slate.ended_apart(noted)
         running.follow_ups = ended.follow_ups
         if ended.written:
-            running.ended(batch_id=None if ended.batch_id is None else BatchId(ended.batch_id), sure=ended.sure)
+            running.written = Written(None if ended.batch_id is None else BatchId(ended.batch_id), ended.sure)
         if running.must_stop() and (ended.error is not None or ended.told):
             return self._stopped(running)
         if running.span is not None and ended.error_type is not None:

@@ -11,16 +11,16 @@ import os
 import sys
 import threading
 import types
-from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Generator
 from concurrent.futures import Executor
 from contextvars import Context as Variables
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
-from msgspec import Struct, structs
+from msgspec import structs
 
 from rota.errors import LeaseLost, SettingsError
-from rota.ids import BatchId, Holder
+from rota.ids import Holder
 from rota.interfaces.commands import Call, Commands, Completed
 from rota.interfaces.sessions import Sessions
 from rota.io.clock import lease_clock
@@ -28,7 +28,7 @@ from rota.io.run_command import run_whole
 from rota.io.tracing import RunSpan
 from rota.lease import HeldLease, Loss
 from rota.queue.history import LogEntry
-from rota.queue.job import ClaimedJob, Finish, NewJob
+from rota.queue.job import ClaimedJob
 from rota.worker.child_calls import Asks, answered, call_of, failed
 from rota.worker.child_messages import (
     Closing,
@@ -45,6 +45,7 @@ from rota.worker.child_messages import (
 from rota.worker.handler import Handler
 from rota.worker.io.execution import child_logs
 from rota.worker.io.execution.context import ONLY_IN_A_THREAD, Context
+from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.log_writer import LogWriter
 from rota.worker.io.execution.process_pool import ChildDied, ChildProcess, ProcessPool
 from rota.worker.io.leases.table import LockedLeaseTable
@@ -73,13 +74,6 @@ class _Process:
 
 
 os.register_at_fork(after_in_child=_Process.forked)
-
-
-class Written(Struct, frozen=True):
-    """A success that a handler wrote in a transaction of its own. `sure`: it is known to be committed."""
-
-    batch_id: BatchId | None = None
-    sure: bool = False
 
 
 class Stopped(BaseException):
@@ -115,35 +109,30 @@ class WorkerServices:
             os._exit(FORKED_EXIT)
 
 
-class JobRun:
-    """A claimed job and what runs it.
+class JobRun(Host):
+    """One run of a claimed job, and the host of its handler's context.
 
     Attributes:
-        job: the job.
-        handler: its handler.
-        held: its lease, with the deadline.
-        loss: why it has to stop, once it has to.
-        cancel_asked: somebody cancelled the job.
-        given_back: the worker is stopping and wants the job back in the queue.
-        in_thread: it runs in a thread.
-        child: the child process that runs it.
-        calls: the commands that run for that.
-        killed: its child process was killed.
-        started: its handler has been called.
-        told: its handler has seen that it should stop.
-        yield_asked: a more urgent job of its kind waits for its slot.
-        follow_ups: the jobs that are added with its success.
-        written: its handler has written its success itself.
-        kill_after_s: how long its child process may take to stop.
-        stop_seen_at: when the event loop last took up an order to stop it; the heart reads whether the loop lives.
-        task: the task that steps it now.
-        span: its try in the program's traces, if that has any.
+        job: The job.
+        held: Its lease, with the deadline.
+        loss: Why the lease requires the job to stop, or None.
+        cancel_asked: Whether the job was cancelled.
+        given_back: Whether the worker is shutting down and wants the job back in the queue.
+        in_thread: Whether the handler runs in a thread.
+        child: The child process that runs the handler, if any.
+        calls: The exec calls in progress on behalf of the child process.
+        killed: Whether the child process was killed.
+        started: Whether the handler has been called.
+        kill_after_s: How long the child process may take to stop before it is killed.
+        stop_seen_at: When the event loop last handled a request to stop the job. The heartbeat thread reads this to
+            detect a blocked loop.
+        task: The task that is running the job.
+        span: The tracing span of the try, if tracing is on.
     """
 
     __slots__ = (
-        "_loop", "_worker", "calls", "cancel_asked", "child", "follow_ups", "given_back", "handler", "held",
-        "in_thread", "job", "kill_after_s", "killed", "loss", "span", "started", "stop_seen_at", "task", "told",
-        "written", "yield_asked",
+        "_loop", "_worker", "calls", "cancel_asked", "child", "given_back", "held", "in_thread", "job",
+        "kill_after_s", "killed", "loss", "span", "started", "stop_seen_at", "task",
     )  # fmt: skip
 
     def __init__(self, job: ClaimedJob, handler: Handler, held: HeldLease, worker: WorkerServices) -> None:
@@ -158,16 +147,17 @@ class JobRun:
         self.child: ChildProcess | None = None
         self.killed = False
         self.started = False
-        self.told = False
-        self.yield_asked = False
-        self.follow_ups: Sequence[NewJob] = ()
-        self.written: Written | None = None
         self.kill_after_s = KILL_GRACE_S
         self.calls: set[asyncio.Task[None]] | None = None
         self.stop_seen_at: float | None = None
         self.task: asyncio.Task[None] | None = None
         self.span: RunSpan | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
+        # `Host.reset`, inlined because this runs for every job.
+        self.follow_ups = ()
+        self.stop_seen = False
+        self.written = None
+        self.yield_asked = False
 
     @property
     def schema(self) -> str:
@@ -191,16 +181,11 @@ class JobRun:
         """
         return self.ordered_to_stop or lease_clock() >= self.held.deadline
 
-    def told_to_stop(self) -> bool:
-        """The same, asked by the handler: what it returns afterwards is no result."""
-        self.told = self.told or self.must_stop()
-        return self.told
-
     def progressed(self, progress: Any | None) -> bool:
         """Notes that the job moved; False if its lease is gone."""
         return self._worker.leases.progressed(self.job.lease, progress)
 
-    def said(self, level: str, event: str, fields: dict[str, Any]) -> None:
+    def store_log(self, level: str, event: str, fields: dict[str, Any]) -> None:
         """Keeps a line that the handler logged; what it has left behind when its run ended speaks for nobody."""
         if self.held.ended_at is None:
             self._worker.lines.say(self.job.lease, level, event, fields)
@@ -211,7 +196,7 @@ class JobRun:
             case ProgressReported(progress):
                 self.progressed(progress)
             case LogWritten():
-                self._said_by_child(message)
+                self._store_child_log(message)
             case Logged():
                 child_logs.replay(message, self.job)
             case Closing():
@@ -221,9 +206,9 @@ class JobRun:
             case _:
                 pass
 
-    def _said_by_child(self, said: LogWritten) -> None:
+    def _store_child_log(self, record: LogWritten) -> None:
         self._worker.lines.keep(
-            LogEntry(self.job.lease, said.number, said.said_at, said.level, said.event, said.fields)
+            LogEntry(self.job.lease, record.number, record.said_at, record.level, record.event, record.fields)
         )
 
     def commands(self) -> Commands:
@@ -249,7 +234,7 @@ class JobRun:
             except TimeoutError:
                 if future.done():
                     raise
-            if self.told_to_stop():
+            if self.should_stop():
                 future.cancel()
                 raise LeaseLost(f"Job {self.job.id} must stop: its lease is over, or somebody cancelled it.")
 
@@ -257,25 +242,9 @@ class JobRun:
         # Asked for in the loop: each has exec servers of its own.
         return await run_whole(self.commands(), call)
 
-    def follow(self, job: NewJob) -> None:
-        """Keeps a job that is to be added with the success."""
-        if not isinstance(self.follow_ups, list):
-            # Most jobs have none, and make no list.
-            self.follow_ups = []
-        self.follow_ups.append(job)
-
     def closing(self) -> bool:
         """Renews the lease no more, because the handler writes the job's end; False if it may not."""
         return not self.must_stop() and self._worker.leases.close(self.job.lease)
-
-    def takes(self, finish: Finish) -> bool:
-        """Nothing: the queue is in the database."""
-        return False
-
-    def ended(self, *, batch_id: BatchId | None, sure: bool) -> None:
-        """Notes that the handler has written the job's success."""
-        before = self.written or Written()
-        self.written = Written(batch_id=batch_id or before.batch_id, sure=sure)
 
     def ask_to_yield(self, asked: bool) -> None:
         """Tells the handler whether somebody more urgent waits; call from the loop's thread."""

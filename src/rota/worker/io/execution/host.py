@@ -1,0 +1,113 @@
+"""The base class for whatever runs a handler. A handler's `Context` forwards its calls to this host.
+
+There are three hosts: `job_run.JobRun` in a worker, `child.ChildHost` in a child process, and
+`rota.testing.ran.MemoryHost` in a test.
+"""
+
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from typing import Any
+
+from msgspec import Struct
+
+from rota.ids import BatchId, Holder
+from rota.interfaces.commands import Call, Commands, Completed
+from rota.interfaces.sessions import Sessions
+from rota.queue.job import Finish, NewJob
+from rota.worker.handler import Handler
+
+
+class Written(Struct, frozen=True):
+    """A success that the handler wrote in its own transaction. `sure` is true if that is known to have committed."""
+
+    batch_id: BatchId | None = None
+    sure: bool = False
+
+
+class Host(ABC):
+    """Records what a handler does through its context during one run.
+
+    Attributes:
+        handler: The job's handler.
+        follow_ups: The jobs to enqueue together with the job's success.
+        stop_seen: Whether the handler has learned that it must stop. If so, its return value is not a result.
+        written: The success that the handler wrote with `ctx.finish_with`, if any.
+        yield_asked: Whether a more urgent job of the same kind is waiting for this job's slot.
+    """
+
+    __slots__ = ("follow_ups", "handler", "stop_seen", "written", "yield_asked")
+
+    handler: Handler
+
+    def reset(self) -> None:
+        """Prepares for a new run."""
+        self.follow_ups: Sequence[NewJob] = ()
+        self.stop_seen = False
+        self.written: Written | None = None
+        self.yield_asked = False
+
+    @property
+    def schema(self) -> str:
+        """The PostgreSQL schema of Rota's tables."""
+        return "rota"
+
+    @property
+    def holder(self) -> Holder | None:
+        """The holder of the job's lease, or None if it is not checked."""
+        return None
+
+    @abstractmethod
+    def must_stop(self) -> bool:
+        """Returns whether the job must stop."""
+
+    def should_stop(self) -> bool:
+        """Like `must_stop`, but called for the handler: also records that it has seen the request."""
+        if self.must_stop():
+            self.stop_seen = True
+        return self.stop_seen
+
+    def add_follow_up(self, job: NewJob) -> None:
+        """Records a job to enqueue together with the success."""
+        if not isinstance(self.follow_ups, list):
+            # Most jobs have no follow-ups, so the list is created on first use.
+            self.follow_ups = []
+        self.follow_ups.append(job)
+
+    def closing(self) -> bool:
+        """Called before the handler writes its own success. Returns False if it may not."""
+        return not self.must_stop()
+
+    def takes(self, finish: Finish) -> bool:
+        """Returns True if the host stores this success itself, so that no SQL must be run."""
+        return False
+
+    def ended(self, *, batch_id: BatchId | None, sure: bool) -> None:
+        """Records that the handler has written its own success, and whether that is known to have committed."""
+        before = self.written or Written()
+        self.written = Written(batch_id=batch_id or before.batch_id, sure=sure)
+
+    @abstractmethod
+    def progressed(self, progress: Any | None) -> bool:
+        """Records that the job made progress. Returns False if its lease is lost."""
+
+    @abstractmethod
+    def store_log(self, level: str, event: str, fields: dict[str, Any]) -> None:
+        """Stores a `ctx.log` record with the job."""
+
+    @abstractmethod
+    def commands(self) -> Commands:
+        """Returns the exec client, or raises SettingsError if there is none."""
+
+    @abstractmethod
+    def sessions(self) -> Sessions:
+        """Returns the client that opens sessions on runners, or raises SettingsError if there is none."""
+
+    @abstractmethod
+    def run_call(self, call: Call) -> Completed:
+        """Runs a command to completion, blocking the handler's thread or child process.
+
+        Raises:
+            SettingsError: The handler is a coroutine, or there is no exec client.
+            LeaseLost: The job must stop.
+            ExecError: As for `Commands.exec`.
+        """
