@@ -273,7 +273,8 @@ class Queue:
     async def heard(self) -> list[str]:
         """What was said since the last time, sorted."""
         if self.reference is not None:
-            heard, self.reference.notices = self.reference.notices, []
+            heard = list(self.reference.notices)
+            self.reference.notices.clear()
             return sorted(heard)
         assert self._ears is not None
         # Notices come in the order of the commits: this one is behind all that the test has caused.

@@ -123,8 +123,8 @@ async def test_epochs_may_grow_for_ever(queue: Queue) -> None:
     await queue.back(await queue.take(job_id))
     big = 2**53 + 1
     if queue.reference is not None:
-        row = queue.reference._open[job_id]
-        queue.reference._open[job_id] = replace(row, lease_epoch=big)
+        row = queue.reference.rows.open[job_id]
+        queue.reference.rows.open[job_id] = replace(row, lease_epoch=big)
     else:
         await queue.inner.database.fetch("UPDATE rota.open_jobs SET lease_epoch = $1", big)
     lease = await queue.take(job_id)

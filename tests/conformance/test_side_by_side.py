@@ -135,6 +135,10 @@ class Mirror(MemoryStore):
 
     given: Sequence[JobId] = ()
 
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        self.rows.new_ids = self._new_ids
+
     def _new_ids(self, count: int, at: datetime) -> list[JobId]:
         assert len(self.given) == count, f"{count} ids wanted at {at}"
         return list(self.given)

@@ -1,6 +1,14 @@
-"""What must be true of every history, whatever happened to it. Each broken rule is named by its invariant.
+"""The invariants that must hold in every simulated history, whatever faults occur.
 
-The checks look at what handlers did and at what each statement changed; they know nothing of how the rules are kept.
+The checks observe what handlers do and what each statement changes, and know nothing about the implementation. Each
+failure message starts with the name of its invariant:
+
+- durability: no job is lost, every job ends, and every claim counts a try.
+- exclusivity: a job never runs under two leases at once.
+- fencing: a write under an old epoch changes nothing.
+- progress: a lease is extended only while its handler makes progress.
+- timing: no job is claimed before it is due by the database's clock.
+- uniqueness: a key is held by at most one job in its scope.
 """
 
 from collections.abc import Iterator
@@ -16,7 +24,7 @@ from tests.simulation.scripts import PLAIN, Program
 from tests.simulation.world import Rows, World
 
 SLACK_S = 60.0
-"""What lies between a job's last move and the last renewal that tells of it: calls that wait, and repeated ones."""
+"""The time allowed between a job's last progress and the last renewal for it, for delayed and duplicated calls."""
 
 
 class Broken(AssertionError):
@@ -25,81 +33,83 @@ class Broken(AssertionError):
 
 @dataclass(slots=True)
 class Checks:
-    """Watches one world.
+    """Checks the invariants of one `World`.
 
     Attributes:
-        starts: how many runs of a handler began.
+        starts: The number of handler runs that have started.
     """
 
     world: World
     program: Program = PLAIN
     starts: int = 0
-    _moved_at: dict[Lease, float] = field(default_factory=dict)
+    _progress_at: dict[Lease, float] = field(default_factory=dict)
     _known: set[JobId] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         self.world.watchers.append(self.statement)
 
-    # What handlers do
+    # Handler events
 
     def acted(self, lease: Lease) -> None:
-        """A handler takes a step under this lease."""
-        if lease not in self._moved_at:
+        """Records that a handler executes a step under this lease."""
+        if lease not in self._progress_at:
             self.starts += 1
-            self._moved_at[lease] = self.world.now_s
+            self._progress_at[lease] = self.world.now_s
         row = self.world.row(lease.job_id)
         if row is None:
-            raise Broken(f"I1: {lease} runs, and its job is nowhere")
+            raise Broken(f"durability: {lease} is running, but its job does not exist")
         if row.lease_epoch > lease.epoch:
-            raise Broken(f"I2: {lease} acts at {self.world.now_s:.3f}, and epoch {row.lease_epoch} was claimed since")
+            raise Broken(
+                f"exclusivity: {lease} acts at {self.world.now_s:.3f}, and epoch {row.lease_epoch} was claimed since"
+            )
 
-    def moved(self, lease: Lease) -> None:
-        """A handler made progress."""
-        self._moved_at[lease] = self.world.now_s
+    def progressed(self, lease: Lease) -> None:
+        """Records that a handler reported progress."""
+        self._progress_at[lease] = self.world.now_s
 
-    # What statements do
+    # Statements
 
-    def statement(self, name: str, args: tuple[Any, ...], answer: Any, before: Rows, after: Rows) -> None:
-        """Looks at what a statement changed."""
-        # Most statements find nothing to do, and a row is never changed in place.
+    def statement(self, name: str, args: tuple[Any, ...], result: Any, before: Rows, after: Rows) -> None:
+        """Checks the changes that a statement made."""
+        # Most statements change nothing. Rows are immutable, so comparing identities is enough.
         same = len(before) == len(after) and all(map(is_, before.values(), after.values()))
         changed = [] if same else self._changes(name, before, after)
         if name in ("finish", "release", "renew"):
             self._fenced(name, args[0], changed, before)
         if name == "renew":
-            self._follows_progress(args[0], answer, before)
+            self._follows_progress(args[0], result, before)
         if name in ("claim", "claim_turns"):
-            self._claims(answer, before, after)
+            self._claims(result, before, after)
         if name == "sweep":
-            self._sweeps(answer, before)
+            self._sweeps(result, before)
 
     def _changes(self, name: str, before: Rows, after: Rows) -> list[JobId]:
-        """The jobs whose rows were there and are others now, after what must hold of any rows."""
+        """Checks the invariants that hold for all rows, and returns the existing jobs whose rows changed."""
         try:
             self.world.database.check_invariants()
         except AssertionError as error:
-            raise Broken(f"the store's own: {error}") from error
+            raise Broken(f"store: {error}") from error
         self._known.update(after)
         lost = self._known.difference(after)
         if lost:
-            raise Broken(f"I1: {name} lost {sorted(lost)}")
+            raise Broken(f"durability: {name} lost {sorted(lost)}")
         unchanged = set(map(id, before.values()))
         changed = [row.id for row in after.values() if id(row) not in unchanged and row.id in before]
         for job_id in changed:
             old, new = before[job_id], after[job_id]
             if new.state is not old.state and new.state not in NEXT_STATES[old.state]:
-                raise Broken(f"I1: {name} moved {job_id} from {old.state} to {new.state}")
+                raise Broken(f"durability: {name} moved {job_id} from {old.state} to {new.state}")
             if old.state in ENDED and name != "retry":
-                raise Broken(f"I1: {name} changed {job_id}, which had ended")
+                raise Broken(f"durability: {name} changed {job_id}, which had ended")
         self._keys(after)
         return changed
 
-    def _fenced(self, name: str, said: Any, changed: list[JobId], before: Rows) -> None:
-        leases = {word.lease for word in said}
+    def _fenced(self, name: str, writes: Any, changed: list[JobId], before: Rows) -> None:
+        leases = {write.lease for write in writes}
         for job_id in changed:
             row = before[job_id]
             if row.state is not State.LEASED or Lease(job_id, row.lease_epoch) not in leases:
-                raise Broken(f"I3: {name} changed {job_id} under a lease that is over")
+                raise Broken(f"fencing: {name} changed {job_id} under a lease that is over")
 
     def _follows_progress(self, renewals: Any, kept: Any, before: Rows) -> None:
         for renewal in renewals:
@@ -107,34 +117,34 @@ class Checks:
                 continue
             row = before[renewal.lease.job_id]
             if row.lease_until is None or row.lease_until <= self.world.clock():
-                raise Broken(f"I2: a lease that had run out was extended: {renewal.lease}")
-            moved_at = self._moved_at.get(renewal.lease)
-            if moved_at is None or self.world.now_s - moved_at > self.program.kinds[row.kind].lease_s + SLACK_S:
-                raise Broken(f"I4: {renewal.lease} was extended, and last moved at {moved_at}")
+                raise Broken(f"exclusivity: a lease that had run out was extended: {renewal.lease}")
+            progress_at = self._progress_at.get(renewal.lease)
+            if progress_at is None or self.world.now_s - progress_at > self.program.kinds[row.kind].lease_s + SLACK_S:
+                raise Broken(f"progress: {renewal.lease} was extended, and last moved at {progress_at}")
 
     def _claims(self, claimed: Any, before: Rows, after: Rows) -> None:
         for job in claimed:
             row = before[job.id]
             if row.state is not State.QUEUED:
-                raise Broken(f"I2: {job.id} was claimed while it was {row.state}")
+                raise Broken(f"exclusivity: {job.id} was claimed while it was {row.state}")
             if row.run_after > self.world.clock():
-                raise Broken(f"I5: {job.id} was claimed before its time")
+                raise Broken(f"timing: {job.id} was claimed before its time")
             if job.lease.epoch != row.lease_epoch + 1:
-                raise Broken(f"I3: {job.id} was claimed without a new epoch")
+                raise Broken(f"fencing: {job.id} was claimed without a new epoch")
             if job.tries != row.tries + 1 or after[job.id].tries != job.tries:
-                raise Broken(f"I1: the claim of {job.id} counted no try")
+                raise Broken(f"durability: the claim of {job.id} counted no try")
             if job.tries > job.max_tries:
-                raise Broken(f"I1: {job.id} begins try {job.tries} of {job.max_tries}")
+                raise Broken(f"durability: {job.id} begins try {job.tries} of {job.max_tries}")
 
     def _sweeps(self, swept: Any, before: Rows) -> None:
         for one in swept:
             row = before[one.lease.job_id]
-            over = row.lease_until is not None and row.lease_until < self.world.clock()
-            unanswered = row.cancel_asked_at is not None and row.cancel_asked_at < self.world.clock() - timedelta(
+            expired = row.lease_until is not None and row.lease_until < self.world.clock()
+            past_grace = row.cancel_asked_at is not None and row.cancel_asked_at < self.world.clock() - timedelta(
                 seconds=30
             )
-            if not over and not unanswered:
-                raise Broken(f"I2: the lease of {one.lease} was ended before its time")
+            if not expired and not past_grace:
+                raise Broken(f"exclusivity: the lease of {one.lease} was ended before its time")
 
     def _keys(self, rows: Rows) -> None:
         seen: set[tuple[str, Scope]] = set()
@@ -144,13 +154,13 @@ class Checks:
             if row.dedupe_scope is Scope.QUEUED and row.state is not State.QUEUED:
                 continue
             if row.dedupe_scope is not Scope.FOREVER and (row.dedupe_key, row.dedupe_scope) in seen:
-                raise Broken(f"I6: two jobs share the key {row.dedupe_key!r}")
+                raise Broken(f"uniqueness: two jobs share the key {row.dedupe_key!r}")
             seen.add((row.dedupe_key, row.dedupe_scope))
 
-    # At the end
+    # At the end of a history
 
     def open_jobs(self) -> Iterator[JobId]:
-        """The jobs that have not ended, without runs of passes that wait for their time."""
+        """Returns the jobs that have not ended, except for the queued runs of passes."""
         passes = self.program.passes
         return (
             job_id
@@ -159,8 +169,8 @@ class Checks:
         )
 
     def ended(self) -> None:
-        """Without faults, and with time, every job ends."""
+        """Checks that every job has ended, as it must once the faults stop."""
         left = list(self.open_jobs())
         if left:
             rows = [self.world.rows()[job_id] for job_id in left[:3]]
-            raise Broken(f"I1: {len(left)} jobs never ended, among them {rows}")
+            raise Broken(f"durability: {len(left)} jobs never ended, among them {rows}")

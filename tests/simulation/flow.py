@@ -1,6 +1,6 @@
-"""One history of jobs that lead to others: passes, batches, families, limits on all servers, pauses of tenants.
+"""Simulates jobs that lead to other jobs: passes, batches and children, with fleet limits and paused tenants.
 
-The servers, the line and the faults are those of `history`; the program is another.
+The workers, the network and the faults are those of `history`. Only the program differs.
 """
 
 from random import Random
@@ -19,14 +19,14 @@ from rota.queue.periodic import Declared
 from rota.queue.retry import Fixed
 from tests.simulation.checks import Checks
 from tests.simulation.flow_checks import FlowChecks
-from tests.simulation.history import FAULTS_S, Faults, Told, play
+from tests.simulation.history import FAULTS_S, Faults, Summary, play
 from tests.simulation.scripts import STALL_S, Program, Script
 from tests.simulation.world import World
 
 FLEET_LIMIT: Final = 3
 TICK_S: Final = 12.0
 TENANTS: Final = (None, "acme", "umbrella")
-BATCHES, FAMILIES, ALONE = 2, 3, 8
+BATCHES, FAMILIES, BOUNDED_JOBS = 2, 3, 8
 
 KINDS: Final = {
     kind.name: kind
@@ -41,10 +41,10 @@ KINDS: Final = {
 
 
 def script_of(job: ClaimedJob) -> Script:
-    """What the handler of this claim does; parents add children, and those may be parents."""
+    """Returns the handler's behaviour for this claim. Parents add children, which may be parents too."""
     random = Random(f"{job.id} {job.lease.epoch}")
     if random.random() < 0.05:
-        return Script("coroutine", (STALL_S,), moves=False, returned=None, raises=False)
+        return Script("coroutine", (STALL_S,), reports_progress=False, returned=None, raises=False)
     pauses_s = tuple(random.uniform(0, 2.0) for _ in range(random.choice((1, 2, 6))))
     children: tuple[NewJob, ...] = ()
     if job.kind == "parent":
@@ -52,18 +52,20 @@ def script_of(job: ClaimedJob) -> Script:
         children = tuple(NewJob(kind, parent_id=job.id, tenant=job.tenant) for kind in kinds)
     returned = random.choice((None, None, None, rota.Snooze(2.0), rota.Retry(after_s=1.0), rota.Fail("no use")))
     return Script(
-        "coroutine", pauses_s, moves=True, returned=returned, raises=random.random() < 0.1, follow_ups=children
+        "coroutine",
+        pauses_s,
+        reports_progress=True,
+        returned=returned,
+        raises=random.random() < 0.1,
+        follow_ups=children,
     )
 
 
 PROGRAM: Final = Program(KINDS, script_of, passes={"tick": Declared(f"every {TICK_S:g} s")})
 
 
-def run(seed: int) -> Told:
-    """Plays one history.
-
-    Raises: Broken, if an invariant did not hold.
-    """
+def run(seed: int) -> Summary:
+    """Simulates one history. Raises `Broken` if an invariant is violated."""
     random = Random(seed)
     world = World(random)
     checks = Checks(world, PROGRAM)
@@ -83,8 +85,8 @@ def run(seed: int) -> Told:
     def run_pass() -> None:
         world.statement("run_pass", "tick")
 
-    more = {"cancel family": cancel_family, "pause tenant": pause_tenant, "run pass": run_pass}
-    faults = Faults(world, checks, [], PROGRAM, more)
+    extra_faults = {"cancel family": cancel_family, "pause tenant": pause_tenant, "run pass": run_pass}
+    faults = Faults(world, checks, [], PROGRAM, extra_faults)
 
     def job(kind: str) -> NewJob:
         return NewJob(kind, tenant=random.choice(TENANTS), priority=random.choice((0, 0, 10)))
@@ -98,9 +100,9 @@ def run(seed: int) -> Told:
 
     for _ in range(BATCHES):
         world.after(random.uniform(0, FAULTS_S * 0.6), add_batch)
-    for kind, count in (("parent", FAMILIES), ("bounded", ALONE)):
+    for kind, count in (("parent", FAMILIES), ("bounded", BOUNDED_JOBS)):
         for _ in range(count):
             world.after(random.uniform(0, FAULTS_S * 0.4), lambda kind=kind: world.statement("enqueue", job(kind)))
-    told = play(seed, faults, jobs=BATCHES * 4 + FAMILIES + ALONE)
+    summary = play(seed, faults, jobs=BATCHES * 4 + FAMILIES + BOUNDED_JOBS)
     flow.ended()
-    return told
+    return summary

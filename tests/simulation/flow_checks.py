@@ -1,6 +1,6 @@
-"""What must be true of passes, batches, families, limits and pauses in every history, whatever happened to it.
+"""The invariants of passes, batches, child jobs, limits and pauses.
 
-They look at rows before and after each statement, as `Checks` does, and read what the database keeps beside the jobs.
+Like `Checks`, these compare the rows before and after each statement. They also read the store's passes and pauses.
 """
 
 import json
@@ -20,34 +20,34 @@ from tests.simulation.world import Rows, World
 
 @dataclass(slots=True)
 class FlowChecks:
-    """Watches one world.
+    """Checks the flow invariants of one `World`.
 
     Attributes:
-        batches: those that were added.
+        batches: The batches that were added.
     """
 
     world: World
     program: Program
     batches: set[BatchId] = field(default_factory=set)
     _anchors: dict[str, datetime] = field(default_factory=dict)
-    """A due time of each pass; all others lie on its raster."""
+    """One due time of each pass. All its other due times must be a whole number of intervals away."""
 
     def __post_init__(self) -> None:
         self.world.watchers.append(self.statement)
 
-    def statement(self, name: str, args: tuple[Any, ...], answer: Any, before: Rows, after: Rows) -> None:
-        """Looks at what a statement changed."""
+    def statement(self, name: str, args: tuple[Any, ...], result: Any, before: Rows, after: Rows) -> None:
+        """Checks the changes that a statement made."""
         new = after.keys() - before.keys()
         if name in ("claim", "claim_turns"):
             self._limits(after)
-            self._pauses(answer)
+            self._pauses(result)
         if name == "finish":
-            self._next_runs(args[0], answer, after)
+            self._next_runs(args[0], result, after)
             self._follow_ups(args[0], new, before, after)
         for job_id, row in before.items():
-            asked = row.cancel_asked_at is not None and row.state is State.LEASED
-            if asked and after[job_id].state is State.QUEUED and name != "retry":
-                raise Broken(f"flow: {name} put {job_id} back, which somebody had cancelled")
+            cancelling = row.cancel_asked_at is not None and row.state is State.LEASED
+            if cancelling and after[job_id].state is State.QUEUED and name != "retry":
+                raise Broken(f"flow: {name} requeued {job_id}, which had been cancelled")
         self._passes(set() if name == "run_pass" else new, after)
 
     # Limits and pauses
@@ -58,40 +58,42 @@ class FlowChecks:
             fleet = kind.limits.fleet
             live = [row for row in rows.values() if row.kind == name and row.lease_until and row.lease_until > now]
             if fleet is not None and len(live) > fleet:
-                raise Broken(f"limits: {len(live)} jobs of {name} run at once, and {fleet} may")
+                raise Broken(f"limits: {len(live)} jobs of {name} run at once, but the limit is {fleet}")
 
     def _pauses(self, claimed: Any) -> None:
         now = self.world.clock()
-        held = {
+        paused = {
             pause.name
-            for pause in self.world.database._pauses.values()
+            for pause in self.world.database.fleet._pauses.values()
             if pause.scope is PauseScope.TENANT and (pause.until is None or pause.until > now)
         }
         for job in claimed:
-            if job.tenant in held:
+            if job.tenant in paused:
                 raise Broken(f"pauses: {job.id} was claimed while {job.tenant} was paused")
 
-    # Families
+    # Parents and children
 
     def family_cancelled(self, parent_id: JobId) -> None:
-        """Somebody has just cancelled a job with its children: the end of each is there, or was asked of its holder."""
+        """Checks that a job cancelled with its children has no descendant left that is neither ended nor asked
+        to stop.
+        """
         rows, family = self.world.rows(), {parent_id}
         while more := {row.id for row in rows.values() if row.parent_id in family} - family:
             family |= more
         for job_id in family:
             row = rows[job_id]
             if row.state is State.QUEUED or (row.state is State.LEASED and row.cancel_asked_at is None):
-                raise Broken(f"flow: {job_id} goes on, and was to end with {parent_id}")
+                raise Broken(f"flow: {job_id} should have been cancelled with {parent_id}")
 
     # Passes
 
     def _passes(self, new: set[JobId], rows: Rows) -> None:
-        for name, row in self.world.database._passes.items():
+        for name, row in self.world.database.fleet._passes.items():
             schedule = parse(row.schedule)
             assert isinstance(schedule, Every)
             anchor = self._anchors.setdefault(name, row.due_at)
             if (row.due_at - anchor) % timedelta(seconds=schedule.interval_s):
-                raise Broken(f"passes: {name} is due at {row.due_at}, which is not on its raster")
+                raise Broken(f"passes: {name} is due at {row.due_at}, which is not one of its scheduled times")
             runs = [job for job in rows.values() if job.kind == name and job.state not in ENDED]
             if len(runs) > 1:
                 raise Broken(f"passes: {name} has {len(runs)} open runs")
@@ -107,7 +109,7 @@ class FlowChecks:
             if not runs:
                 raise Broken(f"passes: a run of {finish.follows} ended, and no next one is open")
             if runs[0].state is State.QUEUED and runs[0].run_after <= self.world.clock():
-                raise Broken(f"passes: the next run of {finish.follows} is due in the past: it has not collapsed")
+                raise Broken(f"passes: the next run of {finish.follows} is due in the past: missed runs were kept")
 
     # Follow-ups
 
@@ -120,10 +122,10 @@ class FlowChecks:
                 wanted[row.id] = len(finish.follow_ups)
         added = Counter(after[job_id].parent_id for job_id in new if after[job_id].parent_id is not None)
         if +Counter(wanted) != added:
-            raise Broken(f"flow: successes were to be followed by {wanted} jobs, and {dict(added)} were added")
+            raise Broken(f"flow: expected the follow-ups {wanted}, but {dict(added)} were added")
 
     def ended(self) -> None:
-        """With time, each batch is followed by one job, and each pass has a run that waits."""
+        """Checks that each batch has exactly one follow-up, and each pass exactly one open run."""
         rows = self.world.rows()
         for batch_id in self.batches:
             status = self.world.database.batch(batch_id)

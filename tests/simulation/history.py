@@ -1,4 +1,4 @@
-"""One history: servers over one database, faults while it lasts, then calm until every job has ended."""
+"""Simulates one history: workers share a database, faults occur for a while, and then all jobs are left to end."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -9,7 +9,7 @@ from rota.queue.job import NewJob, State, forever_key, open_key, queued_key
 from tests.simulation.checks import Checks
 from tests.simulation.scripts import KINDS, PLAIN, Program
 from tests.simulation.server import Server
-from tests.simulation.world import CALM, World
+from tests.simulation.world import RELIABLE, World
 
 FAULTS_S = 90.0
 CALM_S = 3600.0
@@ -18,8 +18,8 @@ SERVERS = 3
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
-    """What a history was: for the person who replays it."""
+class Summary:
+    """The statistics of one history, printed when it is replayed."""
 
     seed: int
     jobs: int
@@ -30,14 +30,14 @@ class Told:
 
 @dataclass(slots=True)
 class Faults:
-    """What goes wrong, and who starts again.
+    """Injects faults, and restarts the workers that have exited.
 
     Attributes:
-        servers: the processes that are to be there.
-        program: what they run.
-        more: other faults than those of every history, by name.
-        count: faults so far.
-        starts: processes so far.
+        servers: The current worker processes.
+        program: The program that they run.
+        more: Additional faults, by name.
+        count: The number of faults so far.
+        starts: The number of processes started so far.
     """
 
     world: World
@@ -49,16 +49,16 @@ class Faults:
     starts: int = 0
 
     def start(self) -> Server:
-        """One more process."""
+        """Starts a worker process."""
         self.starts += 1
         number = self.starts
         holder = Holder(f"server:{number}:{self.world.random.getrandbits(16):04x}")
-        # A machine's clock for leases starts with the machine: only differences count, and it is over 0.
+        # A lease clock counts from the machine's boot: it is positive, and only differences are meaningful.
         offset_s = self.world.random.uniform(1.0, 2e6)
         return Server(self.world, checks=self.checks, holder=holder, offset_s=offset_s, program=self.program)
 
-    def strike(self) -> None:
-        """One fault, and the plan for the next."""
+    def inject(self) -> None:
+        """Injects one fault and schedules the next."""
         if self.world.now_s >= FAULTS_S:
             return
         random = self.world.random
@@ -73,39 +73,36 @@ class Faults:
             case "stop":
                 server.stop()
             case "away":
-                self.world.away_until_s = self.world.now_s + random.uniform(0.5, 45)
+                self.world.outage_until_s = self.world.now_s + random.uniform(0.5, 45)
             case "cancel":
                 ids = list(self.checks.open_jobs())
-                if ids and self.world.now_s >= self.world.away_until_s:
+                if ids and self.world.now_s >= self.world.outage_until_s:
                     self.world.statement("cancel", [random.choice(ids)])
             case "retry":
                 failed = [i for i, row in self.world.rows().items() if row.state in (State.FAILED, State.CANCELLED)]
-                if failed and self.world.now_s >= self.world.away_until_s:
+                if failed and self.world.now_s >= self.world.outage_until_s:
                     self.world.statement("retry", random.choice(failed))
-            case other if self.world.now_s >= self.world.away_until_s:
+            case other if self.world.now_s >= self.world.outage_until_s:
                 self.more[other]()
-        self.world.after(random.expovariate(1 / 5), self.strike)
+        self.world.after(random.expovariate(1 / 5), self.inject)
 
-    def watch(self) -> None:
-        """A supervisor: what has ended starts again, as another holder."""
+    def supervise(self) -> None:
+        """Restarts every process that has exited, under a new holder name."""
         for number, server in enumerate(self.servers):
             if not server.alive:
                 self.servers[number] = self.start()
-        self.world.after(1.0, self.watch)
+        self.world.after(1.0, self.supervise)
 
 
-def run(seed: int) -> Told:
-    """Plays one history.
-
-    Raises: Broken, if an invariant did not hold.
-    """
+def run(seed: int) -> Summary:
+    """Simulates one history. Raises `Broken` if an invariant is violated."""
     random = Random(seed)
     world = World(random)
     checks = Checks(world)
     faults = Faults(world, checks, [])
 
     def add() -> None:
-        if world.now_s < world.away_until_s:
+        if world.now_s < world.outage_until_s:
             world.after(1.0, add)
             return
         key = f"key-{random.randrange(4)}"
@@ -125,17 +122,14 @@ def run(seed: int) -> Told:
     return play(seed, faults, jobs=JOBS)
 
 
-def play(seed: int, faults: Faults, *, jobs: int) -> Told:
-    """Lets a history happen whose jobs are planned.
-
-    Raises: Broken, if an invariant did not hold.
-    """
+def play(seed: int, faults: Faults, *, jobs: int) -> Summary:
+    """Runs a history whose enqueues are already scheduled. Raises `Broken` if an invariant is violated."""
     world, checks = faults.world, faults.checks
     faults.servers = [faults.start() for _ in range(SERVERS)]
-    world.after(world.random.expovariate(1 / 5), faults.strike)
-    faults.watch()
+    world.after(world.random.expovariate(1 / 5), faults.inject)
+    faults.supervise()
     world.run(FAULTS_S)
-    world.line, world.away_until_s = CALM, 0.0
+    world.network, world.outage_until_s = RELIABLE, 0.0
     world.run(FAULTS_S + CALM_S, done=lambda: world.now_s > FAULTS_S + 30 and not any(checks.open_jobs()))
     checks.ended()
-    return Told(seed, jobs, checks.starts, faults.count, world.now_s)
+    return Summary(seed, jobs, checks.starts, faults.count, world.now_s)

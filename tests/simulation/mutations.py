@@ -1,6 +1,6 @@
-"""Rules broken on purpose: each must be caught by some history, or the checks are blind to it.
+"""Deliberate bugs. Each must be caught by some history, which shows that the checks can detect it.
 
-A mutation replaces one method of the program's own rules for the length of a test. Each names the invariant that it
+A mutation replaces one method of the production code for the duration of a test, and names the invariant that it
 breaks.
 """
 
@@ -13,7 +13,10 @@ import pytest
 
 from rota.lease import HeldLease, Lease, LeaseTable, Loss, Renewal
 from rota.queue.job import JobRow, State
-from rota.queue.memory.store import MemoryStore
+from rota.queue.memory.batches import MemoryBatches
+from rota.queue.memory.enqueue import MemoryEnqueue
+from rota.queue.memory.leases import MemoryLeases
+from rota.queue.memory.rows import MemoryRows
 from tests.simulation.server import Server
 
 Patch = Callable[[pytest.MonkeyPatch], None]
@@ -21,7 +24,7 @@ Patch = Callable[[pytest.MonkeyPatch], None]
 
 @dataclass(frozen=True, slots=True)
 class Mutation:
-    """A broken rule."""
+    """A deliberate bug."""
 
     invariant: str
     name: str
@@ -29,12 +32,12 @@ class Mutation:
 
 
 def method(owner: type, name: str, replacement: Callable[..., Any]) -> Patch:
-    """Replaces a method."""
+    """Returns a patch that replaces a method."""
     return lambda monkeypatch: monkeypatch.setattr(owner, name, replacement)
 
 
 def around(owner: type, name: str, change: Callable[..., Any]) -> Patch:
-    """Replaces a method by one that is given the original first."""
+    """Returns a patch that wraps a method. `change` receives the original method as its first argument."""
     original = getattr(owner, name)
 
     def replacement(self: Any, *args: Any, **options: Any) -> Any:
@@ -43,119 +46,119 @@ def around(owner: type, name: str, change: Callable[..., Any]) -> Patch:
     return method(owner, name, replacement)
 
 
-def _longer_trust(original: Any, book: LeaseTable, lease: Lease, **options: Any) -> HeldLease:
-    held: HeldLease = original(book, lease, **options)
+def _longer_trust(original: Any, table: LeaseTable, lease: Lease, **options: Any) -> HeldLease:
+    held: HeldLease = original(table, lease, **options)
     held.deadline += held.lease_s
     return held
 
 
 def _trust_from_the_answer(
-    original: Any, book: LeaseTable, renewals: Iterable[Renewal], *, kept: Any, now: float
+    original: Any, table: LeaseTable, renewals: Iterable[Renewal], *, kept: Any, now: float
 ) -> list[Lease]:
     for renewal in renewals:
-        held = book._held.get(renewal.lease.job_id)
+        held = table._held.get(renewal.lease.job_id)
         if held is not None and held.sent_at is not None:
             held.sent_at = now
-    lost: list[Lease] = original(book, renewals, kept=kept, now=now)
+    lost: list[Lease] = original(table, renewals, kept=kept, now=now)
     return lost
 
 
-def _unanswered_is_kept(book: LeaseTable, renewals: list[Renewal], *, now: float) -> None:
-    book.renewed(renewals, kept=[renewal.lease.job_id for renewal in renewals], now=now)
+def _unanswered_is_kept(table: LeaseTable, renewals: list[Renewal], *, now: float) -> None:
+    table.renewed(renewals, kept=[renewal.lease.job_id for renewal in renewals], now=now)
 
 
-def _always_due(original: Any, book: LeaseTable, *, now: float) -> list[Renewal]:
-    for held in book._held.values():
+def _always_due(original: Any, table: LeaseTable, *, now: float) -> list[Renewal]:
+    for held in table._held.values():
         held.progressed = True
-    due: list[Renewal] = original(book, now=now)
+    due: list[Renewal] = original(table, now=now)
     return due
 
 
-def _any_epoch(reference: MemoryStore, lease: Lease) -> JobRow | None:
-    row = reference._open.get(lease.job_id)
+def _any_epoch(rows: MemoryRows, lease: Lease) -> JobRow | None:
+    row = rows.open.get(lease.job_id)
     return row if row is not None and row.state is State.LEASED else None
 
 
-def _renews_the_dead(original: Any, reference: MemoryStore, renewals: Any, *, now: datetime | None = None) -> Any:
-    return original(reference, renewals, now=datetime(2000, 1, 1, tzinfo=reference._clock().tzinfo))
+def _renews_expired(original: Any, leases: MemoryLeases, renewals: Any, *, now: datetime | None = None) -> Any:
+    return original(leases, renewals, now=datetime(2000, 1, 1, tzinfo=leases._rows.clock().tzinfo))
 
 
-def _no_new_epoch(original: Any, reference: MemoryStore, row: JobRow, **changes: Any) -> JobRow:
+def _no_new_epoch(original: Any, rows: MemoryRows, row: JobRow, **changes: Any) -> JobRow:
     if changes.get("state") is State.LEASED:
         changes["lease_epoch"] = max(1, row.lease_epoch)
-    written: JobRow = original(reference, row, **changes)
+    written: JobRow = original(rows, row, **changes)
     return written
 
 
-def _early_sweep(original: Any, reference: MemoryStore, *, now: datetime | None = None, **options: Any) -> Any:
-    return original(reference, now=reference._at(now) + timedelta(seconds=3), **options)
+def _early_sweep(original: Any, leases: MemoryLeases, *, now: datetime | None = None, **options: Any) -> Any:
+    return original(leases, now=leases._rows.time(now) + timedelta(seconds=3), **options)
 
 
-def _early_claim(original: Any, reference: MemoryStore, asks: Any, *, holder: Any, now: datetime | None = None) -> Any:
-    return original(reference, asks, holder=holder, now=reference._at(now) + timedelta(seconds=1))
+def _early_claim(original: Any, leases: MemoryLeases, asks: Any, *, holder: Any, now: datetime | None = None) -> Any:
+    return original(leases, asks, holder=holder, now=leases._rows.time(now) + timedelta(seconds=1))
 
 
-def _claims_the_leased(reference: MemoryStore) -> list[JobRow]:
-    return list(reference._open.values())
+def _claims_leased_jobs(rows: MemoryRows) -> list[JobRow]:
+    return list(rows.open.values())
 
 
-def _forgets_the_swept(original: Any, reference: MemoryStore, row: JobRow, at: datetime) -> Any:
-    swept = original(reference, row, at)
-    reference._open.pop(row.id, None)
+def _loses_swept_jobs(original: Any, leases: MemoryLeases, row: JobRow, at: datetime) -> Any:
+    swept = original(leases, row, at)
+    leases._rows.open.pop(row.id, None)
     return swept
 
 
-def _forgets_the_ended(
-    original: Any, reference: MemoryStore, row: JobRow, state: State, at: datetime, **c: Any
+def _loses_failed_jobs(
+    original: Any, batches: MemoryBatches, row: JobRow, state: State, at: datetime, **c: Any
 ) -> None:
-    original(reference, row, state, at, **c)
+    original(batches, row, state, at, **c)
     if state is State.FAILED:
-        reference._ended.pop(row.id, None)
+        batches._rows.ended.pop(row.id, None)
 
 
-def _late_disown(original: Any, reference: MemoryStore, holder: Any, *, known: Any, before: datetime, **o: Any) -> Any:
-    return original(reference, holder, known=known, before=before + timedelta(days=1), **o)
+def _late_disown(original: Any, leases: MemoryLeases, holder: Any, *, known: Any, before: datetime, **o: Any) -> Any:
+    return original(leases, holder, known=known, before=before + timedelta(days=1), **o)
 
 
-def _no_key(reference: MemoryStore, dedupe: Any, at: Any) -> None:
+def _no_key(enqueuer: MemoryEnqueue, dedupe: Any, at: Any) -> None:
     return None
 
 
-def _counts_no_try(original: Any, reference: MemoryStore, asks: Any, **options: Any) -> Any:
-    claimed = original(reference, asks, **options)
+def _counts_no_try(original: Any, leases: MemoryLeases, asks: Any, **options: Any) -> Any:
+    claimed = original(leases, asks, **options)
     for job in claimed:
-        row = reference._open[job.id]
-        reference._open[job.id] = replace(row, tries=max(0, row.tries - 1))
+        row = leases._rows.open[job.id]
+        leases._rows.open[job.id] = replace(row, tries=max(0, row.tries - 1))
     return claimed
 
 
-def _never_told(original: Any, book: LeaseTable, *, now: float) -> list[tuple[Lease, Loss]]:
+def _never_overdue(original: Any, table: LeaseTable, *, now: float) -> list[tuple[Lease, Loss]]:
     return []
 
 
-def _never_ends(server: Server, lease: Lease) -> None:
-    server._on_heart(1.0, server._beat)
+def _never_exits(server: Server, lease: Lease) -> None:
+    server._on_thread(1.0, server._heartbeat)
 
 
 MUTATIONS: Final = (
-    Mutation("I1", "the sweep forgets jobs", around(MemoryStore, "_end_lease", _forgets_the_swept)),
-    Mutation("I1", "a failed job is not kept", around(MemoryStore, "_end", _forgets_the_ended)),
-    Mutation("I1", "leases that ran out are never swept", method(MemoryStore, "sweep", lambda self, **o: [])),
-    Mutation("I1", "a claim counts no try", around(MemoryStore, "claim", _counts_no_try)),
-    Mutation("I2", "a claimed lease is trusted for longer", around(LeaseTable, "grant", _longer_trust)),
-    Mutation("I2", "a lease counts from the answer", around(LeaseTable, "renewed", _trust_from_the_answer)),
-    Mutation("I2", "a renewal without an answer counts", method(LeaseTable, "unanswered", _unanswered_is_kept)),
-    Mutation("I2", "a lease that ran out is renewed", around(MemoryStore, "renew", _renews_the_dead)),
-    Mutation("I2", "a leased job is claimed", method(MemoryStore, "_queued", _claims_the_leased)),
-    Mutation("I2", "leases are swept early", around(MemoryStore, "sweep", _early_sweep)),
-    Mutation("I2", "a late disowning ends new leases", around(MemoryStore, "disown", _late_disown)),
-    Mutation("I2", "nobody is told to stop", around(LeaseTable, "overdue", _never_told)),
-    Mutation("I2", "a stuck process lives on", method(Server, "_end_process", _never_ends)),
-    Mutation("I2", "no step looks at its deadline", method(Server, "_must_stop", lambda self, run: False)),
-    Mutation("I2", "an ending process lets its jobs go on", method(LeaseTable, "abandon", lambda self, now: None)),
-    Mutation("I3", "any epoch may write", method(MemoryStore, "_held", _any_epoch)),
-    Mutation("I3", "a claim makes no epoch", around(MemoryStore, "_write", _no_new_epoch)),
-    Mutation("I4", "a lease is renewed without progress", around(LeaseTable, "due", _always_due)),
-    Mutation("I5", "a claim takes what is not due", around(MemoryStore, "claim", _early_claim)),
-    Mutation("I6", "keys are not looked at", method(MemoryStore, "_key_holder", _no_key)),
+    Mutation("durability", "the sweep loses jobs", around(MemoryLeases, "_end_lease", _loses_swept_jobs)),
+    Mutation("durability", "a failed job is lost", around(MemoryBatches, "end_job", _loses_failed_jobs)),
+    Mutation("durability", "expired leases are never swept", method(MemoryLeases, "sweep", lambda self, **o: [])),
+    Mutation("durability", "a claim counts no try", around(MemoryLeases, "claim", _counts_no_try)),
+    Mutation("exclusivity", "a lease is trusted for too long", around(LeaseTable, "grant", _longer_trust)),
+    Mutation("exclusivity", "a lease counts from the response", around(LeaseTable, "renewed", _trust_from_the_answer)),
+    Mutation("exclusivity", "an unanswered renewal counts", method(LeaseTable, "unanswered", _unanswered_is_kept)),
+    Mutation("exclusivity", "an expired lease is renewed", around(MemoryLeases, "renew", _renews_expired)),
+    Mutation("exclusivity", "a leased job is claimed", method(MemoryRows, "queued", _claims_leased_jobs)),
+    Mutation("exclusivity", "leases are swept early", around(MemoryLeases, "sweep", _early_sweep)),
+    Mutation("exclusivity", "a late disown ends new leases", around(MemoryLeases, "disown", _late_disown)),
+    Mutation("exclusivity", "overdue jobs are not stopped", around(LeaseTable, "overdue", _never_overdue)),
+    Mutation("exclusivity", "a stuck process does not exit", method(Server, "_end_process", _never_exits)),
+    Mutation("exclusivity", "steps ignore their deadline", method(Server, "_must_stop", lambda self, run: False)),
+    Mutation("exclusivity", "jobs continue during the exit", method(LeaseTable, "abandon", lambda self, now: None)),
+    Mutation("fencing", "any epoch may write", method(MemoryRows, "leased", _any_epoch)),
+    Mutation("fencing", "a claim keeps the epoch", around(MemoryRows, "write", _no_new_epoch)),
+    Mutation("progress", "a lease is renewed without progress", around(LeaseTable, "due", _always_due)),
+    Mutation("timing", "a job is claimed before it is due", around(MemoryLeases, "claim", _early_claim)),
+    Mutation("uniqueness", "keys are ignored", method(MemoryEnqueue, "key_holder", _no_key)),
 )

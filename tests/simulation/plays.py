@@ -1,6 +1,6 @@
-"""The four sorts of histories, and what is asked of each: that the rules hold in all, and that a broken one shows.
+"""The four simulations, and the checks that the tests run on each.
 
-A history is played from a seed, by `./dev sim` or by the tests beside this module.
+A history is one run of a simulation, determined by its seed. `./dev sim` and the tests in this folder both use these.
 """
 
 import secrets
@@ -17,53 +17,53 @@ from tests.simulation.mutations import Mutation
 
 @dataclass(frozen=True, slots=True)
 class Play:
-    """One sort of histories.
+    """One simulation.
 
     Attributes:
-        run: plays the history of a seed. Raises: Broken.
-        word: its name for `./dev sim`; empty for that without one.
-        shows: what else than Broken a broken rule may end in.
+        run: Simulates the history of a seed. Raises `Broken` if an invariant is violated.
+        word: The simulation's name for `./dev sim`, or an empty string for the default one.
+        shows: Exceptions other than `Broken` that count as catching a mutation.
     """
 
     run: Callable[[int], Any]
     word: str = ""
-    shows: tuple[type[Exception], ...] = (AssertionError,)
+    also_caught: tuple[type[Exception], ...] = (AssertionError,)
 
-    def told(self, seed: int, error: Broken) -> str:
-        """Which history broke a rule, and how to see it again."""
+    def failure_message(self, seed: int, error: Broken) -> str:
+        """Returns a message that names the failed seed and the command that replays it."""
         return f"seed {seed}: {error}\nReplay it with ./dev sim {f'{self.word} {seed}'.strip()}"
 
     def holds(self, seeds: Iterable[int]) -> None:
-        """Fails with the first of these histories that breaks a rule."""
+        """Fails the test at the first of these seeds that violates an invariant."""
         for seed in seeds:
             try:
                 self.run(seed)
             except Broken as error:
-                pytest.fail(self.told(seed, error), pytrace=False)
+                pytest.fail(self.failure_message(seed, error), pytrace=False)
 
     def holds_afresh(self, count: int) -> None:
-        """The same for so many histories that nobody has seen."""
+        """Like `holds`, for `count` random seeds."""
         first = secrets.randbelow(10**12)
         self.holds(range(first, first + count))
 
     def shows_broken(self, mutation: Mutation, monkeypatch: pytest.MonkeyPatch, *, within: int) -> None:
-        """Fails unless a rule that is broken on purpose shows in the first histories."""
+        """Applies the mutation, and fails unless one of the first `within` histories catches it."""
         mutation.patch(monkeypatch)
-        with pytest.raises((Broken, *self.shows)):
+        with pytest.raises((Broken, *self.also_caught)):
             for seed in range(within):
                 self.run(seed)
 
     def repeats(self) -> None:
-        """Fails unless one history is the same twice."""
+        """Fails unless the same seed gives the same history twice."""
         assert self.run(7) == self.run(7)
 
 
 def name_of(mutation: Mutation) -> str:
-    """Its name in the report of a test."""
+    """Returns the test id of a mutation."""
     return f"{mutation.invariant} {mutation.name}".replace(" ", "-")
 
 
 SERVERS: Final = Play(history.run)
 FLOW: Final = Play(flow.run, "flow")
-FLEETS: Final = Play(fleet_checks.run, "slots", shows=(AssertionError, KeyError))
-RUNNERS: Final = Play(runner_checks.run, "runners", shows=(AssertionError, KeyError))
+FLEETS: Final = Play(fleet_checks.run, "slots", also_caught=(AssertionError, KeyError))
+RUNNERS: Final = Play(runner_checks.run, "runners", also_caught=(AssertionError, KeyError))

@@ -1,4 +1,4 @@
-"""What the handlers of a simulated history do: drawn from the job and its epoch alone, so that a history repeats."""
+"""The behaviour of simulated handlers. It depends only on the job's id and epoch, so that a history is repeatable."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -12,7 +12,9 @@ from rota.queue.periodic import Declared
 from rota.queue.retry import Fixed
 
 Style = Literal["coroutine", "thread", "blocking"]
-"""How a handler can be stopped: at its next step; when it asks by itself; or not at all while it blocks the loop."""
+"""How a handler can be stopped: a coroutine at its next step, a thread when it checks, and a blocking one not
+at all.
+"""
 
 KINDS: Final = {
     kind.name: kind
@@ -25,7 +27,7 @@ KINDS: Final = {
 }
 
 STALL_S: Final = 120.0
-"""Longer than any lease, with every wait of the line."""
+"""Longer than any lease plus all network delays."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,17 +35,17 @@ class Script:
     """One run of a handler.
 
     Attributes:
-        style: how it can be stopped.
-        pauses_s: what passes before each of its steps; a step is where it moves its job.
-        moves: whether its steps tell the worker of progress.
-        returned: what it returns at its end.
-        raises: it raises instead.
-        follow_ups: what it adds with its success.
+        style: How it can be stopped.
+        pauses_s: The time before each of its steps.
+        reports_progress: Whether each step reports progress to the worker.
+        returned: Its return value.
+        raises: Whether it raises instead of returning.
+        follow_ups: The jobs that it enqueues on success.
     """
 
     style: Style
     pauses_s: tuple[float, ...]
-    moves: bool
+    reports_progress: bool
     returned: object
     raises: bool
     follow_ups: tuple[NewJob, ...] = ()
@@ -51,12 +53,12 @@ class Script:
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """What the servers of a history run.
+    """The application that the simulated workers run.
 
     Attributes:
-        kinds: by name.
-        script_of: what the handler of a claim does.
-        passes: by name, which is also their kind's.
+        kinds: The kinds, by name.
+        script_of: Returns the handler's behaviour for a claim.
+        passes: The passes, by the name of their kind.
     """
 
     kinds: Mapping[str, Kind]
@@ -65,25 +67,27 @@ class Program:
 
 
 def script_of(job: ClaimedJob) -> Script:
-    """What the handler of this claim does."""
+    """Returns the handler's behaviour for this claim."""
     random = Random(f"{job.id} {job.lease.epoch}")
     kind = KINDS[job.kind]
     style: Style = "thread" if job.kind == "thread" else "coroutine"
     if style == "coroutine" and random.random() < 0.04:
-        return Script("blocking", (random.uniform(0.1, 2.5 * kind.lease_s),), moves=False, returned=None, raises=False)
+        return Script(
+            "blocking", (random.uniform(0.1, 2.5 * kind.lease_s),), reports_progress=False, returned=None, raises=False
+        )
     if random.random() < 0.06:
-        return Script(style, (STALL_S,), moves=False, returned=None, raises=False)
+        return Script(style, (STALL_S,), reports_progress=False, returned=None, raises=False)
     steps = random.choice((1, 1, 2, 5, 20))
     longest_s = min(kind.heartbeat_s, 8.0 if steps < 20 else 3.0)
     pauses_s = tuple(random.uniform(0, longest_s) for _ in range(steps))
-    moves = steps > 2 or random.random() < 0.5
+    reports_progress = steps > 2 or random.random() < 0.5
     returned = random.choice(
         (
             None, {"n": 1}, {"n": 2}, None, rota.Retry(after_s=1.0), rota.Snooze(after_s=2.0), rota.Yield(),
             rota.GiveBack(), rota.Fail("no use"), rota.Cancelled(),
         )
     )  # fmt: skip
-    return Script(style, pauses_s, moves=moves, returned=returned, raises=random.random() < 0.1)
+    return Script(style, pauses_s, reports_progress=reports_progress, returned=returned, raises=random.random() < 0.1)
 
 
 PLAIN: Final = Program(KINDS, script_of)

@@ -1,9 +1,9 @@
-"""A worker process in the simulation: the real rules, with virtual time in place of asyncio and threads.
+"""A simulated worker process: the real decision logic, with virtual time instead of asyncio and threads.
 
-What to claim (`Slots`), what a holder may still do (`LeaseTable`) and what becomes of a job (`dispatcher`) are the
-program's own. What stands here is the part of `claim_loop`, `look_loop`, `crew`, `completer` and `heart`:
-one loop that handlers can block, a heart beside it that they cannot, writes that are tried again until they are
-answered, and a process that ends itself when a job can be stopped in no other way.
+`Slots` (what to claim), `LeaseTable` (which leases are valid) and `transitions` (what becomes of a job) are production
+code. This module stands in for the claim loop, the poll loop, the executor, the completer and the heartbeat thread. It
+models an event loop that handlers can block, a heartbeat thread that they cannot, writes that are retried until they
+are acknowledged, and a process that exits when a job cannot be stopped in any other way.
 """
 
 from collections.abc import Callable
@@ -25,21 +25,23 @@ from tests.simulation.checks import Checks
 from tests.simulation.scripts import Program, Script
 from tests.simulation.world import World
 
-LOOK_S = 1.0
+POLL_S = 1.0
 PASSES_S = 15.0
 LOOP_BLOCKED_S = 0.2
-LATE_LOOK_S = 4.0
+LATE_POLL_S = 4.0
 CANCEL_GRACE_S = 6.0
 FENCE_WAIT_S = 2.0
-STANDS_STILL = 0.3
-"""How often a process is stopped between its last words and its end."""
-LAST_WORDS = 0.8
+SUSPENDED_BEFORE_EXIT = 0.3
+"""The probability that a process is suspended between its final writes and its exit."""
+FINAL_WRITES_SHARE = 0.8
 BLOCKED_STEP_S = 0.25
 RESUMED_S = 0.5
-"""Code that asks nobody goes on when its stopped process does, until the heart has ended the process: fencing (I3)
-alone holds for that moment, and no program can do better."""
+"""How long blocking code may keep running after its process is resumed, until the heartbeat thread ends the process.
+
+No program can prevent that, so only fencing protects the job during this time.
+"""
 STOP_GRACE_S = 10.0
-HEART_MIN_S = 0.05
+HEARTBEAT_MIN_S = 0.05
 
 Write = Finish | Release
 
@@ -60,14 +62,14 @@ class Run:
 
 
 class Server:
-    """One process of a worker, from its start to its end.
+    """One worker process, from its start to its exit.
 
     Args:
-        world: time, chance and the database.
-        checks: told of each step that a handler takes.
-        holder: who it is; every start has a new one.
-        offset_s: what its clock shows at the world's start.
-        program: its kinds, handlers and passes.
+        world: The clock, the randomness and the database.
+        checks: Notified of each step of a handler.
+        holder: The process's name. Every start has a new one.
+        offset_s: The reading of its lease clock when the simulation began.
+        program: Its kinds, handlers and passes.
     """
 
     def __init__(self, world: World, *, checks: Checks, holder: Holder, offset_s: float, program: Program) -> None:
@@ -82,7 +84,7 @@ class Server:
         self._kinds = program.kinds
         self._slots = Slots(program.kinds)
         self._limits_next = False
-        self._book = LeaseTable()
+        self._leases = LeaseTable()
         self._runs: dict[JobId, Run] = {}
         self._blocked_until = 0.0
         self._pending: list[Write] = []
@@ -91,30 +93,30 @@ class Server:
         self._claim_failed = False
         self._renewing = False
         self._stopping = False
-        self._looked_at = self.clock()
-        self._told: dict[Lease, float] = {}
-        self._on_loop(0, self._look)
-        self._on_heart(0, self._beat)
-        self._on_heart(LOOK_S, self._ask)
+        self._polled_at = self.clock()
+        self._overdue_since: dict[Lease, float] = {}
+        self._on_loop(0, self._poll)
+        self._on_thread(0, self._heartbeat)
+        self._on_thread(POLL_S, self._poll_cancels)
         if program.passes:
-            self._on_loop(0, self._tend_passes)
+            self._on_loop(0, self._reconcile_passes)
 
     def clock(self) -> float:
-        """This machine's clock for leases: it never steps, and it goes on while the process is stopped."""
+        """Returns this machine's lease clock, which is monotonic and keeps running while the process is suspended."""
         return self.world.now_s + self._offset_s
 
     # Faults
 
     def crash(self) -> None:
-        """The process is gone, with all it knew."""
+        """Ends the process immediately."""
         self.alive = False
 
     def pause(self, seconds: float) -> None:
-        """The process is stopped as by SIGSTOP; no thread of it takes a step until then."""
+        """Suspends all threads of the process, like SIGSTOP."""
         self.paused_until = max(self.paused_until, self.world.now_s + seconds)
 
     def stop(self) -> None:
-        """It is asked to stop in good order."""
+        """Begins a graceful shutdown."""
         if not self._stopping:
             self._stopping = True
             self._slots.open = False
@@ -132,40 +134,40 @@ class Server:
         else:
             self.alive = False
 
-    # Who may act when
+    # Scheduling
 
-    def _on_heart(self, delay_s: float, event: Callable[[], None]) -> None:
-        """An event of the heart's thread: only the end or a stop of the process keeps it."""
-        self.world.after(delay_s, partial(self._happen, event, False))
+    def _on_thread(self, delay_s: float, event: Callable[[], None]) -> None:
+        """Schedules an event on a thread. Only an exit or a suspension of the process holds it up."""
+        self.world.after(delay_s, partial(self._run_event, event, False))
 
     def _on_loop(self, delay_s: float, event: Callable[[], None]) -> None:
-        """An event of the event loop, which a handler may block."""
-        self.world.after(delay_s, partial(self._happen, event, True))
+        """Schedules an event on the event loop, which a handler may block."""
+        self.world.after(delay_s, partial(self._run_event, event, True))
 
-    def _happen(self, event: Callable[[], None], needs_loop: bool) -> None:
+    def _run_event(self, event: Callable[[], None], needs_loop: bool) -> None:
         if not self.alive:
             return
         now_s = self.world.now_s
         if now_s < self.paused_until:
-            self.world.after(self.paused_until - now_s, partial(self._happen, event, needs_loop))
+            self.world.after(self.paused_until - now_s, partial(self._run_event, event, needs_loop))
         elif needs_loop and now_s < self._blocked_until:
             self._on_loop(self._blocked_until - now_s, event)
         else:
             event()
 
-    # Claiming and looking
+    # Claiming and polling
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         if not self._stopping:
             self._claim()
             self.world.call(
                 "poll", list(self._kinds), holder=self.holder, takes=list(self._kinds),
-                answer=lambda seen: self._on_loop(0, lambda: self._seen(seen)),
+                answer=lambda seen: self._on_loop(0, lambda: self._polled(seen)),
             )  # fmt: skip
-        self._on_loop(LOOK_S * self._random.uniform(0.9, 1.1), self._look)
+        self._on_loop(POLL_S * self._random.uniform(0.9, 1.1), self._poll)
 
-    def _seen(self, seen: Any) -> None:
-        self._looked_at = self.clock()
+    def _polled(self, seen: Any) -> None:
+        self._polled_at = self.clock()
         if isinstance(seen, DatabaseAway):
             return
         self._slots.paused = paused_of(seen.paused)
@@ -185,10 +187,10 @@ class Server:
             self.world.call("clock", answer=lambda before: self._on_loop(0, lambda: self._disown(before)))
             return
         sent_at = self.clock()
-        # As a worker does it: one claim at a time, kinds with limits on all servers by a statement of their own.
+        # As in a real worker, there is one claim at a time, and kinds with fleet-wide limits use a separate statement.
         self._limits_next = not self._limits_next
-        asks = [ask for ask in asks if bool(ask.limits) is self._limits_next] or asks
-        part = [ask for ask in asks if bool(ask.limits) is bool(asks[0].limits)]
+        asks = [request for request in asks if bool(request.limits) is self._limits_next] or asks
+        part = [request for request in asks if bool(request.limits) is bool(asks[0].limits)]
         self.world.call(
             "claim_turns" if part[0].limits else "claim", part, holder=self.holder,
             answer=lambda claimed: self._on_loop(0, lambda: self._claimed(claimed, sent_at=sent_at)),
@@ -198,7 +200,7 @@ class Server:
         if isinstance(before, DatabaseAway):
             self._claiming = False
             return
-        known = [lease.job_id for lease in self._book]
+        known = [lease.job_id for lease in self._leases]
         self.world.call(
             "disown", self.holder, known=known, before=before,
             answer=lambda a: self._on_loop(0, lambda: self._disowned(a)),
@@ -218,17 +220,17 @@ class Server:
         self._slots.took(claimed)
         for job in claimed:
             kind = self._kinds[job.kind]
-            held = self._book.grant(job.lease, lease_s=kind.lease_s, heartbeat_s=kind.heartbeat_s, sent_at=sent_at)
+            held = self._leases.grant(job.lease, lease_s=kind.lease_s, heartbeat_s=kind.heartbeat_s, sent_at=sent_at)
             run = self._runs[job.id] = Run(job, self._program.script_of(job), held)
             run.given_back = self._stopping
             self._on_loop(0, lambda run=run: self._begin(run))
 
     # Passes
 
-    def _tend_passes(self) -> None:
+    def _reconcile_passes(self) -> None:
         if not self._stopping:
             self.world.call("passes", answer=lambda rows: self._on_loop(0, lambda: self._reconcile(rows)))
-            self._on_loop(PASSES_S * self._random.uniform(0.9, 1.1), self._tend_passes)
+            self._on_loop(PASSES_S * self._random.uniform(0.9, 1.1), self._reconcile_passes)
 
     def _reconcile(self, rows: Any) -> None:
         if isinstance(rows, DatabaseAway):
@@ -253,12 +255,12 @@ class Server:
             self._next_step(run, 0)
 
     def _block(self, run: Run) -> None:
-        """It acts all the while, asks nobody, and nobody but the heart's last measure ends it."""
+        """Runs a blocking handler. It never checks for a stop, and only the exit of the process can end it."""
         if self.world.now_s - self.paused_until > RESUMED_S:
             self._checks.acted(run.job.lease)
         left_s = self._blocked_until - self.world.now_s
         if left_s > BLOCKED_STEP_S:
-            self._on_heart(BLOCKED_STEP_S, lambda: self._block(run))
+            self._on_thread(BLOCKED_STEP_S, lambda: self._block(run))
         else:
             self._on_loop(left_s, lambda: self._return(run))
 
@@ -266,7 +268,7 @@ class Server:
         if number == len(run.script.pauses_s):
             self._return(run)
             return
-        later = self._on_heart if run.script.style == "thread" else self._on_loop
+        later = self._on_thread if run.script.style == "thread" else self._on_loop
         later(run.script.pauses_s[number], lambda: self._step(run, number))
 
     def _step(self, run: Run, number: int) -> None:
@@ -276,15 +278,15 @@ class Server:
             self._stopped(run)
             return
         self._checks.acted(run.job.lease)
-        if run.script.moves:
-            self._checks.moved(run.job.lease)
-            self._book.progressed(run.job.lease)
+        if run.script.reports_progress:
+            self._checks.progressed(run.job.lease)
+            self._leases.progressed(run.job.lease)
         self._next_step(run, number + 1)
 
     def _must_stop(self, run: Run) -> bool:
-        return run.loss is not None or run.cancel_asked or run.given_back or self._over(run)
+        return run.loss is not None or run.cancel_asked or run.given_back or self._past_deadline(run)
 
-    def _over(self, run: Run) -> bool:
+    def _past_deadline(self, run: Run) -> bool:
         return self.clock() >= run.held.deadline - (run.held.rest_s if run.script.style == "coroutine" else 0.0)
 
     def _return(self, run: Run) -> None:
@@ -300,7 +302,7 @@ class Server:
             self._ended(run, transitions.settle(run.job, kind=kind, returned=run.script.returned, random=self._random))
 
     def _stop_run(self, run: Run) -> None:
-        """The order to stop, on the loop: a coroutine ends at once, a thread when it asks."""
+        """Asks a run to stop. A coroutine stops at once, and a thread at its next check."""
         run.stop_seen_at = self.clock()
         if run.script.style != "thread" and not run.over:
             self._on_loop(0, lambda: self._stopped(run))
@@ -308,12 +310,12 @@ class Server:
     def _stopped(self, run: Run) -> None:
         if run.over:
             return
-        if self._book.abandoned:
+        if self._leases.abandoned:
             self._ended(run, None)
             return
         why = Stop(
             loss=run.loss, cancel_asked=run.cancel_asked, given_back=run.given_back,
-            over=self._over(run), started=run.started,
+            over=self._past_deadline(run), started=run.started,
         )  # fmt: skip
         self._ended(run, transitions.stopped(run.job, kind=self._kinds[run.job.kind], why=why, random=self._random))
 
@@ -323,14 +325,14 @@ class Server:
             del self._runs[run.job.id]
         self._slots.left(run.job.kind)
         if write is None:
-            self._book.drop(run.job.lease)
+            self._leases.drop(run.job.lease)
         else:
             write = transitions.with_follow_ups(write, run.script.follow_ups)
             self._pending.append(transitions.of_pass(write, self._kinds[run.job.kind]))
             self._write()
         self._claim()
 
-    # Writing ends
+    # Writing completions
 
     def _write(self) -> None:
         if self._writing or not self._pending:
@@ -353,52 +355,59 @@ class Server:
             self._pending.extend(writes)
         else:
             for write in writes:
-                self._book.drop(write.lease)
+                self._leases.drop(write.lease)
         if not left:
             self._writing = []
             self._on_loop(0.5 if isinstance(answer, DatabaseAway) else 0, self._write)
 
-    # The heart
+    # The heartbeat thread
 
-    def _beat(self) -> None:
+    def _heartbeat(self) -> None:
         now = self.clock()
-        overdue = self._book.overdue(now=now)
-        ending = self._book.ending(now=now) if overdue else []
-        due = self._book.due(now=now) if not self._renewing else []
+        overdue = self._leases.overdue(now=now)
+        ending = self._leases.ending(now=now) if overdue else []
+        due = self._leases.due(now=now) if not self._renewing else []
         if due:
             self._renewing = True
-            self.world.call("renew", due, answer=lambda kept: self._on_heart(0, lambda: self._renewed(due, kept)))
-        self._told = {lease: self._told.get(lease, now) for lease, _ in overdue}
+            self.world.call("renew", due, answer=lambda kept: self._on_thread(0, lambda: self._renewed(due, kept)))
+        self._overdue_since = {lease: self._overdue_since.get(lease, now) for lease, _ in overdue}
         for lease, loss in overdue:
             self._on_loop(0, lambda lease=lease, loss=loss: self._lose(lease, loss))
         for lease in ending:
             if self._is_stuck(lease):
                 self._end_process(lease)
                 return
-        look, pace_s = self._book.next_look(), self._book.pace_s()
-        pause_s = 0.25 if look is None or pace_s is None else min(0.5, pace_s, max(HEART_MIN_S, look - self.clock()))
-        self._on_heart(pause_s, self._beat)
+        next_check, pace_s = self._leases.next_look(), self._leases.pace_s()
+        pause_s = (
+            0.25
+            if next_check is None or pace_s is None
+            else min(0.5, pace_s, max(HEARTBEAT_MIN_S, next_check - self.clock()))
+        )
+        self._on_thread(pause_s, self._heartbeat)
 
     def _renewed(self, due: list[Renewal], kept: Any) -> None:
         self._renewing = False
         if isinstance(kept, DatabaseAway):
-            self._book.unanswered(due, now=self.clock())
+            self._leases.unanswered(due, now=self.clock())
             return
-        for lease in self._book.renewed(due, kept=kept, now=self.clock()):
+        for lease in self._leases.renewed(due, kept=kept, now=self.clock()):
             self._on_loop(0, lambda lease=lease: self._lose(lease, Loss.TAKEN))
         for job_id, cancel_asked in kept.items():
             if cancel_asked:
                 self._cancelled(job_id)
 
-    def _ask(self) -> None:
-        """The heart asks for cancelled jobs where the loop does not."""
-        if self.clock() - self._looked_at > LATE_LOOK_S:
+    def _poll_cancels(self) -> None:
+        """Polls for cancellations from the heartbeat thread while the event loop does not."""
+        if self.clock() - self._polled_at > LATE_POLL_S:
             self.world.call(
-                "poll", [], holder=self.holder, answer=lambda seen: self._on_heart(0, lambda: self._told_cancels(seen))
+                "poll",
+                [],
+                holder=self.holder,
+                answer=lambda seen: self._on_thread(0, lambda: self._cancels_polled(seen)),
             )
-        self._on_heart(LOOK_S, self._ask)
+        self._on_thread(POLL_S, self._poll_cancels)
 
-    def _told_cancels(self, seen: Any) -> None:
+    def _cancels_polled(self, seen: Any) -> None:
         for job_id in () if isinstance(seen, DatabaseAway) else seen.cancels:
             self._cancelled(job_id)
 
@@ -410,7 +419,7 @@ class Server:
         run = self._runs.get(job_id)
         if run is not None and not run.cancel_asked:
             run.cancel_asked = True
-            self._book.cancelled(job_id, ends_at=self.clock() + CANCEL_GRACE_S)
+            self._leases.cancelled(job_id, ends_at=self.clock() + CANCEL_GRACE_S)
 
     def _cancel(self, job_id: JobId) -> None:
         self._note_cancel(job_id)
@@ -430,14 +439,13 @@ class Server:
             return False
         if run.script.style == "thread":
             return run.started
-        seen = self._told.get(lease, self.clock()) if run.stop_seen_at is None else run.stop_seen_at
+        seen = self._overdue_since.get(lease, self.clock()) if run.stop_seen_at is None else run.stop_seen_at
         return self.clock() - seen > LOOP_BLOCKED_S
 
     def _end_process(self, lease: Lease) -> None:
-        """The last measure: no job takes another step, innocent ones are given back, and the process is gone before
-        the lease is."""
-        left_s = max(0.0, self._book.deadline(lease) - self.clock())
-        self._book.abandon(now=self.clock())
+        """The last resort: stops all jobs, releases those that are not at fault, and exits before the lease expires."""
+        left_s = max(0.0, self._leases.deadline(lease) - self.clock())
+        self._leases.abandon(now=self.clock())
         self._slots.open = False
         releases, finishes = [], []
         for run in self._runs.values():
@@ -451,7 +459,7 @@ class Server:
                 releases.append(transitions.give_back(run.job, wait_s=FENCE_WAIT_S))
         self.world.call("release", releases, answer=lambda _: None)
         self.world.call("finish", finishes, answer=lambda _: None)
-        if self._random.random() < STANDS_STILL:
-            # The worst moment to be stopped: others may run what it gave back, and it goes on before it ends.
+        if self._random.random() < SUSPENDED_BEFORE_EXIT:
+            # The worst moment for a suspension: other workers may claim the released jobs before this process resumes.
             self.pause(self._random.uniform(0, 4 * FENCE_WAIT_S))
-        self._on_heart(left_s * LAST_WORDS * self._random.random(), self.crash)
+        self._on_thread(left_s * FINAL_WRITES_SHARE * self._random.random(), self.crash)

@@ -1,7 +1,6 @@
-"""Seeded histories of passes, batches, families, limits and pauses: a fixed set, and fresh ones; and every rule broken
-once.
+"""Simulations of passes, batches, child jobs, limits and pauses: fixed seeds, random seeds and mutations.
 
-`./dev sim flow SEED` replays one.
+Replay one with `./dev sim flow SEED`.
 """
 
 import pytest
@@ -14,23 +13,23 @@ FIXED = 100
 FRESH = 50
 BATCH = 50
 CATCHES_WITHIN = 40
-"""Histories in which a broken rule must show."""
+"""The number of histories within which a mutation must be caught."""
 
 
 @pytest.mark.parametrize("first", range(0, FIXED, BATCH))
-def test_flow_holds_in_the_fixed_histories(first: int) -> None:
+def test_flow_invariants_hold_for_fixed_seeds(first: int) -> None:
     FLOW.holds(range(first, first + BATCH))
 
 
 @pytest.mark.parametrize("number", range(FRESH // BATCH))
-def test_flow_holds_in_fresh_histories(number: int) -> None:
+def test_flow_invariants_hold_for_random_seeds(number: int) -> None:
     FLOW.holds_afresh(BATCH)
 
 
 @pytest.mark.parametrize("mutation", FLOW_MUTATIONS, ids=name_of)
-def test_a_broken_rule_of_flow_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_flow_mutation_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
     FLOW.shows_broken(mutation, monkeypatch, within=CATCHES_WITHIN)
 
 
-def test_a_history_of_flow_repeats() -> None:
+def test_flow_simulation_is_deterministic() -> None:
     FLOW.repeats()

@@ -1,6 +1,6 @@
-"""Seeded histories of several servers over one database: a fixed set, and fresh ones; and every rule broken once.
+"""Simulations of several workers on one database: fixed seeds, random seeds and mutations.
 
-`./dev sim SEED` replays one.
+Replay one with `./dev sim SEED`.
 """
 
 import pytest
@@ -12,29 +12,29 @@ FIXED = 1400
 FRESH = 600
 BATCH = 100
 KNOWN = (158_435_943_666,)
-"""Histories that once broke a rule: a process stood still between its last words and its end."""
+"""Regression cases. In this one, a process is suspended between its final writes and its exit."""
 CATCHES_WITHIN = 150
-"""Histories in which a broken rule must show."""
+"""The number of histories within which a mutation must be caught."""
 
 
 @pytest.mark.parametrize("first", range(0, FIXED, BATCH))
-def test_the_invariants_hold_in_the_fixed_histories(first: int) -> None:
+def test_invariants_hold_for_fixed_seeds(first: int) -> None:
     SERVERS.holds(range(first, first + BATCH))
 
 
-def test_the_invariants_hold_in_histories_that_once_broke_one() -> None:
+def test_invariants_hold_for_regression_cases() -> None:
     SERVERS.holds(KNOWN)
 
 
 @pytest.mark.parametrize("number", range(FRESH // BATCH))
-def test_the_invariants_hold_in_fresh_histories(number: int) -> None:
+def test_invariants_hold_for_random_seeds(number: int) -> None:
     SERVERS.holds_afresh(BATCH)
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=name_of)
-def test_a_broken_rule_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_mutation_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
     SERVERS.shows_broken(mutation, monkeypatch, within=CATCHES_WITHIN)
 
 
-def test_a_history_repeats() -> None:
+def test_simulation_is_deterministic() -> None:
     SERVERS.repeats()

@@ -1,7 +1,7 @@
-"""Virtual time, and a database on the other end of a line that loses, delays and repeats.
+"""Virtual time, and a database behind a network that loses, delays and duplicates messages.
 
-Nothing here knows what a worker is. One seed gives one history: every choice is drawn from one `Random`, and events of
-the same moment happen in the order in which they were planned.
+This module knows nothing about workers. One seed gives one history: all choices come from one `Random`, and
+simultaneous events run in the order in which they were scheduled.
 """
 
 import heapq
@@ -18,92 +18,92 @@ from rota.queue.memory.store import MemoryStore
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 
-LOOKS = frozenset({"poll", "passes", "clock"})
-"""Statements that write nothing, and that nobody watches: there are more of them than of all others."""
+READ_ONLY = frozenset({"poll", "passes", "clock"})
+"""Statements that change nothing. They outnumber all others, so watchers are not called for them."""
 
 Answer = Callable[[Any], None]
-"""Takes what a call returned, or the DatabaseAway that ended it."""
+"""Receives the result of a call, or the `DatabaseAway` that ended it."""
 
 Rows = Mapping[JobId, JobRow]
 Watcher = Callable[[str, tuple[Any, ...], Any, Rows, Rows], None]
-"""Told of each statement that may write: its name, its arguments, its answer, and all rows before and after it."""
+"""Called after each writing statement with its name, arguments and result, and all rows before and after it."""
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
-    """How bad the line to the database is; the probabilities are for each call."""
+class Network:
+    """The quality of the network to the database. The probabilities apply to each call."""
 
     lost_request: float = 0.02
     lost_answer: float = 0.02
     repeated: float = 0.02
-    """The request arrives a second time, up to `repeated_after_s` later."""
+    """The probability that the request arrives a second time, up to `repeated_after_s` later."""
     repeated_after_s: float = 20.0
     slow: float = 0.08
     slow_s: float = 8.0
     fast_s: float = 0.02
-    patience_s: float = 15.0
-    """After so long without an answer the caller takes the call for lost."""
+    timeout_s: float = 15.0
+    """After this long without a response, the caller gives up."""
 
 
-CALM = Line(lost_request=0, lost_answer=0, repeated=0, slow=0)
+RELIABLE = Network(lost_request=0, lost_answer=0, repeated=0, slow=0)
 
 
 @dataclass(slots=True)
 class World:
-    """The clock, the events to come, and the database.
+    """The clock, the scheduled events and the database.
 
     Attributes:
-        random: the one source of chance.
-        line: how bad the line is now.
-        now_s: true seconds since the start.
-        away_until_s: the database answers nobody before this time.
-        watchers: told of every statement that the database carried out.
+        random: The only source of randomness.
+        network: The current quality of the network.
+        now_s: The true time, in seconds since the start.
+        outage_until_s: The database is unavailable until this time.
+        watchers: Called for every writing statement that the database executes.
     """
 
     random: Random
-    line: Line = field(default_factory=Line)
+    network: Network = field(default_factory=Network)
     now_s: float = 0.0
-    away_until_s: float = 0.0
+    outage_until_s: float = 0.0
     watchers: list[Watcher] = field(default_factory=list)
     database: MemoryStore = field(init=False)
     _events: list[tuple[float, int, Callable[[], None]]] = field(default_factory=list)
-    _planned: int = 0
+    _scheduled: int = 0
 
     def __post_init__(self) -> None:
         self.database = MemoryStore(clock=self.clock, random=self.random)
 
     def clock(self) -> datetime:
-        """The database's clock."""
+        """Returns the database's current time."""
         return START + timedelta(seconds=self.now_s)
 
     def rows(self) -> dict[JobId, JobRow]:
-        """Every job as it stands."""
-        return self.database._ended | self.database._open
+        """Returns all jobs."""
+        return self.database.rows.ended | self.database.rows.open
 
     def row(self, job_id: JobId) -> JobRow | None:
-        """One job as it stands; None if there is none."""
-        return self.database._open.get(job_id) or self.database._ended.get(job_id)
+        """Returns one job, or None if it does not exist."""
+        return self.database.rows.open.get(job_id) or self.database.rows.ended.get(job_id)
 
     def after(self, delay_s: float, event: Callable[[], None]) -> None:
-        """Plans an event."""
-        self._planned += 1
-        heapq.heappush(self._events, (self.now_s + delay_s if delay_s > 0 else self.now_s, self._planned, event))
+        """Schedules an event."""
+        self._scheduled += 1
+        heapq.heappush(self._events, (self.now_s + delay_s if delay_s > 0 else self.now_s, self._scheduled, event))
 
     def run(self, until_s: float, *, done: Callable[[], bool] = lambda: False) -> None:
-        """Lets time pass until then, or until it is done; that is asked once a second."""
-        events, ask_at_s = self._events, self.now_s
+        """Runs events until `until_s`, or until `done` returns true. `done` is called once per virtual second."""
+        events, check_at_s = self._events, self.now_s
         while events and events[0][0] <= until_s:
             self.now_s, _, event = heapq.heappop(events)
             event()
-            if self.now_s >= ask_at_s:
+            if self.now_s >= check_at_s:
                 if done():
                     return
-                ask_at_s = self.now_s + 1.0
+                check_at_s = self.now_s + 1.0
         self.now_s = until_s
 
     def statement(self, name: str, *args: Any, **options: Any) -> Any:
-        """Carries out one statement now, with no line between."""
-        if name in LOOKS:
+        """Executes one statement immediately, bypassing the network."""
+        if name in READ_ONLY:
             return getattr(self.database, name)(*args, **options)
         before = self.rows()
         answer = getattr(self.database, name)(*args, **options)
@@ -113,29 +113,31 @@ class World:
         return answer
 
     def call(self, name: str, *args: Any, answer: Answer, **options: Any) -> None:
-        """Sends a statement to the database. `answer` is called once, sooner or later: with what came back, or with
-        the error that ended the call; the statement may have been carried out all the same."""
+        """Sends a statement over the network. `answer` is called exactly once, with the result or with an error.
+
+        After an error, the statement may have been executed nevertheless.
+        """
         waiting = [answer]
 
-        def reply(what: Any) -> None:
+        def reply(result: Any) -> None:
             while waiting:
-                waiting.pop()(what)
+                waiting.pop()(result)
 
-        def carry_out(*, first: bool) -> None:
-            if self.now_s < self.away_until_s:
+        def execute(*, first: bool) -> None:
+            if self.now_s < self.outage_until_s:
                 if first:
                     self.after(self._delay_s(), lambda: reply(DatabaseAway("The database is away")))
                 return
             returned = self.statement(name, *args, **options)
-            if first and self.random.random() >= self.line.lost_answer:
+            if first and self.random.random() >= self.network.lost_answer:
                 self.after(self._delay_s(), lambda: reply(returned))
 
-        if self.random.random() >= self.line.lost_request:
-            self.after(self._delay_s(), lambda: carry_out(first=True))
-        if self.random.random() < self.line.repeated:
-            self.after(self.random.uniform(0, self.line.repeated_after_s), lambda: carry_out(first=False))
-        self.after(self.line.patience_s, lambda: reply(DatabaseAway("No answer came in time")))
+        if self.random.random() >= self.network.lost_request:
+            self.after(self._delay_s(), lambda: execute(first=True))
+        if self.random.random() < self.network.repeated:
+            self.after(self.random.uniform(0, self.network.repeated_after_s), lambda: execute(first=False))
+        self.after(self.network.timeout_s, lambda: reply(DatabaseAway("No answer came in time")))
 
     def _delay_s(self) -> float:
-        slow = self.random.random() < self.line.slow
-        return self.random.uniform(0, self.line.slow_s if slow else self.line.fast_s)
+        slow = self.random.random() < self.network.slow
+        return self.random.uniform(0, self.network.slow_s if slow else self.network.fast_s)

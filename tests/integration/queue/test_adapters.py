@@ -317,11 +317,15 @@ class TestKinds:
         engine = sqlalchemy.create_engine(alchemy_url(dsn, "psycopg"))
         async_engine = sqlalchemy.ext.asyncio.create_async_engine(alchemy_url(dsn, "asyncpg"))
         async with asyncpg.create_pool(dsn, min_size=0) as pool:
-            with pytest.raises(EnqueueError, match=r"asyncpg\.pool\.Pool is no connection .* async with pool\.acquire"):
+            with pytest.raises(
+                EnqueueError, match=r"asyncpg\.pool\.Pool is not a connection .* async with pool\.acquire"
+            ):
                 await fetch_on(pool, ENQUEUE, (), schema="rota")
-        with pytest.raises(EnqueueError, match=r"AsyncEngine is no connection .* async with engine\.begin\(\) as conn"):
+        with pytest.raises(
+            EnqueueError, match=r"AsyncEngine is not a connection .* async with engine\.begin\(\) as conn"
+        ):
             await fetch_on(async_engine, ENQUEUE, (), schema="rota")
-        with pytest.raises(EnqueueError, match=r"Engine is no connection .*: with engine\.begin\(\) as conn"):
+        with pytest.raises(EnqueueError, match=r"Engine is not a connection .*: with engine\.begin\(\) as conn"):
             fetch_on_sync(engine, ENQUEUE, (), schema="rota")
 
     def test_another_database_is_refused(self) -> None:

@@ -26,13 +26,17 @@ class Contended(Store):
     producer: asyncpg.Connection
     key: Dedupe
 
+    def __init__(self, database: Database) -> None:
+        super().__init__(database)
+        self._real_fetch, self._sql.fetch = self._sql.fetch, self._fetch
+
     async def _fetch(self, name, *args, conn=None):
         if name not in ("release.sql", "sweep.sql"):
-            return await super()._fetch(name, *args, conn=conn)
+            return await self._real_fetch(name, *args, conn=conn)
         await self.claim([ClaimRequest("duplicate", 1, 1e6, 3)], holder=HOLDER, now=LATER)
         async with self.producer.transaction():
             await self.enqueue(NewJob("duplicate", dedupe=self.key), conn=self.producer)
-            attempt = asyncio.create_task(super()._fetch(name, *args, conn=conn))
+            attempt = asyncio.create_task(self._real_fetch(name, *args, conn=conn))
 
             async def waits_or_ended() -> bool:
                 return attempt.done() or (await self.database.fetch(BLOCKED))[0][0] > 0

@@ -26,6 +26,10 @@ class Watched(Store):
 
     pages = 0
 
+    def __init__(self, database: Database) -> None:
+        super().__init__(database)
+        self._real_fetch, self._sql.fetch = self._sql.fetch, self._fetch
+
     async def claim(self, asks: object, *, marks: object = (), **options: object) -> list[ClaimedJob]:
         self.marks = marks
         return await super().claim(asks, marks=marks, **options)  # type: ignore[arg-type]
@@ -40,11 +44,11 @@ class Watched(Store):
             if name in ("claim.sql", "poll.sql"):
                 transaction = own.transaction()
                 await transaction.start()
-                said = await own.fetchval("EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) " + self._sql(name), *args)
+                said = await own.fetchval("EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) " + self._sql.text(name), *args)
                 await transaction.rollback()
                 (plan,) = json.loads(said)
                 self.pages = plan["Plan"]["Shared Hit Blocks"] + plan["Plan"]["Shared Read Blocks"]
-            return await super()._fetch(name, *args, conn=own)
+            return await self._real_fetch(name, *args, conn=own)
 
 
 @pytest.fixture

@@ -45,8 +45,12 @@ CLOCK = ("now()) AS now", f"(SELECT now() WHERE {GATE})) AS now")
 class Held(Store):
     """A store whose statements begin, and wait for the lock before they look at a row."""
 
-    def _sql(self, name: str) -> str:
-        text = super()._sql(name)
+    def __init__(self, database: Database, **options: Any) -> None:
+        super().__init__(database, **options)
+        self._real_text, self._sql.text = self._sql.text, self._text
+
+    def _text(self, name: str) -> str:
+        text = self._real_text(name)
         held = text.replace(*FIRST.get(name, CLOCK), 1)
         assert held != text, f"{name} cannot be held"
         return held

@@ -167,7 +167,7 @@ def test_marked_claims_bring_what_whole_ones_would(steps: list[tuple[str, int, i
                 clocked.queue.claim([ClaimRequest(KIND, number, 300.0, 3)], holder=Holder("there:2:bb"))
             case _:
                 due = sorted(
-                    (row for row in clocked.queue._queued() if row.kind == KIND),
+                    (row for row in clocked.queue.rows.queued() if row.kind == KIND),
                     key=lambda row: (-row.priority, row.run_after, row.id),
                 )
                 jobs, _ = clocked.claim(number, took_s=100.0)

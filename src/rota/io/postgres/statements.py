@@ -1,27 +1,29 @@
-"""How each part of the store runs its statements: from their files, in one schema of one database."""
+"""Runs the statements in a package of .sql files on a database."""
 
+from collections.abc import Coroutine
 from typing import Any
 
-from rota.ids import Holder
 from rota.io.postgres.database import Connection, Database, statement
 
 
 class Statements:
-    """What the parts of the store share: the database, and how a file under `sql/` is run on it.
+    """The .sql files of one package, bound to one database and its schema.
 
     Args:
-        database: where.
-        holder: whose leases it speaks of. One history of a database gives an epoch once; after a failover to a standby
-            that was behind, or a restore, the epoch that a former holder has may be another's (I3). None: anybody's.
+        database: The database that runs the statements.
+        package: The dotted name of the package that contains the files.
     """
 
-    def __init__(self, database: Database, *, holder: Holder | None = None) -> None:
+    def __init__(self, database: Database, package: str) -> None:
         self.database = database
-        self.holder = holder
+        self._package = package
         self._schema = database.target.schema
 
-    def _sql(self, name: str) -> str:
-        return statement("rota.queue.io.sql", name, self._schema)
+    def text(self, name: str) -> str:
+        """Returns the text of the file `name`, with the schema filled in."""
+        return statement(self._package, name, self._schema)
 
-    async def _fetch(self, name: str, *args: Any, conn: Connection | None = None) -> list[Any]:
-        return await self.database.fetch(self._sql(name), *args, conn=conn)
+    def fetch(self, name: str, *args: Any, conn: Connection | None = None) -> Coroutine[Any, Any, list[Any]]:
+        """Runs the file `name` on `conn`, or on a pooled connection, and returns its rows. Await the result."""
+        # Not an `async def`: that would add a coroutine to every statement.
+        return self.database.fetch(self.text(name), *args, conn=conn)

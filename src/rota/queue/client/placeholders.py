@@ -1,11 +1,10 @@
-"""How a statement of Rota's .sql files is written for each library. Pure text, cached per statement.
+"""Rewrites the placeholders of a statement for each database driver. The results are cached.
 
-The files number their parameters as PostgreSQL does ($1, $2), which asyncpg takes as it is; psycopg, psycopg2 and
-Django name them (%(p1)s) and read every % as a mark of theirs, also inside quotes. Comments are dropped, because those
-of the files speak of $1 too.
+The .sql files use PostgreSQL's numbered parameters ($1, $2), as asyncpg does. psycopg, psycopg2 and Django use named
+ones (%(p1)s) and treat every % as special, even inside quotes. Comments are removed, because they mention $1 too.
 
-A caller's asyncpg connection may have its own codec for jsonb, most often `json.dumps`, which would store our JSON
-text as one JSON string. So JSON always travels as text, and PostgreSQL parses it.
+JSON is always sent as text and parsed by PostgreSQL. The caller's asyncpg connection may have its own jsonb codec,
+usually `json.dumps`, which would otherwise store Rota's JSON text as a single JSON string.
 """
 
 import re
@@ -14,7 +13,7 @@ from functools import lru_cache
 from typing import Any, Final
 
 STATEMENTS_MAX: Final = 64
-"""Statements kept in each style: a few for every schema that one program uses."""
+"""The cache size for each style. A program needs a few entries for each schema that it uses."""
 
 _TOKEN: Final = re.compile(
     r"""
@@ -30,35 +29,35 @@ _TOKEN: Final = re.compile(
 
 @lru_cache(maxsize=STATEMENTS_MAX)
 def numbered(text: str) -> str:
-    """The statement with $1, $2 …, for asyncpg and for psycopg's raw cursors; JSON goes as text."""
-    return _TOKEN.sub(lambda token: _written(token, "${}", "%"), text).strip()
+    """Returns the statement with $1, $2 and so on, for asyncpg and psycopg's raw cursors."""
+    return _TOKEN.sub(lambda token: _rewrite(token, "${}", "%"), text).strip()
 
 
 @lru_cache(maxsize=STATEMENTS_MAX)
 def named(text: str) -> str:
-    """The statement with %(p1)s, %(p2)s …, for psycopg, psycopg2 and Django; any other % is doubled."""
-    return _TOKEN.sub(lambda token: _written(token, "%(p{})s", "%%"), text).strip()
+    """Returns the statement with %(p1)s, %(p2)s and so on, for psycopg, psycopg2 and Django. Any other % is doubled."""
+    return _TOKEN.sub(lambda token: _rewrite(token, "%(p{})s", "%%"), text).strip()
 
 
 def by_name(args: Sequence[Any]) -> dict[str, Any]:
-    """The parameters for `named`: p1, p2 …"""
+    """Returns the parameters for a statement from `named`, under the keys p1, p2 and so on."""
     return {f"p{number}": _of_one_type(value) for number, value in enumerate(args, 1)}
 
 
-def _written(token: re.Match[str], mark: str, percent: str) -> str:
+def _rewrite(token: re.Match[str], placeholder: str, percent: str) -> str:
     if token["comment"]:
-        return " "  # a comment parts two words as a space does
+        return " "  # A comment separates tokens, like a space.
     if token["quoted"]:
         return token["quoted"].replace("%", percent)
     if token["percent"]:
         return percent
     if token["json"]:
-        return f"CAST(CAST({mark.format(token['json_number'])} AS text) AS jsonb)"
-    return mark.format(token["number"])
+        return f"CAST(CAST({placeholder.format(token['json_number'])} AS text) AS jsonb)"
+    return placeholder.format(token["number"])
 
 
 def _of_one_type(value: Any) -> Any:
-    """A list of seconds may hold 5 beside 0.5, and psycopg refuses a list that holds both int and float."""
+    """Converts a list that mixes int and float, such as seconds of 5 and 0.5, to floats. psycopg rejects the mix."""
     if isinstance(value, list) and {int, float} <= set(map(type, value)):
         return [None if item is None else float(item) for item in value]
     return value

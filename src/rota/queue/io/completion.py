@@ -1,7 +1,8 @@
-"""The store's part for the ends of tries: finished, given back, cancelled, or run out.
+"""Records how tries end: finished, given back, cancelled, or swept after the lease expired.
 
-One method for each statement, as in `rota.queue.io.store`. A batch of ends goes by as few statements as its sorts
-allow; what follows from an end is written in its transaction. A lease is compared in each of them (I3).
+Unlike the rest of `Store`, these operations can take several statements. A list of completions is written with as few
+statements as possible, and follow-up jobs are enqueued in the transaction of their completion. Every statement checks
+the lease, so a worker that has lost it cannot change the job.
 """
 
 import asyncio
@@ -19,37 +20,41 @@ from rota.errors import DatabaseAway
 from rota.ids import BatchId, Holder, JobId
 from rota.io.cancellation import run_shielded
 from rota.io.postgres.database import LOCK_TIMEOUT_MS, Connection
+from rota.io.postgres.statements import Statements
 from rota.lease import Lease
 from rota.queue import periodic
 from rota.queue.history import TRIES_KEPT, TryEnd
-from rota.queue.io.enqueue import EnqueueStore
-from rota.queue.io.rows import STATES, are_bare_successes, many_ends, one_end, swept_of, unless
-from rota.queue.job import CANCEL_GRACE_S, Finish, NewJob, Outcome, Release, Scope, State, Swept
+from rota.queue.io.enqueue import close_batches, enqueue_many
+from rota.queue.io.passes import hold_pass, put_pass, read_passes
+from rota.queue.io.rows import STATES, are_bare_successes, many_finishes, null_if_all, one_end, swept_from_row
+from rota.queue.job import Finish, NewJob, Outcome, Release, Scope, State, Swept
 from rota.queue.key_order import has_keys, split_follow_ups
 
 SWEEP_MAX: Final = 1000
-"""Leases that one sweep ends: so many rows it locks at once."""
+"""The most leases that one sweep ends, and so the most rows that it locks at once."""
 
 GOING_ON: Final = (Outcome.RETRY, Outcome.AGAIN)
-"""Ends of tries after which the job is queued again."""
+"""The outcomes after which the job is queued again."""
 
-WENT_WELL: Final = (Outcome.DONE, Outcome.AGAIN)
+SUCCESSFUL: Final = (Outcome.DONE, Outcome.AGAIN)
 
 KEYED_WAIT_MS: Final = 200
-"""How long a write that goes apart, because of a key, waits for somebody's open transaction before it comes again: each
-that waits keeps a connection from all others."""
+"""The lock timeout of a write that is made separately because it may wait for a key in another open transaction.
+
+It is short because a waiting write occupies a pooled connection. The write is retried later.
+"""
 
 SWEEP_WAITS_MAX: Final = 3
-"""How many jobs with such keys a sweep waits for in vain before it leaves the others to the next one."""
+"""After this many timeouts on jobs with a queued-scope key, a sweep leaves the remaining ones to the next sweep."""
 
 NONE_SWEPT: Final = JobId(UUID(int=0))
-"""Before all jobs: a sweep begins with the first."""
+"""Sorts before every job id, so that the next sweep starts with the first job."""
 
 _id_of: Final[Callable[[Finish | Release], JobId]] = attrgetter("lease.job_id")
 
 
-class Return(NamedTuple):
-    """A job on its way back to the queue; `counted`: its try was one that counts."""
+class Requeue(NamedTuple):
+    """A job to put back into the queue. `counted` is whether its try counts, and `afresh` resets its tries to 0."""
 
     lease: Lease
     counted: bool
@@ -61,73 +66,81 @@ class Return(NamedTuple):
     how: TryEnd | None = None
 
 
-class CompletionStore(EnqueueStore):
-    """How tries end, in one schema of one database."""
+class Completions:
+    """The part of `Store` that ends tries. The methods of the same names in `Store` document the arguments."""
 
-    _swept_to: JobId = NONE_SWEPT
-    """The last job with a queued-scope key that a sweep asked for before it gave up: the next one begins behind it."""
+    def __init__(self, sql: Statements, holder: Holder | None) -> None:
+        self._sql = sql
+        self._database = sql.database
+        self._holder = holder
+        # The last job with a queued-scope key that a sweep tried before it gave up. The next sweep starts after it.
+        self._swept_to = NONE_SWEPT
 
-    async def finish(self, finishes: Iterable[Finish], *, now: datetime | None = None) -> dict[JobId, State]:
-        """Writes how tries ended; the ids that were written, with their state. One that is missing was refused."""
+    async def finish(self, finishes: Iterable[Finish], *, now: datetime | None) -> dict[JobId, State]:
+        """Records completions, choosing the cheapest statement that can write them."""
         ordered = sorted(finishes, key=_id_of)
         if ordered and are_bare_successes(ordered):
             return await self._succeed(ordered, now=now)
-        ends = [one for one in ordered if not one.follow_ups and one.follows is None and one.outcome not in GOING_ON]
+        simple = [one for one in ordered if not one.follow_ups and one.follows is None and one.outcome not in GOING_ON]
         written: dict[JobId, State] = {}
-        if ends:
-            written = await self._closing(await self._finish(ends, now=now), now=now)
-        if len(ends) < len(ordered):
+        if simple:
+            written = await self._states_after_closing(await self._finish(simple, now=now), now=now)
+        if len(simple) < len(ordered):
             written |= await self._finish_others(ordered, now=now)
         return written
 
-    async def _succeed(self, ends: Sequence[Finish], *, now: datetime | None) -> dict[JobId, State]:
-        written = dict.fromkeys(map(_id_of, ends), State.DONE)
-        (answer,) = await self._fetch("succeed.sql", list(written), self.holder, now)
-        for job_id in answer["refused"] or ():
+    async def _succeed(self, finishes: Sequence[Finish], *, now: datetime | None) -> dict[JobId, State]:
+        written = dict.fromkeys(map(_id_of, finishes), State.DONE)
+        (result,) = await self._sql.fetch("succeed.sql", list(written), self._holder, now)
+        for job_id in result["refused"] or ():
             del written[job_id]
-        await self._close(answer["batches"], now=now)
+        await self._close_batches(result["batches"], now=now)
         return written
 
     async def _finish_others(self, ordered: Sequence[Finish], *, now: datetime | None) -> dict[JobId, State]:
-        """Those that are more than the ends of their jobs."""
+        """Writes the completions that do more than end a job: requeues, follow-ups and runs of passes."""
         runs = [finish for finish in ordered if finish.follows is not None and finish.outcome not in GOING_ON]
         others = [finish for finish in ordered if finish.follows is None or finish.outcome in GOING_ON]
-        returns = [_returned(one) for one in others if not one.follow_ups and one.outcome in GOING_ON]
-        following = [finish for finish in others if finish.follow_ups]
+        requeues = [_as_requeue(one) for one in others if not one.follow_ups and one.outcome in GOING_ON]
+        with_follow_ups = [finish for finish in others if finish.follow_ups]
         written: dict[JobId, State] = {}
-        if returns:
-            written |= await self._return(returns, now=now)
-        if plain := [finish for finish in following if not _takes_keys(finish)]:
-            written |= await self._follow(plain, now=now)
-        for finish in filter(_takes_keys, following):
-            written |= await self._follow([finish], now=now)
+        if requeues:
+            written |= await self._requeue(requeues, now=now)
+        if plain := [finish for finish in with_follow_ups if not _locks_keys(finish)]:
+            written |= await self._finish_with_follow_ups(plain, now=now)
+        for finish in filter(_locks_keys, with_follow_ups):
+            written |= await self._finish_with_follow_ups([finish], now=now)
         for run in runs:
-            written |= await self._end_run(run, run.follows or "", now=now)
+            written |= await self._finish_pass_run(run, run.follows or "", now=now)
         return written
 
     async def _finish(
-        self, ends: Sequence[Finish], *, now: datetime | None, conn: Connection | None = None
+        self, finishes: Sequence[Finish], *, now: datetime | None, conn: Connection | None = None
     ) -> list[Any]:
-        return await self._fetch("finish.sql", *many_ends(ends, holder=self.holder, now=now), conn=conn)
+        return await self._sql.fetch("finish.sql", *many_finishes(finishes, holder=self._holder, now=now), conn=conn)
 
-    async def _follow(self, finishes: Sequence[Finish], *, now: datetime | None) -> dict[JobId, State]:
-        """Ends with the jobs that follow from them, in one transaction: all of it or nothing.
+    async def _finish_with_follow_ups(self, finishes: Sequence[Finish], *, now: datetime | None) -> dict[JobId, State]:
+        """Writes completions and their follow-up jobs in one transaction.
 
-        An end that takes keys has to be the only one, because the lock order is kept within one end.
+        A completion that locks keys must be the only one in `finishes`, because the lock order is kept only within one
+        completion.
         """
-        async with self._apart_if(_takes_keys(finishes[0])) as conn:
-            rows = await self._follow_on(conn, finishes, now=now)
-        return await self._closing(rows, now=now)
+        async with self._transaction(keyed=_locks_keys(finishes[0])) as conn:
+            rows = await self._finish_with_follow_ups_on(conn, finishes, now=now)
+        return await self._states_after_closing(rows, now=now)
 
-    async def _follow_on(self, conn: Connection, finishes: Sequence[Finish], *, now: datetime | None) -> list[Any]:
-        """The same in the transaction of `conn`; what was written.
+    async def _finish_with_follow_ups_on(
+        self, conn: Connection, finishes: Sequence[Finish], *, now: datetime | None
+    ) -> list[Any]:
+        """Writes completions and their follow-up jobs in the transaction of `conn`, and returns the written rows.
 
-        A job that somebody asked to cancel before its end was written ends cancelled, and nothing follows from it.
+        If cancellation was requested before the completion is written, the job ends as cancelled and gets no
+        follow-ups.
         """
         ids, epochs = [f.lease.job_id for f in finishes], [f.lease.epoch for f in finishes]
-        held = {row["id"]: row for row in await self._fetch("hold.sql", ids, epochs, self.holder, conn=conn)}
-        ends: list[Finish] = []
-        returns: list[Return] = []
+        held = {row["id"]: row for row in await self._sql.fetch("hold.sql", ids, epochs, self._holder, conn=conn)}
+        ending: list[Finish] = []
+        requeues: list[Requeue] = []
         before: list[NewJob] = []
         after: list[NewJob] = []
         for finish in finishes:
@@ -135,257 +148,229 @@ class CompletionStore(EnqueueStore):
             if row is None:
                 continue
             if row["cancel_asked"]:
-                ends.append(Finish(finish.lease, Outcome.CANCELLED, progress=finish.progress))
+                ending.append(Finish(finish.lease, Outcome.CANCELLED, progress=finish.progress))
                 continue
             requeued = finish.outcome in GOING_ON
             if requeued:
-                returns.append(_returned(finish)._replace(keyed=row["dedupe_scope"] == Scope.QUEUED))
+                requeues.append(_as_requeue(finish)._replace(keyed=row["dedupe_scope"] == Scope.QUEUED))
             else:
-                ends.append(finish)
-            if finish.outcome in WENT_WELL and not has_keys(finish.follow_ups):
+                ending.append(finish)
+            if finish.outcome in SUCCESSFUL and not has_keys(finish.follow_ups):
                 after += finish.follow_ups
-            elif finish.outcome in WENT_WELL:
+            elif finish.outcome in SUCCESSFUL:
                 first, second = split_follow_ups(
                     finish.follow_ups, key=row["dedupe_key"], scope=row["dedupe_scope"], requeued=requeued
                 )
                 before += first
                 after += second
-        await self.enqueue_many(before, conn=conn, now=now)
-        rows = await self._finish(ends, now=now, conn=conn) if ends else []
-        for batch in _release_batches(returns):
+        await enqueue_many(self._sql, before, conn=conn, now=now)
+        rows = await self._finish(ending, now=now, conn=conn) if ending else []
+        for batch in _group_requeues(requeues):
             rows = [*rows, *await self._release(batch, now=now, conn=conn)]
-        await self.enqueue_many(after, conn=conn, now=now)
+        await enqueue_many(self._sql, after, conn=conn, now=now)
         return rows
 
-    async def _end_run(self, finish: Finish, name: str, *, now: datetime | None) -> dict[JobId, State]:
-        """Ends the run of a pass and writes its next run, in one transaction."""
-        async with self._apart_if(True) as conn:
-            await self.hold_pass(name, conn=conn)
-            passes = await self.passes(name, now=now, conn=conn)
+    async def _finish_pass_run(self, finish: Finish, name: str, *, now: datetime | None) -> dict[JobId, State]:
+        """Completes a run of the pass `name` and schedules its next run, in one transaction."""
+        async with self._transaction(keyed=True) as conn:
+            await hold_pass(self._sql, name, conn=conn)
+            passes = await read_passes(self._sql, name, now=now, conn=conn)
             if finish.follow_ups:
-                rows = await self._follow_on(conn, [finish], now=now)
+                rows = await self._finish_with_follow_ups_on(conn, [finish], now=now)
             else:
                 rows = await self._finish([finish], now=now, conn=conn)
             for put in periodic.next_runs(passes, ends=finish.lease.job_id) if rows else ():
-                await self.put_pass(put, now=now, conn=conn)
-        return await self._closing(rows, now=now)
+                await put_pass(self._sql, put, now=now, conn=conn)
+        return await self._states_after_closing(rows, now=now)
 
     async def finish_each(
-        self, finishes: Sequence[Finish], *, conn: Connection | None = None, now: datetime | None = None
+        self, finishes: Sequence[Finish], *, conn: Connection | None, now: datetime | None
     ) -> dict[JobId, State]:
-        """Writes ends of jobs, each in a commit of its own; answers like `finish`.
-
-        After an error some may be written. They are one call where the connection allows transactions of its own.
-
-        Args:
-            finishes: ends that `finish_one.sql` can write: of jobs that do not go on, and that nothing follows.
-            conn: a connection that is in no transaction; else one of the pool's.
-            now: for tests.
-        """
-        if self.database.target.pooler != "none":
+        """Records each completion in its own commit. Without a pooler, one procedure call does that for all of them."""
+        if self._database.target.pooler != "none":
             written: dict[JobId, State] = {}
             for finish in finishes:
-                rows = await self._fetch("finish_one.sql", *one_end(finish, holder=self.holder, now=now), conn=conn)
-                written |= await self._closing(rows, now=now)
+                rows = await self._sql.fetch(
+                    "finish_one.sql", *one_end(finish, holder=self._holder, now=now), conn=conn
+                )
+                written |= await self._states_after_closing(rows, now=now)
             return written
-        (answer,) = await self._fetch("finish_each.sql", *many_ends(finishes, holder=self.holder, now=now), conn=conn)
-        await self._close(answer["batches"], now=now)
-        refused = answer["refused"] or ()
-        return {end.lease.job_id: STATES[end.outcome] for place, end in enumerate(finishes, 1) if place not in refused}
+        (result,) = await self._sql.fetch(
+            "finish_each.sql", *many_finishes(finishes, holder=self._holder, now=now), conn=conn
+        )
+        await self._close_batches(result["batches"], now=now)
+        refused = result["refused"] or ()
+        return {
+            finish.lease.job_id: STATES[finish.outcome]
+            for position, finish in enumerate(finishes, 1)
+            if position not in refused
+        }
 
-    async def _closing(self, rows: Sequence[Any], *, now: datetime | None) -> dict[JobId, State]:
-        """What was written, from rows of (id, state, batch); batches that may have ended with it are closed."""
-        await self._close([row[2] for row in rows if row[2] is not None], now=now)
+    async def _states_after_closing(self, rows: Sequence[Any], *, now: datetime | None) -> dict[JobId, State]:
+        """Closes the batches that these (id, state, batch id) rows may have completed, and returns the state by id."""
+        await self._close_batches([row[2] for row in rows if row[2] is not None], now=now)
         return {row[0]: STATES[row[1]] for row in rows}
 
-    async def _close(self, batches: Sequence[Any] | None, *, now: datetime | None) -> None:
+    async def _close_batches(self, batches: Sequence[Any] | None, *, now: datetime | None) -> None:
         if batches:
-            # The jobs have ended whatever happens here, and every worker looks after batches now and then.
+            # The jobs have ended even if this fails, and every worker closes finished batches periodically.
             with contextlib.suppress(DatabaseAway):
-                await self.close_batches([BatchId(found) for found in set(batches)], now=now)
+                await close_batches(self._sql, [BatchId(batch_id) for batch_id in set(batches)], now=now)
 
     async def unstart(self, leases: Iterable[Lease], *, per_s: float) -> list[JobId]:
-        """Takes back that jobs of a kind with a rate per so many seconds started; for jobs that are given back unbegun.
-
-        Returns: those whose start no longer counts; once each.
-        """
+        """Removes the starts of these jobs from their kind's rate limit."""
         ordered = sorted(leases)
-        rows = await self._fetch(
+        rows = await self._sql.fetch(
             "unstart.sql", [lease.job_id for lease in ordered], [lease.epoch for lease in ordered], per_s,
-            self.holder,
+            self._holder,
         )  # fmt: skip
         return [JobId(row["id"]) for row in rows]
 
-    async def release(self, releases: Iterable[Release], *, now: datetime | None = None) -> dict[JobId, State]:
-        """Returns jobs to the queue without counting the try; answers like `finish`."""
+    async def release(self, releases: Iterable[Release], *, now: datetime | None) -> dict[JobId, State]:
+        """Requeues jobs without counting their tries."""
         ordered = sorted(releases, key=_id_of)
         for per_s in {one.unstart_s for one in ordered if one.unstart_s is not None}:
             await self.unstart((one.lease for one in ordered if one.unstart_s == per_s), per_s=per_s)
-        returns = [
-            Return(
+        requeues = [
+            Requeue(
                 release.lease, False, release.wait_s, release.reason, release.progress, release.keyed, how=release.how
             )
             for release in ordered
         ]
-        return await self._return(returns, now=now)
+        return await self._requeue(requeues, now=now)
 
-    async def _return(self, returns: Sequence["Return"], *, now: datetime | None) -> dict[JobId, State]:
-        """Back to the queue; a job that may have to wait for a twin's transaction goes alone, behind the others."""
+    async def _requeue(self, requeues: Sequence[Requeue], *, now: datetime | None) -> dict[JobId, State]:
+        """Requeues jobs. Those that may wait for a duplicate's transaction are written last, one at a time."""
         written: dict[JobId, State] = {}
-        for batch in _release_batches(returns):
-            written |= await self._closing(await self._release(batch, now=now), now=now)
+        for batch in _group_requeues(requeues):
+            written |= await self._states_after_closing(await self._release(batch, now=now), now=now)
         return written
 
     async def _release(
-        self, batch: Sequence[Return], *, now: datetime | None, conn: Connection | None = None
+        self, batch: Sequence[Requeue], *, now: datetime | None, conn: Connection | None = None
     ) -> list[Any]:
         args = (
             [entry.lease.job_id for entry in batch],
             [entry.lease.epoch for entry in batch],
-            unless([entry.counted for entry in batch], False),
+            null_if_all([entry.counted for entry in batch], False),
             [entry.wait_s for entry in batch],
             [entry.reason for entry in batch],
-            unless([entry.progress for entry in batch], None),
-            unless([entry.afresh for entry in batch], False),
+            null_if_all([entry.progress for entry in batch], None),
+            null_if_all([entry.afresh for entry in batch], False),
             now,
-            unless([entry.how for entry in batch], None),
+            null_if_all([entry.how for entry in batch], None),
             TRIES_KEPT,
-            self.holder,
+            self._holder,
         )
         if batch[0].keyed:
             return await self._requeue_keyed("release.sql", *args, conn=conn)
-        return await self._fetch("release.sql", *args, False, conn=conn)
+        return await self._sql.fetch("release.sql", *args, False, conn=conn)
 
-    async def held_rows(self, ids: Sequence[JobId], *, conn: Connection | None = None) -> set[JobId]:
-        """Which of these open jobs somebody's transaction holds, so that writing their ends would wait for it."""
-        return {JobId(row["id"]) for row in await self._fetch("held_rows.sql", list(ids), conn=conn)}
-
-    async def disown(
-        self, holder: Holder, *, known: Sequence[JobId], before: datetime, now: datetime | None = None
-    ) -> int:
-        """Returns to the queue, without a try, what this holder leased without knowing: a claim's answer was lost.
-
-        Args:
-            holder: the process that asks, while no claim of its own is under way.
-            known: the jobs whose leases it holds.
-            before: a time that `clock` gave since that claim: leases that were claimed later are left alone, so that
-                this statement does no harm however late it arrives.
-
-        Returns: how many jobs went back.
-        """
-        return len(await self._fetch("disown.sql", holder, list(known), before, now))
+    async def held_rows(self, ids: Sequence[JobId], *, conn: Connection | None) -> set[JobId]:
+        """Returns those of the open jobs whose rows another transaction has locked."""
+        return {JobId(row["id"]) for row in await self._sql.fetch("held_rows.sql", list(ids), conn=conn)}
 
     async def sweep(
-        self,
-        *,
-        grace_s: float = CANCEL_GRACE_S,
-        limit: int = SWEEP_MAX,
-        takes: Collection[str] | None = None,
-        now: datetime | None = None,
+        self, *, grace_s: float, limit: int, takes: Collection[str] | None, now: datetime | None
     ) -> list[Swept]:
-        """Ends leases that ran out, at most `limit`; jobs with a queued-scope key one at a time, behind the others.
-
-        A job on its last try is failed only if its kind is in `takes`, the kinds that this server takes (None: all).
-        """
+        """Ends expired leases. Jobs with a queued-scope key are handled last, one at a time."""
         kinds = None if takes is None else list(takes)
-        rows = await self._fetch("sweep.sql", limit, grace_s, None, now, kinds, False)
-        over = [row for row in rows if row["state"] != State.LEASED]
+        rows = await self._sql.fetch("sweep.sql", limit, grace_s, None, now, kinds, False)
+        swept = [row for row in rows if row["state"] != State.LEASED]
         keyed = [row["id"] for row in rows if row["state"] == State.LEASED]
-        in_vain = 0
-        # They may have to wait for an uncommitted twin. Those that do in vain must not keep the next sweep from others.
+        timeouts = 0
+        # These may have to wait for an uncommitted duplicate. The order rotates, so that jobs which keep timing out do
+        # not starve the others.
         for job_id in sorted(keyed, key=lambda job_id: (job_id <= self._swept_to, job_id)):
-            if in_vain >= SWEEP_WAITS_MAX:
+            if timeouts >= SWEEP_WAITS_MAX:
                 break
             self._swept_to = job_id
             try:
-                over += await self._requeue_keyed("sweep.sql", 1, grace_s, job_id, now, kinds)
+                swept += await self._requeue_keyed("sweep.sql", 1, grace_s, job_id, now, kinds)
             except DatabaseAway:
-                in_vain += 1
+                timeouts += 1
         else:
             self._swept_to = NONE_SWEPT
-        await self._closing([(row["id"], row["state"], row["batch_id"]) for row in over], now=now)
-        return [swept_of(row) for row in over]
+        await self._states_after_closing([(row["id"], row["state"], row["batch_id"]) for row in swept], now=now)
+        return [swept_from_row(row) for row in swept]
 
     async def cancel(
-        self, ids: Iterable[JobId], *, children: bool = False, reason: str = "Cancelled", now: datetime | None = None
+        self, ids: Iterable[JobId], *, children: bool, reason: str, now: datetime | None
     ) -> dict[JobId, State]:
-        """Cancels open jobs: CANCELLED at once, or LEASED where the holder was asked to stop.
-
-        Args:
-            ids: the jobs.
-            children: also what they added as their children, and the children of those.
-            reason: kept with the jobs.
-            now: for tests.
-        """
-        asked = set(ids)
+        """Cancels open jobs, and their descendants if `children` is true."""
+        targets = set(ids)
         if not children:
-            return await self._cancel(asked, reason=reason, now=now)
-        # A handler may cancel its own job with its children, and is cancelled itself before it comes to them.
-        states, cancelled = await run_shielded(self._cancel_family(asked, reason=reason, now=now))
+            return await self._cancel(targets, reason=reason, now=now)
+        # A handler may cancel its own job. Without the shield, it could be stopped before it reaches the children.
+        states, cancelled = await run_shielded(self._cancel_with_descendants(targets, reason=reason, now=now))
         if cancelled:
             raise asyncio.CancelledError
         return states
 
-    async def _cancel_family(self, asked: set[JobId], *, reason: str, now: datetime | None) -> dict[JobId, State]:
-        states = await self._cancel(asked, reason=reason, now=now)
+    async def _cancel_with_descendants(
+        self, targets: set[JobId], *, reason: str, now: datetime | None
+    ) -> dict[JobId, State]:
+        states = await self._cancel(targets, reason=reason, now=now)
         while True:
-            # Until none is new: a job that ended meanwhile may have added more on its way.
-            found = {JobId(row["id"]) for row in await self._fetch("descendants.sql", sorted(asked))} - states.keys()
+            # Repeat until no new descendant appears: a job that has just finished may have enqueued more.
+            found = {
+                JobId(row["id"]) for row in await self._sql.fetch("descendants.sql", sorted(targets))
+            } - states.keys()
             if not found:
                 return states
-            asked |= found
+            targets |= found
             states |= await self._cancel(found, reason=reason, now=now)
 
     async def _cancel(self, ids: Iterable[JobId], *, reason: str, now: datetime | None) -> dict[JobId, State]:
-        rows = await self._change_rows("cancel.sql", sorted(ids), reason, now)
-        return await self._closing([(row["id"], row["state"], row["batch_id"]) for row in rows], now=now)
+        rows = await self.change_rows("cancel.sql", sorted(ids), reason, now)
+        return await self._states_after_closing([(row["id"], row["state"], row["batch_id"]) for row in rows], now=now)
 
-    async def _change_rows(self, name: str, ids: Sequence[JobId], *args: Any) -> list[Any]:
+    async def change_rows(self, name: str, ids: Sequence[JobId], *args: Any) -> list[Any]:
         """Runs a statement that locks the rows of `ids`, without waiting for one row while it holds another.
 
-        An enqueue locks queued rows in the order of their keys, not of their ids, and the two could deadlock. So the
-        free rows are changed together, and then each row that another transaction holds.
+        An enqueue locks queued rows in key order, not in id order, so the two could deadlock. The unlocked rows are
+        therefore changed together, and each row that another transaction has locked is changed separately.
         """
         if len(ids) <= 1:
-            return await self._fetch(name, ids, *args)
-        async with self.database.transaction() as conn:
+            return await self._sql.fetch(name, ids, *args)
+        async with self._database.transaction() as conn:
             held = await self.held_rows(ids, conn=conn)
-            rows = await self._fetch(name, [job_id for job_id in ids if job_id not in held], *args, conn=conn)
+            rows = await self._sql.fetch(name, [job_id for job_id in ids if job_id not in held], *args, conn=conn)
         for job_id in sorted(held):
-            rows += await self._fetch(name, [job_id], *args)
+            rows += await self._sql.fetch(name, [job_id], *args)
         return rows
 
     async def _requeue_keyed(self, name: str, *args: Any, conn: Connection | None = None) -> list[Any]:
-        """Runs a statement that puts one job with a queued-scope key back into the queue.
+        """Runs a statement that requeues one job with a queued-scope key.
 
-        A twin that commits after the statement's snapshot causes a unique violation. That twin does the job's work, so
-        the statement is repeated with its last parameter set, and ends the job. Looking for the twin again would not
-        do: it may have been claimed by then, and the next one may be about to commit.
+        A duplicate that commits after the statement's snapshot causes a unique violation. That duplicate will do the
+        job's work, so the statement is repeated with its last parameter set to true, which ends the job. Searching for
+        the duplicate again would not be enough: it may have been claimed by then, with another one about to commit.
         """
         try:
             # Within a transaction, `conn.transaction` is a savepoint.
-            async with self._apart_if(True) if conn is None else conn.transaction() as own:
-                return await self._fetch(name, *args, False, conn=own if conn is None else conn)
+            async with self._transaction(keyed=True) if conn is None else conn.transaction() as own:
+                return await self._sql.fetch(name, *args, False, conn=own if conn is None else conn)
         except asyncpg.UniqueViolationError:
-            return await self._fetch(name, *args, True, conn=conn)
+            return await self._sql.fetch(name, *args, True, conn=conn)
 
-    def _apart_if(self, apart: bool) -> AbstractAsyncContextManager[Connection]:
-        """A transaction; one that may have to wait for somebody else's gives up soon."""
-        return self.database.transaction(lock_timeout_ms=KEYED_WAIT_MS if apart else LOCK_TIMEOUT_MS)
+    def _transaction(self, *, keyed: bool) -> AbstractAsyncContextManager[Connection]:
+        """Opens a transaction, with a short lock timeout if it may have to wait for a key."""
+        return self._database.transaction(lock_timeout_ms=KEYED_WAIT_MS if keyed else LOCK_TIMEOUT_MS)
 
 
-def _takes_keys(finish: Finish) -> bool:
-    """Whether writing this end with its follow-ups may wait for a key."""
+def _locks_keys(finish: Finish) -> bool:
+    """Returns whether writing this completion and its follow-ups may wait for a key."""
     return (finish.keyed and finish.outcome in GOING_ON) or has_keys(finish.follow_ups)
 
 
-def _release_batches(returns: Sequence[Return]) -> list[list[Return]]:
-    """The statements for these jobs: one for all without a queued-scope key, then one for each of the others."""
-    plain = [entry for entry in returns if not entry.keyed]
-    return ([plain] if plain else []) + [[entry] for entry in returns if entry.keyed]
+def _group_requeues(requeues: Sequence[Requeue]) -> list[list[Requeue]]:
+    """Groups jobs by statement: one group for all without a queued-scope key, then one for each with such a key."""
+    plain = [entry for entry in requeues if not entry.keyed]
+    return ([plain] if plain else []) + [[entry] for entry in requeues if entry.keyed]
 
 
-def _returned(finish: Finish) -> Return:
-    """The end of a try after which the job goes on."""
+def _as_requeue(finish: Finish) -> Requeue:
+    """Converts a completion that queues its job again."""
     again = finish.outcome is Outcome.AGAIN
-    return Return(finish.lease, True, finish.wait_s, finish.error, finish.progress, finish.keyed, again, finish.how)
+    return Requeue(finish.lease, True, finish.wait_s, finish.error, finish.progress, finish.keyed, again, finish.how)

@@ -1,8 +1,9 @@
-"""Jobs, ends and batches as parameters of statements, and the rows of their answers as what the queue knows.
+"""Converts the queue's objects to statement parameters, and result rows back to objects.
 
-The order of parameters is that of each statement's header. Nothing is sent here.
+Parameters are in the order given in each statement's header. This module does no I/O.
 """
 
+import json
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from operator import attrgetter
@@ -10,14 +11,18 @@ from typing import Any, Final
 
 from rota.ids import BatchId, Holder, JobId
 from rota.lease import Lease
+from rota.queue.capacity_report import heard
 from rota.queue.claim_cursor import ClaimCursor
 from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept
+from rota.queue.pause import Pause, PauseScope
+from rota.queue.periodic import Declared
+from rota.queue.servers import ServerRow
 
 STATES: Final = {state.value: state for state in State}
 
 
 def one_job(job: NewJob, *, now: datetime | None = None) -> tuple[Any, ...]:
-    """The parameters of enqueue.sql."""
+    """Returns the parameters of enqueue.sql."""
     return (
         job.kind,
         job.payload,
@@ -37,7 +42,7 @@ def one_job(job: NewJob, *, now: datetime | None = None) -> tuple[Any, ...]:
 
 
 def many_jobs(jobs: Sequence[NewJob], *, now: datetime | None = None) -> tuple[Any, ...]:
-    """The parameters of enqueue_many.sql; a column that no job sets is sent as one null."""
+    """Returns the parameters of enqueue_many.sql. A column that no job sets is sent as a single null."""
     columns: list[list[Any] | None] = [
         list(column) for column in zip(*(one_job(job)[2:-1] for job in jobs), strict=True)
     ]
@@ -52,7 +57,7 @@ def many_jobs(jobs: Sequence[NewJob], *, now: datetime | None = None) -> tuple[A
 def one_end(
     finish: Finish, *, unless_cancelled: bool = False, holder: Holder | None = None, now: datetime | None = None
 ) -> tuple[Any, ...]:
-    """The parameters of finish_one.sql."""
+    """Returns the parameters of finish_one.sql."""
     lease = finish.lease
     return (
         str(lease.job_id), lease.epoch, finish.outcome.value, finish.error, finish.result, finish.progress,
@@ -60,54 +65,57 @@ def one_end(
     )  # fmt: skip
 
 
-def many_ends(ends: Sequence[Finish], *, holder: Holder | None, now: datetime | None = None) -> tuple[Any, ...]:
-    """The parameters of finish.sql and of finish_each.sql."""
+def many_finishes(finishes: Sequence[Finish], *, holder: Holder | None, now: datetime | None = None) -> tuple[Any, ...]:
+    """Returns the parameters of finish.sql and finish_each.sql."""
     return (
-        [finish.lease.job_id for finish in ends],
-        [finish.lease.epoch for finish in ends],
-        unless([finish.outcome for finish in ends], Outcome.DONE),
-        unless([finish.error for finish in ends], None),
-        unless([finish.result for finish in ends], None),
-        unless([finish.progress for finish in ends], None),
+        [finish.lease.job_id for finish in finishes],
+        [finish.lease.epoch for finish in finishes],
+        null_if_all([finish.outcome for finish in finishes], Outcome.DONE),
+        null_if_all([finish.error for finish in finishes], None),
+        null_if_all([finish.result for finish in finishes], None),
+        null_if_all([finish.progress for finish in finishes], None),
         now,
-        unless([finish.how for finish in ends], None),
+        null_if_all([finish.how for finish in finishes], None),
         holder,
     )
 
 
-def are_bare_successes(ends: Iterable[Finish]) -> bool:
-    """Whether their ids say all, so that succeed.sql can write them: done under the first lease, and no more."""
+def are_bare_successes(finishes: Iterable[Finish]) -> bool:
+    """Returns whether succeed.sql can write these from their ids alone: done at epoch 1, with nothing to store."""
     done = Outcome.DONE
-    return all(end.lease.epoch == 1 and end == Finish(end.lease, done) for end in ends)
+    return all(finish.lease.epoch == 1 and finish == Finish(finish.lease, done) for finish in finishes)
 
 
 def one_batch(batch_id: BatchId, *, jobs: int, then: NewJob | None, now: datetime | None = None) -> tuple[Any, ...]:
-    """The parameters of begin_batch.sql."""
+    """Returns the parameters of begin_batch.sql."""
     head = (str(batch_id), jobs)
     if then is None:
         return (*head, None, None, None, None, None, None, now)
     return (*head, then.kind, then.payload, then.priority, then.tenant, then.max_tries, then.trace, now)
 
 
-def unless(values: list[Any], usual: Any) -> list[Any] | None:
-    """A column, or one null for all of it where every value is the usual one: most batches send two columns of six."""
-    return None if values.count(usual) == len(values) else values
+def null_if_all(values: list[Any], default: Any) -> list[Any] | None:
+    """Returns the column, or None if every value is the default. Most completions then send two columns of six."""
+    return None if values.count(default) == len(values) else values
 
 
-def columns_of(marks: Sequence[ClaimCursor]) -> tuple[list[Any], ...]:
-    """Marks as five columns: kind, priority, run_after, job id, age in seconds."""
+def cursor_columns(cursors: Sequence[ClaimCursor]) -> tuple[list[Any], ...]:
+    """Returns claim cursors as five columns: kind, priority, run_after, job id and age in seconds."""
     return (
-        [mark.kind for mark in marks],
-        [mark.priority for mark in marks],
-        [mark.run_after for mark in marks],
-        [mark.job_id for mark in marks],
-        [mark.age_s for mark in marks],
+        [cursor.kind for cursor in cursors],
+        [cursor.priority for cursor in cursors],
+        [cursor.run_after for cursor in cursors],
+        [cursor.job_id for cursor in cursors],
+        [cursor.age_s for cursor in cursors],
     )
 
 
-def in_order(rows: Iterable[Sequence[Any]]) -> list[ClaimedJob]:
-    """Rows of claim.sql or claim_turns.sql as jobs, by `ClaimedJob.order`: what updates gives its rows in any."""
-    # This runs for every job: columns by position, and two sorts whose keys cost no call of Python.
+def claimed_jobs(rows: Iterable[Sequence[Any]]) -> list[ClaimedJob]:
+    """Converts rows of claim.sql or claim_turns.sql to jobs, sorted by `ClaimedJob.order`.
+
+    An UPDATE returns its rows in no particular order.
+    """
+    # This runs for every job, so it reads columns by position and uses sort keys that call no Python code.
     claimed = [
         ClaimedJob(
             Lease(job_id, epoch), kind, tenant, payload, priority, tries, max_tries, due, created,
@@ -121,15 +129,33 @@ def in_order(rows: Iterable[Sequence[Any]]) -> list[ClaimedJob]:
     return claimed
 
 
-def swept_of(row: Mapping[str, Any]) -> Swept:
-    """A row of sweep.sql: id, epoch, kind, holder, state, tries."""
+def swept_from_row(row: Mapping[str, Any]) -> Swept:
+    """Converts a row of sweep.sql."""
     return Swept(Lease(JobId(row["id"]), row["epoch"]), row["kind"], row["holder"], State(row["state"]), row["tries"])
 
 
-def row_of(row: Mapping[str, Any]) -> JobRow:
-    """A row of list.sql or show.sql: the fields of `JobRow`."""
+def job_from_row(row: Mapping[str, Any]) -> JobRow:
+    """Converts a row of list.sql or show.sql."""
     values = dict(row)
     values["id"] = JobId(values["id"])
     values["state"] = State(values["state"])
     values["dedupe_scope"] = None if values["dedupe_scope"] is None else Scope(values["dedupe_scope"])
     return JobRow(**values)
+
+
+def server_from_row(row: Mapping[str, Any]) -> ServerRow:
+    """Converts a row of servers.sql."""
+    values = dict(row)
+    values["holder"] = Holder(values["holder"])
+    for name in ("kinds", "running", "limits"):
+        values[name] = json.loads(values[name])
+    values["facts"] = heard(values["facts"])
+    values["passes"] = {name: Declared(**declared) for name, declared in json.loads(values["passes"]).items()}
+    return ServerRow(**values)
+
+
+def pause_from_row(row: Mapping[str, Any]) -> Pause:
+    """Converts a row of pauses.sql or resume.sql."""
+    values = dict(row)
+    values["scope"] = PauseScope(values["scope"])
+    return Pause(**values)

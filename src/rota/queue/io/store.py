@@ -1,51 +1,131 @@
-"""The queue in PostgreSQL: one method for each .sql file, each one statement over arrays.
+"""`Store`, the queue in PostgreSQL.
 
-It holds no rules: the statements do. Whoever reads `sql/claim.sql` and its siblings has read the queue. What adds jobs
-is in `adding.py`, what ends tries in `ends.py`; servers, passes and pauses are in `fleet.py`. The same methods, over
-plain dicts, are in `rota.queue.memory.store`; one conformance suite holds the two together.
+Most methods run the one statement of the same name under `sql/`; the queue's rules are in those statements. Start with
+`sql/claim.sql`. Operations that take several statements are delegated to `completion.Completions`.
 
-Every method raises DatabaseAway if the database does not answer (the same call may go through later) and SchemaError
-if its schema is missing. `now` is for tests; without it the database's clock decides (I5).
+`rota.queue.memory.store` implements the same methods in memory, and `tests/conformance` checks that the two agree.
 """
 
 import asyncio
-from collections.abc import Collection, Iterable, Sequence
+import json
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import asdict
 from datetime import datetime
 from uuid import UUID
 
-from rota.errors import JobNotFound
-from rota.ids import Holder, JobId
-from rota.io.postgres.database import Connection
+from rota.errors import BatchNotFound, JobNotFound
+from rota.ids import BatchId, Holder, JobId
+from rota.io.postgres.database import Connection, Database
 from rota.lease import Lease, Renewal
-from rota.queue.capacity_report import UNCLAIMED_MAX
+from rota.queue.capacity_report import NO_FACTS, UNCLAIMED_MAX, ServerFacts, said
 from rota.queue.claim_cursor import ClaimCursor
 from rota.queue.history import LOG_LINES_MAX, LOG_RUNS_KEPT, LogEntry, OverlapReport, StoredLogEntry, Try, TryEnd
-from rota.queue.io.completion import CompletionStore
-from rota.queue.io.rows import STATES, columns_of, in_order, many_ends, row_of
+from rota.queue.io.completion import SWEEP_MAX, Completions
+from rota.queue.io.enqueue import BATCHES_MAX, close_batches, enqueue_many
+from rota.queue.io.passes import hold_pass, put_pass, read_passes
+from rota.queue.io.rows import (
+    STATES,
+    claimed_jobs,
+    cursor_columns,
+    job_from_row,
+    many_finishes,
+    one_batch,
+    one_job,
+    pause_from_row,
+    server_from_row,
+)
+from rota.queue.io.statements import queue_statements
 from rota.queue.job import (
     CANCEL_GRACE_S,
     Answer,
+    BatchStatus,
     ClaimedJob,
     ClaimRequest,
+    Enqueued,
     FailedJob,
     Finish,
     FullKind,
     JobFilter,
     JobRow,
+    NewJob,
     Outcome,
     Poll,
+    Release,
     Retried,
     State,
+    Swept,
 )
+from rota.queue.pause import Pause, PauseScope
 from rota.queue.payloads.codec import encode
+from rota.queue.periodic import MarkPass, PassRow, PutPass
 from rota.queue.retention import LOOK_AT, Keep, Pruned, Rule
-from rota.queue.servers import CLOCK_AHEAD_S
+from rota.queue.servers import CLOCK_AHEAD_S, LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 
 
-class Store(CompletionStore):
-    """The queue's table family in one schema of one database."""
+class Store:
+    """Low-level access to the queue's tables in one schema of one database.
 
-    # Open jobs, and who waits for some
+    Every method raises `DatabaseAway` if the database is unavailable (the same call may succeed later), and
+    `SchemaError` if the schema is missing. The argument `now` is for tests: by default the database's clock is used.
+    Where a method takes `conn`, it runs on that connection and in its transaction, instead of on a pooled connection.
+
+    Args:
+        database: The database to use.
+        holder: If given, only this holder's leases can be renewed or completed. An epoch alone does not always identify
+            a lease: after a restore, or a failover to a lagging standby, the same epoch can be issued a second time.
+    """
+
+    def __init__(self, database: Database, *, holder: Holder | None = None) -> None:
+        self.database = database
+        self.holder = holder
+        self._sql = queue_statements(database)
+        self._completions = Completions(self._sql, holder)
+
+    # Enqueueing and batches
+
+    async def enqueue(self, job: NewJob, *, conn: Connection | None = None, now: datetime | None = None) -> Enqueued:
+        """Adds one job.
+
+        Raises:
+            asyncpg.InvalidParameterValueError: The database rejects the job as invalid.
+        """
+        rows = await self._sql.fetch("enqueue.sql", *one_job(job, now=now), conn=conn)
+        return Enqueued(JobId(rows[0]["id"]), rows[0]["created"])
+
+    async def enqueue_many(
+        self, jobs: Sequence[NewJob], *, conn: Connection | None = None, now: datetime | None = None
+    ) -> list[Enqueued]:
+        """Adds jobs atomically, and returns one result for each, in the order of `jobs`."""
+        return await enqueue_many(self._sql, jobs, conn=conn, now=now)
+
+    async def begin_batch(
+        self, batch_id: BatchId, *, jobs: int, then: NewJob | None, conn: Connection, now: datetime | None = None
+    ) -> None:
+        """Creates a batch with the follow-up `then`. Call it in the transaction that adds the batch's jobs."""
+        await self._sql.fetch("begin_batch.sql", *one_batch(batch_id, jobs=jobs, then=then, now=now), conn=conn)
+
+    async def close_batches(
+        self, ids: Iterable[BatchId] | None = None, *, limit: int = BATCHES_MAX, now: datetime | None = None
+    ) -> dict[BatchId, JobId | None]:
+        """Closes those of the given batches (by default, of all) that have no open job, and enqueues their follow-ups.
+
+        Returns:
+            For each batch that was closed, the id of its follow-up, or None if it has none.
+        """
+        return await close_batches(self._sql, ids, limit=limit, now=now)
+
+    async def batch(self, batch_id: BatchId) -> BatchStatus:
+        """Returns the status of a batch.
+
+        Raises:
+            BatchNotFound: The batch does not exist, or has been pruned.
+        """
+        rows = await self._sql.fetch("batch.sql", batch_id)
+        if not rows:
+            raise BatchNotFound(f"There is no batch {batch_id}. It may have ended longer ago than its retention.")
+        return BatchStatus(**rows[0])
+
+    # Claiming and leases
 
     async def claim(
         self,
@@ -55,69 +135,82 @@ class Store(CompletionStore):
         marks: Sequence[ClaimCursor] = (),
         now: datetime | None = None,
     ) -> list[ClaimedJob]:
-        """Takes due jobs of the kinds asked for, in the queue's order; where there is a mark, those behind it."""
-        rows = await self._fetch(
+        """Leases due jobs to `holder`, and returns them in queue order.
+
+        Args:
+            asks: One request for each kind.
+            holder: The worker process that claims.
+            marks: Claim cursors. For a kind and priority that has one, only jobs after the cursor are considered.
+            now: For tests.
+        """
+        rows = await self._sql.fetch(
             "claim.sql",
-            [ask.kind for ask in asks],
-            [ask.free for ask in asks],
-            [ask.lease_s for ask in asks],
-            [ask.max_tries for ask in asks],
-            [ask.lowest for ask in asks],
-            *columns_of(marks),
+            [request.kind for request in asks],
+            [request.free for request in asks],
+            [request.lease_s for request in asks],
+            [request.max_tries for request in asks],
+            [request.lowest for request in asks],
+            *cursor_columns(marks),
             holder,
             now,
         )
-        return in_order(rows)
-
-    async def warm(self, holder: Holder, *, connections: int) -> None:
-        """Opens so many connections and has each plan the statements that run for every job. A new connection takes
-        tens of milliseconds for that, for which the first jobs would wait.
-
-        Raises: DatabaseError.
-        """
-        if self.database.target.pooler != "none":
-            # It prepares no statements, and its connections to the server are anybody's.
-            return
-        await asyncio.gather(*(self._warm_one(holder) for _ in range(connections)))
-
-    async def _warm_one(self, holder: Holder) -> None:
-        async with self.database.acquire() as conn:
-            await self._fetch("claim.sql", [], [], [], [], [], *columns_of(()), holder, None, conn=conn)
-            await self._finish([], now=None, conn=conn)
-            await self._fetch("succeed.sql", [], holder, None, conn=conn)
-            # Its statements are planned when an end reaches them: that of a job which is not there passes both.
-            nobody = Finish(Lease(JobId(UUID(int=0)), 1), Outcome.DONE)
-            await self._fetch("finish_each.sql", *many_ends([nobody], holder=holder), conn=conn)
+        return claimed_jobs(rows)
 
     async def claim_turns(
         self, asks: Sequence[ClaimRequest], *, holder: Holder, now: datetime | None = None
     ) -> list[ClaimedJob]:
-        """The same for kinds that have limits beyond one server."""
-        ordered = sorted(asks, key=lambda ask: ask.kind)
-        limits = [ask.limits for ask in ordered]
-        rows = await self._fetch(
+        """Like `claim`, for kinds with a fleet limit, a tenant limit, a rate limit or round-robin among tenants."""
+        ordered = sorted(asks, key=lambda request: request.kind)
+        limits = [request.limits for request in ordered]
+        rows = await self._sql.fetch(
             "claim_turns.sql",
-            [ask.kind for ask in ordered],
-            [ask.free for ask in ordered],
-            [ask.lease_s for ask in ordered],
-            [ask.max_tries for ask in ordered],
-            [ask.lowest for ask in ordered],
+            [request.kind for request in ordered],
+            [request.free for request in ordered],
+            [request.lease_s for request in ordered],
+            [request.max_tries for request in ordered],
+            [request.lowest for request in ordered],
             [limit.fleet for limit in limits],
             [limit.tenant for limit in limits],
             [limit.by_turns for limit in limits],
-            [ask.after for ask in ordered],
+            [request.after for request in ordered],
             [None if limit.rate is None else limit.rate.count for limit in limits],
             [None if limit.rate is None else limit.rate.per_s for limit in limits],
             holder,
             now,
         )
-        return in_order(rows)
+        return claimed_jobs(rows)
+
+    async def warm(self, holder: Holder, *, connections: int) -> None:
+        """Opens `connections` connections and prepares on each the statements that run for every job.
+
+        That takes tens of milliseconds on a new connection, which would otherwise delay the first jobs.
+
+        Raises:
+            DatabaseError: A connection or a statement failed.
+        """
+        if self.database.target.pooler != "none":
+            # Behind a pooler, statements are not prepared and the server connections are shared.
+            return
+        await asyncio.gather(*(self._warm_one(holder) for _ in range(connections)))
+
+    async def _warm_one(self, holder: Holder) -> None:
+        async with self.database.acquire() as conn:
+            await self._sql.fetch("claim.sql", [], [], [], [], [], *cursor_columns(()), holder, None, conn=conn)
+            await self._sql.fetch("finish.sql", *many_finishes([], holder=self.holder), conn=conn)
+            await self._sql.fetch("succeed.sql", [], holder, None, conn=conn)
+            # The procedure plans its two statements when it first reaches them. A nonexistent job reaches both.
+            nonexistent = Finish(Lease(JobId(UUID(int=0)), 1), Outcome.DONE)
+            await self._sql.fetch("finish_each.sql", *many_finishes([nonexistent], holder=holder), conn=conn)
 
     async def renew(self, renewals: Iterable[Renewal], *, now: datetime | None = None) -> dict[JobId, bool | None]:
-        """Extends leases; the ids of those that hold, each with whether somebody asked to cancel the job. None: it was
-        not extended, because somebody's transaction holds its row; ask again."""
+        """Extends leases.
+
+        Returns:
+            For each lease that is still valid, whether cancellation of its job was requested. None means that the lease
+            was not extended because another transaction has locked the row: try again. Lost leases are omitted.
+        """
         ordered = sorted(renewals, key=lambda renewal: renewal.lease)
-        rows = await self._fetch(
+        rows = await self._sql.fetch(
             "renew.sql",
             [renewal.lease.job_id for renewal in ordered],
             [renewal.lease.epoch for renewal in ordered],
@@ -129,18 +222,21 @@ class Store(CompletionStore):
         return {JobId(row["id"]): row["cancel_asked"] for row in rows}
 
     async def clock(self) -> datetime:
-        """The database's clock."""
-        row = (await self._fetch("clock.sql"))[0]
+        """Returns the database's current time."""
+        row = (await self._sql.fetch("clock.sql"))[0]
         now: datetime = row["now"]
         return now
 
     async def set_back(self, *, ahead_s: float = CLOCK_AHEAD_S, now: datetime | None = None) -> tuple[int, int]:
-        """Brings back to now what was written more than `ahead_s` seconds later than now: the database's clock has been
-        set back. Leases are counted anew, jobs that were due at once are due, and starts of then count for no rate.
+        """Repairs timestamps that are more than `ahead_s` seconds in the future because the clock was set back.
 
-        Returns: how many leases, and how many jobs that are due.
+        Leases restart from now, jobs that were enqueued without a delay become due, and starts in the future stop
+        counting towards rate limits.
+
+        Returns:
+            The number of leases restarted and the number of jobs made due.
         """
-        row = (await self._fetch("set_back.sql", ahead_s, now))[0]
+        row = (await self._sql.fetch("set_back.sql", ahead_s, now))[0]
         return row["leases"], row["due"]
 
     async def poll(
@@ -155,10 +251,20 @@ class Store(CompletionStore):
         takes: Collection[str] | None = None,
         now: datetime | None = None,
     ) -> Poll:
-        """What a server needs to know; writes nothing. With marks, and the seconds since when no lease had run out, it
-        looks at what comes behind. `takes` is that of `sweep`."""
+        """Runs a worker's periodic read-only query: due jobs, expired leases, cancellations and pauses.
+
+        Args:
+            kinds: The kinds for which the worker has free slots.
+            holder: The worker process.
+            full: The kinds without a free slot, for which more urgent waiting jobs are reported.
+            grace_s: As for `sweep`.
+            marks: Claim cursors, as for `claim`.
+            none_expired_s: How many seconds ago a poll found no expired lease. Older index entries are skipped.
+            takes: As for `sweep`.
+            now: For tests.
+        """
         row = (
-            await self._fetch(
+            await self._sql.fetch(
                 "poll.sql",
                 list(kinds),
                 holder,
@@ -166,7 +272,7 @@ class Store(CompletionStore):
                 [one.kind for one in full],
                 [one.lowest for one in full],
                 [one.running for one in full],
-                *columns_of(marks),
+                *cursor_columns(marks),
                 none_expired_s,
                 now,
                 None if takes is None else list(takes),
@@ -175,16 +281,108 @@ class Store(CompletionStore):
         urgent: dict[str, list[int]] = {}
         for kind, priority in zip(row["urgent_kinds"], row["urgent_priorities"], strict=True):
             urgent.setdefault(kind, []).append(priority)
-        cancels = tuple(JobId(found) for found in row["cancels"])
+        cancels = tuple(JobId(job_id) for job_id in row["cancels"])
         return Poll(row["next_due_s"], row["expired"], cancels, urgent, tuple(row["paused"]))
 
     async def wait(self, holder: Holder, *, kinds: Sequence[str], seconds: float) -> None:
-        """Says that this holder sleeps, so that enqueueing wakes it."""
-        await self._fetch("wait.sql", holder, list(kinds), seconds)
+        """Registers a worker as idle for `seconds`, so that enqueueing one of `kinds` sends a notification."""
+        await self._sql.fetch("wait.sql", holder, list(kinds), seconds)
 
     async def awake(self, holder: Holder) -> None:
-        """Takes back what `wait` said."""
-        await self._fetch("awake.sql", holder)
+        """Removes the registration made by `wait`."""
+        await self._sql.fetch("awake.sql", holder)
+
+    # Ending tries
+
+    async def finish(self, finishes: Iterable[Finish], *, now: datetime | None = None) -> dict[JobId, State]:
+        """Records the outcomes of tries.
+
+        Returns:
+            The new state of each job that was written. A job is omitted if its lease was not valid.
+        """
+        return await self._completions.finish(finishes, now=now)
+
+    async def finish_each(
+        self, finishes: Sequence[Finish], *, conn: Connection | None = None, now: datetime | None = None
+    ) -> dict[JobId, State]:
+        """Like `finish`, with one commit for each job. If it raises, some jobs may already be written.
+
+        Args:
+            finishes: Completions that end their job and have no follow-ups.
+            conn: A connection that is not in a transaction.
+            now: For tests.
+        """
+        return await self._completions.finish_each(finishes, conn=conn, now=now)
+
+    async def release(self, releases: Iterable[Release], *, now: datetime | None = None) -> dict[JobId, State]:
+        """Requeues jobs without counting their tries. The result is that of `finish`."""
+        return await self._completions.release(releases, now=now)
+
+    async def unstart(self, leases: Iterable[Lease], *, per_s: float) -> list[JobId]:
+        """Refunds the rate limit for jobs that were claimed but never started. `per_s` is the limit's window.
+
+        Returns:
+            The jobs that were refunded. Repeating the call does not refund a job twice.
+        """
+        return await self._completions.unstart(leases, per_s=per_s)
+
+    async def held_rows(self, ids: Sequence[JobId], *, conn: Connection | None = None) -> set[JobId]:
+        """Returns those of the open jobs whose rows another transaction has locked, so that a write would wait."""
+        return await self._completions.held_rows(ids, conn=conn)
+
+    async def disown(
+        self, holder: Holder, *, known: Sequence[JobId], before: datetime, now: datetime | None = None
+    ) -> int:
+        """Gives up, without counting a try, the jobs that `holder` leased in a claim whose response was lost.
+
+        Args:
+            holder: The calling process. It must not have a claim in progress.
+            known: The jobs whose leases it knows that it holds.
+            before: A time that `clock` returned after the lost claim. Later leases are left alone, so the statement is
+                harmless however late it arrives.
+            now: For tests.
+
+        Returns:
+            The number of jobs given up.
+        """
+        return len(await self._sql.fetch("disown.sql", holder, list(known), before, now))
+
+    async def sweep(
+        self,
+        *,
+        grace_s: float = CANCEL_GRACE_S,
+        limit: int = SWEEP_MAX,
+        takes: Collection[str] | None = None,
+        now: datetime | None = None,
+    ) -> list[Swept]:
+        """Ends expired leases, and requeues or ends their jobs.
+
+        Args:
+            grace_s: How long a cancelled job may keep its lease.
+            limit: The most leases to end.
+            takes: The kinds that this worker runs (None for all). A job on its last try is failed only if its kind is
+                one of them.
+            now: For tests.
+        """
+        return await self._completions.sweep(grace_s=grace_s, limit=limit, takes=takes, now=now)
+
+    # Changing open jobs
+
+    async def cancel(
+        self, ids: Iterable[JobId], *, children: bool = False, reason: str = "Cancelled", now: datetime | None = None
+    ) -> dict[JobId, State]:
+        """Cancels open jobs.
+
+        Args:
+            ids: The jobs to cancel.
+            children: Whether to cancel their descendants too.
+            reason: Stored with the jobs.
+            now: For tests.
+
+        Returns:
+            For each open job, `CANCELLED` if it was queued, or `LEASED` if its worker has been asked to stop it.
+        """
+        return await self._completions.cancel(ids, children=children, reason=reason, now=now)
 
     async def move(
         self,
@@ -195,24 +393,26 @@ class Store(CompletionStore):
         delay_s: float | None = None,
         now: datetime | None = None,
     ) -> dict[JobId, State]:
-        """Gives queued jobs another priority, another time, or both.
+        """Changes the priority of queued jobs, their due time, or both.
 
-        Returns: the open ones among them: QUEUED if it was moved, LEASED if it runs and was left as it is.
+        Returns:
+            For each open job, `QUEUED` if it was changed, or `LEASED` if it is running and was left unchanged.
         """
-        rows = await self._change_rows("move.sql", sorted(ids), priority, run_after, delay_s, now)
+        rows = await self._completions.change_rows("move.sql", sorted(ids), priority, run_after, delay_s, now)
         return {row["id"]: STATES[row["state"]] for row in rows}
 
-    # What is kept beside the jobs
+    # Retention and history
 
     async def keep(self, rules: Sequence[Keep]) -> list[Keep]:
-        """Says how long the ended jobs of a program's kinds stay, where it is not as the settings say.
+        """Stores the retention periods of an application's kinds, where they differ from the settings.
 
         Args:
-            rules: one for each kind of the program.
+            rules: One rule for each kind of the application.
 
-        Returns: the rules of all programs.
+        Returns:
+            The stored rules of all applications.
         """
-        rows = await self._fetch(
+        rows = await self._sql.fetch(
             "keep.sql",
             [rule.kind for rule in rules],
             [rule.keep_s for rule in rules],
@@ -229,27 +429,33 @@ class Store(CompletionStore):
         look_at: int = LOOK_AT,
         now: datetime | None = None,
     ) -> Pruned:
-        """Removes at most `limit` ended jobs that have stayed as long as this rule says.
+        """Deletes ended jobs whose retention period is over.
 
         Args:
-            rule: which jobs, and how long they stay.
-            since: jobs that ended before are gone already.
-            limit: how many at most.
-            look_at: how many ended jobs of any rule to look at, about.
-            now: for tests.
+            rule: Which jobs to delete, and after how long.
+            since: A time before which all such jobs are known to be deleted.
+            limit: The most jobs to delete.
+            look_at: Roughly the most ended jobs to scan, including those of other rules.
+            now: For tests.
 
-        Returns: how many were removed, and `before`: what ended before is gone if they were fewer than `limit`.
+        Returns:
+            The number deleted, and a time `before`. If the number is below `limit`, all that ended earlier are gone.
         """
-        (row,) = await self._fetch(
+        (row,) = await self._sql.fetch(
             "prune.sql", rule.kind, list(rule.others), rule.failed, rule.keep_s, since, limit, now, look_at
         )
         return Pruned(**row)
 
+    async def prune_batches(self, *, keep_s: float, limit: int = 1000, now: datetime | None = None) -> int:
+        """Deletes batches closed over `keep_s` seconds ago, and expired throttle keys, at most `limit` of each."""
+        removed: int = (await self._sql.fetch("prune_batches.sql", keep_s, limit, now))[0]["removed"]
+        return removed
+
     async def tries(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[Try]:
-        """The tries that are kept of these jobs, by job and epoch; a job that simply succeeded has none."""
+        """Returns the stored tries of these jobs, by job and epoch. A job that succeeded at once has none."""
         return [
             Try(**{**row, "job_id": JobId(row["job_id"]), "ended": TryEnd(row["ended"])})
-            for row in await self._fetch("tries.sql", list(ids), now)
+            for row in await self._sql.fetch("tries.sql", list(ids), now)
         ]
 
     async def stopped(
@@ -260,58 +466,58 @@ class Store(CompletionStore):
         conn: Connection | None = None,
         now: datetime | None = None,
     ) -> dict[Lease, float]:
-        """Notes when this holder really stopped runs whose leases it had lost.
+        """Records when `holder` really stopped the runs whose leases it had lost.
 
-        Returns: for each that was noted, how many seconds it ran beside runs by other holders. One that is missing
-            has been noted before, or its lease was not swept yet.
+        Returns:
+            For each recorded run, how many seconds it overlapped with other holders' runs. A run is omitted if it was
+            already recorded, or if its lease has not been swept yet.
         """
-        ordered = sorted(stops, key=lambda stop: stop.lease)
-        rows = await self._fetch(
+        ordered = sorted(stops, key=lambda report: report.lease)
+        rows = await self._sql.fetch(
             "stopped.sql",
-            [stop.lease.job_id for stop in ordered],
-            [stop.lease.epoch for stop in ordered],
+            [report.lease.job_id for report in ordered],
+            [report.lease.epoch for report in ordered],
             holder,
-            [stop.ago_s for stop in ordered],
+            [report.ago_s for report in ordered],
             now,
             conn=conn,
         )
         return {Lease(JobId(row["id"]), row["epoch"]): row["overlap_s"] for row in rows}
 
     async def overlap_s(self, *, now: datetime | None = None) -> float:
-        """How many seconds runs of one job by different holders have overlapped, in all that is kept: 0, or I2 is
-        broken."""
-        overlap_s: float = (await self._fetch("overlap.sql", now))[0]["overlap_s"]
+        """Returns the total seconds for which two holders ran the same job at once. Anything but 0 is a fault."""
+        overlap_s: float = (await self._sql.fetch("overlap.sql", now))[0]["overlap_s"]
         return overlap_s
 
     async def log(self, lines: Sequence[LogEntry], *, clock: float, now: datetime | None = None) -> None:
-        """Keeps lines that handlers logged; `clock` is the lease clock of this moment."""
-        await self._fetch(
+        """Stores the log records of handlers. `clock` is the current reading of the lease clock."""
+        await self._sql.fetch(
             "log.sql",
-            [line.lease.job_id for line in lines],
-            [line.lease.epoch for line in lines],
-            [line.number for line in lines],
-            [max(0.0, clock - line.said_at) for line in lines],
-            [line.level for line in lines],
-            [line.event for line in lines],
-            [line.fields for line in lines],
+            [entry.lease.job_id for entry in lines],
+            [entry.lease.epoch for entry in lines],
+            [entry.number for entry in lines],
+            [max(0.0, clock - entry.said_at) for entry in lines],
+            [entry.level for entry in lines],
+            [entry.event for entry in lines],
+            [entry.fields for entry in lines],
             LOG_RUNS_KEPT,
             now,
         )
 
     async def logs(self, ids: Iterable[JobId], *, limit: int = LOG_LINES_MAX) -> list[StoredLogEntry]:
-        """The lines that are kept of these jobs, of each the last `limit`, in the order in which they were said."""
+        """Returns the last `limit` log records of each of these jobs, oldest first."""
         return [
             StoredLogEntry(**{**row, "job_id": JobId(row["job_id"])})
-            for row in await self._fetch("logs.sql", list(ids), limit)
+            for row in await self._sql.fetch("logs.sql", list(ids), limit)
         ]
 
-    # Results, and what failed
+    # Results and failed jobs
 
     async def results(self, ids: Iterable[JobId]) -> dict[JobId, Answer]:
-        """How these jobs stand; one that does not exist is missing."""
+        """Returns the state and result of each job. Jobs that do not exist are omitted."""
         return {
             JobId(row["id"]): Answer(State(row["state"]), row["result"], row["last_error"])
-            for row in await self._fetch("results.sql", list(ids))
+            for row in await self._sql.fetch("results.sql", list(ids))
         }
 
     async def failed_count(
@@ -322,11 +528,11 @@ class Store(CompletionStore):
         runners: bool = False,
         now: datetime | None = None,
     ) -> dict[str, int]:
-        """How many failed jobs there are of each kind, of these kinds, that ended within so many seconds.
+        """Counts failed jobs by kind, optionally only those of `kinds` or those of the last `since_s` seconds.
 
         It counts the jobs of workers or, with `runners`, those of runners, which cannot be retried.
         """
-        rows = await self._fetch("failed_count.sql", None if kinds is None else list(kinds), since_s, now, runners)
+        rows = await self._sql.fetch("failed_count.sql", None if kinds is None else list(kinds), since_s, now, runners)
         return {row["kind"]: row["count"] for row in rows}
 
     async def failed(
@@ -338,33 +544,33 @@ class Store(CompletionStore):
         limit: int = 1000,
         now: datetime | None = None,
     ) -> list[FailedJob]:
-        """One page of failed jobs, by id; the next page is `above` the last id of this one."""
-        rows = await self._fetch("failed.sql", None if kinds is None else list(kinds), since_s, above, limit, now)
+        """Returns one page of failed jobs, ordered by id. For the next page, pass its last id as `above`."""
+        rows = await self._sql.fetch("failed.sql", None if kinds is None else list(kinds), since_s, above, limit, now)
         return [FailedJob(JobId(row["id"]), row["keyed"]) for row in rows]
 
     async def retry_many(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[JobId]:
-        """Puts failed jobs back into the queue, but for those with a key, which `retry` takes one by one; the ids of
-        those that are queued now."""
-        return sorted(JobId(row["id"]) for row in await self._fetch("retry_many.sql", sorted(ids), now))
+        """Requeues failed jobs and returns their ids. Jobs with an open- or queued-scope key are left to `retry`."""
+        return sorted(JobId(row["id"]) for row in await self._sql.fetch("retry_many.sql", sorted(ids), now))
 
     async def retry(self, job_id: JobId, *, now: datetime | None = None) -> Retried:
-        """Puts an ended job back into the queue, or makes a queued one due now.
+        """Requeues an ended job, or makes a queued job due immediately.
 
-        Raises: JobNotFound.
+        Raises:
+            JobNotFound: The job does not exist, or has been pruned.
         """
-        rows = await self._fetch("retry.sql", job_id, now) or await self._fetch("retry.sql", job_id, now)
+        rows = await self._sql.fetch("retry.sql", job_id, now) or await self._sql.fetch("retry.sql", job_id, now)
         if not rows:
             raise JobNotFound(f"There is no job {job_id}. It may have ended longer ago than its retention.")
         holder = rows[0]["holder"]
         return Retried(job_id, rows[0]["outcome"], None if holder is None else JobId(holder))
 
-    # Looking
+    # Reading jobs
 
     async def page(
         self, wanted: JobFilter, *, limit: int, below: JobId | None = None, now: datetime | None = None
     ) -> list[JobRow]:
-        """One page of jobs, newest first; the next page is `below` the last id of this one."""
-        rows = await self._fetch(
+        """Returns one page of matching jobs, newest first. For the next page, pass its last id as `below`."""
+        rows = await self._sql.fetch(
             "list.sql",
             None if wanted.kinds is None else list(wanted.kinds),
             None if wanted.states is None else [state.value for state in wanted.states],
@@ -375,22 +581,115 @@ class Store(CompletionStore):
             limit,
             now,
         )
-        return [row_of(row) for row in rows]
+        return [job_from_row(row) for row in rows]
 
     async def show(self, lowest: JobId, highest: JobId | None = None, *, limit: int = 10) -> list[JobRow]:
-        """Jobs whole, by id, or all whose ids lie from `lowest` to `highest`."""
-        rows = await self._fetch("show.sql", lowest, highest or lowest, limit)
-        return [row_of(row) for row in rows]
+        """Returns the job `lowest`, or the jobs with ids from `lowest` to `highest`, with payloads and results."""
+        rows = await self._sql.fetch("show.sql", lowest, highest or lowest, limit)
+        return [job_from_row(row) for row in rows]
 
     async def unclaimed(self, job_id: JobId, *, kinds: Sequence[str], now: datetime | None = None) -> dict[str, int]:
-        """How many due jobs of each of these kinds that no worker has claimed go before this one: those that are more
-        urgent and, if it is queued too, those that are as urgent and were due earlier; at most UNCLAIMED_MAX are
-        counted, and kinds without any are left out."""
-        rows = await self._fetch("unclaimed.sql", job_id, list(kinds), UNCLAIMED_MAX, now)
+        """Counts, by kind, the due and unclaimed jobs that are ahead of this job.
+
+        A job is ahead if it has a higher priority or, while this job is queued, the same priority and an earlier due
+        time. Counting stops at `UNCLAIMED_MAX`. Kinds without such jobs are omitted.
+        """
+        rows = await self._sql.fetch("unclaimed.sql", job_id, list(kinds), UNCLAIMED_MAX, now)
         return {row["kind"]: row["unclaimed"] for row in rows}
 
     async def unclaimed_above(self, priority: int, *, kinds: Sequence[str], now: datetime | None = None) -> int:
-        """How many due jobs of these kinds that no worker has claimed are more urgent than a call of no job; at most
-        UNCLAIMED_MAX are counted."""
-        (row,) = await self._fetch("unclaimed_above.sql", priority, list(kinds), UNCLAIMED_MAX, now)
+        """Counts the due and unclaimed jobs of these kinds with a higher priority, up to `UNCLAIMED_MAX`."""
+        (row,) = await self._sql.fetch("unclaimed_above.sql", priority, list(kinds), UNCLAIMED_MAX, now)
         return int(row["unclaimed"])
+
+    # Servers
+
+    async def serve(
+        self,
+        server: Server,
+        *,
+        running: Mapping[str, int],
+        draining: bool = False,
+        facts: ServerFacts = NO_FACTS,
+        stale_s: float = STALE_S,
+        now: datetime | None = None,
+    ) -> datetime:
+        """Registers a worker process or refreshes its row, and deletes the rows not refreshed for `stale_s` seconds.
+
+        Returns:
+            The database's current time.
+        """
+        rows = await self._sql.fetch(
+            "serve.sql", server.holder, server.host, server.pid, server.version, server.role, server.settings_digest,
+            json.dumps(dict(server.kinds)), json.dumps(dict(running)),
+            json.dumps({name: asdict(declared) for name, declared in server.passes.items()}), draining,
+            json.dumps(dict(server.limits)), stale_s, said(facts), now,
+        )  # fmt: skip
+        seen_at: datetime = rows[0]["seen_at"]
+        return seen_at
+
+    async def leave(self, holder: Holder) -> None:
+        """Removes the registration made by `serve`."""
+        await self._sql.fetch("leave.sql", holder)
+
+    async def servers(self, *, live_s: float = LIVE_S, now: datetime | None = None) -> list[ServerRow]:
+        """Returns the worker processes by host and start time. Those seen in the last `live_s` seconds are `live`."""
+        return [server_from_row(row) for row in await self._sql.fetch("servers.sql", live_s, now)]
+
+    async def orphan_kinds(self, *, live_s: float = LIVE_S, now: datetime | None = None) -> list[OrphanKind]:
+        """Returns the kinds with due jobs, and the passes, that no live worker runs."""
+        rows = await self._sql.fetch("orphan_kinds.sql", live_s, now)
+        return [OrphanKind(row["kind"], row["due_at"], row["is_pass"]) for row in rows]
+
+    # Passes (periodic tasks)
+
+    async def passes(
+        self, name: str | None = None, *, now: datetime | None = None, conn: Connection | None = None
+    ) -> list[PassRow]:
+        """Returns the pass `name`, or all passes, each with its open run. Removed passes are included."""
+        return await read_passes(self._sql, name, now=now, conn=conn)
+
+    async def hold_pass(self, name: str, *, conn: Connection) -> None:
+        """Locks a pass until the transaction of `conn` ends."""
+        await hold_pass(self._sql, name, conn=conn)
+
+    async def put_pass(self, put: PutPass, *, now: datetime | None = None, conn: Connection | None = None) -> bool:
+        """Writes a pass and makes sure that it has an open run. Returns False if its row differs from `put.seen`."""
+        return await put_pass(self._sql, put, now=now, conn=conn)
+
+    async def mark_pass(self, mark: MarkPass, *, now: datetime | None = None) -> None:
+        """Records whether any live worker still declares a pass."""
+        await self._sql.fetch("mark_pass.sql", mark.name, mark.missing, mark.removed, now)
+
+    async def run_pass(self, name: str, *, now: datetime | None = None) -> tuple[JobId, State] | None:
+        """Makes a run of a pass due immediately.
+
+        Returns:
+            The run's id and state, which is `LEASED` if it is already running. None if there is no such pass.
+        """
+        rows = await self._sql.fetch("run_pass.sql", name, now)
+        return (JobId(rows[0]["id"]), State(rows[0]["state"])) if rows else None
+
+    # Pauses
+
+    async def pause(
+        self,
+        scope: PauseScope,
+        name: str = "",
+        *,
+        note: str | None = None,
+        paused_by: str,
+        for_s: float | None = None,
+        now: datetime | None = None,
+    ) -> None:
+        """Pauses a kind, a tenant or the whole queue. An existing pause is replaced, but keeps its start time."""
+        await self._sql.fetch("pause.sql", scope.value, name, note, paused_by, for_s, now)
+
+    async def resume(self, scope: PauseScope, name: str = "", *, now: datetime | None = None) -> Pause | None:
+        """Removes a pause and returns it. Returns None if there was none."""
+        rows = await self._sql.fetch("resume.sql", scope.value, name, now)
+        return pause_from_row(rows[0]) if rows else None
+
+    async def pauses(self, *, now: datetime | None = None) -> list[Pause]:
+        """Returns the pauses that are in effect."""
+        return [pause_from_row(row) for row in await self._sql.fetch("pauses.sql", now)]

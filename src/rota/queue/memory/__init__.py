@@ -1,0 +1,1 @@
+"""The queue in memory: the same rules as the SQL, without a database. Start with `store`."""

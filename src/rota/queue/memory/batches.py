@@ -1,13 +1,12 @@
-"""Batches in memory: the table `batches` and its statements.
+"""Batches in memory: the equivalent of the table `batches` and its statements.
 
-A batch is closed when none of its jobs is open, with its follow-up in the same step.
+A batch is closed, and its follow-up enqueued, when none of its jobs is open.
 """
 
 import json
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from datetime import datetime
-from random import Random
 from typing import Any
 
 from msgspec import structs
@@ -16,36 +15,39 @@ from rota.errors import BatchNotFound
 from rota.ids import BatchId, JobId
 from rota.queue.job import ENDED, BatchStatus, JobRow, NewJob, State
 from rota.queue.memory.enqueue import MemoryEnqueue
-from rota.queue.memory.rows import after
+from rota.queue.memory.rows import MemoryRows, after
 
 
-class MemoryBatches(MemoryEnqueue):
-    """Jobs in memory, and the batches that they are of."""
+class MemoryBatches:
+    """Keeps the batches. Jobs are ended through `end_job`, because ending a job may close its batch."""
 
-    def __init__(self, *, clock: Callable[[], datetime], random: Random) -> None:
-        super().__init__(clock=clock, random=random)
+    def __init__(self, rows: MemoryRows, enqueuer: MemoryEnqueue) -> None:
+        self._rows = rows
+        self._enqueuer = enqueuer
         self._batches: dict[BatchId, BatchStatus] = {}
-        self._thens: dict[BatchId, NewJob | None] = {}
+        self._follow_ups: dict[BatchId, NewJob | None] = {}
 
     def begin_batch(self, batch_id: BatchId, *, jobs: int, then: NewJob | None, now: datetime | None = None) -> None:
-        """Begins a batch; its jobs name it."""
+        """Creates a batch. Its jobs refer to it by their `batch_id`."""
         self._batches[batch_id] = BatchStatus(
-            batch_id, self._at(now), None, jobs, 0, 0, 0, 0, 0, None if then is None else then.kind, None
+            batch_id, self._rows.time(now), None, jobs, 0, 0, 0, 0, 0, None if then is None else then.kind, None
         )
-        self._thens[batch_id] = then
+        self._follow_ups[batch_id] = then
 
     def close_batches(
         self, ids: Iterable[BatchId] | None = None, *, limit: int = 100, now: datetime | None = None
     ) -> dict[BatchId, JobId | None]:
-        """Closes batches (None: any) without an open job, and adds their follow-ups."""
-        at = self._at(now)
+        """Closes those of the given batches (by default, of all) that have no open job, and enqueues their
+        follow-ups.
+        """
+        at = self._rows.time(now)
         closed: dict[BatchId, JobId | None] = {}
         for batch_id in sorted(self._batches if ids is None else ids):
             status = self._batches.get(batch_id)
             if status is None or status.ended_at is not None or len(closed) == limit or self.batch(batch_id).open:
                 continue
             status = self.batch(batch_id)
-            then, then_id = self._thens[batch_id], None
+            then, then_id = self._follow_ups[batch_id], None
             if then is not None:
                 payload = json.loads(then.payload)
                 if isinstance(payload, dict):
@@ -53,37 +55,40 @@ class MemoryBatches(MemoryEnqueue):
                         "id": str(batch_id), "jobs": status.jobs, "done": status.done, "failed": status.failed,
                         "cancelled": status.cancelled, "expired": status.expired,
                     }  # fmt: skip
-                then_id = self.enqueue(structs.replace(then, payload=json.dumps(payload)), now=at).id
+                then_id = self._enqueuer.enqueue(structs.replace(then, payload=json.dumps(payload)), now=at).id
             self._batches[batch_id] = structs.replace(status, ended_at=at, then_id=then_id)
             closed[batch_id] = then_id
         return closed
 
     def batch(self, batch_id: BatchId) -> BatchStatus:
-        """How a batch stands. Raises: BatchNotFound."""
+        """Returns the status of a batch, or raises `BatchNotFound`."""
         status = self._batches.get(batch_id)
         if status is None:
             raise BatchNotFound(f"There is no batch {batch_id}. It may have ended longer ago than its retention.")
-        still_open = sum(row.batch_id == batch_id for row in self._open.values())
+        still_open = sum(row.batch_id == batch_id for row in self._rows.open.values())
         if status.ended_at is not None:
             return structs.replace(status, open=still_open)
-        counts = Counter(row.state.value for row in self._ended.values() if row.batch_id == batch_id)
+        counts = Counter(row.state.value for row in self._rows.ended.values() if row.batch_id == batch_id)
         return structs.replace(status, open=still_open, **{state.value: counts[state.value] for state in sorted(ENDED)})
 
     def prune_batches(self, *, keep_s: float, limit: int = 1000, now: datetime | None = None) -> int:
-        """Removes at most `limit` ended batches, and as many windows of throttle keys, that are over."""
-        at = self._at(now)
+        """Deletes batches closed over `keep_s` seconds ago, and expired throttle keys, at most `limit` of each."""
+        at = self._rows.time(now)
         ended_before = after(at, -keep_s)
         old = [one.id for one in self._batches.values() if one.ended_at and one.ended_at < ended_before][:limit]
-        over = [key for key, (_, until) in self._throttled.items() if until < at][:limit]
+        expired = [key for key, (_, until) in self._enqueuer.throttled.items() if until < at][:limit]
         for batch_id in old:
-            del self._batches[batch_id], self._thens[batch_id]
-        for key in over:
-            del self._throttled[key]
-        return len(old) + len(over)
+            del self._batches[batch_id], self._follow_ups[batch_id]
+        for key in expired:
+            del self._enqueuer.throttled[key]
+        return len(old) + len(expired)
 
-    # For the classes over this one
+    def is_open(self, batch_id: BatchId | None) -> bool:
+        """Returns whether this batch exists and has not been closed."""
+        return batch_id in self._batches and self._batches[batch_id].ended_at is None
 
-    def _end(self, row: JobRow, state: State, at: datetime, **changes: Any) -> None:
-        self._write(row, state=state, finished_at=at, lease_until=None, cancel_asked_at=None, **changes)
+    def end_job(self, row: JobRow, state: State, at: datetime, **changes: Any) -> None:
+        """Moves a job to a final state, and closes its batch if it was the last open job."""
+        self._rows.write(row, state=state, finished_at=at, lease_until=None, cancel_asked_at=None, **changes)
         if row.batch_id is not None:
             self.close_batches([row.batch_id], now=at)

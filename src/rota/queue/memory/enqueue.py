@@ -1,12 +1,8 @@
-"""How jobs come into the queue in memory: what `rota.enqueue_many` does, with its refusals, keys and twins.
-
-A key keeps others out for as long as its scope says (I6); a twin that waits may take over what a new job brings.
-"""
+"""Enqueueing in memory: the equivalent of the SQL function `rota.enqueue_many`, with its validation and unique keys."""
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from datetime import datetime
-from random import Random
 from typing import Final
 
 from rota.errors import EnqueueError
@@ -15,44 +11,44 @@ from rota.queue.job import Dedupe, Enqueued, JobRow, NewJob, OnDuplicate, Scope,
 from rota.queue.memory.rows import MemoryRows, after
 
 DELAY_S_MAX: Final = 3_155_760_000.0
-"""A hundred years."""
+"""The longest delay: 100 years."""
 
 
-class MemoryEnqueue(MemoryRows):
-    """Jobs in memory, and how they are added."""
+class MemoryEnqueue:
+    """Adds jobs, and keeps the windows of throttle keys."""
 
-    def __init__(self, *, clock: Callable[[], datetime], random: Random) -> None:
-        super().__init__(clock=clock, random=random)
-        self._throttled: dict[str, tuple[JobId, datetime]] = {}
+    def __init__(self, rows: MemoryRows) -> None:
+        self._rows = rows
+        self.throttled: dict[str, tuple[JobId, datetime]] = {}
 
     def enqueue(self, job: NewJob, *, now: datetime | None = None) -> Enqueued:
-        """Adds one job. Raises: EnqueueError for one that the database would refuse."""
+        """Adds one job. Raises `EnqueueError` if the database would reject it."""
         return self.enqueue_many([job], now=now)[0]
 
     def enqueue_many(self, jobs: Sequence[NewJob], *, now: datetime | None = None) -> list[Enqueued]:
-        """Adds jobs, all or none; the answers come in the order of `jobs`."""
-        at = self._at(now)
+        """Adds jobs atomically, and returns one result for each, in the order of `jobs`."""
+        at = self._rows.time(now)
         for number, job in enumerate(jobs, 1):
-            fault = _fault(job)
-            if fault is not None:
-                raise EnqueueError(f"rota: job {number} of this enqueue {fault}")
-        ids = self._new_ids(len(jobs), at)
+            error = _validation_error(job)
+            if error is not None:
+                raise EnqueueError(f"rota: job {number} of this enqueue {error}")
+        ids = self._rows.new_ids(len(jobs), at)
         added = [self._add(job, job_id, at) for job, job_id in zip(jobs, ids, strict=True)]
-        self._wake([job.kind for job in jobs if _due_at(job, at) <= at], at)
+        self._rows.wake([job.kind for job in jobs if _due_at(job, at) <= at], at)
         return added
 
     def _add(self, job: NewJob, job_id: JobId, at: datetime) -> Enqueued:
         if job.dedupe is not None:
-            holder = self._key_holder(job.dedupe, at)
+            holder = self.key_holder(job.dedupe, at)
             if holder is not None:
                 if job.dedupe.twin is not OnDuplicate.KEEP:
-                    self._change_twin(self._open[holder], job, job.dedupe, at)
+                    self._update_duplicate(self._rows.open[holder], job, job.dedupe, at)
                 return Enqueued(holder, created=False)
             if job.dedupe.scope is Scope.FOREVER:
-                self._forever[job.dedupe.key] = job_id
+                self._rows.forever[job.dedupe.key] = job_id
             elif job.dedupe.scope is Scope.THROTTLE:
-                self._throttled[job.dedupe.key] = (job_id, after(at, job.dedupe.window_s or 0.0))
-        self._open[job_id] = JobRow(
+                self.throttled[job.dedupe.key] = (job_id, after(at, job.dedupe.window_s or 0.0))
+        self._rows.open[job_id] = JobRow(
             id=job_id,
             kind=job.kind,
             tenant=job.tenant,
@@ -82,8 +78,8 @@ class MemoryEnqueue(MemoryRows):
         )
         return Enqueued(job_id, created=True)
 
-    def _change_twin(self, twin: JobRow, job: NewJob, dedupe: Dedupe, at: datetime) -> None:
-        """What a new job does to the queued one that holds its key."""
+    def _update_duplicate(self, twin: JobRow, job: NewJob, dedupe: Dedupe, at: datetime) -> None:
+        """Applies replace, merge or debounce to the queued job that already has the new job's key."""
         due, payload = _due_at(job, at), job.payload
         if dedupe.twin is OnDuplicate.DEBOUNCE:
             run_after = due if dedupe.window_s is None else min(due, after(twin.created_at, dedupe.window_s))
@@ -91,34 +87,34 @@ class MemoryEnqueue(MemoryRows):
             run_after = min(twin.run_after, due)
         if dedupe.twin is OnDuplicate.MERGE:
             payload = _merged(twin.payload or "{}", payload)
-        self._write(
+        self._rows.write(
             twin, payload=payload, run_after=run_after, priority=max(twin.priority, job.priority or 0), tries=0,
             last_error=None,
         )  # fmt: skip
 
-    def _key_holder(self, dedupe: Dedupe, at: datetime) -> JobId | None:
-        """The job whose key keeps others with this key out (I6)."""
+    def key_holder(self, dedupe: Dedupe, at: datetime) -> JobId | None:
+        """Returns the job that currently holds this key in its scope, if any."""
         if dedupe.scope is Scope.FOREVER:
-            return self._forever.get(dedupe.key)
+            return self._rows.forever.get(dedupe.key)
         if dedupe.scope is Scope.THROTTLE:
-            job_id, until = self._throttled.get(dedupe.key, (None, at))
+            job_id, until = self.throttled.get(dedupe.key, (None, at))
             return job_id if until > at else None
-        rows = self._open.values() if dedupe.scope is Scope.OPEN else self._queued()
+        rows = self._rows.open.values() if dedupe.scope is Scope.OPEN else self._rows.queued()
         return next((row.id for row in rows if (row.dedupe_key, row.dedupe_scope) == (dedupe.key, dedupe.scope)), None)
 
 
-def _fault(job: NewJob) -> str | None:
-    """What the database would say about a job that it refuses."""
+def _validation_error(job: NewJob) -> str | None:
+    """Returns the database's error text for an invalid job, or None for a valid one."""
     if not 1 <= len(job.kind) <= 200:
         return "has no usable kind: give a name of 1 to 200 characters"
     if job.max_tries is not None and not 1 <= job.max_tries <= 1000:
         return "has a max_tries outside 1 to 1000"
     if job.delay_s is not None and not 0 <= job.delay_s <= DELAY_S_MAX:
         return "has a delay_s outside 0 to 3155760000 (a hundred years)"
-    return None if job.dedupe is None else _key_fault(job.dedupe)
+    return None if job.dedupe is None else _key_error(job.dedupe)
 
 
-def _key_fault(dedupe: Dedupe) -> str | None:
+def _key_error(dedupe: Dedupe) -> str | None:
     if not 1 <= len(dedupe.key) <= 500:
         return "needs a dedupe_key of 1 to 500 characters together with a dedupe_scope"
     if dedupe.window_s is None and dedupe.scope is Scope.THROTTLE:
@@ -131,17 +127,17 @@ def _key_fault(dedupe: Dedupe) -> str | None:
 
 
 def _merged(old: str, new: str) -> str:
-    """What the SQL function of this name does."""
-    sooner, later = json.loads(old), json.loads(new)
-    if isinstance(sooner, list) and isinstance(later, list):
-        return json.dumps(sooner + later)
-    if isinstance(sooner, dict) and isinstance(later, dict):
+    """Merges two payloads like the SQL function `merged`: arrays are concatenated, other values are replaced."""
+    earlier, later = json.loads(old), json.loads(new)
+    if isinstance(earlier, list) and isinstance(later, list):
+        return json.dumps(earlier + later)
+    if isinstance(earlier, dict) and isinstance(later, dict):
         joined = {
-            key: sooner[key] + value
+            key: earlier[key] + value
             for key, value in later.items()
-            if isinstance(value, list) and isinstance(sooner.get(key), list)
+            if isinstance(value, list) and isinstance(earlier.get(key), list)
         }
-        return json.dumps(sooner | later | joined)
+        return json.dumps(earlier | later | joined)
     return new
 
 

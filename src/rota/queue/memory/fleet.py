@@ -1,29 +1,27 @@
-"""The reference's part for servers, passes and pauses: what the statements of `rota.queue.io.fleet` do, over dicts.
-
-Like the rest of `rota.queue.memory.store` it is the oracle for the SQL: one conformance suite holds the two together.
-"""
+"""Servers, passes (periodic tasks) and pauses in memory."""
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from random import Random
 from typing import Any
 
 from rota.ids import Holder, JobId
 from rota.queue.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.job import JobRow, NewJob, State, open_key
-from rota.queue.memory.batches import MemoryBatches
+from rota.queue.memory.enqueue import MemoryEnqueue
+from rota.queue.memory.rows import MemoryRows
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.periodic import MarkPass, PassRow, PutPass, key_of, next_runs
 from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 
 
-class MemoryFleet(MemoryBatches):
-    """Jobs in memory, and servers, passes and pauses beside them."""
+class MemoryFleet:
+    """Keeps the registered servers, the passes and the pauses."""
 
-    def __init__(self, *, clock: Callable[[], datetime], random: Random) -> None:
-        super().__init__(clock=clock, random=random)
+    def __init__(self, rows: MemoryRows, enqueuer: MemoryEnqueue) -> None:
+        self._rows = rows
+        self._enqueuer = enqueuer
         self._servers: dict[Holder, ServerRow] = {}
         self._passes: dict[str, PassRow] = {}
         self._pauses: dict[tuple[PauseScope, str], Pause] = {}
@@ -40,42 +38,41 @@ class MemoryFleet(MemoryBatches):
         stale_s: float = STALE_S,
         now: datetime | None = None,
     ) -> datetime:
-        """Says that a worker process is there and what it runs; rows that were silent for `stale_s` seconds go.
-
-        Returns: the clock.
-        """
-        at = self._at(now)
+        """Registers a worker process or refreshes its row, deletes stale rows, and returns the current time."""
+        at = self._rows.time(now)
         known = self._servers.get(server.holder)
         if known is None:
-            known = ServerRow(**_shallow(server), running={}, draining=False, started_at=at, seen_at=at, live=True)
+            known = ServerRow(**_fields(server), running={}, draining=False, started_at=at, seen_at=at, live=True)
         kept = [row for row in self._servers.values() if row.seen_at >= at - timedelta(seconds=stale_s)]
         self._servers = {row.holder: row for row in kept}
         self._servers[server.holder] = replace(known, running=dict(running), draining=draining, facts=facts, seen_at=at)
         return at
 
-    def _see_again(self, at: datetime, ahead: datetime) -> None:
-        """Has servers that were seen later than `ahead` be seen now."""
+    def reset_seen_times(self, at: datetime, ahead: datetime) -> None:
+        """Resets to `at` the `seen_at` times that are later than `ahead`, after the clock was set back."""
         for row in list(self._servers.values()):
             if row.seen_at > ahead:
                 self._servers[row.holder] = replace(row, seen_at=at)
 
     def leave(self, holder: Holder) -> None:
-        """Takes back what `serve` said."""
+        """Removes the registration made by `serve`."""
         self._servers.pop(holder, None)
 
     def servers(self, *, live_s: float = LIVE_S, now: datetime | None = None) -> list[ServerRow]:
-        """The worker processes, by host and start; `live` are those seen within `live_s` seconds."""
-        seen_since = self._at(now) - timedelta(seconds=live_s)
+        """Returns the worker processes by host and start time. Those seen in the last `live_s` seconds are `live`."""
+        seen_since = self._rows.time(now) - timedelta(seconds=live_s)
         rows = [replace(row, live=row.seen_at >= seen_since) for row in self._servers.values()]
         return sorted(rows, key=lambda row: (row.host, row.started_at, row.holder))
 
     def orphan_kinds(self, *, live_s: float = LIVE_S, now: datetime | None = None) -> list[OrphanKind]:
-        """The kinds with due work, and the passes, that no live server takes."""
-        at = self._at(now)
+        """Returns the kinds with due jobs, and the passes, that no live worker runs."""
+        at = self._rows.time(now)
         live = [row for row in self.servers(live_s=live_s, now=at) if row.live and not row.draining]
         taken = {kind for row in live for kind in row.kinds}
         passes = {row.name: row.due_at for row in self._passes.values() if row.removed_at is None}
-        waiting = [(row.kind, row.run_after) for row in self._queued() if row.run_after <= at] + list(passes.items())
+        waiting = [(row.kind, row.run_after) for row in self._rows.queued() if row.run_after <= at] + list(
+            passes.items()
+        )
         oldest: dict[str, datetime] = {}
         for kind, due_at in waiting:
             if kind not in taken:
@@ -85,14 +82,14 @@ class MemoryFleet(MemoryBatches):
     # Passes
 
     def passes(self, name: str | None = None, *, now: datetime | None = None) -> list[PassRow]:
-        """The passes, or this one alone, each with its open run; also those that were removed."""
-        at = self._at(now)
+        """Returns the pass `name`, or all passes, each with its open run. Removed passes are included."""
+        at = self._rows.time(now)
         found = []
         for row in sorted(self._passes.values(), key=lambda row: row.name):
             if name is not None and row.name != name:
                 continue
-            run = self._run_of(row.name)
-            held = any(
+            run = self._open_run(row.name)
+            paused = any(
                 pause.scope is PauseScope.ALL or (pause.scope, pause.name) == (PauseScope.KIND, row.name)
                 for pause in self.pauses(now=at)
             )
@@ -103,15 +100,15 @@ class MemoryFleet(MemoryBatches):
                     open_state=run.state.value if run else None,
                     open_run_after=run.run_after if run else None,
                     open_tries=run.tries if run else None,
-                    paused=held,
+                    paused=paused,
                     now=at,
                 )
             )
         return found
 
     def put_pass(self, put: PutPass, *, now: datetime | None = None) -> bool:
-        """Writes a pass and sees that a run is open. Returns: False if it was no longer as `put.seen` says."""
-        at = self._at(now)
+        """Writes a pass and makes sure that it has an open run. Returns False if its row differs from `put.seen`."""
+        at = self._rows.time(now)
         row = self._passes.get(put.name)
         if row is not None and (put.seen is None or (row.schedule, row.due_at) != (put.seen.schedule, put.seen.due_at)):
             return False
@@ -119,16 +116,16 @@ class MemoryFleet(MemoryBatches):
             put.name, put.declared.schedule, put.declared.priority, put.due_at, put.extra, None, None,
             open_id=None, open_state=None, open_run_after=None, open_tries=None, paused=False, now=at,
         )  # fmt: skip
-        run = self._run_of(put.name)
+        run = self._open_run(put.name)
         if run is None:
             self._add_run(put.name, put.declared.priority, due_at=put.due_at, at=at)
         elif put.seen is not None and run.state is State.QUEUED and run.run_after == put.seen.due_at > at:
-            self._write(run, run_after=put.due_at, priority=put.declared.priority, payload=_payload(put.due_at))
+            self._rows.write(run, run_after=put.due_at, priority=put.declared.priority, payload=_payload(put.due_at))
         return True
 
     def mark_pass(self, mark: MarkPass, *, now: datetime | None = None) -> None:
-        """Notes whether live code has a pass."""
-        at, row = self._at(now), self._passes.get(mark.name)
+        """Records whether any live worker still declares a pass."""
+        at, row = self._rows.time(now), self._passes.get(mark.name)
         if row is not None:
             self._passes[mark.name] = replace(
                 row,
@@ -137,33 +134,34 @@ class MemoryFleet(MemoryBatches):
             )
 
     def run_pass(self, name: str, *, now: datetime | None = None) -> tuple[JobId, State] | None:
-        """Makes a run due now because a person asks: its id, and LEASED if one is under way; None: no such pass."""
-        at, row = self._at(now), self._passes.get(name)
+        """Makes a run due immediately, and returns its id and state. Returns None if there is no such pass."""
+        at, row = self._rows.time(now), self._passes.get(name)
         if row is None or row.removed_at is not None:
             return None
-        run = self._run_of(name)
+        run = self._open_run(name)
         if run is not None and (run.state is not State.QUEUED or run.run_after <= at):
             return run.id, run.state
         if row.due_at > at:
             self._passes[name] = replace(row, extra=True)
         if run is None:
             return self._add_run(name, row.priority, due_at=at, at=at), State.QUEUED
-        self._write(run, run_after=at, payload=_payload(at))
-        self._wake([name], at)
+        self._rows.write(run, run_after=at, payload=_payload(at))
+        self._rows.wake([name], at)
         return run.id, State.QUEUED
 
-    def _next_runs(self, name: str, *, ends: JobId, at: datetime) -> list[PutPass]:
-        """What to write once a job of this pass's kind has ended."""
+    def runs_after(self, name: str, *, ends: JobId, at: datetime) -> list[PutPass]:
+        """Returns the writes that schedule the pass's next run once the job `ends` has ended."""
         return next_runs(self.passes(name, now=at), ends=ends)
 
     def _add_run(self, name: str, priority: int, *, due_at: datetime, at: datetime) -> JobId:
         job = NewJob(name, _payload(due_at), priority=priority, dedupe=open_key(key_of(name)), run_after=due_at)
-        return self.enqueue(job, now=at).id
+        return self._enqueuer.enqueue(job, now=at).id
 
-    def _run_of(self, name: str) -> JobRow | None:
+    def _open_run(self, name: str) -> JobRow | None:
         key = open_key(key_of(name))
         return next(
-            (row for row in self._open.values() if (row.dedupe_key, row.dedupe_scope) == (key.key, key.scope)), None
+            (row for row in self._rows.open.values() if (row.dedupe_key, row.dedupe_scope) == (key.key, key.scope)),
+            None,
         )
 
     # Pauses
@@ -178,29 +176,30 @@ class MemoryFleet(MemoryBatches):
         for_s: float | None = None,
         now: datetime | None = None,
     ) -> None:
-        """Holds back a kind, a tenant or all; a pause that stands is replaced, and keeps its beginning."""
-        at = self._at(now)
+        """Pauses a kind, a tenant or the whole queue. An existing pause is replaced, but keeps its start time."""
+        at = self._rows.time(now)
         self._pauses = {key: pause for key, pause in self._pauses.items() if pause.until is None or pause.until > at}
-        stands = self._pauses.get((scope, name))
+        existing = self._pauses.get((scope, name))
         until = None if for_s is None else at + timedelta(seconds=for_s)
-        self._pauses[scope, name] = Pause(scope, name, note, paused_by, stands.paused_at if stands else at, until)
+        self._pauses[scope, name] = Pause(scope, name, note, paused_by, existing.paused_at if existing else at, until)
 
     def resume(self, scope: PauseScope, name: str = "", *, now: datetime | None = None) -> Pause | None:
-        """Takes back a pause. Returns: the pause; None if nothing was paused."""
+        """Removes a pause and returns it. Returns None if there was none."""
         pause = self._pauses.pop((scope, name), None)
-        return pause if pause is not None and (pause.until is None or pause.until > self._at(now)) else None
+        return pause if pause is not None and (pause.until is None or pause.until > self._rows.time(now)) else None
 
     def pauses(self, *, now: datetime | None = None) -> list[Pause]:
-        """What is held back now."""
-        at = self._at(now)
-        held = [pause for pause in self._pauses.values() if pause.until is None or pause.until > at]
-        return sorted(held, key=lambda pause: (pause.scope.value, pause.name))
+        """Returns the pauses that are in effect."""
+        at = self._rows.time(now)
+        paused = [pause for pause in self._pauses.values() if pause.until is None or pause.until > at]
+        return sorted(paused, key=lambda pause: (pause.scope.value, pause.name))
 
-    def _paused_tenants(self, at: datetime) -> set[str]:
+    def paused_tenants(self, at: datetime) -> set[str]:
+        """Returns the tenants that are paused at this time."""
         return {pause.name for pause in self.pauses(now=at) if pause.scope is PauseScope.TENANT}
 
 
-def _shallow(server: Server) -> dict[str, Any]:
+def _fields(server: Server) -> dict[str, Any]:
     return {name: getattr(server, name) for name in Server.__dataclass_fields__}
 
 

@@ -1,7 +1,6 @@
-"""The history of the queue in memory: tries, log lines and retention, as `rota.queue.memory.store` keeps them.
+"""History in memory: the equivalent of the tables `tries`, `job_logs` and `retention`.
 
-The same as the tables `tries`, `job_logs` and `retention` and their statements. It holds no jobs: the reference tells
-it of runs that end and of jobs that are removed.
+It has no access to the jobs. The other parts of the store call it when a run ends or a job is deleted.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -26,14 +25,14 @@ from rota.queue.retention import Keep
 
 @dataclass(slots=True)
 class History:
-    """What is kept beside the jobs."""
+    """The stored tries, log records and retention rules."""
 
     tries: dict[Lease, Try] = field(default_factory=dict)
     lines: dict[tuple[Lease, int], StoredLogEntry] = field(default_factory=dict)
     keeps: dict[str, Keep] = field(default_factory=dict)
 
-    def tried(self, row: JobRow, *, ended: TryEnd, error: str | None, ended_at: datetime) -> None:
-        """Notes how the run of a leased job ended; one whose start was taken back never ran."""
+    def record_try(self, row: JobRow, *, ended: TryEnd, error: str | None, ended_at: datetime) -> None:
+        """Records how the run of a leased job ended. A job whose start was refunded never ran, and gets no record."""
         assert row.leased_by is not None, f"{row.id} is nobody's"
         if row.started_at is None:
             return
@@ -43,32 +42,32 @@ class History:
             row.id, row.lease_epoch, row.leased_by, row.started_at, row.heartbeat_at, ended_at, None, ended, error, 0.0
         )  # fmt: skip
 
-    def forget_runs(self, row: JobRow) -> None:
-        """Drops all but the last runs of a job that goes back."""
+    def trim_tries(self, row: JobRow) -> None:
+        """Deletes all but the last `TRIES_KEPT` runs of a job that is requeued."""
         for lease in [lease for lease in self.tries if lease.job_id == row.id]:
             if lease.epoch <= row.lease_epoch - TRIES_KEPT:
                 del self.tries[lease]
 
-    def removed(self, job_id: JobId) -> None:
-        """Drops all that is kept of a job."""
+    def delete_job(self, job_id: JobId) -> None:
+        """Deletes the tries and log records of a job."""
         self.tries = {lease: one for lease, one in self.tries.items() if lease.job_id != job_id}
-        self.lines = {key: line for key, line in self.lines.items() if key[0].job_id != job_id}
+        self.lines = {key: entry for key, entry in self.lines.items() if key[0].job_id != job_id}
 
     def stopped(
         self, stops: Iterable[OverlapReport], *, holder: Holder, at: datetime, running: Iterable[JobRow]
     ) -> dict[Lease, float]:
-        """Notes when runs really stopped."""
-        noted = []
-        for stop in stops:
-            one = self.tries.get(stop.lease)
+        """Records when runs really stopped, and returns the overlap of each."""
+        recorded = []
+        for report in stops:
+            one = self.tries.get(report.lease)
             if one is not None and one.holder == holder and one.stopped_at is None:
-                self.tries[stop.lease] = replace(one, stopped_at=at - timedelta(seconds=stop.ago_s))
-                noted.append(stop.lease)
+                self.tries[report.lease] = replace(one, stopped_at=at - timedelta(seconds=report.ago_s))
+                recorded.append(report.lease)
         rows = list(running)
-        return {lease: self.overlap_s(lease, at=at, running=rows) for lease in noted}
+        return {lease: self.overlap_s(lease, at=at, running=rows) for lease in recorded}
 
     def overlap_s(self, lease: Lease, *, at: datetime, running: Iterable[JobRow]) -> float:
-        """How long this run ran beside later ones by other holders."""
+        """Returns how long this run overlapped with later runs by other holders."""
         one = self.tries[lease]
         later = [
             (other.started_at, other.stopped_at or other.ended_at)
@@ -83,8 +82,8 @@ class History:
         ]
         return overlap_s(one.stopped_at, later)
 
-    def of(self, ids: Collection[JobId], *, at: datetime, running: Sequence[JobRow]) -> list[Try]:
-        """The tries of these jobs."""
+    def tries_of(self, ids: Collection[JobId], *, at: datetime, running: Sequence[JobRow]) -> list[Try]:
+        """Returns the tries of these jobs, by job and epoch."""
         return [
             replace(one, overlap_s=self.overlap_s(lease, at=at, running=running))
             for lease, one in sorted(self.tries.items())
@@ -92,23 +91,23 @@ class History:
         ]
 
     def log(self, lines: Iterable[LogEntry], *, clock: float, at: datetime) -> None:
-        """Keeps lines of jobs that exist."""
+        """Stores log records, and deletes those of all but the last `LOG_RUNS_KEPT` runs of their jobs."""
         last: dict[JobId, int] = {}
-        for line in lines:
-            lease, logged_at = line.lease, at - timedelta(seconds=max(0.0, clock - line.said_at))
+        for entry in lines:
+            lease, logged_at = entry.lease, at - timedelta(seconds=max(0.0, clock - entry.said_at))
             kept = StoredLogEntry(
-                lease.job_id, lease.epoch, line.number, logged_at, line.level, line.event, line.fields
+                lease.job_id, lease.epoch, entry.number, logged_at, entry.level, entry.event, entry.fields
             )  # fmt: skip
-            self.lines.setdefault((lease, line.number), kept)
+            self.lines.setdefault((lease, entry.number), kept)
             last[lease.job_id] = max(lease.epoch, last.get(lease.job_id, 0))
         for job_id, epoch in last.items():
             for key in [key for key in self.lines if key[0].job_id == job_id]:
                 if key[0].epoch <= epoch - LOG_RUNS_KEPT:
                     del self.lines[key]
 
-    def keep(self, said: Iterable[Keep]) -> list[Keep]:
-        """Takes a program's word about its kinds, and gives that of all."""
-        for keep in said:
+    def keep(self, rules: Iterable[Keep]) -> list[Keep]:
+        """Stores an application's retention rules, and returns those of all applications."""
+        for keep in rules:
             self.keeps.pop(keep.kind, None)
             if keep.keep_s is not None or keep.keep_failed_s is not None:
                 self.keeps[keep.kind] = keep

@@ -1,8 +1,6 @@
-"""The limits of the queue in memory: whose turn it is, and how many jobs started in a window.
+"""Limits in memory: round-robin among tenants, and the starts that count towards a rate limit.
 
-Parts of `rota.queue.memory.store`, written for being read and not for speed; the function `claim_turns` of the database
-is
-tested against them.
+This code is written for clarity, not speed. The SQL function `claim_turns` is tested against it.
 """
 
 from collections import Counter
@@ -16,69 +14,68 @@ from rota.queue.limits import SLICES, Rate
 
 
 def by_turns(
-    due: Sequence[JobRow], *, room: int, after: str | None, tenant_limit: int | None, live: Mapping[str, int]
+    due: Sequence[JobRow], *, capacity: int, after: str | None, tenant_limit: int | None, live: Mapping[str, int]
 ) -> list[JobRow]:
-    """Chooses jobs so that tenants take turns.
+    """Chooses jobs round-robin among their tenants.
 
     Args:
-        due: what may be taken, in the queue's order.
-        room: how many at most.
-        after: the tenant whose turn was the last; None for the jobs without a tenant.
-        tenant_limit: how many jobs of a tenant may run at once.
-        live: how many do.
+        due: The candidates, in queue order.
+        capacity: The most jobs to choose.
+        after: The tenant that was served last. None stands for the jobs without a tenant.
+        tenant_limit: How many jobs of one tenant may run at once.
+        live: How many jobs of each tenant are running.
     """
-    lines: dict[str | None, list[JobRow]] = {}
+    queues: dict[str | None, list[JobRow]] = {}
     for row in due:
-        lines.setdefault(row.tenant or None, []).append(row)
-    for tenant, line in lines.items():
+        queues.setdefault(row.tenant or None, []).append(row)
+    for tenant, queue in queues.items():
         if tenant is not None and tenant_limit is not None:
-            del line[max(0, tenant_limit - live.get(tenant, 0)) :]
-    named = sorted(tenant for tenant in lines if tenant is not None)
-    behind = [tenant for tenant in named if tenant > (after or "")]
+            del queue[max(0, tenant_limit - live.get(tenant, 0)) :]
+    named = sorted(tenant for tenant in queues if tenant is not None)
+    later = [tenant for tenant in named if tenant > (after or "")]
     taken: list[JobRow] = []
-    more = [tenant for tenant in (*behind, None, *(t for t in named if t not in behind)) if lines.get(tenant)]
+    more = [tenant for tenant in (*later, None, *(t for t in named if t not in later)) if queues.get(tenant)]
     share = 1
-    while more and len(taken) < room:
-        tour, more = more, []
-        for tenant in tour:
-            got = lines[tenant][: min(share, room - len(taken))]
-            del lines[tenant][: len(got)]
+    while more and len(taken) < capacity:
+        this_round, more = more, []
+        for tenant in this_round:
+            got = queues[tenant][: min(share, capacity - len(taken))]
+            del queues[tenant][: len(got)]
             taken += got
             if len(got) == share:
                 more.append(tenant)
-        share = max(1, (room - len(taken)) // max(1, len(more)))
+        share = max(1, (capacity - len(taken)) // max(1, len(more)))
     return taken
 
 
 @dataclass(slots=True)
 class Starts:
-    """How many jobs of each kind started, by slices of the kind's window."""
+    """Counts the started jobs of each kind, by slice of the kind's rate window."""
 
     _jobs: dict[str, Counter[datetime]] = field(default_factory=dict)
 
-    def room(self, kind: str, rate: Rate, at: datetime) -> int:
-        """How many more may start now."""
+    def capacity(self, kind: str, rate: Rate, at: datetime) -> int:
+        """Returns how many more jobs may start at this time."""
         first = slice_at(at, rate) - timedelta(seconds=rate.per_s * (SLICES + 0.5) / SLICES)
-        return rate.count - sum(jobs for begin, jobs in self._jobs.get(kind, {}).items() if begin > first)
+        return rate.count - sum(jobs for start, jobs in self._jobs.get(kind, {}).items() if start > first)
 
     def add(self, kind: str, rate: Rate, at: datetime, jobs: int) -> None:
-        """Counts jobs that started."""
+        """Counts jobs that started at this time."""
         self._jobs.setdefault(kind, Counter())[slice_at(at, rate)] += jobs
 
-    def take_back(self, kind: str, rate: Rate, at: datetime) -> None:
-        """Takes back that a job started at this time; one that was claimed before its kind had a rate was never
-        counted, and makes no room."""
-        counted, begin = self._jobs.setdefault(kind, Counter()), slice_at(at, rate)
-        counted[begin] = max(counted[begin] - 1, 0)
+    def refund(self, kind: str, rate: Rate, at: datetime) -> None:
+        """Uncounts one start. A job claimed before its kind had a rate was never counted, so the count stops at 0."""
+        counted, start = self._jobs.setdefault(kind, Counter()), slice_at(at, rate)
+        counted[start] = max(counted[start] - 1, 0)
 
-    def forget(self, behind: datetime) -> None:
-        """Forgets the slices that begin later."""
+    def forget(self, later_than: datetime) -> None:
+        """Deletes the slices that begin after `later_than`."""
         for counted in self._jobs.values():
-            for begin in [begin for begin in counted if begin > behind]:
-                del counted[begin]
+            for start in [start for start in counted if start > later_than]:
+                del counted[start]
 
 
 def slice_at(at: datetime, rate: Rate) -> datetime:
-    """The begin of the slice that holds this time."""
+    """Returns the start of the slice that contains this time."""
     slice_s = rate.per_s / SLICES
     return datetime.fromtimestamp(floor(at.timestamp() / slice_s) * slice_s, tz=at.tzinfo)

@@ -1,8 +1,6 @@
-"""The rows of the queue in memory: the tables `open_jobs`, `ended_jobs` and `forever_keys`, and who waits for a notice.
+"""The job tables of the in-memory store: `open_jobs`, `ended_jobs`, `forever_keys` and `waiting`.
 
-Rows are frozen, and `_write` is the one place that replaces them, along the table NEXT_STATES; `check_invariants` says
-what holds between any two calls. What adds, leases or ends jobs is in the classes over this one, up to
-`rota.queue.memory.store`.
+Rows are immutable. `write` is the only method that replaces one, and it checks the transition against `NEXT_STATES`.
 """
 
 from collections.abc import Callable, Sequence
@@ -19,56 +17,56 @@ EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class MemoryRows:
-    """Jobs in memory, and who waits for some.
-
-    Args:
-        clock: the database's clock, as times with a zone; every method also takes a `now` for one call.
-        random: for the random half of ids.
+    """The job rows that all parts of `MemoryStore` share.
 
     Attributes:
-        notices: what a LISTEN would have brought, oldest first: a kind that somebody waits for, or `!` and a holder
-            with a job to cancel. Whoever reads it clears it.
+        open: The queued and leased jobs.
+        ended: All other jobs.
+        forever: The job that was enqueued under each forever-scope key.
+        counted: The jobs whose last claim counts towards a fleet or tenant limit.
+        notices: See `MemoryStore.notices`.
     """
 
     def __init__(self, *, clock: Callable[[], datetime], random: Random) -> None:
+        self.open: dict[JobId, JobRow] = {}
+        self.ended: dict[JobId, JobRow] = {}
+        self.forever: dict[str, JobId] = {}
+        self.counted: set[JobId] = set()
         self.notices: list[str] = []
+        self._waiting: dict[Holder, tuple[frozenset[str], datetime]] = {}
         self._clock = clock
         self._random = random
         self._last_us = 0
-        self._open: dict[JobId, JobRow] = {}
-        self._ended: dict[JobId, JobRow] = {}
-        self._forever: dict[str, JobId] = {}
-        self._waiting: dict[Holder, tuple[frozenset[str], datetime]] = {}
 
     def clock(self) -> datetime:
-        """The database's clock."""
+        """Returns the current time of the store's clock."""
         return self._clock()
 
     def wait(self, holder: Holder, *, kinds: Sequence[str], seconds: float) -> None:
-        """Says that this holder sleeps, so that enqueueing leaves a notice."""
+        """Registers a worker as idle, so that enqueueing one of `kinds` adds a notice."""
         self._waiting[holder] = (frozenset(kinds), after(self._clock(), seconds))
 
     def awake(self, holder: Holder) -> None:
-        """Takes back what `wait` said, and what dead holders said."""
-        left_before = after(self._clock(), -60)
+        """Removes the registration made by `wait`, and any that expired more than a minute ago."""
+        expired_before = after(self._clock(), -60)
         self._waiting = {
             other: (kinds, until)
             for other, (kinds, until) in self._waiting.items()
-            if other != holder and until >= left_before
+            if other != holder and until >= expired_before
         }
 
     def check_invariants(self) -> None:
-        """Asserts what must hold between any two calls. How one row may follow another, `_write` has checked."""
-        assert not self._open.keys() & self._ended.keys(), "a job is open and ended"
+        """Asserts what must hold between any two calls. State transitions are checked by `write`."""
+        assert not self.open.keys() & self.ended.keys(), "a job is open and ended"
         keys = [
             (row.dedupe_scope, row.dedupe_key)
-            for row in self._open.values()
+            for row in self.open.values()
             if row.dedupe_scope is Scope.OPEN or (row.dedupe_scope is Scope.QUEUED and row.state is State.QUEUED)
         ]
-        assert len(keys) == len(set(keys)), f"I6: a key is held twice: {keys}"
-        for row in (*self._open.values(), *self._ended.values()):
+        assert len(keys) == len(set(keys)), f"a key is held twice: {keys}"
+        for row in (*self.open.values(), *self.ended.values()):
             leased = row.state is State.LEASED
-            assert (row.state in ENDED) == (row.id in self._ended), f"{row.id} is {row.state} in the wrong table"
+            assert (row.state in ENDED) == (row.id in self.ended), f"{row.id} is {row.state} in the wrong table"
             assert (row.finished_at is not None) == (row.state in ENDED), f"{row.id}: finished_at and {row.state}"
             assert (row.lease_until is not None) == leased, f"{row.id}: lease_until and {row.state}"
             assert leased or row.cancel_asked_at is None, f"{row.id} is {row.state} and asked to stop"
@@ -76,50 +74,57 @@ class MemoryRows:
             assert 0 <= row.tries <= row.lease_epoch, f"{row.id}: {row.tries} tries, epoch {row.lease_epoch}"
             assert not leased or row.leased_by, f"{row.id} is leased to nobody"
             if row.dedupe_scope is Scope.FOREVER:
-                assert self._forever.get(row.dedupe_key or "") == row.id, f"I6: {row.id} has another job's forever key"
+                assert self.forever.get(row.dedupe_key or "") == row.id, f"{row.id} has another job's forever key"
 
-    # For the classes over this one
-
-    def _write(self, row: JobRow, **changes: Any) -> JobRow:
-        after = replace(row, **changes)
-        assert after.state is row.state or after.state in NEXT_STATES[row.state], (
-            f"{row.id} goes from {row.state} to {after.state}"
+    def write(self, row: JobRow, **changes: Any) -> JobRow:
+        """Replaces a row, moving it between `open` and `ended` if needed. Only a claim may change the epoch."""
+        new = replace(row, **changes)
+        assert new.state is row.state or new.state in NEXT_STATES[row.state], (
+            f"{row.id} goes from {row.state} to {new.state}"
         )
-        assert after.state is not row.state or row.state not in ENDED, f"{row.id} has ended and is changed"
-        claimed = row.state is State.QUEUED and after.state is State.LEASED
-        assert after.lease_epoch == row.lease_epoch + int(claimed), (
-            f"I3: the epoch of {row.id} goes from {row.lease_epoch} to {after.lease_epoch}"
+        assert new.state is not row.state or row.state not in ENDED, f"{row.id} has ended and is changed"
+        claimed = row.state is State.QUEUED and new.state is State.LEASED
+        assert new.lease_epoch == row.lease_epoch + int(claimed), (
+            f"the epoch of {row.id} goes from {row.lease_epoch} to {new.lease_epoch}"
         )
-        self._open.pop(row.id, None)
-        self._ended.pop(row.id, None)
-        (self._ended if after.state in ENDED else self._open)[row.id] = after
-        return after
+        self.open.pop(row.id, None)
+        self.ended.pop(row.id, None)
+        if new.state in ENDED:
+            self.ended[row.id] = new
+            self.counted.discard(row.id)  # If it is retried, no claim has counted it yet.
+        else:
+            self.open[row.id] = new
+        return new
 
-    def _back(self, row: JobRow, **changes: Any) -> None:
-        self._write(row, state=State.QUEUED, lease_until=None, **changes)
+    def requeue(self, row: JobRow, **changes: Any) -> None:
+        """Puts a leased job back into the queue."""
+        self.write(row, state=State.QUEUED, lease_until=None, **changes)
 
-    def _held(self, lease: Lease) -> JobRow | None:
-        """The row, if this lease is still its lease (I3)."""
-        row = self._open.get(lease.job_id)
+    def leased(self, lease: Lease) -> JobRow | None:
+        """Returns the job's row if `lease` is its current lease, and None otherwise."""
+        row = self.open.get(lease.job_id)
         return row if row is not None and row.state is State.LEASED and row.lease_epoch == lease.epoch else None
 
-    def _queued(self) -> list[JobRow]:
-        return [row for row in self._open.values() if row.state is State.QUEUED]
+    def queued(self) -> list[JobRow]:
+        """Returns the queued jobs, in no particular order."""
+        return [row for row in self.open.values() if row.state is State.QUEUED]
 
-    def _wake(self, kinds: Sequence[str], at: datetime) -> None:
+    def wake(self, kinds: Sequence[str], at: datetime) -> None:
+        """Adds a notice for each of `kinds`, if an idle worker is waiting for any of them."""
         if any(until > at and not waited.isdisjoint(kinds) for waited, until in self._waiting.values()):
             self.notices += sorted(set(kinds))
 
-    def _new_ids(self, count: int, at: datetime) -> list[JobId]:
-        # Every id is above the ones before, so that "oldest" is what it says even where the clock stands still.
+    def new_ids(self, count: int, at: datetime) -> list[JobId]:
+        """Returns new job ids. They always increase, so id order is age order even if the clock does not advance."""
         first_us = max((at - EPOCH) // timedelta(microseconds=1), self._last_us + 1)
         self._last_us = first_us + count - 1
         return [JobId(new) for new in uuid_v7s(count, unix_us=first_us, random_bits=self._random.getrandbits(62))]
 
-    def _at(self, now: datetime | None) -> datetime:
+    def time(self, now: datetime | None) -> datetime:
+        """Returns `now` if the caller gave one, and the clock's time otherwise."""
         return self._clock() if now is None else now
 
 
 def after(at: datetime, seconds: float) -> datetime:
-    """The time so many seconds later."""
+    """Returns the time `seconds` after `at`."""
     return at + timedelta(seconds=seconds)

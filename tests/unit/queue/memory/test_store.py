@@ -94,7 +94,7 @@ def test_the_clock_is_asked_where_no_time_is_given() -> None:
 )
 def test_a_row_that_cannot_be_is_noticed(state: State, changes: dict[str, Any], said: str) -> None:
     queue, ids = with_one_of_each()
-    table = queue._open if ids[state] in queue._open else queue._ended
+    table = queue.rows.open if ids[state] in queue.rows.open else queue.rows.ended
     table[ids[state]] = replace(table[ids[state]], **changes)
     with pytest.raises(AssertionError, match=said):
         queue.check_invariants()
@@ -105,22 +105,22 @@ def test_a_key_that_is_held_twice_is_noticed(key: Any) -> None:
     queue, _ = reference()
     first = queue.enqueue(NewJob("work", dedupe=key)).id
     other = queue.enqueue(NewJob("work")).id
-    queue._open[other] = replace(queue._open[first], id=other)
-    with pytest.raises(AssertionError, match="I6: a key is held twice"):
+    queue.rows.open[other] = replace(queue.rows.open[first], id=other)
+    with pytest.raises(AssertionError, match="a key is held twice"):
         queue.check_invariants()
 
 
 def test_a_forever_key_of_another_job_is_noticed() -> None:
     queue, _ = reference()
     queue.enqueue(NewJob("work", dedupe=forever_key("a")))
-    queue._forever["a"] = queue.enqueue(NewJob("work")).id
-    with pytest.raises(AssertionError, match=r"I6: .* has another job's forever key"):
+    queue.rows.forever["a"] = queue.enqueue(NewJob("work")).id
+    with pytest.raises(AssertionError, match=r".* has another job's forever key"):
         queue.check_invariants()
 
 
 def test_a_job_in_two_places_is_noticed() -> None:
     queue, ids = with_one_of_each()
-    queue._open[ids[State.DONE]] = queue._ended[ids[State.DONE]]
+    queue.rows.open[ids[State.DONE]] = queue.rows.ended[ids[State.DONE]]
     with pytest.raises(AssertionError, match="open and ended"):
         queue.check_invariants()
 
@@ -142,7 +142,7 @@ def test_a_step_that_cannot_be_is_refused(state: State, changes: dict[str, Any],
     queue, ids = with_one_of_each()
     (row,) = queue.show(ids[state])
     with pytest.raises(AssertionError, match=said):
-        queue._write(row, **changes)
+        queue.rows.write(row, **changes)
 
 
 def test_notices_wait_for_who_reads_them() -> None:
@@ -162,10 +162,10 @@ def test_who_died_asleep_is_forgotten_by_the_next_that_wakes() -> None:
     queue.wait(Holder("dead:1:aa"), kinds=["work"], seconds=60)
     clock.now += timedelta(seconds=119)
     queue.awake(HOLDER)
-    assert len(queue._waiting) == 1
+    assert len(queue.rows._waiting) == 1
     clock.now += timedelta(seconds=2)
     queue.awake(HOLDER)
-    assert queue._waiting == {}
+    assert queue.rows._waiting == {}
 
 
 Act = Callable[[MemoryStore], Any]
@@ -175,12 +175,12 @@ Act = Callable[[MemoryStore], Any]
     "act",
     [
         lambda queue: queue.poll(["queued"], holder=HOLDER),
-        lambda queue: queue.show(JobId(min(queue._open))),
+        lambda queue: queue.show(JobId(min(queue.rows.open))),
         lambda queue: queue.prune(Rule(None, True, 1000)),
     ],
 )
 def test_looking_changes_nothing(act: Act) -> None:
     queue, _ = with_one_of_each()
-    before = (dict(queue._open), dict(queue._ended))
+    before = (dict(queue.rows.open), dict(queue.rows.ended))
     act(queue)
-    assert (queue._open, queue._ended) == before
+    assert (queue.rows.open, queue.rows.ended) == before

@@ -1,12 +1,12 @@
-"""Runs a statement on the connection that the caller has, so that a job is added in the caller's own transaction.
+"""Driver adapters: run a statement on the caller's connection, so that a job is added in the caller's transaction.
 
-Every library is reached by its own public calls, and recognised by the names of an object's classes: none is imported
-because Rota knows of it. Nothing of the caller's is changed: no commit, no rollback, no setting, no cursor of theirs.
-Whether the jobs are there in the end is decided by the caller's transaction alone; after an error it is in the state
-in which its library leaves it after any failed statement.
+A library is recognised by the class names of the connection, so none has to be imported up front, and only its public
+API is used. The adapters never commit, roll back, change a setting or use the caller's cursors. The caller's
+transaction alone decides whether the jobs are kept. After an error, it is in the same state as after any failed
+statement.
 
-Errors of the database stay the library's own, so that what the caller catches still works. Two are put into Rota's
-words, with the library's error as their cause: a job that our SQL refuses, and a schema that is not there.
+Database errors keep their library's types, so that the caller's `except` clauses still work. Two are translated, with
+the original as their cause: an invalid job (`EnqueueError`) and a missing schema (`SchemaError`).
 """
 
 import importlib
@@ -19,8 +19,8 @@ from rota.errors import EnqueueError, SchemaError
 from rota.queue.client.placeholders import by_name, named, numbered
 
 Row = Mapping[str, Any]
-Name = tuple[str, str]
-"""A class as the tables below know it: its top-level package and its own name."""
+ClassName = tuple[str, str]
+"""Identifies a class in the tables below: its top-level package and its name."""
 
 TAKEN: Final = (
     "an asyncpg Connection, a psycopg Connection or AsyncConnection (or a cursor of one), a psycopg2 connection, "
@@ -29,74 +29,79 @@ TAKEN: Final = (
 
 _INVALID_PARAMETER: Final = "22023"
 _MISSING: Final = frozenset({"3F000", "42883", "42P01"})
-"""No such schema, function, table."""
+"""The SQLSTATEs for a missing schema, function and table."""
 
 _NUMBERED_DRIVERS: Final = frozenset({"asyncpg"})
 _NAMED_DRIVERS: Final = frozenset({"psycopg", "psycopg2"})
-"""By SQLAlchemy's names."""
+"""The drivers of each placeholder style, by SQLAlchemy's names for them."""
 
 
 async def fetch_on(conn: Any, text: str, args: Sequence[Any], *, schema: str) -> list[Row]:
-    """Runs one statement on an asynchronous connection, in whatever transaction that is in.
+    """Runs one statement on an asynchronous connection, in that connection's current transaction.
+
+    Errors other than those below are raised as the library's own.
 
     Args:
-        conn: of asyncpg (also from a pool), psycopg or SQLAlchemy.
-        text: the statement, with $1 … $n, each in a CAST.
-        args: its parameters; JSON as text.
-        schema: the schema that the statement speaks to, for messages.
+        conn: A connection of asyncpg (pooled or not), psycopg or SQLAlchemy.
+        text: The statement, with parameters $1 to $n, each inside a CAST.
+        args: The parameters. JSON is passed as text.
+        schema: The schema that the statement uses, for error messages.
 
-    Returns: the rows by column name; a column `id` holds UUIDs.
+    Returns:
+        The rows, as mappings by column name. The values of a column `id` are UUIDs.
 
-    Raises: EnqueueError if the connection is of a kind that cannot be used here, or if a job is refused; SchemaError
-        if the schema is missing; else the library's own errors.
+    Raises:
+        EnqueueError: The type of connection is not supported, or a job is invalid.
+        SchemaError: The schema is missing.
     """
     run = _ASYNC.get(known_name(conn))
     if run is None:
-        raise EnqueueError(_refusal(conn, asked="async"))
+        raise EnqueueError(_unsupported_message(conn, mode="async"))
     try:
         return _with_uuids(await run(conn, text, args))
     except Exception as error:
-        said = in_words(error, schema=schema)
-        if said is None:
+        translated = translate_error(error, schema=schema)
+        if translated is None:
             raise
-        raise said from error
+        raise translated from error
 
 
 def fetch_on_sync(conn: Any, text: str, args: Sequence[Any], *, schema: str) -> list[Row]:
     """Like `fetch_on`, on a synchronous connection of psycopg, psycopg2, SQLAlchemy or Django."""
     run = _SYNC.get(known_name(conn))
     if run is None:
-        raise EnqueueError(_refusal(conn, asked="sync"))
+        raise EnqueueError(_unsupported_message(conn, mode="sync"))
     try:
         return _with_uuids(run(conn, text, args))
     except Exception as error:
-        said = in_words(error, schema=schema)
-        if said is None:
+        translated = translate_error(error, schema=schema)
+        if translated is None:
             raise
-        raise said from error
+        raise translated from error
 
 
 def is_async(conn: Any) -> bool:
-    """Whether `fetch_on` takes this connection."""
+    """Returns whether `fetch_on` accepts this connection."""
     return known_name(conn) in _ASYNC
 
 
 def is_sync(conn: Any) -> bool:
-    """Whether `fetch_on_sync` takes this connection."""
+    """Returns whether `fetch_on_sync` accepts this connection."""
     return known_name(conn) in _SYNC
 
 
 def is_asyncpg(conn: Any) -> bool:
-    """Whether this is one connection of asyncpg, its pool's proxy included."""
+    """Returns whether this is an asyncpg connection, or a pool's proxy for one."""
     return _ASYNC.get(known_name(conn)) is _on_asyncpg
 
 
-def in_words(error: BaseException, *, schema: str) -> EnqueueError | SchemaError | None:
-    """What an error of any library means in Rota's words; None if it is not Rota's to tell."""
+def translate_error(error: BaseException, *, schema: str) -> EnqueueError | SchemaError | None:
+    """Translates any library's error into Rota's. Returns None if the error should propagate unchanged."""
     state, message = _state_and_message(error)
     if state == _INVALID_PARAMETER and message.startswith("rota: "):
         return EnqueueError(message)
-    # The message may be in any language, but it names what is missing; a trigger of the caller's may miss other things.
+    # The message may be in any language, but it names the missing object. Check that it is ours, because a trigger of
+    # the caller's can raise the same error.
     if state in _MISSING and re.search(rf"\b{re.escape(schema)}\b", message):
         return SchemaError(
             f"The schema {schema!r} in the database of this connection is missing or incomplete: {message}. "
@@ -106,15 +111,15 @@ def in_words(error: BaseException, *, schema: str) -> EnqueueError | SchemaError
 
 
 def _state_and_message(error: BaseException) -> tuple[str | None, str]:
-    """SQLSTATE and first line of the deepest error that has one: SQLAlchemy and Django wrap what the driver raised."""
+    """Returns the SQLSTATE and message of the innermost error that has one. SQLAlchemy and Django wrap errors."""
     state, message = None, ""
-    below: BaseException | None = error
-    while below is not None:
-        found = getattr(below, "sqlstate", None) or getattr(below, "pgcode", None)
+    inner: BaseException | None = error
+    while inner is not None:
+        found = getattr(inner, "sqlstate", None) or getattr(inner, "pgcode", None)
         if isinstance(found, str):
             state = found
-            message = getattr(getattr(below, "diag", None), "message_primary", None) or str(below).partition("\n")[0]
-        below = getattr(below, "orig", None) or below.__cause__
+            message = getattr(getattr(inner, "diag", None), "message_primary", None) or str(inner).partition("\n")[0]
+        inner = getattr(inner, "orig", None) or inner.__cause__
     return state, message
 
 
@@ -124,7 +129,7 @@ async def _on_asyncpg(conn: Any, text: str, args: Sequence[Any]) -> list[Any]:
 
 
 async def _on_psycopg_async(conn: Any, text: str, args: Sequence[Any]) -> list[Any]:
-    # A cursor of our own: the caller's may have rows to fetch, and makes them in a form of their choice.
+    # Use a new cursor: the caller's may have unfetched rows, and a row factory of its own.
     async with conn.cursor(row_factory=_mappings) as cursor:
         await cursor.execute(*_for_psycopg(cursor, text, args))
         rows: list[Any] = await cursor.fetchall()
@@ -139,7 +144,7 @@ def _on_psycopg(conn: Any, text: str, args: Sequence[Any]) -> list[Any]:
 
 
 def _for_psycopg(cursor: Any, text: str, args: Sequence[Any]) -> tuple[str, Any]:
-    # The connection's cursor_factory is kept (it may trace or bind in the client), and a raw one numbers parameters.
+    # The connection's cursor_factory is kept, as it may trace or bind client-side. Raw cursors use $1, $2.
     if any(cls.__name__ == "RawCursorMixin" for cls in type(cursor).__mro__):
         values = by_name(args)
         return numbered(text), list(values.values())
@@ -147,13 +152,13 @@ def _for_psycopg(cursor: Any, text: str, args: Sequence[Any]) -> tuple[str, Any]
 
 
 def _mappings(cursor: Any) -> Callable[[Sequence[Any]], Row]:
-    """A row factory of psycopg."""
+    """A psycopg row factory that returns dicts."""
     columns = [column.name for column in cursor.description or ()]
     return lambda values: dict(zip(columns, values, strict=True))
 
 
 def _on_psycopg2(conn: Any, text: str, args: Sequence[Any]) -> list[Any]:
-    # The connection may have a cursor class that makes rows in another form; this is the plain one.
+    # The connection's default cursor class may return rows in another form, so use the plain one.
     plain = importlib.import_module("psycopg2.extensions").cursor
     with conn.cursor(cursor_factory=plain) as cursor:
         return _execute(cursor, text, args)
@@ -162,8 +167,8 @@ def _on_psycopg2(conn: Any, text: str, args: Sequence[Any]) -> list[Any]:
 def _on_django(conn: Any, text: str, args: Sequence[Any]) -> list[Any]:
     if conn.vendor != "postgresql":
         raise EnqueueError(
-            f"This Django connection goes to {conn.vendor}, and Rota's tables are in PostgreSQL. "
-            "Give the connection to that database, such as connections['jobs']."
+            f"This Django connection goes to {conn.vendor}, but Rota's tables are in PostgreSQL. "
+            "Pass the connection to that database, such as connections['jobs']."
         )
     with conn.cursor() as cursor:
         return _execute(cursor, text, args)
@@ -196,11 +201,11 @@ def _on_sqlalchemy_session(session: Any, text: str, args: Sequence[Any]) -> list
 
 
 _BUFFERED: Final = {"stream_results": False, "yield_per": None}
-"""The caller may stream their own results; ours are a few rows that must be read to the end."""
+"""Overrides the caller's streaming options: Rota's results are a few rows that must be read to the end."""
 
 
 def _for_sqlalchemy(conn: Any, text: str, args: Sequence[Any]) -> tuple[str, Any]:
-    # By the driver's own parameter style: text() would take every :name for a parameter.
+    # Use the driver's own parameter style, because text() would treat every :name as a parameter.
     dialect = conn.dialect
     if dialect.name == "postgresql" and dialect.driver in _NUMBERED_DRIVERS:
         return numbered(text), tuple(args)
@@ -213,41 +218,43 @@ def _for_sqlalchemy(conn: Any, text: str, args: Sequence[Any]) -> tuple[str, Any
 
 
 def _with_uuids(rows: list[Any]) -> list[Row]:
-    """psycopg2 answers ids as text, and a connection may have a codec of its own for uuid."""
+    """Converts ids to UUIDs. psycopg2 returns them as text, and a connection may have its own uuid codec."""
     if not rows or "id" not in rows[0] or isinstance(rows[0]["id"], UUID):
         return rows
     return [{**row, "id": UUID(str(row["id"]))} for row in rows]
 
 
-def _through(attribute: str, run: Callable[[Any, str, Sequence[Any]], Any]) -> Callable[[Any, str, Sequence[Any]], Any]:
-    """For a cursor: the same on its connection."""
+def _via_attribute(
+    attribute: str, run: Callable[[Any, str, Sequence[Any]], Any]
+) -> Callable[[Any, str, Sequence[Any]], Any]:
+    """Returns an adapter for cursors, which calls `run` on the cursor's connection."""
     return lambda cursor, text, args: run(getattr(cursor, attribute), text, args)
 
 
-_ASYNC: Final[Mapping[Name | None, Callable[[Any, str, Sequence[Any]], Awaitable[list[Any]]]]] = {
+_ASYNC: Final[Mapping[ClassName | None, Callable[[Any, str, Sequence[Any]], Awaitable[list[Any]]]]] = {
     ("asyncpg", "Connection"): _on_asyncpg,
     ("asyncpg", "PoolConnectionProxy"): _on_asyncpg,
     ("psycopg", "AsyncConnection"): _on_psycopg_async,
-    ("psycopg", "AsyncCursor"): _through("connection", _on_psycopg_async),
+    ("psycopg", "AsyncCursor"): _via_attribute("connection", _on_psycopg_async),
     ("sqlalchemy", "AsyncConnection"): _on_sqlalchemy_async,
     ("sqlalchemy", "AsyncSession"): _on_sqlalchemy_session_async,
     ("sqlalchemy", "async_scoped_session"): _on_sqlalchemy_session_async,
 }
 
-_SYNC: Final[Mapping[Name | None, Callable[[Any, str, Sequence[Any]], list[Any]]]] = {
+_SYNC: Final[Mapping[ClassName | None, Callable[[Any, str, Sequence[Any]], list[Any]]]] = {
     ("psycopg", "Connection"): _on_psycopg,
-    ("psycopg", "Cursor"): _through("connection", _on_psycopg),
+    ("psycopg", "Cursor"): _via_attribute("connection", _on_psycopg),
     ("psycopg2", "connection"): _on_psycopg2,
-    ("psycopg2", "cursor"): _through("connection", _on_psycopg2),
+    ("psycopg2", "cursor"): _via_attribute("connection", _on_psycopg2),
     ("sqlalchemy", "Connection"): _on_sqlalchemy,
     ("sqlalchemy", "Session"): _on_sqlalchemy_session,
     ("sqlalchemy", "scoped_session"): _on_sqlalchemy_session,
     ("django", "BaseDatabaseWrapper"): _on_django,
     ("django", "ConnectionProxy"): _on_django,
-    ("django", "CursorWrapper"): _through("db", _on_django),
+    ("django", "CursorWrapper"): _via_attribute("db", _on_django),
 }
 
-_HOW_TO_CONNECT: Final[Mapping[Name | None, str]] = {
+_HOW_TO_CONNECT: Final[Mapping[ClassName | None, str]] = {
     ("asyncpg", "Pool"): "async with pool.acquire() as conn, conn.transaction()",
     ("asyncpg", "PoolAcquireContext"): "async with pool.acquire() as conn, conn.transaction()",
     ("psycopg_pool", "AsyncConnectionPool"): "async with pool.connection() as conn",
@@ -259,11 +266,11 @@ _HOW_TO_CONNECT: Final[Mapping[Name | None, str]] = {
     ("sqlalchemy", "sessionmaker"): "with sessions.begin() as session",
     ("django", "ConnectionHandler"): "connections['default']",
 }
-"""What people give who mean a connection of it."""
+"""Objects that are often passed in place of a connection, and how to get a connection from each."""
 
 
-def known_name(conn: Any) -> Name | None:
-    """The first of an object's classes that is known here; subclasses count as what they come from."""
+def known_name(conn: Any) -> ClassName | None:
+    """Returns the first class in the object's MRO that the tables above list, so that subclasses work too."""
     for cls in type(conn).__mro__:
         name = (cls.__module__.partition(".")[0], cls.__name__)
         if name in _ASYNC or name in _SYNC or name in _HOW_TO_CONNECT:
@@ -271,16 +278,16 @@ def known_name(conn: Any) -> Name | None:
     return None
 
 
-def _refusal(conn: Any, *, asked: str) -> str:
+def _unsupported_message(conn: Any, *, mode: str) -> str:
     name = known_name(conn)
-    shown = f"{type(conn).__module__}.{type(conn).__qualname__}"
+    type_name = f"{type(conn).__module__}.{type(conn).__qualname__}"
     if name in _HOW_TO_CONNECT:
         return (
-            f"{shown} is no connection and has no transaction, so nothing can be enqueued in it. "
-            f"Take one from it and give that: {_HOW_TO_CONNECT[name]}."
+            f"{type_name} is not a connection and has no transaction, so jobs cannot be enqueued on it. "
+            f"Get a connection from it and pass that: {_HOW_TO_CONNECT[name]}."
         )
-    if name in _SYNC and asked == "async":
-        return f"{shown} is synchronous. Use app.sync.enqueue(…) with it, without await."
+    if name in _SYNC and mode == "async":
+        return f"{type_name} is synchronous. Use app.sync.enqueue(…) with it, without await."
     if name in _ASYNC:
-        return f"{shown} is asynchronous. Use `await app.enqueue(…)` with it."
-    return f"Rota cannot enqueue on a {shown}. It takes {TAKEN}."
+        return f"{type_name} is asynchronous. Use `await app.enqueue(…)` with it."
+    return f"Rota cannot enqueue on a {type_name}. It takes {TAKEN}."

@@ -1,11 +1,12 @@
-"""Adds many jobs by COPY, which takes a quarter of the time of the SQL function for the same jobs.
+"""Enqueues many jobs with COPY, which takes a quarter of the time of the SQL function.
 
-Only what needs no decision goes this way: jobs without keys and delays that the schema's `job_ok` would surely pass.
-Small batches, all others, and other libraries' connections go to the function `enqueue_many`, which decides and says
-what is wrong. So no rule stands here twice, and no answer depends on the way taken.
+COPY is used only for jobs that need no decision: they have no key and no delay, and are certain to pass the schema's
+`job_ok` check. Everything else, including short lists and connections of other drivers than asyncpg, goes to the SQL
+function `enqueue_many`, which validates the jobs and reports errors. The result is the same either way.
 
-The rows are written in COPY's binary form here: they are sent while the next ones are written, and a codec of the
-caller's for jsonb cannot touch them. Times are left to the table's defaults, the database's clock (I5).
+The rows are encoded here in COPY's binary format. That way they are sent while later ones are being encoded, and a
+jsonb codec on the caller's connection cannot alter them. Timestamps come from the table's defaults, and so from the
+database's clock.
 """
 
 import os
@@ -20,22 +21,24 @@ from typing import Any, Final
 from asyncpg.pgproto.pgproto import UUID
 
 from rota.ids import JobId
-from rota.io.postgres.database import statement
-from rota.queue.client.io.adapters import fetch_on, in_words, is_asyncpg
+from rota.queue.client.io.adapters import fetch_on, is_asyncpg, translate_error
 from rota.queue.client.io.transactions import together
 from rota.queue.client.placeholders import numbered
 from rota.queue.io.rows import many_jobs
+from rota.queue.io.statements import queue_sql
 from rota.queue.job import Enqueued, NewJob
 
 COPY_JOBS_MIN: Final = 50
-"""Jobs from which on COPY is quicker, with its three round trips more (measured on one machine)."""
+"""From this many jobs on, COPY is faster despite its three extra round trips (measured on one machine)."""
 
 COPY_PAYLOAD_CHARS_MAX: Final = 1024 * 1024
-"""Characters of JSON that surely stay below `job_ok`'s 32 MiB of jsonb: up to 4 bytes each, and jsonb takes up to 8
-bytes for one (in `[[[` or `1,1,1`)."""
+"""The longest JSON text that is certain to stay below the 32 MiB of jsonb that `job_ok` allows.
+
+A character takes up to 4 bytes, and jsonb needs up to 8 bytes for each byte of text (as in `[[[` or `1,1,1`).
+"""
 
 CHUNK_BYTES: Final = 32 * 1024
-"""Bytes of rows in one message. Several fit into a socket's buffer, so the server never waits for the next one."""
+"""The bytes of rows in one message. Several messages fit into a socket's buffer, so the server never waits."""
 
 _SIGNATURE: Final = b"PGCOPY\n\xff\r\n\0" + bytes(8)
 _END: Final = b"\xff\xff"
@@ -53,37 +56,36 @@ _int8: Final = struct.Struct(">iq").pack
 
 @dataclass(frozen=True, slots=True)
 class _Plan:
-    """What COPY needs to know: the optional columns that some job sets, and when the first of each kind is due."""
+    """The optional columns that at least one job sets, and the earliest due time of each kind."""
 
     columns: tuple[str, ...]
     first_due: Mapping[str, datetime | None]
 
 
 async def copy_on(conn: Any, jobs: Sequence[NewJob], *, schema: str) -> list[Enqueued]:
-    """Adds many jobs on the caller's connection by the quickest way that it and they allow, all or none.
+    """Adds jobs atomically on the caller's connection, by the fastest method that the connection and the jobs allow.
 
-    In a transaction of the caller's they are part of it, and after an error it can only be rolled back, as after any
-    failed statement. Without one they are committed at the end.
+    If the caller has a transaction open, the jobs are part of it, and after an error it can only be rolled back.
+    Otherwise they are committed before this function returns. It raises the same errors as `fetch_on`.
 
     Args:
-        conn: an asynchronous connection, as `fetch_on` takes it; COPY needs asyncpg's.
-        jobs: any number.
+        conn: An asynchronous connection that `fetch_on` accepts. COPY is used only with asyncpg.
+        jobs: Any number of jobs.
         schema: Rota's schema in that database.
 
-    Returns: in the order of `jobs`, each id, and whether it is new or the one that holds the key.
-
-    Raises: EnqueueError, SchemaError or the library's own errors, as `fetch_on`.
+    Returns:
+        For each job in order, its id and whether it was created. A duplicate gets the id of the job that has its key.
     """
     if not jobs:
         return []
-    plan = _plan(jobs) if len(jobs) >= COPY_JOBS_MIN and _takes_our_bytes(conn) else None
+    plan = _plan(jobs) if len(jobs) >= COPY_JOBS_MIN and _supports_binary_copy(conn) else None
     if plan is None:
-        rows = await fetch_on(conn, _sql("enqueue_many.sql", schema), many_jobs(jobs), schema=schema)
+        rows = await fetch_on(conn, queue_sql("enqueue_many.sql", schema), many_jobs(jobs), schema=schema)
         return [Enqueued(JobId(row["id"]), row["created"]) for row in rows]
     added: list[Enqueued] = []
 
     def ids() -> Iterator[bytes]:
-        # Ids and answers are made with their rows, while the server stores those before.
+        # Generate ids and results along with their rows, while the server stores the previous rows.
         for new in _new_ids(len(jobs), unix_us=time.time_ns() // 1000):
             added.append(Enqueued(JobId(UUID(new)), True))
             yield new
@@ -97,30 +99,28 @@ async def copy_on(conn: Any, jobs: Sequence[NewJob], *, schema: str) -> list[Enq
                 source=_stream(jobs, ids(), plan.columns),
                 format="binary",
             )
-            await conn.fetch(numbered(_sql("wake.sql", schema)), list(plan.first_due), list(plan.first_due.values()))
+            await conn.fetch(
+                numbered(queue_sql("wake.sql", schema)), list(plan.first_due), list(plan.first_due.values())
+            )
     except Exception as error:
-        said = in_words(error, schema=schema)
-        if said is None:
+        translated = translate_error(error, schema=schema)
+        if translated is None:
             raise
-        raise said from error
+        raise translated from error
     return added
 
 
-def _sql(name: str, schema: str) -> str:
-    return statement("rota.queue.io.sql", name, schema)
-
-
-def _takes_our_bytes(conn: Any) -> bool:
-    # The server reads binary text in the connection's encoding, which somebody may have set.
+def _supports_binary_copy(conn: Any) -> bool:
+    # The server decodes binary text in the connection's client encoding, which the caller may have changed.
     return is_asyncpg(conn) and conn.get_settings().client_encoding.lower().replace("-", "") == "utf8"
 
 
 def _plan(jobs: Sequence[NewJob]) -> _Plan | None:
-    """Looks at each job once; None if one of them needs the function, to decide or to be refused."""
+    """Inspects each job once. Returns None if any of them needs the SQL function, for a decision or an error."""
     kinds: set[str] = set()
     priorities: set[int] = set()
     tries: set[int] = set()
-    dues: list[tuple[str, datetime]] = []
+    due_times: list[tuple[str, datetime]] = []
     columns: set[str] = set()
     for job in jobs:
         if job.dedupe is not None or job.delay_s is not None or len(job.payload) > COPY_PAYLOAD_CHARS_MAX:
@@ -131,7 +131,7 @@ def _plan(jobs: Sequence[NewJob]) -> _Plan | None:
         if job.max_tries is not None:
             tries.add(job.max_tries)
         if job.run_after is not None:
-            dues.append((job.kind, job.run_after))
+            due_times.append((job.kind, job.run_after))
         if job.tenant is not None:
             columns.add("tenant")
         if job.trace is not None:
@@ -144,33 +144,33 @@ def _plan(jobs: Sequence[NewJob]) -> _Plan | None:
         all(1 <= len(kind) <= 200 for kind in kinds)
         and all(_INT4_MIN <= priority <= _INT4_MAX for priority in priorities)
         and all(1 <= count <= 1000 for count in tries)
-        # COPY knows a default only for a whole column, and a time without zone is for the driver to refuse.
-        and len(dues) in (0, len(jobs))
-        and all(due.tzinfo is not None for _, due in dues)
+        # COPY applies a default only to a whole column. A naive datetime is left for the driver to reject.
+        and len(due_times) in (0, len(jobs))
+        and all(due.tzinfo is not None for _, due in due_times)
     ):
         return None
-    set_by_some = {"priority": priorities, "max_tries": tries, "run_after": dues}
+    set_by_some = {"priority": priorities, "max_tries": tries, "run_after": due_times}
     columns.update(name for name, values in set_by_some.items() if values)
     first_due: dict[str, datetime | None] = dict.fromkeys(kinds)
-    first_due.update(sorted(dues, reverse=True))
+    first_due.update(sorted(due_times, reverse=True))
     return _Plan(tuple(sorted(columns)), first_due)
 
 
 async def _stream(jobs: Sequence[NewJob], ids: Iterable[bytes], columns: Sequence[str]) -> AsyncIterator[bytes]:
-    """What COPY reads, as asyncpg wants it; it is written as fast as the socket takes it."""
+    """Yields the COPY data in the form that asyncpg expects. It is encoded only as fast as the socket accepts it."""
     for chunk in _chunks(jobs, ids, columns):
         yield chunk
 
 
 def _new_ids(count: int, *, unix_us: int) -> Iterator[bytes]:
-    """As `rota.ids.uuid_v7s`, as bytes, and in a fifth of its time."""
+    """Like `rota.ids.uuid_v7s`, but yields bytes and takes a fifth of the time."""
     tail = (0x8000_0000_0000_0000 | int.from_bytes(os.urandom(8), "big") >> 2).to_bytes(8, "big")
-    ends = [(0x7000 | us * 4096 // 1000).to_bytes(2, "big") + tail for us in range(1000)]
-    return ((us // 1000).to_bytes(6, "big") + ends[us % 1000] for us in range(unix_us, unix_us + count))
+    suffixes = [(0x7000 | us * 4096 // 1000).to_bytes(2, "big") + tail for us in range(1000)]
+    return ((us // 1000).to_bytes(6, "big") + suffixes[us % 1000] for us in range(unix_us, unix_us + count))
 
 
 def _chunks(jobs: Sequence[NewJob], ids: Iterable[bytes], columns: Sequence[str]) -> Iterator[bytes]:
-    """The rows in COPY's binary form: for each a count of fields, then each field's size and bytes."""
+    """Encodes rows in COPY's binary format: a field count, then the size and bytes of each field."""
     start = struct.pack(">hi", 3 + len(columns), 16)
     kinds = {kind: _text(kind) for kind in {job.kind for job in jobs}}
     fields = [(attrgetter(name), _FIELDS[name]) for name in columns]
@@ -221,4 +221,4 @@ _FIELDS: Final[Mapping[str, Callable[[Any], bytes]]] = {
     "parent_id": _id,
     "batch_id": _id,
 }
-"""The optional columns, which NewJob calls the same, and how each is written."""
+"""The encoder of each optional column. The columns have the same names as the fields of `NewJob`."""

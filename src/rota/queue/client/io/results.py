@@ -1,7 +1,7 @@
-"""Waits for the results of jobs: one question at a time for all that a program waits for.
+"""Waits for the results of jobs. All pending waits share one query.
 
-It asks, with a pause that widens while nothing ends. A notification for each end would make every end pay, also of
-the jobs for which nobody waits.
+The query is polled, with backoff while no job ends. A NOTIFY for each completion would slow down every job, including
+those that nobody waits for.
 """
 
 import asyncio
@@ -16,85 +16,88 @@ from rota.ids import JobId
 from rota.queue.job import ENDED, Answer, State
 
 PAUSE_MIN_S: Final = 0.02
-"""The pause after the first question; it grows, for a job that took long may take longer."""
+"""The first polling interval. It grows, because a job that has already taken long is likely to take longer."""
 PAUSE_MAX_S: Final = 1.0
 PAUSE_GROWTH: Final = 1.5
-ASK_MAX: Final = 1000
-"""Jobs in one question."""
+QUERY_JOBS_MAX: Final = 1000
+"""The most jobs in one query."""
 
-Ask = Callable[[Iterable[JobId]], Awaitable[dict[JobId, Answer]]]
+Fetch = Callable[[Iterable[JobId]], Awaitable[dict[JobId, Answer]]]
 
 
 class Results:
-    """The jobs whose results a program waits for.
+    """Polls for the results that a program is waiting for.
 
     Args:
-        ask: says how jobs stand; those that do not exist are missing.
+        fetch: Returns the state of the given jobs, omitting those that do not exist.
     """
 
-    def __init__(self, ask: Ask) -> None:
-        self._ask = ask
+    def __init__(self, fetch: Fetch) -> None:
+        self._fetch = fetch
         self._waiters: dict[JobId, asyncio.Future[Answer | None]] = {}
-        self._waited: dict[JobId, int] = {}
-        self._asking: asyncio.Task[None] | None = None
-        self._news = asyncio.Event()
+        self._waiter_counts: dict[JobId, int] = {}
+        self._poller: asyncio.Task[None] | None = None
+        self._new_waiter = asyncio.Event()
 
     @property
     def waiting(self) -> int:
-        """How many jobs are waited for."""
+        """The number of jobs being waited for."""
         return len(self._waiters)
 
     async def wait(self, job_id: JobId, *, timeout_s: float | None) -> Any:
-        """Waits until the job has ended; with 0 it only looks.
+        """Waits until the job has ended, and returns its result or None. With a timeout of 0, it checks only once.
 
-        Returns: its result; None if it has none.
+        Errors from `fetch` propagate, except that `DatabaseAway` is retried while waiting.
 
-        Raises: JobFailed, JobCancelled with the job's last error; ResultTimeout; JobNotFound; what `ask` raises for
-            good.
+        Raises:
+            JobFailed: The job failed. The message contains its last error.
+            JobCancelled: The job was cancelled.
+            ResultTimeout: The job did not end within `timeout_s`.
+            JobNotFound: The job does not exist.
         """
         if timeout_s is not None and timeout_s <= 0:
-            answer = (await self._ask([job_id])).get(job_id)
+            answer = (await self._fetch([job_id])).get(job_id)
             if answer is None or answer.state in ENDED:
                 return result_of(job_id, answer)
             raise _timeout(job_id, 0)
         future = self._waiters.get(job_id)
         if future is None:
             future = self._waiters[job_id] = asyncio.get_running_loop().create_future()
-        self._waited[job_id] = self._waited.get(job_id, 0) + 1
-        self._news.set()
-        if self._asking is None or self._asking.done():
-            self._asking = asyncio.create_task(self._ask_on())
+        self._waiter_counts[job_id] = self._waiter_counts.get(job_id, 0) + 1
+        self._new_waiter.set()
+        if self._poller is None or self._poller.done():
+            self._poller = asyncio.create_task(self._poll())
         try:
             async with asyncio.timeout(timeout_s):
                 answer = await asyncio.shield(future)
         except TimeoutError:
             raise _timeout(job_id, timeout_s or 0) from None
         finally:
-            self._waited[job_id] -= 1
-            if not self._waited[job_id]:
-                del self._waited[job_id]
+            self._waiter_counts[job_id] -= 1
+            if not self._waiter_counts[job_id]:
+                del self._waiter_counts[job_id]
                 if self._waiters.get(job_id) is future:
                     del self._waiters[job_id]
         return result_of(job_id, answer)
 
     async def stop(self) -> None:
-        """Stops asking; whoever still waits is told that the program stops."""
-        asking, self._asking = self._asking, None
-        if asking is not None:
-            asking.cancel()
+        """Stops polling, and fails the pending waits with `DatabaseAway`."""
+        poller, self._poller = self._poller, None
+        if poller is not None:
+            poller.cancel()
             with contextlib.suppress(asyncio.CancelledError):
-                await asking
+                await poller
         self._fail(DatabaseAway("The program is stopping."))
 
-    async def _ask_on(self) -> None:
+    async def _poll(self) -> None:
         pause_s = PAUSE_MIN_S
         try:
             while self._waiters:
-                if self._news.is_set():
-                    # Somebody new may wait for a job that ends soon.
-                    self._news.clear()
+                if self._new_waiter.is_set():
+                    # A new waiter's job may end soon, so reset the backoff.
+                    self._new_waiter.clear()
                     pause_s = PAUSE_MIN_S
-                await self._ask_once()
+                await self._poll_once()
                 if self._waiters:
                     await self._pause(pause_s)
                     pause_s = min(PAUSE_MAX_S, pause_s * PAUSE_GROWTH)
@@ -102,27 +105,29 @@ class Results:
             self._fail(error)
 
     async def _pause(self, pause_s: float) -> None:
-        """Somebody new ends it, but not its least part: a crowd that comes one by one still shares its questions."""
+        """Sleeps until the next poll. A new waiter cuts it short, but not below the minimum, so bursts share
+        queries.
+        """
         await asyncio.sleep(PAUSE_MIN_S)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(pause_s - PAUSE_MIN_S):
-                await self._news.wait()
+                await self._new_waiter.wait()
 
-    async def _ask_once(self) -> None:
+    async def _poll_once(self) -> None:
         wanted = list(self._waiters)
-        for first in range(0, len(wanted), ASK_MAX):
-            part = wanted[first : first + ASK_MAX]
+        for first in range(0, len(wanted), QUERY_JOBS_MAX):
+            part = wanted[first : first + QUERY_JOBS_MAX]
             try:
-                found = await self._ask(part)
+                found = await self._fetch(part)
             except DatabaseAway:
-                # It may be back before the time is up.
+                # The database may be back before the timeout.
                 continue
             for job_id in part:
                 answer = found.get(job_id)
                 if answer is None or answer.state in ENDED:
-                    self._settle(job_id, answer)
+                    self._resolve(job_id, answer)
 
-    def _settle(self, job_id: JobId, answer: Answer | None) -> None:
+    def _resolve(self, job_id: JobId, answer: Answer | None) -> None:
         future = self._waiters.pop(job_id, None)
         if future is not None and not future.done():
             future.set_result(answer)
@@ -132,21 +137,18 @@ class Results:
         for future in waiters.values():
             if not future.done():
                 future.set_exception(error)
-                # One that nobody waits for any more is no fault to report.
+                # Mark the exception as retrieved, so that asyncio does not log it if the waiter has left.
                 future.exception()
 
 
 def _timeout(job_id: JobId, timeout_s: float) -> ResultTimeout:
     return ResultTimeout(
-        f"Job {job_id} has not ended within {timeout_s:g} s. It goes on: `rota jobs show {job_id}` says how."
+        f"Job {job_id} has not ended within {timeout_s:g} s. It is not cancelled: see `rota jobs show {job_id}`."
     )
 
 
 def result_of(job_id: JobId, answer: Answer | None) -> Any:
-    """The result of a job that has ended.
-
-    Raises: JobFailed, JobCancelled, JobNotFound.
-    """
+    """Returns the result of an ended job, or raises `JobFailed`, `JobCancelled` or `JobNotFound`."""
     if answer is None:
         raise JobNotFound(
             f"There is no job {job_id}. Its enqueue has not committed, or it ended longer ago than its retention."

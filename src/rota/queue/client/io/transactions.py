@@ -1,8 +1,8 @@
-"""Keeps several statements together on the caller's connection, by its library's own means.
+"""Makes several statements atomic on the caller's connection, using its own library's transaction API.
 
-A transaction of the caller's is left as it is: they commit it, or do not. psycopg and SQLAlchemy begin theirs with the
-first statement, so a connection that has none yet may well be meant to have one. What Rota adds
-to the caller's work is therefore committed here only where each statement would commit by itself.
+An open transaction is left for the caller to commit or roll back. psycopg and SQLAlchemy begin a transaction implicitly
+with the first statement, so a connection without one may be about to have one. Rota therefore commits only on a
+connection where each statement would otherwise autocommit.
 """
 
 import importlib
@@ -14,20 +14,23 @@ from rota.errors import EnqueueError
 from rota.queue.client.io.adapters import is_async, is_sync, known_name
 
 _PSYCOPG_IDLE: Final = 0
-"""TransactionStatus.IDLE of psycopg and psycopg2, as libpq numbers them."""
+"""The value of `TransactionStatus.IDLE` in psycopg and psycopg2, which comes from libpq."""
 
 
 @asynccontextmanager
 async def together(conn: Any, *, block: bool = False) -> AsyncIterator[bool]:
-    """What is written within, on an asynchronous connection, is committed together or not at all.
+    """Makes the statements in the block atomic, on an asynchronous connection.
 
     Args:
-        conn: the caller's; one that is of no use here is left to be refused by its first statement.
-        block: it is the caller's own `with`, which commits unless a transaction was open at its beginning.
+        conn: The caller's connection. An unsupported one is not rejected here, but by its first statement.
+        block: Whether this implements a `with` block of the caller's. Such a block commits on exit, unless a
+            transaction was already open on entry.
 
-    Yields: whether the transaction is one of its own, which is committed at the end.
+    Yields:
+        Whether a new transaction was opened, which is committed on exit.
 
-    Raises: EnqueueError if the connection can have no transaction.
+    Raises:
+        EnqueueError: The connection cannot have a transaction.
     """
     library, conn = _unwrapped(conn) if is_async(conn) else (None, conn)
     own = _transaction(library, conn, block=block)
@@ -39,10 +42,10 @@ async def together(conn: Any, *, block: bool = False) -> AsyncIterator[bool]:
 
 @contextmanager
 def together_sync(conn: Any, *, block: bool = False) -> Iterator[bool]:
-    """The same on a synchronous connection."""
+    """The synchronous version of `together`."""
     library, conn = _unwrapped(conn) if is_sync(conn) else (None, conn)
     own = _transaction(library, conn, block=block)
-    # psycopg2 tells in no other way that the caller is within `with conn` already.
+    # This error is psycopg2's only sign that the caller is already inside `with conn`.
     entered_before = conn.ProgrammingError if library == "psycopg2" else ()
     with ExitStack() as stack:
         if own is not None:
@@ -56,7 +59,7 @@ def together_sync(conn: Any, *, block: bool = False) -> Iterator[bool]:
 
 
 def _unwrapped(conn: Any) -> tuple[str | None, Any]:
-    """The library, and what has the transaction: a cursor's connection, a registry's session."""
+    """Returns the library's name and the object that owns the transaction, such as a cursor's connection."""
     match known_name(conn):
         case (library, "Cursor" | "AsyncCursor" | "cursor"):
             return library, conn.connection
@@ -69,12 +72,12 @@ def _unwrapped(conn: Any) -> tuple[str | None, Any]:
 
 
 def _transaction(library: str | None, conn: Any, *, block: bool) -> Any:
-    """A transaction to enter; None where the caller's holds."""
+    """Returns a transaction to enter, or None if the caller's transaction applies."""
     match library:
         case "asyncpg" if not conn.is_in_transaction():
             return conn.transaction()
         case "psycopg" | "psycopg2" if conn.info.transaction_status == _PSYCOPG_IDLE and (block or conn.autocommit):
-            # A connection of psycopg2 is that context manager itself: since 2.9 in autocommit too.
+            # A psycopg2 connection is its own context manager. Since psycopg2 2.9, that also works in autocommit.
             return conn.transaction() if library == "psycopg" else conn
         case "sqlalchemy" if block and not conn.in_transaction():
             return conn.begin()
@@ -85,11 +88,11 @@ def _transaction(library: str | None, conn: Any, *, block: bool) -> Any:
 
 
 def _refuse_autocommit(conn: Any) -> None:
-    """There SQLAlchemy's `begin` begins nothing, and says nothing of it."""
+    """Rejects AUTOCOMMIT connections, on which SQLAlchemy's `begin` silently does nothing."""
     if known_name(conn) == ("sqlalchemy", "Session"):
         conn = conn.connection()
     if getattr(conn.connection.dbapi_connection, "autocommit", None) is True:
         raise EnqueueError(
-            "This SQLAlchemy connection has isolation_level AUTOCOMMIT, so nothing on it is committed together. "
-            "A batch and ctx.finish_with need one without that."
+            "This SQLAlchemy connection has isolation_level AUTOCOMMIT, so it cannot commit statements together. "
+            "Use a connection without it for batches and ctx.finish_with."
         )

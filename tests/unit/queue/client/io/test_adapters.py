@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from rota.errors import EnqueueError, SchemaError
-from rota.queue.client.io.adapters import fetch_on, fetch_on_sync, in_words, is_asyncpg
+from rota.queue.client.io.adapters import fetch_on, fetch_on_sync, is_asyncpg, translate_error
 
 
 def class_of(module: str, name: str, *bases: type) -> type:
@@ -85,8 +85,8 @@ def test_an_asynchronous_connection_is_sent_to_await(module: str, name: str) -> 
 )
 def test_a_pool_is_no_transaction(module: str, name: str, way: str, sync: bool) -> None:
     said = refusal(thing_of(module, name), sync=sync)
-    assert "is no connection and has no transaction" in said
-    assert said.endswith(f" give that: {way}.")
+    assert "is not a connection and has no transaction" in said
+    assert said.endswith(f" pass that: {way}.")
 
 
 @pytest.mark.parametrize("sync", [True, False])
@@ -159,7 +159,7 @@ REFUSED = "rota: job 3 of this enqueue has no usable kind"
     ],
 )
 def test_a_refused_job_in_the_words_of_the_function(error: Failure) -> None:
-    said = in_words(error, schema="rota")
+    said = translate_error(error, schema="rota")
     assert isinstance(said, EnqueueError)
     assert str(said) == REFUSED
 
@@ -174,7 +174,7 @@ def test_a_refused_job_in_the_words_of_the_function(error: Failure) -> None:
     ],
 )
 def test_a_missing_schema(state: str, message: str) -> None:
-    said = in_words(Failure(message, sqlstate=state), schema="jobs")
+    said = translate_error(Failure(message, sqlstate=state), schema="jobs")
     assert isinstance(said, SchemaError)
     assert message in str(said)
     assert str(said).endswith("Run: rota migrate up")
@@ -194,4 +194,4 @@ def test_a_missing_schema(state: str, message: str) -> None:
     ],
 )
 def test_all_other_errors_are_not_rotas_to_tell(error: Exception) -> None:
-    assert in_words(error, schema="rota") is None
+    assert translate_error(error, schema="rota") is None

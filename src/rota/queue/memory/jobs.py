@@ -1,0 +1,301 @@
+"""Jobs in memory, as applications and operators use them: cancelling, moving, retrying, listing and pruning."""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from rota.errors import JobNotFound
+from rota.ids import Holder, JobId
+from rota.lease import Lease
+from rota.queue.capacity_report import UNCLAIMED_MAX
+from rota.queue.history import LOG_LINES_MAX, LogEntry, OverlapReport, StoredLogEntry, Try
+from rota.queue.job import ENDED, Answer, Dedupe, FailedJob, JobFilter, JobRow, Retried, Scope, State
+from rota.queue.memory.batches import MemoryBatches
+from rota.queue.memory.enqueue import MemoryEnqueue
+from rota.queue.memory.history import History
+from rota.queue.memory.leases import MemoryLeases
+from rota.queue.memory.rows import EPOCH, MemoryRows, after
+from rota.queue.retention import LOOK_AT, Keep, Pruned, Rule
+
+
+class MemoryJobs:
+    """The operations on existing jobs that need no lease."""
+
+    def __init__(
+        self, rows: MemoryRows, enqueuer: MemoryEnqueue, batches: MemoryBatches, leases: MemoryLeases, history: History
+    ) -> None:
+        self._rows = rows
+        self._enqueuer = enqueuer
+        self._batches = batches
+        self._leases = leases
+        self._history = history
+
+    # Changing open jobs
+
+    def cancel(
+        self, ids: Iterable[JobId], *, children: bool = False, reason: str = "Cancelled", now: datetime | None = None
+    ) -> dict[JobId, State]:
+        """Cancels open jobs, with their descendants if `children` is true.
+
+        Returns `CANCELLED` for a job that was queued, and `LEASED` for one whose worker has been asked to stop it.
+        """
+        at = self._rows.time(now)
+        states = {}
+        notices = set()
+        wanted = set(ids)
+        while children:
+            rows = (*self._rows.open.values(), *self._rows.ended.values())
+            found = {row.id for row in rows if row.parent_id in wanted} - wanted
+            if not found:
+                break
+            wanted |= found
+        for job_id in sorted(wanted):
+            row = self._rows.open.get(job_id)
+            if row is None:
+                continue
+            if row.state is State.QUEUED:
+                self._batches.end_job(row, State.CANCELLED, at, last_error=reason)
+                states[job_id] = State.CANCELLED
+            else:
+                if row.cancel_asked_at is None:
+                    self._rows.write(row, cancel_asked_at=at, last_error=reason)
+                notices.add(f"!{row.leased_by}")
+                states[job_id] = State.LEASED
+        self._rows.notices += sorted(notices)
+        return states
+
+    def move(
+        self,
+        ids: Iterable[JobId],
+        *,
+        priority: int | None = None,
+        run_after: datetime | None = None,
+        delay_s: float | None = None,
+        now: datetime | None = None,
+    ) -> dict[JobId, State]:
+        """Changes the priority or due time of queued jobs. Returns the state of each open job; leased ones are
+        unchanged.
+        """
+        at = self._rows.time(now)
+        states, due = {}, []
+        for job_id in sorted(ids):
+            row = self._rows.open.get(job_id)
+            if row is None:
+                continue
+            states[job_id] = row.state
+            if row.state is State.QUEUED:
+                when = after(at, delay_s) if delay_s is not None else row.run_after if run_after is None else run_after
+                moved = self._rows.write(row, run_after=when, priority=row.priority if priority is None else priority)
+                due += [moved.kind] if moved.run_after <= at else []
+        self._rows.wake(due, at)
+        return states
+
+    # History
+
+    def keep(self, rules: Sequence[Keep]) -> list[Keep]:
+        """Stores the retention rules of these kinds, and returns the rules of all applications."""
+        return self._history.keep(rules)
+
+    def prune(
+        self,
+        rule: Rule,
+        *,
+        since: datetime | None = None,
+        limit: int = 1000,
+        look_at: int = LOOK_AT,
+        now: datetime | None = None,
+    ) -> Pruned:
+        """Deletes at most `limit` ended jobs whose retention period under `rule` is over."""
+        before = after(self._rows.time(now), -rule.keep_s)
+        ends = (row.finished_at for row in self._rows.ended.values() if row.finished_at is not None)
+        unseen = sorted(end for end in ends if (since or EPOCH) < end < before)[look_at:]
+        before = unseen[0] if unseen else before
+        old = [
+            row
+            for row in self._rows.ended.values()
+            if row.finished_at is not None and (since or EPOCH) <= row.finished_at < before
+            if (row.state is State.FAILED) == rule.failed
+            and (row.kind not in rule.others if rule.kind is None else row.kind == rule.kind)
+            and not self._batches.is_open(row.batch_id)
+        ][:limit]
+        for row in old:
+            del self._rows.ended[row.id]
+            self._history.delete_job(row.id)
+        return Pruned(len(old), before, more=bool(unseen))
+
+    def tries(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[Try]:
+        """Returns the stored tries of these jobs, by job and epoch."""
+        return self._history.tries_of(set(ids), at=self._rows.time(now), running=list(self._rows.open.values()))
+
+    def stopped(
+        self, stops: Iterable[OverlapReport], *, holder: Holder, now: datetime | None = None
+    ) -> dict[Lease, float]:
+        """Records when `holder` really stopped the runs whose leases it had lost, and returns the overlap of each."""
+        return self._history.stopped(stops, holder=holder, at=self._rows.time(now), running=self._rows.open.values())
+
+    def overlap_s(self, *, now: datetime | None = None) -> float:
+        """Returns the total seconds for which two holders ran the same job at once."""
+        rows, at = list(self._rows.open.values()), self._rows.time(now)
+        return sum(self._history.overlap_s(lease, at=at, running=rows) for lease in self._history.tries)
+
+    def log(self, lines: Sequence[LogEntry], *, clock: float, now: datetime | None = None) -> None:
+        """Stores the log records of handlers. Records of jobs that do not exist are dropped."""
+        known = [
+            entry for entry in lines if entry.lease.job_id in self._rows.open or entry.lease.job_id in self._rows.ended
+        ]
+        self._history.log(known, clock=clock, at=self._rows.time(now))
+
+    def logs(self, ids: Iterable[JobId], *, limit: int = LOG_LINES_MAX) -> list[StoredLogEntry]:
+        """Returns the last `limit` log records of each of these jobs."""
+        wanted = sorted(set(ids))
+        lines = [entry for _, entry in sorted(self._history.lines.items())]
+        return [entry for job_id in wanted for entry in [entry for entry in lines if entry.job_id == job_id][-limit:]]
+
+    # Results and failed jobs
+
+    def results(self, ids: Iterable[JobId]) -> dict[JobId, Answer]:
+        """Returns the state and result of each job. Jobs that do not exist are omitted."""
+        found = {job_id: self._rows.open.get(job_id) or self._rows.ended.get(job_id) for job_id in ids}
+        return {
+            job_id: Answer(row.state, row.result, row.last_error if row.state in ENDED else None)
+            for job_id, row in found.items()
+            if row is not None
+        }
+
+    def failed_count(
+        self,
+        *,
+        kinds: Sequence[str] | None = None,
+        since_s: float | None = None,
+        runners: bool = False,
+        now: datetime | None = None,
+    ) -> dict[str, int]:
+        """Counts failed jobs by kind. The in-memory store has no runner jobs."""
+        found = [] if runners else [row.kind for row in self._failed(kinds, since_s, self._rows.time(now))]
+        return {kind: found.count(kind) for kind in sorted(set(found))}
+
+    def failed(
+        self,
+        *,
+        kinds: Sequence[str] | None = None,
+        since_s: float | None = None,
+        above: JobId | None = None,
+        limit: int = 1000,
+        now: datetime | None = None,
+    ) -> list[FailedJob]:
+        """Returns one page of failed jobs, ordered by id."""
+        rows = self._failed(kinds, since_s, self._rows.time(now))
+        return [
+            FailedJob(row.id, row.dedupe_scope in (Scope.OPEN, Scope.QUEUED))
+            for row in rows
+            if above is None or row.id > above
+        ][:limit]
+
+    def retry(self, job_id: JobId, *, now: datetime | None = None) -> Retried:
+        """Requeues an ended job, or makes a queued job due immediately. Raises `JobNotFound` if it does not exist."""
+        at = self._rows.time(now)
+        row = self._rows.open.get(job_id) or self._rows.ended.get(job_id)
+        if row is None:
+            raise JobNotFound(f"There is no job {job_id}. It may have ended longer ago than its retention.")
+        if row.state in (State.LEASED, State.DONE):
+            return Retried(job_id, row.state.value)
+        if row.state is State.QUEUED:
+            self._rows.write(row, run_after=min(row.run_after, at))
+        else:
+            holder = None
+            if row.dedupe_key is not None and row.dedupe_scope in (Scope.OPEN, Scope.QUEUED):
+                holder = self._enqueuer.key_holder(Dedupe(row.dedupe_key, row.dedupe_scope), at)
+            if holder is not None:
+                return Retried(job_id, "held", holder)
+            run_after = max(at, self._leases.runs_until.pop(job_id, at))
+            self._rows.write(row, state=State.QUEUED, run_after=run_after, tries=0, finished_at=None, result=None)
+        self._rows.wake([row.kind], at)
+        return Retried(job_id, State.QUEUED.value)
+
+    def retry_many(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[JobId]:
+        """Requeues the failed jobs that have no open- or queued-scope key, and returns their ids."""
+        at, queued = self._rows.time(now), []
+        for job_id in sorted(ids):
+            row = self._rows.ended.get(job_id)
+            if row is None or row.state is not State.FAILED or row.dedupe_scope in (Scope.OPEN, Scope.QUEUED):
+                continue
+            self._rows.write(row, state=State.QUEUED, run_after=at, tries=0, finished_at=None, result=None)
+            self._rows.wake([row.kind], at)
+            queued.append(job_id)
+        return queued
+
+    def _failed(self, kinds: Sequence[str] | None, since_s: float | None, at: datetime) -> list[JobRow]:
+        ended_since = EPOCH if since_s is None else after(at, -since_s)
+        return sorted(
+            (
+                row
+                for row in self._rows.ended.values()
+                if row.state is State.FAILED and row.finished_at is not None and row.finished_at >= ended_since
+                if kinds is None or row.kind in kinds
+            ),
+            key=lambda row: row.id,
+        )
+
+    # Reading jobs
+
+    def page(
+        self, wanted: JobFilter, *, limit: int, below: JobId | None = None, now: datetime | None = None
+    ) -> list[JobRow]:
+        """Returns one page of matching jobs, newest first. For the next page, pass its last id as `below`."""
+        at = self._rows.time(now)
+        found = [
+            replace(row, now=at, payload=None, result=None, trace=None, execution_id=None)
+            for row in (*self._rows.open.values(), *self._rows.ended.values())
+            if (below is None or row.id < below) and _matches(row, wanted, at)
+        ]
+        return sorted(found, key=lambda row: row.id, reverse=True)[:limit]
+
+    def forever_holder(self, key: str) -> JobId | None:
+        """Returns the id of the job that was enqueued under a forever-scope key. That job may have been pruned."""
+        return self._rows.forever.get(key)
+
+    def show(self, lowest: JobId, highest: JobId | None = None, *, limit: int = 10) -> list[JobRow]:
+        """Returns the job `lowest`, or the jobs with ids from `lowest` to `highest`, newest first."""
+        at = self._rows.clock()
+        found = [
+            replace(row, now=at)
+            for row in (*self._rows.open.values(), *self._rows.ended.values())
+            if lowest <= row.id <= (highest or lowest)
+        ]
+        return sorted(found, key=lambda row: row.id, reverse=True)[:limit]
+
+    def unclaimed(self, job_id: JobId, *, kinds: Sequence[str], now: datetime | None = None) -> dict[str, int]:
+        """Counts, by kind, the due and unclaimed jobs that are ahead of this job."""
+        at, job = self._rows.time(now), self._rows.open.get(job_id)
+        if job is None:
+            return {}
+        due = [
+            row for row in self._rows.queued() if row.place == "worker" and row.kind in kinds and row.run_after <= at
+        ]
+        before = [
+            row.kind
+            for row in due
+            if row.priority > job.priority
+            or (job.state is State.QUEUED and row.priority == job.priority
+                and (row.run_after, row.id) < (job.run_after, job.id))
+        ]  # fmt: skip
+        return dict(Counter(before[:UNCLAIMED_MAX]))
+
+    def unclaimed_above(self, priority: int, *, kinds: Sequence[str], now: datetime | None = None) -> int:
+        """Counts the due and unclaimed jobs of these kinds with a higher priority."""
+        at = self._rows.time(now)
+        due = [
+            row for row in self._rows.queued() if row.place == "worker" and row.kind in kinds and row.run_after <= at
+        ]
+        return min(UNCLAIMED_MAX, sum(row.priority > priority for row in due))
+
+
+def _matches(row: JobRow, wanted: JobFilter, at: datetime) -> bool:
+    return (
+        (wanted.kinds is None or row.kind in wanted.kinds)
+        and (wanted.states is None or row.state in wanted.states)
+        and (wanted.tenant is None or row.tenant == wanted.tenant)
+        and (wanted.older_s is None or row.created_at <= after(at, -wanted.older_s))
+        and (wanted.newer_s is None or row.created_at >= after(at, -wanted.newer_s))
+    )
