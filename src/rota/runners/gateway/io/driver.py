@@ -1,16 +1,12 @@
-"""Runs one replica of the gateway in an event loop: hands it what happens, and carries out what it says, in order.
+"""Runs one gateway replica on the event loop: passes events to the state machine and executes its commands in order.
 
-Frames go to the sockets, questions and writes to the database, answers of ops to whoever waits for them. It holds no
-rules: what a job's fate is, `rota.runners.gateway.core.machine` and the statements say. Where the database does not
-answer, a runner
-hears nothing that could be wrong: its own deadline counts, and the lease's.
-
-Spec: runners, "Connection handshake and authentication", "Job lifecycle, leases and fencing".
+Commands send frames to runners, query or update the database, and answer the requests that wait for ops. All decisions
+are made by `rota.runners.gateway.core.machine` and the SQL statements. While the database is unavailable, a runner is
+sent nothing that might be wrong: its own deadline and the lease's expiry apply.
 """
 
 import asyncio
 import time
-from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Sequence
 from itertools import count
 from random import Random
@@ -22,6 +18,7 @@ import msgspec
 from rota.errors import DatabaseAway, ProtocolError
 from rota.ids import JobId
 from rota.io.backoff import Backoff
+from rota.io.driver import Driver
 from rota.io.logs.log import get_logger
 from rota.lease import Lease
 from rota.runners import handshake
@@ -37,17 +34,17 @@ from rota.runners.matching import RunnerKind, Target, offered
 from rota.runners.messages import DeviceAuth, Limits, Requires
 from rota.runners.records import Assigned, AuditNote, Back, End, RunnerAsk, version_key
 
-WRITE_S: Final = 60.0
-"""How long a write about a lease is tried again: by then the lease has run out, and the reaper has seen to the job."""
-AWAY_RETRY_S: Final = 5.0
-"""What a runner is told to wait while the database does not answer."""
+WRITE_RETRY_S: Final = 60.0
+"""How long a write under a lease is retried. By then the lease has expired and the reaper has handled the job."""
+UNAVAILABLE_RETRY_S: Final = 5.0
+"""The retry delay sent to a runner while the database is unavailable."""
 
 BATCH_MAX: Final = 500
-"""Hellos, heartbeats and the like of one statement: some milliseconds of it."""
+"""The most hellos, heartbeats or similar items in one statement. A full batch takes a few milliseconds."""
 GATHER_S: Final = 0.02
-"""How long a hello or a heartbeat waits for others, so that hundreds a second take fifty statements of each sort."""
-CLAIMS_AT_ONCE: Final = 3
-"""Claims for desktops that may be under way at once."""
+"""How long a batch collects items. It limits each type of statement to 50 per second."""
+CONCURRENT_CLAIMS: Final = 3
+"""The most concurrent claims for desktop runners."""
 
 log = get_logger("rota.gateway")
 
@@ -55,23 +52,24 @@ OpAnswer = events.AnswerOp | events.RefuseOp | events.SeekOp
 
 
 class Connection(Protocol):
-    """Whoever hears for one runner. Neither may raise or wait."""
+    """The sending side of a runner's connection. Its methods must not raise or block."""
 
     def deliver(self, text: str) -> None:
-        """Takes a frame for the runner."""
+        """Queues a frame for the runner."""
 
     def close(self, code: int, reason: str) -> None:
-        """Closes the connection after what was delivered; `leave` follows."""
+        """Closes the connection after the queued frames. The implementation then calls `GatewayDriver.leave`."""
 
 
-class GatewayDriver:
-    """The gateway, its clock, its runners and its database.
+class GatewayDriver(Driver[events.Event]):
+    """Connects the gateway's state machine to the runners, the database and the clock.
 
     Args:
-        gateway: the rules.
-        store, devices: the database.
-        org_cap: slots of the pool that one organisation may hold; None: any number.
-        clock: seconds that never step; None: the event loop's.
+        gateway: The state machine.
+        store: The queries for jobs and sessions.
+        devices: The queries for devices and credentials.
+        org_cap: The most pool slots that one organisation may hold, or None for no limit.
+        clock: A monotonic clock in seconds. Defaults to the event loop's.
     """
 
     def __init__(
@@ -83,135 +81,115 @@ class GatewayDriver:
         org_cap: int | None = None,
         clock: Callable[[], float] | None = None,
     ) -> None:
+        self._loop = asyncio.get_running_loop()
+        super().__init__(clock or self._loop.time)
         self.gateway = gateway
         self.store = store
         self.devices = devices
         self._org_cap = org_cap
         self._instance = gateway.rules.instance
-        self._loop = asyncio.get_running_loop()
-        self._clock = clock or self._loop.time
-        self._lanes = WriteQueue()
+        self._writes = WriteQueue()
         self._numbers = count(1)
-        self._asks = count(1)
+        self._request_numbers = count(1)
         self._links: dict[int, Connection] = {}
-        self._shown: dict[str, bytes] = {}
+        self._pool_digests: dict[str, bytes] = {}  # the digest of the secret that each pool runner presented
         self._answers: dict[int, asyncio.Future[OpAnswer]] = {}
-        self._hellos = Authenticator(devices, store, instance=self._instance)
-        # One statement of each sort at a time, so that a crowd leaves most of the connections to the database alone.
-        self._greetings = Batcher(self._lanes, self._authenticate, most=BATCH_MAX, gather_s=GATHER_S)
-        self._returns = Batcher(self._lanes, self._check_held, most=BATCH_MAX, gather_s=GATHER_S)
-        self._renewals = Batcher(self._lanes, self._renew, most=BATCH_MAX, gather_s=GATHER_S)
-        self._sightings = Batcher(self._lanes, self._seen, most=BATCH_MAX, gather_s=GATHER_S)
-        self._announcements = Batcher(self._lanes, self._announce, most=BATCH_MAX, gather_s=GATHER_S)
-        self._events: deque[events.Event] = deque()
-        self._handling = False
-        self._timer: asyncio.TimerHandle | None = None
-        self._timer_at = 0.0
+        self._authenticator = Authenticator(devices, store, instance=self._instance)
+        # Each batcher runs one statement at a time, so a burst of runners leaves most database connections free.
+        self._hellos = Batcher(self._writes, self._authenticate, most=BATCH_MAX, gather_s=GATHER_S)
+        self._resumptions = Batcher(self._writes, self._check_held, most=BATCH_MAX, gather_s=GATHER_S)
+        self._renewals = Batcher(self._writes, self._renew, most=BATCH_MAX, gather_s=GATHER_S)
+        self._presence_changes = Batcher(self._writes, self._record_presence, most=BATCH_MAX, gather_s=GATHER_S)
+        self._announcements = Batcher(self._writes, self._announce, most=BATCH_MAX, gather_s=GATHER_S)
 
-    # What happens
+    # Events
 
     def join(self, link: Connection, host: str) -> int:
-        """A runner's websocket was upgraded. Returns: its number, for all that comes on it."""
+        """Registers a runner's new WebSocket and returns the number that identifies it in later calls."""
         number = next(self._numbers)
         self._links[number] = link
-        self.happened(events.Opened(number, host))
+        self.post(events.Opened(number, host))
         return number
 
     def say(self, connection: int, frame: Frame) -> None:
-        """A runner said something."""
-        self.happened(events.Received(connection, frame))
+        """Handles a valid frame from a runner."""
+        self.post(events.Received(connection, frame))
 
     def garble(
         self, connection: int, code: str, reason: str, *, of: str | None = None, job_id: str | None = None
     ) -> None:
-        """A runner sent a frame that is no good, `of` this type."""
-        self.happened(events.Garbled(connection, code, reason, of, job_id))
+        """Handles an invalid frame from a runner. `of` is its message type, if known."""
+        self.post(events.Garbled(connection, code, reason, of, job_id))
 
     def heard(self, connection: int) -> None:
-        """Bytes came in, though perhaps no whole frame (S47)."""
-        self.happened(events.BytesReceived(connection))
+        """Records that bytes arrived, even if they do not complete a frame."""
+        self.post(events.BytesReceived(connection))
 
     def leave(self, connection: int) -> None:
-        """A connection is gone; safe to repeat."""
+        """Handles a closed connection. Idempotent."""
         if self._links.pop(connection, None) is not None:
-            self.happened(events.Lost(connection))
+            self.post(events.Lost(connection))
 
     async def op(
         self, session_id: str, *, op_id: str | None, op: str, args: dict[str, Any], timeout_s: int | None
     ) -> OpAnswer:
-        """Runs one op and waits for its answer. Whoever stops waiting does not stop the op."""
-        ask = next(self._asks)
+        """Runs an op and waits for its answer. Cancelling the wait does not stop the op."""
+        ask = next(self._request_numbers)
         answer: asyncio.Future[OpAnswer] = self._loop.create_future()
         self._answers[ask] = answer
         try:
-            self.happened(events.OpRequested(ask, session_id, op_id, op, args, timeout_s))
+            self.post(events.OpRequested(ask, session_id, op_id, op, args, timeout_s))
             return await answer
         finally:
             del self._answers[ask]
             if answer.cancelled():
-                self.happened(events.OpRequestAbandoned(ask))
+                self.post(events.OpRequestAbandoned(ask))
 
     async def look_for_barred(self) -> None:
-        """Ends the connections of who may not be connected any more: revoked devices, those of disabled organisations,
-        and workers whose secret was replaced.
+        """Disconnects revoked devices, devices of disabled organisations, and pool runners whose secret has expired.
 
-        Raises: DatabaseAway.
+        Raises:
+            DatabaseAway: The database is unavailable.
         """
         pooled, desktops = set[str](), dict[str, str | None]()
         for view in self.gateway.registry.runners():
-            who = view.identity
-            if who.kind == RunnerKind.DESKTOP:
-                desktops[who.runner_id] = who.org_id
+            identity = view.identity
+            if identity.kind == RunnerKind.DESKTOP:
+                desktops[identity.runner_id] = identity.org_id
             else:
-                pooled.add(who.runner_id)
-        self._shown = {runner_id: digest for runner_id, digest in self._shown.items() if runner_id in pooled}
+                pooled.add(identity.runner_id)
+        self._pool_digests = {
+            runner_id: digest for runner_id, digest in self._pool_digests.items() if runner_id in pooled
+        }
         if desktops:
             for device_id in sorted(await self.devices.revoked(desktops)):
-                self.happened(events.Revoked(device_id))
+                self.post(events.Revoked(device_id))
             for org in await self.devices.disabled_orgs({org_id for org_id in desktops.values() if org_id is not None}):
-                self.happened(events.Forbidden(org.org_id))
-        if self._shown:
-            ended = await self.devices.ended_credentials(set(self._shown.values()))
-            for runner_id in sorted(name for name, digest in self._shown.items() if digest in ended):
-                self.happened(events.Revoked(runner_id, "the pool's secret was replaced"))
+                self.post(events.Forbidden(org.org_id))
+        if self._pool_digests:
+            ended = await self.devices.ended_credentials(set(self._pool_digests.values()))
+            for runner_id in sorted(name for name, digest in self._pool_digests.items() if digest in ended):
+                self.post(events.Revoked(runner_id, "the pool's secret was replaced"))
 
     async def stop(self) -> None:
-        """Says goodbye to all, and writes what is still to be written; safe to repeat."""
-        self.happened(events.Stop("this gateway ends"))
-        await self._lanes.stop()
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
+        """Closes all connections and flushes the pending writes. Idempotent."""
+        self.post(events.Stop("this gateway ends"))
+        await self._writes.stop()
+        self._stop_timer()
 
-    def happened(self, event: events.Event) -> None:
-        """Handles one event, and those that its commands bring about at once."""
-        self._events.append(event)
-        if self._handling:
-            return
-        self._handling = True
-        try:
-            while self._events:
-                for command in self.gateway.handle(self._events.popleft(), self._clock(), time.time()):
-                    self._do(command)
-        finally:
-            self._handling = False
-        self._set_timer()
-
-    def _set_timer(self) -> None:
+    def _handle(self, event: events.Event) -> None:
+        for command in self.gateway.handle(event, self._clock(), time.time()):
+            self._execute(command)
         at = self.gateway.next_at()
-        if at is None or (self._timer is not None and self._timer_at <= at):
-            return  # a timer that is early finds nothing to do, and is set again
-        if self._timer is not None:
-            self._timer.cancel()
-        self._timer, self._timer_at = self._loop.call_later(max(0.0, at - self._clock()), self._tick), at
+        if at is not None and at < self._timer_at:
+            self._set_timer(at)
 
-    def _tick(self) -> None:
-        self._timer = None
-        self.happened(events.Tick())
+    def _on_timer(self) -> None:
+        self.post(events.Tick())
 
-    # What is to be done
+    # Commands
 
-    def _do(self, command: events.Command) -> None:
+    def _execute(self, command: events.Command) -> None:
         match command:
             case events.Send(connection, frame):
                 self._send(connection, frame)
@@ -220,15 +198,15 @@ class GatewayDriver:
                 if link is not None:
                     link.close(code, reason)
             case events.Authenticate() as hello:
-                self._greetings.put(hello)
+                self._hellos.put(hello)
             case events.Announce() as announce:
                 self._announcements.put(announce)
             case events.Seen() as seen:
-                self._sightings.put(seen)
+                self._presence_changes.put(seen)
             case events.CheckHeld() as check:
-                self._returns.put(check)
+                self._resumptions.put(check)
             case events.Claim() as claim:
-                self._lanes.put(_claim_lane(claim), lambda: self._claim(claim))
+                self._writes.put(_claim_key(claim), lambda: self._claim(claim))
             case events.Renew() as renew:
                 self._renewals.put(renew)
             case events.AnswerOp() | events.RefuseOp() | events.SeekOp():
@@ -246,61 +224,63 @@ class GatewayDriver:
             link.deliver(encode(frame).decode())
         except ProtocolError as error:
             log.error("a message is too large to be sent", connection=connection, job_id=error.job_id, error=str(error))
-            if frame.job_id is not None:  # a spec or arguments
-                self.happened(events.Unsendable(frame.job_id, str(error)))
+            if frame.job_id is not None:  # the job's spec or an op's arguments are too large
+                self.post(events.Unsendable(frame.job_id, str(error)))
 
-    async def _authenticate(self, asked: list[events.Authenticate]) -> None:
-        found: Sequence[events.Verified | events.Refused]
+    async def _authenticate(self, requests: list[events.Authenticate]) -> None:
+        results: Sequence[events.Verified | events.Refused]
         try:
-            found = await self._hellos.check(asked, waits=self._links.__contains__)
+            results = await self._authenticator.check(requests, waits=self._links.__contains__)
         except DatabaseAway:
             reason = "this gateway's database does not answer; try again"
-            found = [events.Refused(one.connection, CloseCode.GOING_AWAY, reason, AWAY_RETRY_S) for one in asked]
-        for one, event in zip(asked, found, strict=True):
+            results = [
+                events.Refused(one.connection, CloseCode.GOING_AWAY, reason, UNAVAILABLE_RETRY_S) for one in requests
+            ]
+        for one, event in zip(requests, results, strict=True):
             auth = one.hello.auth
             if isinstance(event, events.Verified) and not isinstance(auth, DeviceAuth):
-                self._shown[event.identity.runner_id] = handshake.credential_digest(auth.credential)
+                self._pool_digests[event.identity.runner_id] = handshake.credential_digest(auth.credential)
             if isinstance(event, events.Refused):
                 log.info("runner refused", connection=event.connection, code=event.code, reason=event.reason)
-            self.happened(event)
+            self.post(event)
 
-    async def _announce(self, known: list[events.Announce]) -> None:
-        await self.store.announce([(one.runner_id, one.order) for one in known], instance=self._instance)
+    async def _announce(self, announcements: list[events.Announce]) -> None:
+        await self.store.announce([(one.runner_id, one.order) for one in announcements], instance=self._instance)
 
-    async def _seen(self, seen: list[events.Seen]) -> None:
+    async def _record_presence(self, seen: list[events.Seen]) -> None:
         desktops: dict[str, Any] = {}
         notes: list[AuditNote] = []
         for one in seen:
-            runner_id, can = one.identity.runner_id, one.capabilities
-            word = "runner left" if can is None else "runner connected"
-            log.info(word, runner_id=runner_id, reason=one.reason)
-            if can is not None and one.identity.kind == RunnerKind.DESKTOP:
-                desktops[runner_id] = msgspec.to_builtins(can)
-            detail = one.reason or (can.agent_version[:200] if can is not None else None)
-            notes.append(AuditNote(one.identity.org_id, word, runner_id, detail=detail))
+            runner_id, capabilities = one.identity.runner_id, one.capabilities
+            event_name = "runner left" if capabilities is None else "runner connected"
+            log.info(event_name, runner_id=runner_id, reason=one.reason)
+            if capabilities is not None and one.identity.kind == RunnerKind.DESKTOP:
+                desktops[runner_id] = msgspec.to_builtins(capabilities)
+            detail = one.reason or (capabilities.agent_version[:200] if capabilities is not None else None)
+            notes.append(AuditNote(one.identity.org_id, event_name, runner_id, detail=detail))
         if desktops:
             await self.devices.seen(desktops)
         await self.devices.note(notes)
 
     async def _check_held(self, checks: list[events.CheckHeld]) -> None:
-        # What a runner held that has gone meanwhile may be at another replica already, and its ops with it.
+        # Skip runners that have disconnected. Their jobs and ops may already be at another replica.
         checks = [check for check in checks if check.connection in self._links]
         claims = [
             (check.identity.runner_id, lease)
             for check in checks
             for held in check.held
-            if (lease := _plain(held)) is not None
+            if (lease := _store_lease(held)) is not None
         ]
         try:
             kept = await self.store.resume(claims, instance=self._instance)
         except DatabaseAway:
             for link in filter(None, (self._links.get(check.connection) for check in checks)):
-                # It keeps its jobs, and comes again within its leases.
+                # The runner keeps its jobs and reconnects before their leases expire.
                 link.close(CloseCode.GOING_AWAY, "this gateway's database does not answer; try again")
             return
         for check in checks:
             own = tuple(_job(one) for one in kept.get(check.identity.runner_id, ()))
-            self.happened(events.Kept(check.connection, own))
+            self.post(events.Kept(check.connection, own))
 
     async def _claim(self, claim: events.Claim) -> None:
         ask = RunnerAsk(
@@ -314,32 +294,32 @@ class GatewayDriver:
             if not isinstance(error, DatabaseAway):
                 log.exception("a claim failed", runner_id=claim.identity.runner_id)
             claimed = []
-        self.happened(events.Claimed(claim.connection, tuple(_job(one) for one in claimed)))
+        self.post(events.Claimed(claim.connection, tuple(_job(one) for one in claimed)))
 
     async def _renew(self, batch: list[events.Renew]) -> None:
         held: dict[Lease, str] = {}
         for ask in batch:
             link = self.gateway.registry.links.get(ask.connection)
             runner_id = "" if link is None or link.identity is None else link.identity.runner_id
-            held |= {lease: runner_id for one in ask.leases if (lease := _plain(one)) is not None}
+            held |= {lease: runner_id for one in ask.leases if (lease := _store_lease(one)) is not None}
         try:
             renewed = await self.store.renew(held)
         except Exception as error:
             if not isinstance(error, DatabaseAway):
                 log.exception("leases were not renewed")
             for ask in batch:
-                self.happened(events.Renewed(ask.connection, None))
+                self.post(events.Renewed(ask.connection, None))
             return
         for ask in batch:
             ids = {lease: JobId(UUID(lease.job_id)) for lease in ask.leases}
             lost = tuple(lease for lease, job_id in ids.items() if job_id not in renewed)
             unknown = tuple(lease for lease, job_id in ids.items() if renewed.get(job_id, False) is None)
-            self.happened(events.Renewed(ask.connection, lost, unknown))
+            self.post(events.Renewed(ask.connection, lost, unknown))
 
-    # Writes about leases
+    # Writes under a lease
 
     def _write(self, command: Any) -> None:
-        lease = _plain(command.lease)
+        lease = _store_lease(command.lease)
         if lease is None:
             return
         write: Callable[[], Awaitable[Any]]
@@ -347,14 +327,14 @@ class GatewayDriver:
             case events.StoreAccept():
                 write = lambda: self.store.accept(lease)  # noqa: E731
             case events.Release(_, runner_id, reason):
-                back = Back(lease, f"Declined: {reason}", rejected_by=runner_id or None)
-                write = lambda: self.store.release([back])  # noqa: E731
+                requeue = Back(lease, f"Declined: {reason}", rejected_by=runner_id or None)
+                write = lambda: self.store.release([requeue])  # noqa: E731
             case events.NoteProgress(_, progress):
-                said = {
+                fields = {
                     "opId": progress.op_id, "stage": progress.stage, "percent": progress.percent,
                     "detail": progress.detail,
                 }  # fmt: skip
-                write = lambda: self.store.progress(lease, said)  # noqa: E731
+                write = lambda: self.store.progress(lease, fields)  # noqa: E731
             case events.Succeed(_, claims):
                 text = None if claims is None else msgspec.json.encode(claims).decode()
                 write = lambda: self.store.end([End(lease, "done", result=text)])  # noqa: E731
@@ -369,11 +349,11 @@ class GatewayDriver:
             case events.Expire(_, reason):
                 write = lambda: self.store.expire(lease, reason=reason)  # noqa: E731
             case _:
-                raise AssertionError(f"a command without a hand: {command}")
-        self._lanes.put(lease.job_id, lambda: self._written(command.lease, write))
+                raise AssertionError(f"unhandled command: {command}")
+        self._writes.put(lease.job_id, lambda: self._write_with_retries(command.lease, write))
 
-    async def _written(self, lease: events.Lease, write: Callable[[], Awaitable[Any]]) -> None:
-        give_up_at = self._loop.time() + WRITE_S
+    async def _write_with_retries(self, lease: events.Lease, write: Callable[[], Awaitable[Any]]) -> None:
+        give_up_at = self._loop.time() + WRITE_RETRY_S
         backoff = Backoff(Random())  # noqa: S311 - jitter, not a secret
         while True:
             try:
@@ -385,17 +365,20 @@ class GatewayDriver:
                     return
                 await asyncio.sleep(backoff.next_s())
         if not done:
-            self.happened(events.LeaseLost(lease))
+            self.post(events.LeaseLost(lease))
 
 
-def _claim_lane(claim: events.Claim) -> Hashable:
-    """Claims of the pool wait for each other in the database in any case, and would do so on connections of which
-    heartbeats are in need."""
-    return ("claim", claim.target if claim.target == Target.CLOUD_POOL else claim.connection % CLAIMS_AT_ONCE)
+def _claim_key(claim: events.Claim) -> Hashable:
+    """Returns the write-queue key of a claim.
+
+    All pool claims share one key. They would wait for each other in the database anyway, and would do so on connections
+    that heartbeats need.
+    """
+    return ("claim", claim.target if claim.target == Target.CLOUD_POOL else claim.connection % CONCURRENT_CLAIMS)
 
 
-def _plain(lease: events.Lease) -> Lease | None:
-    """The lease as the database knows it; None: no uuid, which nobody holds."""
+def _store_lease(lease: events.Lease) -> Lease | None:
+    """Converts a lease to the store's type. Returns None if the job id is not a UUID and so cannot exist."""
     try:
         return Lease(JobId(UUID(lease.job_id)), lease.epoch)
     except ValueError:

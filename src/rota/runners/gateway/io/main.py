@@ -175,7 +175,7 @@ class Replica:
 
     def drain(self, deadline_s: float | None = None) -> None:
         """Deals no more jobs and tells the runners; what runs goes on."""
-        self.exchange.happened(events.Drain("the gateway ends", None if deadline_s is None else int(deadline_s)))
+        self.exchange.post(events.Drain("the gateway ends", None if deadline_s is None else int(deadline_s)))
 
     async def stop(self) -> None:
         """Says goodbye to the runners, who keep their jobs and dial another replica; safe to repeat."""
@@ -195,7 +195,7 @@ class Replica:
         self._soon.set()
         self._barred.set()
         self._waiters.look()
-        self.exchange.happened(events.Listening())
+        self.exchange.post(events.Listening())
 
     def _heard(self, said: str) -> None:
         word, _, rest = said.partition(":")
@@ -209,30 +209,30 @@ class Replica:
                     self._waiters.told(rest)
                 case "ended":
                     self._waiters.told(rest)
-                    exchange.happened(events.JobEnded(rest))
+                    exchange.post(events.JobEnded(rest))
                 case "cancel" | "enabled":
                     self._soon.set()
                 case "revoked":
-                    exchange.happened(events.Revoked(rest))
+                    exchange.post(events.Revoked(rest))
                 case "disabled":
-                    exchange.happened(events.Forbidden(rest))
+                    exchange.post(events.Forbidden(rest))
                 case "credential":
                     self._barred.set()
                 case "connected":
                     runner_id, instance, order = msgspec.json.decode(rest, type=tuple[str, str, int])
                     if instance != self._rules.instance:
-                        exchange.happened(events.Elsewhere(runner_id, order))
+                        exchange.post(events.Elsewhere(runner_id, order))
                 case "moved":
                     job_id, epoch, instance = msgspec.json.decode(rest, type=tuple[str, int, str])
                     if instance != self._rules.instance:
-                        exchange.happened(events.RunnerReconnectedElsewhere(events.Lease(job_id, epoch)))
+                        exchange.post(events.RunnerReconnectedElsewhere(events.Lease(job_id, epoch)))
         except msgspec.DecodeError:
             log.warning("a notification is not understood", word=word[:20])
 
     def _demand(self, one: Waiting) -> None:
         requires = Requires(runtime_image_digest=one.runtime_digest, fontset_version=one.fontset_version)
         needs = Needs(one.target, one.org_id, one.job_type, requires, one.output_bytes_max)
-        self.exchange.happened(events.Demand(needs, one.jobs))
+        self.exchange.post(events.Demand(needs, one.jobs))
 
     # What is done by the clock
 
@@ -258,7 +258,7 @@ class Replica:
         if exchange.gateway.jobs:
             # Each time anew: a job may be on its way here, from a claim or with its runner, when it is first seen.
             for lease, reason in (await exchange.store.cancels(self._rules.instance)).items():
-                exchange.happened(events.CancelJob(str(lease.job_id), reason))
+                exchange.post(events.CancelJob(str(lease.job_id), reason))
         if registry.any_free():
             for one in await exchange.store.demand():
                 self._demand(one)
