@@ -45,13 +45,13 @@ def test_each_module_has_a_docstring() -> None:
 
 def test_only_settings_reads_the_environment() -> None:
     """The other two files only pass Django's test database on to child processes."""
-    allowed = {"settings.py", "redirect.py", "isolation.py"}
+    allowed = {"loading.py", "redirect.py", "isolation.py"}
     offenders = [
         name_of(path)
         for path in files(MODULES, where=lambda path: path.name not in allowed)
         if re.search(r"os\.environ(?!\})\b(?:\.get|\[)|os\.getenv", path.read_text())
     ]
-    assert_none("Only settings.py may read the environment", offenders)
+    assert_none("Only settings/loading.py may read the environment", offenders)
 
 
 def test_sql_on_the_job_tables_is_in_sql_files() -> None:
