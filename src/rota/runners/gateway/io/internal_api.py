@@ -8,7 +8,6 @@ Spec: runners, "Gateway internal API".
 
 import asyncio
 import contextlib
-import hmac
 import ssl
 from collections.abc import Collection, Coroutine
 from typing import Any, Final, TypeVar
@@ -23,6 +22,7 @@ from starlette.routing import BaseRoute, Route
 
 from rota.errors import DatabaseAway
 from rota.io.logs.log import get_logger
+from rota.io.net.server import has_bearer_token
 from rota.runners import pairing
 from rota.runners.gateway import api
 from rota.runners.gateway.api import Problem
@@ -122,11 +122,7 @@ class InternalApi:
                 "internal_api_disabled",
                 "This gateway has no internal token: set ROTA_GATEWAY_TOKEN to turn it on.",
             ).answer
-        scheme, _, said = request.headers.get("authorization", "").partition(" ")
-        if scheme.lower() != "bearer":  # RFC 9110, 11.1: the name of a scheme has no case
-            said = ""
-        # In constant time: how long a comparison takes would tell how much of a guess is right.
-        if not hmac.compare_digest(said.lstrip(" ").encode("utf-8", "replace"), wanted.encode()):
+        if not has_bearer_token(request.headers, wanted):
             return Refused(401, "unauthorized", "The internal token is missing or wrong.").answer
         return None
 
