@@ -335,7 +335,7 @@ class Runner(Host):
             case at_agent.Dial(number):
                 self._dial(number)
             case at_agent.SendHello(number, frame_id, capabilities, running, offset_s):
-                ts = handshake.clocks.stamp(WALL + time.now + self.skew_s + offset_s)
+                ts = handshake.timestamps.stamp(WALL + time.now + self.skew_s + offset_s)
                 auth = messages.DeviceAuth(
                     device_id=self.name, ts=ts, nonce=handshake.encoded(b"n" * 16), sig=handshake.encoded(b"s" * 64)
                 )

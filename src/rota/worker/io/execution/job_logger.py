@@ -13,7 +13,7 @@ from rota.worker.transitions import describe_error
 
 TRACEBACK_BYTES_MAX: Final = 6000
 """Of a traceback, the end: it leaves room for the other fields of its line."""
-_CALLERS: Final = ("rota.queue", "rota.testing", "rota.contrib", "concurrent.futures", "asyncio")
+_CALLERS: Final = ("rota.worker", "rota.queue", "rota.testing", "rota.contrib", "concurrent.futures", "asyncio")
 """The packages whose frames stand above a handler's."""
 
 Keep = Callable[[str, str, dict[str, Any]], None]
