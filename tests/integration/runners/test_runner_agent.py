@@ -291,7 +291,7 @@ async def test_below_the_floor_of_free_disk_it_takes_no_work(tmp_path: Path) -> 
 
 async def test_a_full_quota_breaks_the_largest_session(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """S80: no session can fill the machine."""
-    monkeypatch.setattr(driver, "ROOM_EVERY_S", 0.01)
+    monkeypatch.setattr(driver, "DISK_CHECK_INTERVAL_S", 0.01)
     async with running(tmp_path, quota_bytes=1_000_000) as (gateway, started):
         connection = await welcomed(gateway)
         await connection.assign(JOB)

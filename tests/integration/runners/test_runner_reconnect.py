@@ -23,7 +23,7 @@ GUIDE = Path(__file__).parents[3] / "docs" / "guide" / "runner-machines.md"
 
 @pytest.fixture(autouse=True)
 def looks_often(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(driver, "LOOK_S", 0.01)
+    monkeypatch.setattr(driver, "TIMER_MAX_S", 0.01)
 
 
 @asynccontextmanager

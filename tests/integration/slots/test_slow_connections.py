@@ -54,7 +54,7 @@ async def until(condition: Callable[[], Any]) -> None:
 
 
 def tick(replica: Replica) -> None:
-    replica.exchange.happened(events.Tick())
+    replica.exchange.post(events.Tick())
 
 
 async def test_s47_a_large_message_on_a_slow_line_is_life(replica: Replica, clock: Clock) -> None:
@@ -131,7 +131,7 @@ async def test_heartbeats_keep_both_directions_of_an_idle_session_busy(
             clock.now = max(clock.now, min(at, clock.now + 5))
             between.look()
             tick(replica)
-            runner._look()
+            runner._on_timer()
             if agent._beats:
                 beats += 1
                 await until(lambda: not agent._beats and not link.beats)
