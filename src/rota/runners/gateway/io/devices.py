@@ -13,7 +13,7 @@ import msgspec
 
 from rota.errors import DeviceNotFound, PairingError
 from rota.runners import pairing
-from rota.runners.gateway.io.store import Statements
+from rota.runners.gateway.io.store import GatewayTables
 from rota.runners.handshake import credential_digest
 from rota.runners.records import AuditNote, AuditRow, Device, DisabledOrg
 
@@ -25,7 +25,7 @@ CODE_TRIES = 5
 """New codes that are drawn until one has a selector of its own."""
 
 
-class Devices(Statements):
+class Devices(GatewayTables):
     """Who may connect."""
 
     async def new_code(

@@ -10,7 +10,7 @@ from typing import Final
 
 from rota.io.clock import lease_clock
 from rota.io.postgres.database import Database
-from rota.runners.gateway.io.store import Statements
+from rota.runners.gateway.io.store import GatewayTables
 
 NONCE_S: Final = 600.0
 """How long nonces are kept: the protocol asks for 240 s at least, and clocks may differ by 120 s either way."""
@@ -19,7 +19,7 @@ FACTS_EVERY_S: Final = 3600.0
 """Between two looks for what is left of jobs that workers have removed, which reads all facts."""
 
 
-class Retention(Statements):
+class Retention(GatewayTables):
     """What one replica removes.
 
     Args:

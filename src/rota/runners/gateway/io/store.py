@@ -15,7 +15,8 @@ import msgspec
 
 from rota.errors import JobNotFound, OrganisationDisabled
 from rota.ids import JobId, uuid_v7s
-from rota.io.postgres.database import Connection, Database, statement
+from rota.io.postgres.database import Database
+from rota.io.postgres.statements import Statements
 from rota.lease import Lease
 from rota.runners.messages import LEASE_S
 from rota.runners.records import (
@@ -45,19 +46,15 @@ KEY_TRIES: Final = 3
 """How often a job that vanishes between two statements is looked for again."""
 
 
-class Statements:
-    """How a file under `sql/` is run."""
+class GatewayTables:
+    """Base of the classes that run the gateway's statements, the files under `sql/`."""
 
     def __init__(self, database: Database) -> None:
         self.database = database
-        self._schema = database.target.schema
-
-    async def _fetch(self, name: str, *args: Any, conn: Connection | None = None) -> list[Any]:
-        text = statement("rota.runners.gateway.io.sql", name, self._schema)
-        return await self.database.fetch(text, *args, conn=conn)
+        self._fetch = Statements(database, "rota.runners.gateway.io.sql").fetch
 
 
-class RunnerStore(Statements):
+class RunnerStore(GatewayTables):
     """The runner jobs of one schema."""
 
     async def create(self, job: NewRunnerJob, *, now: datetime | None = None) -> tuple[RunnerJob, bool]:

@@ -5,14 +5,14 @@ from typing import Final
 
 import msgspec
 
-from rota.runners.gateway.io.store import Statements
+from rota.runners.gateway.io.store import GatewayTables
 from rota.runners.gateway.usage import Rates, usage_of
 
 RECORDED_MAX: Final = 500
 """Jobs in one pass."""
 
 
-class UsageRecorder(Statements):
+class UsageRecorder(GatewayTables):
     """The usage records of one database."""
 
     async def record(

@@ -18,7 +18,7 @@ from rota.io.net.tls import trusted_gateways
 from rota.io.postgres.database import Database
 from rota.queue.monitor.facts import AHEAD_MAX, PauseFacts
 from rota.runners.gateway import api
-from rota.runners.gateway.io.store import RunnerStore, Statements
+from rota.runners.gateway.io.store import GatewayTables, RunnerStore
 from rota.runners.monitor.explain import GatewaySeen, RunnerFacts
 from rota.runners.monitor.health import RunnerHealth
 from rota.runners.records import RunnerJob
@@ -38,7 +38,7 @@ async def read_runners(database: Database, settings: Settings) -> RunnerHealth:
     return await RunnerStatus(database, settings).health()
 
 
-class RunnerStatus(Statements):
+class RunnerStatus(GatewayTables):
     """What is looked at.
 
     Args:
