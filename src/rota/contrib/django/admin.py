@@ -7,8 +7,8 @@ from django.http import HttpRequest
 
 from rota.contrib.django import conf
 from rota.contrib.django.models import Job
-from rota.io.postgres.database import statement
 from rota.queue.client.io import adapters
+from rota.queue.io.statements import queue_sql
 
 
 @admin.register(Job)
@@ -66,4 +66,4 @@ class JobAdmin(admin.ModelAdmin):
 
 def _run(name: str, *args: Any) -> list[Any]:
     schema = conf.schema()
-    return adapters.fetch_on_sync(conf.connection(), statement("rota.queue.io.sql", name, schema), args, schema=schema)
+    return adapters.fetch_on_sync(conf.connection(), queue_sql(name, schema), args, schema=schema)

@@ -8,7 +8,8 @@ from datetime import UTC, datetime
 from rota.errors import DatabaseError
 from rota.io.clock import lease_clock
 from rota.io.postgres import migrate
-from rota.io.postgres.database import Database, statement
+from rota.io.postgres.database import Database
+from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
 from rota.queue.monitor.fleet_health import FleetHealth
 from rota.queue.monitor.health import Health, Hold, TableHealth
@@ -24,7 +25,7 @@ async def read_health(database: Database) -> Health:
     _, missing = await migrate.status(target)
 
     def text(name: str) -> str:
-        return statement("rota.queue.io.sql", name, target.schema)
+        return queue_sql(name, target.schema)
 
     sent_at, before = lease_clock(), datetime.now(UTC)
     now = await Store(database).clock()
@@ -50,7 +51,7 @@ async def read_fleet(database: Database) -> FleetHealth:
     """
     store = Store(database)
     counts = await MonitorQueries(database).counts(ended=False)
-    last_tries = await database.fetch(statement("rota.queue.io.sql", "lapsed_last_tries.sql", database.target.schema))
+    last_tries = await database.fetch(queue_sql("lapsed_last_tries.sql", database.target.schema))
     return FleetHealth(
         now=await store.clock(),
         servers=await store.servers(),

@@ -13,8 +13,9 @@ from typing import Any
 
 from rota.ids import JobId
 from rota.interfaces.commands import Place, QueuedCall
-from rota.io.postgres.database import Database, statement
+from rota.io.postgres.database import Database
 from rota.queue.capacity_report import calls_of, place_of_queued, sharing, taken
+from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.monitor.facts import AHEAD_MAX, PACE_MAX, Facts, FleetFacts, PauseFacts, RunningJob, Taker
@@ -40,7 +41,7 @@ class MonitorQueries:
         self.database = database
 
     async def _fetch(self, name: str, *args: Any) -> list[Any]:
-        return await self.database.fetch(statement("rota.queue.io.sql", name, self.database.target.schema), *args)
+        return await self.database.fetch(queue_sql(name, self.database.target.schema), *args)
 
     async def counts(self, *, ended: bool, viewer: Viewer = EVERYTHING, now: datetime | None = None) -> list[JobCount]:
         """Jobs by kind and state, the most first; `ended`: also those that have ended, which takes longer."""
