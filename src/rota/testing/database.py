@@ -12,8 +12,8 @@ from typing import Any, Final, Unpack
 from rota.app import App
 from rota.declarations import KindOrHandler
 from rota.ids import Holder, JobId
-from rota.io.postgres.database import statement
 from rota.queue.client.io import adapters
+from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
 from rota.queue.job import JobFilter, State
 from rota.queue.new_job import kind_of
@@ -126,7 +126,7 @@ def _on_sync(conn: Any, kind: str | Callable[..., Any], schema: str) -> list[Add
 
 
 def _statement(schema: str) -> str:
-    return statement("rota.queue.io.sql", "jobs_of_kind.sql", schema)
+    return queue_sql("jobs_of_kind.sql", schema)
 
 
 def _added(row: adapters.Row) -> Added:

@@ -13,11 +13,11 @@ from uuid import UUID
 
 from rota.errors import LeaseLost
 from rota.ids import BatchId, Holder
-from rota.io.postgres.database import statement
 from rota.lease import Lease
 from rota.queue.client.io.adapters import Row, fetch_on, fetch_on_sync
 from rota.queue.client.io.transactions import together, together_sync
 from rota.queue.io.rows import many_jobs, one_end
+from rota.queue.io.statements import queue_sql
 from rota.queue.job import Finish, NewJob, Outcome
 from rota.queue.key_order import has_keys, split_follow_ups
 from rota.queue.payloads.codec import encode
@@ -200,4 +200,4 @@ class FinishWith:
 
 
 def _sql(name: str, schema: str) -> str:
-    return statement("rota.queue.io.sql", name, schema)
+    return queue_sql(name, schema)
