@@ -18,7 +18,7 @@ from sqlalchemy.orm import Session
 
 import rota
 from rota.ids import Holder
-from rota.queue.io.store import Store
+from rota.queue.io.completion import Completions
 from rota.queue.job import ClaimRequest, JobRow, State
 from rota.worker.io.execution import executor as crew_module
 from tests.integration.worker import flow_program
@@ -129,10 +129,10 @@ async def test_what_a_handler_may_not_enqueue(bench: Bench) -> None:
         row = await bench.ends(job.id)
     assert row.state is State.DONE, row.last_error
     assert [words.split(":")[0] for words in said] == [
-        "stranger is no handler. Decorate it with @app.job, or give the kind's name.",
-        f"{'x' * 50!r} is no kind",
+        "stranger is not a handler. Decorate it with @app.job, or pass the name of a kind.",
+        f"Invalid kind {'x' * 50!r}",
         "The payload cannot be stored",
-        "priority=1.5 is no good",
+        "Invalid priority=1.5",
     ]
 
 
@@ -472,15 +472,15 @@ async def test_a_job_that_cancels_itself_with_its_children_cancels_all_of_them(
         await asyncio.sleep(600)
 
     job = await bench.app.enqueue(order)
-    cancels = Store._cancel
+    cancels = Completions._cancel
 
-    async def late(self: Store, ids: Any, **options: Any) -> Any:
+    async def late(self: Completions, ids: Any, **options: Any) -> Any:
         states = await cancels(self, ids, **options)
         if job.id in ids:
             await asyncio.sleep(0.3)  # several looks of the worker, which cancels the handler meanwhile
         return states
 
-    monkeypatch.setattr(Store, "_cancel", late)
+    monkeypatch.setattr(Completions, "_cancel", late)
     async with working(bench.app):
         assert (await bench.ends(job.id)).state is State.CANCELLED
         children = await bench.conn.fetch("SELECT id FROM rota.jobs WHERE parent_id = $1", job.id)
