@@ -1,4 +1,4 @@
-"""Follows a page of the manual as a reader does: writes its files and runs its commands."""
+"""Follows a page of the manual as a reader would: saves its programs and runs its commands."""
 
 import asyncio
 import os
@@ -20,10 +20,22 @@ from tests.pages import Block
 COMMAND_S_MAX: Final = 60.0
 SETTLE_S_MAX: Final = 60.0
 
+UNFINISHED_JOBS: Final = """
+    SELECT count(*) FROM rota.jobs
+    WHERE state = 'leased'
+       OR state = 'queued' AND (run_after <= now() OR kind NOT IN (SELECT name FROM rota.passes))
+"""
+"""Counts open jobs, except the future run that a periodic task always has."""
+
 
 @dataclass
 class Place:
-    """A folder with programs and a database, as a reader has them, and the workers that were started there."""
+    """A reader's working directory and database.
+
+    Attributes:
+        workers: The worker processes that were started here.
+        said: The output of the commands that `walk` has run.
+    """
 
     folder: Path
     dsn: str
@@ -32,53 +44,53 @@ class Place:
 
     @property
     def environ(self) -> dict[str, str]:
-        """The reader's environment: this interpreter's commands first, and no setting but the database."""
+        """An environment with this interpreter first on PATH, and ROTA_DSN as its only Rota setting."""
         kept = {name: value for name, value in os.environ.items() if not name.startswith(("ROTA_", "PG", "SSL_CERT_"))}
         kept["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), kept.get("PATH", os.defpath)])
         return {**kept, "ROTA_DSN": self.dsn, "PYTHONDONTWRITEBYTECODE": "1"}
 
-    def run(self, line: str) -> str:
-        """Runs one command, which has to succeed, and gives what it prints."""
+    def run(self, command: str) -> str:
+        """Runs a command, asserts that it succeeds, and returns its standard output."""
         done = subprocess.run(
-            shlex.split(line), cwd=self.folder, env=self.environ, capture_output=True, text=True, timeout=COMMAND_S_MAX,
-            check=False,
+            shlex.split(command), cwd=self.folder, env=self.environ, capture_output=True, text=True,
+            timeout=COMMAND_S_MAX, check=False,
         )  # fmt: skip
-        assert done.returncode == 0, f"{line}\n{done.stdout}{done.stderr}"
+        assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
         return done.stdout
 
-    def start_worker(self, line: str) -> None:
-        """Starts a worker beside what follows."""
+    def start_worker(self, command: str) -> None:
+        """Starts a worker in the background."""
         log = (self.folder / f"worker{len(self.workers)}.log").open("wb")
         with log:
             self.workers.append(
-                subprocess.Popen(shlex.split(line), cwd=self.folder, env=self.environ, stdout=log, stderr=log)
+                subprocess.Popen(shlex.split(command), cwd=self.folder, env=self.environ, stdout=log, stderr=log)
             )
 
     def settle(self) -> None:
-        """Waits until no job is open."""
-        give_up_at = time.monotonic() + SETTLE_S_MAX
-        while self.ask("SELECT count(*) FROM rota.jobs WHERE state IN ('queued', 'leased')"):
-            assert time.monotonic() < give_up_at, f"jobs do not end\n{self.logs()}"
+        """Waits until all jobs have finished."""
+        deadline = time.monotonic() + SETTLE_S_MAX
+        while self.ask(UNFINISHED_JOBS):
+            assert time.monotonic() < deadline, f"the jobs did not finish\n{self.logs()}"
             time.sleep(0.1)
 
-    def ask(self, question: str) -> object:
-        """The one value that a statement gives."""
+    def ask(self, query: str) -> object:
+        """Runs a query and returns its single value."""
 
-        async def ask() -> object:
+        async def fetch() -> object:
             connection = await asyncpg.connect(self.dsn)
             try:
-                return await connection.fetchval(question)
+                return await connection.fetchval(query)
             finally:
                 await connection.close()
 
-        return asyncio.run(ask())
+        return asyncio.run(fetch())
 
     def logs(self) -> str:
-        """What the workers wrote."""
+        """Returns the output of all workers."""
         return "".join(log.read_text() for log in sorted(self.folder.glob("worker*.log")))
 
     def stop(self) -> None:
-        """Stops the workers, which have to end well."""
+        """Stops the workers and asserts that they exit with status 0."""
         for worker in self.workers:
             worker.send_signal(signal.SIGTERM)
         try:
@@ -89,11 +101,12 @@ class Place:
         assert not any(statuses), f"{statuses}\n{self.logs()}"
 
     def walk(self, blocks: list[Block]) -> list[str]:
-        """Does what a reader does who follows a page: writes the files, runs the commands and the SQL.
+        """Saves the programs of a page and runs its shell and SQL blocks, in order.
 
-        Returns: the commands that were met.
+        Returns:
+            The shell commands of the blocks.
         """
-        met = []
+        commands = []
         for block in blocks:
             if block.program is not None:
                 (self.folder / block.program).write_text(block.text)
@@ -103,7 +116,7 @@ class Place:
                     self.settle()
             elif block.language == "sh":
                 for line in filter(None, (line.partition("#")[0].strip() for line in block.text.splitlines())):
-                    met.append(line)
+                    commands.append(line)
                     if line.startswith("export "):
                         assert line.startswith("export ROTA_DSN=postgresql://"), line
                     elif line.startswith("rota worker "):
@@ -111,19 +124,19 @@ class Place:
                         self.settle()
                     else:
                         self.said += self.run(line)
-        return met
+        return commands
 
 
 @contextmanager
 def place(folder: Path, dsn: str) -> Iterator[Place]:
-    """A reader's place; its workers are stopped at the end."""
-    here = Place(folder, dsn)
+    """Yields a `Place` and stops its workers afterwards."""
+    reader = Place(folder, dsn)
     try:
-        yield here
+        yield reader
     except BaseException:
-        for worker in here.workers:
+        for worker in reader.workers:
             worker.kill()
             worker.wait()
         raise
     else:
-        here.stop()
+        reader.stop()

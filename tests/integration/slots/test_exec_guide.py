@@ -1,4 +1,4 @@
-"""The guide of exec servers is true: its files are taken, its tables are those of the code, its commands run."""
+"""The examples and tables of docs/guide/exec-servers.md match the exec server."""
 
 import re
 from dataclasses import fields
@@ -15,36 +15,36 @@ from tests.pages import ROOT, blocks_of
 PAGE: Final = ROOT / "docs/guide/exec-servers.md"
 
 
-def config() -> str:
+def example_config() -> str:
     return "\n".join(block.text for block in blocks_of(PAGE) if block.language == "toml")
 
 
 def first_cells(heading: str, page: Path = PAGE) -> dict[str, str]:
-    """The first and the second cell of each row of a section's table."""
+    """Maps the first cell of each table row in a section to its second cell."""
     section = page.read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
     rows = re.findall(r"^\| `([^|]+?)`[^|]*\|([^|]*)\|", section.replace(r"\|", "/"), flags=re.MULTILINE)
     return {first: second.strip() for first, second in rows}
 
 
-async def test_its_file_is_taken_and_a_service_of_it_runs(tmp_path: Path) -> None:
-    services = read_exec_config(config()).services
+async def test_the_example_configuration_loads_and_its_service_runs(tmp_path: Path) -> None:
+    services = read_exec_config(example_config()).services
     filled = services["transcode"].template.fill(["--height", "480"], scratch="/s")
     assert "scale=-2:480" in filled.argv
     assert services["ffprobe"].template.fill(["show_format"], scratch="/s").argv[-2:] == ("show_format", "pipe:0")
-    async with bench(tmp_path, config()) as b:
-        source = b.pipes.source(pieces(b"12345"))
-        receipt = await b.run("count", stdin=source.url("127.0.0.1"))
+    async with bench(tmp_path, example_config()) as server:
+        source = server.pipes.source(pieces(b"12345"))
+        receipt = await server.run("count", stdin=source.url("127.0.0.1"))
         assert (receipt.ok, receipt.stdout_prefix) == (True, "5\n.\n..\n")
 
 
-def test_its_tables_are_those_of_the_code() -> None:
+def test_the_tables_match_the_code() -> None:
     limits = Limits()
-    said = first_cells("Services")
-    assert float(said["timeout_s"]) == limits.timeout_s
-    assert float(said["stall_s"]) == limits.stall_s
-    assert float(said["grace_s"]) == limits.grace_s
-    assert said["stdout_max"] == f"{limits.stdout_bytes_max // 1024**3} GiB"
+    defaults = first_cells("Services")
+    assert float(defaults["timeout_s"]) == limits.timeout_s
+    assert float(defaults["stall_s"]) == limits.stall_s
+    assert float(defaults["grace_s"]) == limits.grace_s
+    assert defaults["stdout_max"] == f"{limits.stdout_bytes_max // 1024**3} GiB"
     keys = {"host": "listen", "port": "listen", "tls_key": "tls_cert"}
-    assert set(first_cells("The server")) - {"key"} == {keys.get(at.name, at.name) for at in fields(ServerSection)}
+    assert set(first_cells("Server settings")) == {keys.get(field.name, field.name) for field in fields(ServerSection)}
     assert {kind.split()[0] for kind in first_cells("Arguments")} == set(KINDS.split(", "))
     assert set(first_cells("Receipts")) - {"ended_by"} == {ended_by.value for ended_by in EndedBy}
