@@ -99,6 +99,6 @@ async def test_a_gateway_that_does_not_answer_the_upgrade_is_given_up(tmp_path: 
 
 
 def test_the_guide_tells_of_each_close_code() -> None:
-    table = GUIDE.read_text(encoding="utf-8").partition("## When the line is bad")[2].partition("\n## ")[0]
+    table = GUIDE.read_text(encoding="utf-8").partition("## Reconnecting")[2].partition("\n## ")[0]
     told = {int(code) for code in re.findall(r"\b(\d{4})\b", table)}
     assert set(CloseCode) <= told
