@@ -34,7 +34,7 @@ events { worker_connections 4096; }
 
 http {
     upstream KIND {
-        zone KIND 64k;          # all worker processes deal in one turn
+        zone KIND 64k;          # one rotation for all nginx processes
 SERVERS    }
     server {
         listen LISTEN;
@@ -52,9 +52,9 @@ OWN            proxy_read_timeout IDLEs;
 NGINX_SERVER: Final = "        server SERVER fail_timeout=2s;\n"
 NGINX_TLS: Final = "        ssl_certificate CERT;\n        ssl_certificate_key KEY;\n"
 NGINX_GATEWAYS: Final = """\
-            proxy_set_header Host $http_host;        # a device signs the name that it dials
-            client_max_body_size 5g;                 # outputs that go to a folder of objects
-            proxy_request_buffering off;             # as they come, and not when they are whole
+            proxy_set_header Host $http_host;        # runners sign the host name
+            client_max_body_size 5g;                 # uploads to a folder object store
+            proxy_request_buffering off;             # stream uploads
 """
 HAPROXY: Final = """\
 defaults
