@@ -116,7 +116,7 @@ def test_the_sdist_has_all_that_is_needed_to_change_and_test_it(built: Built) ->
     assert names["dev"].mode & stat.S_IXUSR
     top = {name.partition("/")[0] for name in names}
     assert top <= {
-        "", "src", "tests", "docs", "bench", "dev", "README.md", "CHANGELOG.md", "LICENSE", "pyproject.toml",
+        "", "src", "tests", "docs", "bench", "tools", "dev", "README.md", "CHANGELOG.md", "LICENSE", "pyproject.toml",
         "PKG-INFO", ".gitignore", ".ci",
     }  # fmt: skip
     assert not [name for name in names if "__pycache__" in name or name.endswith(".pyc")]

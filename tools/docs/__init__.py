@@ -1,0 +1,6 @@
+"""Builds the manual: `./dev docs`."""
+
+from pathlib import Path
+from typing import Final
+
+ROOT: Final = Path(__file__).parents[2]

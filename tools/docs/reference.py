@@ -1,0 +1,256 @@
+"""Generates the reference pages from the code.
+
+The pages are committed, so that they can be read in a checkout. A tidy test fails if one is out of date. The API pages
+only list names: mkdocstrings inserts the docstrings when the site is built.
+"""
+
+import dataclasses
+import inspect
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, Final
+
+import typer.main
+
+import rota
+import rota.testing
+from rota.cli.main import app as rota_command
+from rota.metrics import Metric
+from rota.queue.monitor.io import metrics as worker_metrics
+from rota.runners.gateway.io import metrics as gateway_metrics
+from rota.settings.fields import LIMIT_TABLES
+from rota.slots.server.io import metrics as exec_server_metrics
+
+NOTICE: Final = "<!-- Generated from the code by `./dev docs`. Do not edit. -->\n"
+API_NOTICE: Final = "<!-- Each `:::` line becomes that name's documentation in the site: `./dev docs --serve`. -->"
+
+API_SECTIONS: Final = {
+    "The application": "App",
+    "Inside a handler": "Context",
+    "Outcomes that a handler can return": "Retry Fail Snooze Again Yield GiveBack Cancelled",
+    "Retry policies and rate limits": "Exponential Fixed Rate",
+    "Uniqueness keys": "open_key queued_key forever_key replace_key merge_key debounce_key throttle_key",
+    "Jobs and batches": "NewJob Enqueued EnqueuedBatch BatchStatus BatchCounts State",
+    "Workers": "Worker",
+}
+"""The order of the API page. Public names that are not listed here follow under "Other names"."""
+
+INDIRECT_SECTIONS: Final = {
+    "Commands on exec servers": ("rota.interfaces.commands", "Options Run Receipt"),
+    "Sessions on runners": (
+        "rota.interfaces.sessions",
+        "SessionOptions Session FfmpegRun FfmpegProgress FfmpegDone Probed Stat Transferred Published",
+    ),
+}
+"""Types that handlers receive from `ctx.exec` and `ctx.session` and never import."""
+
+
+def pages() -> dict[str, str]:
+    """Returns the text of each generated page, by its path in the repository."""
+    generators = {
+        "api": api_page,
+        "errors": errors_page,
+        "testing": testing_page,
+        "commands": commands_page,
+        "settings": settings_page,
+        "metrics": metrics_page,
+    }
+    return {f"docs/reference/{name}.md": "\n\n".join([*page(), NOTICE]) for name, page in generators.items()}
+
+
+def api_page() -> Iterator[str]:
+    yield "# Python API"
+    yield "Import these names from `rota`. [Errors](errors.md) and [`rota.testing`](testing.md) have their own pages."
+    yield API_NOTICE
+    listed = {name for names in API_SECTIONS.values() for name in names.split()}
+    others = [name for name in rota.__all__ if name not in listed and not _is_error(name) and name != "__version__"]
+    for heading, names in {**API_SECTIONS, "Other names": " ".join(others)}.items():
+        yield f"## {heading}"
+        yield _directives("rota", names.split())
+    for heading, (module, names) in INDIRECT_SECTIONS.items():
+        yield f"## {heading}"
+        yield "A handler receives these objects from its context. Their import paths are not public."
+        yield _directives(module, names.split())
+    yield "## Integrations"
+    yield _directives("rota.contrib", ["asgi.admin_jobs", "django.make_app"])
+
+
+def errors_page() -> Iterator[str]:
+    yield "# Errors"
+    yield "Import these exceptions from `rota`. All of them derive from `RotaError`."
+    yield "```text\n" + "\n".join(_error_tree(rota.RotaError)) + "\n```"
+    yield API_NOTICE
+    yield "## Exceptions"
+    yield _directives("rota", map(str.strip, _error_tree(rota.RotaError)))
+
+
+def testing_page() -> Iterator[str]:
+    yield "# Testing API"
+    yield "Import these names from `rota.testing`. [Testing](../guide/testing.md) shows how to use them."
+    yield API_NOTICE
+    yield "## Functions and classes"
+    yield _directives("rota.testing", sorted(rota.testing.__all__, key=lambda name: name.lower() != "in_memory"))
+    yield "## pytest fixtures"
+    yield _directives("rota.testing", ["fixtures"])
+
+
+def commands_page() -> Iterator[str]:
+    yield "# Commands"
+    yield (
+        "This page has the same text as `--help`. See also [the command line](../guide/command-line.md) and "
+        "[exit statuses](../operations/deploying.md#exit-statuses)."
+    )
+    commands = list(_commands("rota", typer.main.get_command(rota_command)))
+    options = [row for _, command in commands for row in _parameters(command)]
+    shared = sorted({row for row in options if options.count(row) > len(commands) / 3})
+    yield "Most commands accept these options:"
+    yield _table(("Option", "Description"), shared)
+    for name, command in commands:
+        yield f"## {name}"
+        yield _help_as_markdown(command.help or command.short_help)
+        if own := [row for row in _parameters(command) if row not in shared]:
+            yield _table(("Argument or option", "Description"), own)
+        if also := [row[0] for row in _parameters(command) if row in shared]:
+            yield f"Common options: {', '.join(also)}."
+
+
+def settings_page() -> Iterator[str]:
+    yield SETTINGS_INTRODUCTION
+    defaults = rota.Settings()
+    groups: dict[str, list[tuple[str, ...]]] = {}
+    for setting in dataclasses.fields(rota.Settings):
+        if not setting.metadata:
+            continue
+        if setting.name in LIMIT_TABLES:
+            variable = f"`{LIMIT_TABLES[setting.name]}<KIND>`"
+        else:
+            variable = "file only" if "entry_check" in setting.metadata else f"`ROTA_{setting.name.upper()}`"
+        allowed = setting.metadata["allowed"]
+        description = setting.metadata["help"] + ("" if allowed == "text" else f" Allowed: {allowed}.")
+        row = (f"`{setting.name}`<br>{variable}", _default(getattr(defaults, setting.name)), description)
+        groups.setdefault(setting.metadata["group"], []).append(row)
+    for heading, rows in groups.items():
+        yield f"## {heading}"
+        yield _table(("Setting", "Default", "Description"), rows)
+
+
+def metrics_page() -> Iterator[str]:
+    yield "# Metrics"
+    yield "Rota serves Prometheus metrics. [Monitoring](../operations/monitoring.md) explains the setup and the alerts."
+    yield "## Workers"
+    yield "The prefix `rota` is the setting `metrics_prefix`. The `exec` metrics appear once exec servers are in use."
+    yield _metrics_table(worker_metrics.METRICS, prefix="rota_")
+    yield "## Exec servers"
+    yield "`GET /metrics` requires the server's token, if it has one. The series of each declared service start at 0."
+    yield _metrics_table(exec_server_metrics.METRICS)
+    yield "## Gateways"
+    yield "The `reelbolt_` names are defined by the runner protocol, like its subprotocol `reelbolt.runner.v1`."
+    yield _metrics_table(gateway_metrics.METRICS)
+
+
+SETTINGS_INTRODUCTION: Final = """\
+# Settings
+
+Rota reads `rota.toml` in the working folder (or the file named by `ROTA_CONFIG`), then environment variables, then
+options and arguments. The later source wins. An unknown or invalid setting stops the program with status 2.
+
+```toml
+# rota.toml
+dsn = "postgresql://jobs@db.internal/shop"
+keep_days = 30
+
+[limits]
+thumbnail = 8
+"build index" = 0
+```
+
+- Settings that end in `_s` or `_days` take a number in that unit, or a duration: `500ms`, `30s`, `1h30m`, `7d`, `2w`.
+- Settings that end in `_mib` take MiB or a size. `Ki`, `Mi`, `Gi` and `Ti` are powers of 1,024, and `k`, `M`, `G` and
+  `T` are powers of 1,000. A `B` may follow.
+- Units and choices ignore case, and whitespace around a value is removed.
+- An empty variable counts as unset. An empty `ROTA_EXEC_TOKEN` or `ROTA_METRICS_TOKEN` is refused, because an unset one
+  turns authentication off.
+- In a variable's name, write a kind (job type) in upper case, with `_` for anything but letters and digits:
+  `ROTA_LIMIT_BUILD_INDEX`. A limit for a kind that the program does not declare is an error.
+- Configuration, key and certificate files may be UTF-8 or UTF-16, with or without a byte order mark. A TOML file may
+  have up to 16 MiB and 32 levels of nesting."""
+
+
+def _is_error(name: str) -> bool:
+    value = getattr(rota, name)
+    return isinstance(value, type) and issubclass(value, BaseException)
+
+
+def _error_tree(error: type, depth: int = 0) -> Iterator[str]:
+    """Yields the names of `error` and its public subclasses, indented by inheritance."""
+    is_public = getattr(rota, error.__name__, None) is error
+    if is_public:
+        yield "    " * depth + error.__name__
+    for subclass in sorted(error.__subclasses__(), key=lambda subclass: subclass.__name__):
+        yield from _error_tree(subclass, depth + is_public)
+
+
+def _directives(module: str, names: Iterable[str]) -> str:
+    return "\n\n".join(f"::: {module}.{name}" for name in dict.fromkeys(names))
+
+
+def _commands(name: str, command: Any) -> Iterator[tuple[str, Any]]:
+    """Yields every visible command that can be run, with its full name."""
+    subcommands = getattr(command, "commands", None)
+    if name != "rota" and (subcommands is None or command.invoke_without_command):
+        yield name, command
+    for word, subcommand in (subcommands or {}).items():
+        if not subcommand.hidden:
+            yield from _commands(f"{name} {word}", subcommand)
+
+
+def _parameters(command: Any) -> list[tuple[str, str]]:
+    rows = []
+    for parameter in command.params:
+        if parameter.hidden:
+            continue
+        if parameter.param_type_name == "argument":
+            usage = parameter.metavar or parameter.name.upper()
+        else:
+            names = ", ".join([*parameter.opts, *parameter.secondary_opts])
+            usage = names if parameter.is_flag else f"{names} {parameter.metavar or 'VALUE'}"
+        description = _escaped(parameter.help or "")
+        if parameter.show_default and type(parameter.default) in (int, float, str) and parameter.default != "":
+            description += f" Default: {_default(parameter.default)}."
+        rows.append((f"`{usage}`", description))
+    return rows
+
+
+def _help_as_markdown(text: str) -> str:
+    """Converts a help text. A paragraph that starts with a backspace character is preformatted."""
+    return "\n\n".join(
+        f"```text\n{inspect.cleandoc(paragraph[1:])}\n```" if paragraph.startswith("\b") else _escaped(paragraph)
+        for paragraph in inspect.cleandoc(text).partition("\f")[0].strip().split("\n\n")
+    )
+
+
+def _escaped(text: str) -> str:
+    """Escapes the characters outside backticks that Markdown would interpret."""
+    return re.sub(r"(`[^`]*`)|[*<\[]", lambda match: match[1] or ("&lt;" if match[0] == "<" else "\\" + match[0]), text)
+
+
+def _default(value: object) -> str:
+    if isinstance(value, int | float):
+        return f"{value:g}"
+    text = ",".join(value) if isinstance(value, tuple) else value
+    return f"`{text}`" if text else "none"
+
+
+def _metrics_table(metrics: Sequence[Metric[Any]], prefix: str = "") -> str:
+    rows = [
+        (f"`{prefix}{metric.name}`", metric.type, ", ".join(f"`{label}`" for label in metric.labels), metric.help)
+        for metric in metrics
+    ]
+    return _table(("Metric", "Type", "Labels", "Description"), rows)
+
+
+def _table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    def line(cells: Sequence[str]) -> str:
+        return "| " + " | ".join(" ".join(cell.split()).replace("|", r"\|") for cell in cells) + " |"
+
+    return "\n".join([line(headings), "|---" * len(headings) + "|", *map(line, rows)])
