@@ -1,6 +1,6 @@
-"""The order in which the processes of a run take the files of tests: the long ones first.
+"""Orders the test files so that the slow ones start first.
 
-A file is run by one process. A long one that is taken last leaves the other processes with nothing to do.
+Each file runs in one process, so a slow file that starts last would leave the other processes idle.
 """
 
 from typing import Final
@@ -31,7 +31,7 @@ LONG: Final = (
     "integration/contrib/test_django_test_database.py",
     "integration/contrib/test_django.py",
 )
-"""Those that take longest, by CPU and by waiting, the longest first. One that is missing costs time, nothing else."""
+"""The slowest files, slowest first. Omitting one only costs time."""
 FOLDERS: Final = (
     "faults",
     "integration",
@@ -44,14 +44,14 @@ FOLDERS: Final = (
     "protocol",
     "tidy",
 )
-"""Where the others stand, from files of many seconds to files of none."""
+"""The order of all other files, from slow folders to fast ones."""
 
 
 def rank(file: str) -> tuple[int, int]:
-    """Where a file of tests stands: lower is earlier.
+    """Returns the sort key of a test file.
 
     Args:
-        file: its path below `tests`, as `unit/test_ids.py`.
+        file: Its path below `tests`, such as `unit/test_ids.py`.
     """
     folder = file.partition("/")[0]
     return (

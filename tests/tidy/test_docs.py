@@ -5,8 +5,7 @@ from pathlib import Path
 
 from tests.pages import ROOT, name_of
 from tests.tidy.files import assert_none, files
-
-PAGES = ("*.md", "docs/**/*.md", "bench/*.md")
+from tools.docs import site
 
 
 def prose_of(page: Path) -> str:
@@ -14,7 +13,7 @@ def prose_of(page: Path) -> str:
 
 
 def anchor_of(heading: str) -> str:
-    """The anchor that web views of Markdown give a heading."""
+    """Returns the anchor that GitHub gives a heading."""
     kept = re.sub(r"[^\w\- ]", "", heading.replace("`", "").lower())
     return kept.replace(" ", "-")
 
@@ -23,10 +22,10 @@ def anchors(page: Path) -> set[str]:
     return {anchor_of(heading.strip()) for heading in re.findall(r"^#+ (.+)$", prose_of(page), flags=re.MULTILINE)}
 
 
-def test_each_link_leads_somewhere() -> None:
+def test_links_and_anchors_resolve() -> None:
     links = [
         (page, target)
-        for page in files(*PAGES)
+        for page in files(*site.PAGES)
         for target in re.findall(r"(?<!\!)\[[^\]]*\]\(([^)\s]+)\)", page.read_text())
         if not re.match(r"[a-z]+:", target)
     ]
@@ -44,7 +43,7 @@ def test_each_table_has_a_heading_and_rows_of_its_width() -> None:
     """A row after an empty line is rendered as text, and surplus cells are cut off."""
     tables = [
         (page, block.splitlines())
-        for page in files(*PAGES)
+        for page in files(*site.PAGES)
         for block in re.findall(r"(?:^\|.*\n?)+", prose_of(page), flags=re.MULTILINE)
     ]
     assert tables
@@ -57,13 +56,27 @@ def test_each_table_has_a_heading_and_rows_of_its_width() -> None:
     assert_none("Malformed tables", offenders)
 
 
-def test_the_main_pages_exist() -> None:
-    pages = [
-        "README.md", "CHANGELOG.md", "LICENSE", "docs/ARCHITECTURE.md", "docs/GLOSSARY.md", "docs/STYLE.md",
-        "docs/HACKING.md", "docs/OPERATING.md", "docs/guide/first-job.md", "docs/guide/deploying.md",
-        "docs/adr/README.md", "bench/README.md",
-    ]  # fmt: skip
-    assert_none("Missing pages", [page for page in pages if not (ROOT / page).is_file()])
+def test_the_navigation_of_the_site_has_exactly_the_pages() -> None:
+    listed = re.findall(r'"([^"]+\.md)"', site.CONFIG.read_text())
+    assert sorted(listed) == sorted(map(name_of, files(*site.PAGES)))
+
+
+def test_paths_named_in_pages_and_source_exist() -> None:
+    """Pages name modules relative to a package, so any file whose path ends that way counts."""
+    existing = [f"/{name_of(path)}" for path in files("src/**/*.py", "src/**/*.sql", "tests/**/*.py", "tools/**/*.py")]
+    offenders = [
+        f"{name_of(page)}: {path}"
+        for page in files("docs/[A-Z]*.md", "docs/adr/*.md", "docs/protocol/*.md")
+        for path in re.findall(r"`(\w[\w/]*\.(?:py|sql))`", page.read_text())
+        if not any(name.endswith(f"/{path}") for name in existing)
+    ]
+    offenders += [
+        f"{name_of(source)}: {path}"
+        for source in files("src/**/*.py", "src/**/io/sql/*.sql")
+        for path in re.findall(r"\bdocs/[\w/-]+\.md", source.read_text())
+        if not (ROOT / path).is_file()
+    ]
+    assert_none("Missing files", offenders)
 
 
 def test_each_decision_is_in_the_index() -> None:
@@ -79,7 +92,7 @@ def test_each_decision_has_the_usual_sections() -> None:
     offenders = [
         f"{page.name}: {heading}"
         for page in files("docs/adr/[0-9]*.md")
-        for heading in ("Status", "Context", "Decision", "Consequences", "Alternatives")
+        for heading in ("Context", "Decision", "Consequences", "Alternatives")
         if not re.search(rf"^## {heading}", page.read_text(), flags=re.MULTILINE)
     ]
     assert_none("Missing sections", offenders)

@@ -1,4 +1,4 @@
-"""The order of the files of tests names what is there, and puts the long ones first."""
+"""The test order names existing files and starts the slow ones first."""
 
 from pathlib import Path
 from types import SimpleNamespace
@@ -10,7 +10,7 @@ from tests.order import FOLDERS, LONG, rank
 TESTS = Path(__file__).parents[1]
 
 
-def test_each_file_and_each_folder_is_there() -> None:
+def test_every_listed_file_and_folder_exists() -> None:
     assert [name for name in LONG if not (TESTS / name).is_file()] == []
     assert set(FOLDERS) == {path.relative_to(TESTS).parts[0] for path in TESTS.glob("*/**/test_*.py")}
 
@@ -22,7 +22,7 @@ def test_long_files_come_first_and_then_the_folders() -> None:
     ]  # fmt: skip
 
 
-def test_a_run_takes_them_in_that_order(pytestconfig: pytest.Config) -> None:
+def test_pytest_collects_in_that_order(pytestconfig: pytest.Config) -> None:
     conftest = pytestconfig.pluginmanager.get_plugin(str(TESTS / "conftest.py"))
     files = [TESTS / "unit/test_ids.py", TESTS / "faults/test_x.py", TESTS / LONG[0]]
     items = [SimpleNamespace(path=path) for path in files]

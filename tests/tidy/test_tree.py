@@ -15,7 +15,7 @@ STATEMENTS = "src/rota/**/io/sql/*.sql"
 AWAIT_ALLOWED = {"io", "cli", "app.py", "dashboard", "contrib", "testing", "objects", "webhooks", "demo"}
 EFFECTS = {"asyncio", "asyncpg", "socket", "subprocess", "threading", "time"}
 SHELLS = {"app.py", "declarations.py", "__init__.py", "cli", "contrib", "demo", "io", "testing"}
-"""Files and folders of `rota` that have effects, or put together what has."""
+"""The files and folders of `rota` that have effects, or wire together modules that do."""
 
 
 @functools.cache
@@ -95,9 +95,9 @@ def test_each_statement_is_used() -> None:
     assert_none("Unused statements", [name_of(path) for path in files(STATEMENTS) if f'"{path.name}"' not in code])
 
 
-def test_nothing_is_left_for_later() -> None:
+def test_no_file_has_a_marker_for_unfinished_work() -> None:
     texts = files(
-        MODULES, "src/**/*.sql", "tests/**/*.py", "bench/**/*.py", "docs/**/*.md", "*.md", "dev", ".ci/run",
+        MODULES, "src/**/*.sql", "tests/**/*.py", "bench/**/*.py", "tools/**/*.py", "docs/**/*.md", "*.md", "dev", ".ci/run",
         where=lambda path: path != Path(__file__),
     )  # fmt: skip
     marker = re.compile(

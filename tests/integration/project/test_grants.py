@@ -30,9 +30,9 @@ async def greet(ctx: rota.Context, job: dict) -> str:
 
 @pytest.fixture
 def granted(migrated_dsn: str, psql: Psql) -> Iterator[Callable[[str], str]]:
-    """Makes the page's roles in a database, and gives the address of it for each; roles belong to the whole server."""
+    """Creates the documented roles and returns a function that gives each one's DSN. Drops them afterwards."""
     roles = ("rota_worker", "rota_enqueuer", "rota_reader", "rota_gateway")
-    (grants,) = [block for block in blocks_of(ROOT / "docs/OPERATING.md") if "CREATE ROLE" in block.text]
+    (grants,) = [block for block in blocks_of(ROOT / "docs/operations/database.md") if "CREATE ROLE" in block.text]
     psql(migrated_dsn, grants.text)
     try:
         yield lambda role: migrated_dsn.replace("//rota@", f"//{role}@")
