@@ -1,6 +1,6 @@
-"""Commands in a process of its own that a test may kill: a job a line comes in, a receipt a line goes out.
+"""Runs commands in a separate process that a test can kill. It reads one JOB and writes one DONE per line.
 
-Its arguments are the scratch folder and the state folder.
+The arguments are the scratch folder and the state folder.
 """
 
 import asyncio
@@ -14,12 +14,12 @@ from rota.slots.server.io.commands import Commands
 from tests.integration.slots.exec_bench import SERVICES, read_exec_config
 
 
-def say(job_id: str, receipt: Receipt) -> None:
+def print_receipt(job_id: str, receipt: Receipt) -> None:
     print(msgspec.json.encode(Done(job_id, receipt)).decode(), flush=True)
 
 
 async def main(scratch: Path, state: Path) -> None:
-    commands = Commands(read_exec_config(SERVICES).services, ended=say, scratch=scratch, state=state)
+    commands = Commands(read_exec_config(SERVICES).services, ended=print_receipt, scratch=scratch, state=state)
     commands.open()
     lines = asyncio.StreamReader()
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)

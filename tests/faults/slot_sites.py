@@ -1,4 +1,4 @@
-"""Real exec servers, workers and clients of one test, in a folder of their own."""
+"""Runs one test's real exec servers, workers and clients in a dedicated folder."""
 
 import json
 import os
@@ -40,7 +40,7 @@ waitgroup = "all"
 
 
 class Site:
-    """A folder with the program, the exec servers' settings, and the file that lets all commands end."""
+    """A folder with the app, the exec servers' configuration, and the `go` file that lets all commands finish."""
 
     def __init__(self, folder: Path, stack: ExitStack) -> None:
         self.folder = folder
@@ -50,14 +50,14 @@ class Site:
         (folder / "holding.py").write_text(PROGRAM)
         self.paths = {"PYTHONPATH": os.environ.get("PYTHONPATH", "")}
 
-    def start(self, *words: str, name: str, **environ: str) -> Program:
-        """Starts a command of `rota`; variables that begin with FAULTS_ change what it is, as `rota_program` says."""
+    def start(self, *args: str, name: str, **environ: str) -> Program:
+        """Starts a `rota` command. Variables that start with `FAULTS_` modify it; see `rota_program`."""
         self._number += 1
         rota = ROTA if not any(each.startswith("FAULTS_") for each in environ) else FAULTS_ROTA
         paths = os.pathsep.join(filter(None, [str(ROOT), self.paths["PYTHONPATH"]]))
         return self._stack.enter_context(
             running(
-                [*rota, *words], folder=self.folder, name=f"{name}{self._number}",
+                [*rota, *args], folder=self.folder, name=f"{name}{self._number}",
                 environ={**self.paths, **({"PYTHONPATH": paths} if rota is FAULTS_ROTA else {}), **environ},
             )
         )  # fmt: skip
@@ -65,17 +65,17 @@ class Site:
     def exec_server(self, *, slots: int = 1, port: int = 0, offer_timeout_s: float = 1, **environ: str) -> "Server":
         """Starts an exec server, and waits until it listens."""
         self._number += 1
-        config, told = self.folder / f"exec{self._number}.toml", self.folder / f"address{self._number}"
+        config, address_file = self.folder / f"exec{self._number}.toml", self.folder / f"address{self._number}"
         config.write_text(EXEC_TOML.format(slots=slots, go=self.go, offer_timeout_s=offer_timeout_s))
         program = self.start(
-            "execserver", "--config", str(config), "--port", str(port), "--address-file", str(told), name="execserver",
-            **environ,
+            "execserver", "--config", str(config), "--port", str(port), "--address-file", str(address_file),
+            name="execserver", **environ,
         )  # fmt: skip
-        until(lambda: told.exists() and told.read_text().endswith("\n"), "the exec server listens")
-        return Server(program, told.read_text().strip())
+        until(lambda: address_file.exists() and address_file.read_text().endswith("\n"), "the exec server listens")
+        return Server(program, address_file.read_text().strip())
 
     def worker(self, dsn: str, *servers: "Server", **environ: str) -> Program:
-        """Starts a worker, and waits until it works."""
+        """Starts a worker and waits until it is ready."""
         program = self.start(
             "worker", "--alone", "holding:app", name="worker", ROTA_DSN=dsn, ROTA_POLL_S="0.1",
             ROTA_EXEC_ADDRESSES=",".join(server.address for server in servers), **environ,
@@ -83,15 +83,15 @@ class Site:
         program.says("worker started")
         return program
 
-    def client(self, *words: str, server: "Server | tuple[Server, ...]", **environ: str) -> Program:
+    def client(self, *args: str, server: "Server | tuple[Server, ...]", **environ: str) -> Program:
         """Starts `rota exec`."""
         servers = server if isinstance(server, tuple) else (server,)
         addresses = ",".join(each.address for each in servers)
-        return self.start("exec", *words, name="client", ROTA_EXEC_ADDRESSES=addresses, **environ)
+        return self.start("exec", *args, name="client", ROTA_EXEC_ADDRESSES=addresses, **environ)
 
 
 class Server:
-    """An exec server that runs."""
+    """A running exec server."""
 
     def __init__(self, program: Program, address: str) -> None:
         self.program, self.address = program, address
@@ -100,29 +100,29 @@ class Server:
     def port(self) -> int:
         return int(self.address.rpartition(":")[2])
 
-    def look(self) -> dict[str, Any]:
-        with urllib.request.urlopen(f"{self.address}/overview", timeout=30) as answer:
-            found: dict[str, Any] = json.load(answer)
+    def overview(self) -> dict[str, Any]:
+        with urllib.request.urlopen(f"{self.address}/overview", timeout=30) as response:
+            found: dict[str, Any] = json.load(response)
         return found
 
     def counts(self) -> tuple[int, int]:
-        """Commands that run, and calls that wait."""
-        view = self.look()["waitgroups"]["all"]
+        """Returns the number of running commands and of waiting calls."""
+        view = self.overview()["waitgroups"]["all"]
         return view.get("running", 0), view.get("waiting", 0)
 
     def in_use(self) -> int:
-        """Slots that are offered or taken."""
-        view = self.look()["waitgroups"]["all"]
+        """Returns the number of slots that are offered or running a command."""
+        view = self.overview()["waitgroups"]["all"]
         return int(view.get("running", 0)) + int(view.get("offered", 0))
 
-    def reaches(self, run: int, wait: int) -> None:
-        """Waits until so many run and so many wait."""
+    def wait_for_counts(self, run: int, wait: int) -> None:
+        """Waits until the given numbers of calls are running and waiting."""
         until(lambda: self.counts() == (run, wait), f"{run} run and {wait} wait; it is {self.counts()}")
 
 
 @contextmanager
 def slot_site(folder: Path) -> Iterator[Site]:
-    """A site that ends with the block, with all that it started."""
+    """Yields a site, and stops everything that it started when the block ends."""
     folder.mkdir()
     with ExitStack() as stack:
         yield Site(folder, stack)

@@ -1,4 +1,4 @@
-"""What happens when the process that runs commands is killed: nothing of it stays, nobody is told half a truth."""
+"""Killing the process that runs commands leaves no process behind, and no partial output looks complete."""
 
 import asyncio
 import subprocess
@@ -19,7 +19,7 @@ from tests.faults.processes import ROOT, WAIT_S, until
 
 
 class ExecProcess:
-    """The program, as a test talks to it."""
+    """A handle on `exec_program` in a subprocess."""
 
     def __init__(self, folder: Path) -> None:
         self._popen = subprocess.Popen(
@@ -33,7 +33,7 @@ class ExecProcess:
         self._popen.stdin.flush()
 
     def receipt(self) -> Receipt:
-        """The next receipt."""
+        """Reads the next receipt."""
         assert self._popen.stdout is not None
         done = from_server(self._popen.stdout.readline())
         assert isinstance(done, Done)
@@ -44,7 +44,7 @@ class ExecProcess:
         self._popen.wait(WAIT_S)
 
     def close(self) -> None:
-        """Ends it in good order, if it is still there."""
+        """Shuts the process down cleanly if it is still running."""
         assert self._popen.stdin is not None
         assert self._popen.stdout is not None
         try:
@@ -85,7 +85,7 @@ def test_the_commands_of_a_killed_exec_server_die_with_it(tmp_path: Path) -> Non
         assert not left[0].exists()
 
 
-def test_so_do_those_that_have_stopped_their_keeper(tmp_path: Path) -> None:
+def test_commands_that_stopped_their_subreaper_also_die_with_the_exec_server(tmp_path: Path) -> None:
     pids = tmp_path / "pids"
     with exec_process(tmp_path) as process:
         process.start("once", f"echo $$ >> {pids}; kill -STOP $PPID; sleep 1000")
@@ -95,24 +95,26 @@ def test_so_do_those_that_have_stopped_their_keeper(tmp_path: Path) -> None:
         until(lambda: not any(psutil.pid_exists(pid) for pid in pids_in(pids)), what="both are gone")
 
 
-def test_what_takes_the_exec_server_down_is_not_begun_for_ever(tmp_path: Path) -> None:
-    begun = tmp_path / "begun"
+def test_work_that_repeatedly_crashes_the_exec_server_is_refused(tmp_path: Path) -> None:
+    started = tmp_path / "begun"
     for crash in range(CRASHES_MAX):
         with exec_process(tmp_path) as process:
             process.start(f"fine-{crash}", "true")
             assert process.receipt().ok
-            process.start(f"poison-{crash}", f"echo x >> {begun}; sleep 1000")
-            until(lambda crash=crash: begun.exists() and len(begun.read_text().split()) == crash + 1, what="it runs")
+            process.start(f"poison-{crash}", f"echo x >> {started}; sleep 1000")
+            until(
+                lambda crash=crash: started.exists() and len(started.read_text().split()) == crash + 1, what="it runs"
+            )
             process.kill()
     with exec_process(tmp_path) as process:
-        process.start("poison-again", f"echo x >> {begun}; sleep 1000")
+        process.start("poison-again", f"echo x >> {started}; sleep 1000")
         receipt = process.receipt()
         assert (receipt.ended_by, receipt.retryable) == ("refused", False)
         assert receipt.error is not None
-        assert "The exec server ended 3 times while this ran" in receipt.error
+        assert "The exec server crashed 3 times while this work was running" in receipt.error
         process.start("fine", "true")
         assert process.receipt().ok
-    assert len(begun.read_text().split()) == CRASHES_MAX
+    assert len(started.read_text().split()) == CRASHES_MAX
 
 
 async def endless() -> AsyncIterator[bytes]:
@@ -121,7 +123,6 @@ async def endless() -> AsyncIterator[bytes]:
 
 
 async def test_both_ends_of_a_killed_exec_servers_pipes_fail(tmp_path: Path) -> None:
-    """S46."""
     pipes = Pipes()
     await pipes.start()
     try:
@@ -129,7 +130,7 @@ async def test_both_ends_of_a_killed_exec_servers_pipes_fail(tmp_path: Path) -> 
             source, sink = pipes.source(endless()), pipes.sink()
             process.start("job", "cat", stdin=source.url("127.0.0.1"), stdout=sink.url("127.0.0.1"))
             count = 0
-            with pytest.raises(PipeError, match="did not come whole"):
+            with pytest.raises(PipeError, match="is incomplete"):
                 async with asyncio.timeout(WAIT_S):
                     async for chunk in sink:
                         count += len(chunk)

@@ -1,7 +1,7 @@
-"""S39: the link between a client and an exec server is cut, in network namespaces of its own.
+"""Network faults between a client and an exec server, in dedicated network namespaces.
 
-Pings come more often here than they do for people, and the cuts of all kinds go on at the same time. Without pings, TCP
-would find out after a quarter of an hour, or never.
+Pings are more frequent than by default, and all kinds of fault run concurrently. Without pings, TCP would notice after
+a quarter of an hour, or never.
 """
 
 import json
@@ -38,13 +38,23 @@ waitgroup = "all"
 """
 PING_S = 3.0
 NOTICED_S = 90.0
-"""Far less than TCP by itself takes, far more than two pings: this machine may be busy."""
-LOOK = ("curl", "-fsS", "--noproxy", "*", "-m", "30", "--oauth2-bearer", TOKEN, "http://10.77.0.2:8750/overview")
+"""Far less than TCP's own timeout, and far more than two pings, because the machine may be busy."""
+GET_OVERVIEW = (
+    "curl",
+    "-fsS",
+    "--noproxy",
+    "*",
+    "-m",
+    "30",
+    "--oauth2-bearer",
+    TOKEN,
+    "http://10.77.0.2:8750/overview",
+)
 
 
 @dataclass
 class Site:
-    """An exec server on one side of a link and two calls on the other: one runs, one waits."""
+    """An exec server on one side of a link, and two calls on the other: one running and one waiting."""
 
     link: Link
     folder: Path
@@ -69,44 +79,44 @@ class Site:
         return program
 
     def begin(self) -> None:
-        """Until one call runs and one waits."""
+        """Starts the programs and waits until one call is running and one is waiting."""
         self.start("server", "execserver").says("exec server at")
         self.start("running", "exec", "hold")
-        self.reaches(running=1, waiting=0)
+        self.wait_for_counts(running=1, waiting=0)
         self.start("waiting", "exec", "--wait", "600", "cat", str(self.folder / "text"))
-        self.reaches(running=1, waiting=1)
+        self.wait_for_counts(running=1, waiting=1)
 
-    def look(self) -> dict[str, Any]:
-        """What the exec server says of itself, asked on its own side of the link."""
-        done = run(self.link.argv("server", LOOK), folder=self.folder)
+    def overview(self) -> dict[str, Any]:
+        """Fetches the exec server's overview from its own side of the link."""
+        done = run(self.link.argv("server", GET_OVERVIEW), folder=self.folder)
         assert done.status == 0, done.err
         found: dict[str, Any] = json.loads(done.out)
         return found
 
-    def reaches(self, *, running: int, waiting: int) -> None:
-        def holds() -> bool:
-            view = self.look()["waitgroups"]["all"]
+    def wait_for_counts(self, *, running: int, waiting: int) -> None:
+        def matches() -> bool:
+            view = self.overview()["waitgroups"]["all"]
             return (view.get("running", 0), view.get("waiting", 0)) == (running, waiting)
 
-        until(holds, f"{running} run and {waiting} wait", timeout_s=NOTICED_S)
+        until(matches, f"{running} run and {waiting} wait", timeout_s=NOTICED_S)
 
     def client_noticed(self) -> None:
-        """The call that ran has failed, and says why."""
+        """Asserts that the running call failed with an explanation."""
         assert self.programs["running"].status(timeout_s=NOTICED_S) == 1
-        assert "broke while hold ran" in self.programs["running"].err
+        assert "was lost while hold ran" in self.programs["running"].err
 
     def server_noticed(self) -> None:
-        """Both clients are gone for it, their want and their command with them, and the slot is free."""
-        self.reaches(running=0, waiting=0)
-        until(lambda: self.look()["clients"] == 0, "it knows of no client", timeout_s=NOTICED_S)
+        """Asserts that the server dropped both clients with their want and command, and freed the slot."""
+        self.wait_for_counts(running=0, waiting=0)
+        until(lambda: self.overview()["clients"] == 0, "it knows of no client", timeout_s=NOTICED_S)
 
-    def goes_on(self) -> None:
-        """The call that waited is parked again, and has its turn."""
+    def waiting_call_resumed(self) -> None:
+        """Asserts that the waiting call was parked again and has run."""
         assert (self.programs["waiting"].status(timeout_s=NOTICED_S), self.programs["waiting"].out) == (
             0,
             "came through",
         )
-        self.reaches(running=0, waiting=0)
+        self.wait_for_counts(running=0, waiting=0)
 
 
 @pytest.fixture
@@ -119,15 +129,15 @@ def site(tmp_path: Path) -> Iterator[Callable[[], Site]]:
         def make() -> Site:
             nonlocal count
             count += 1
-            made = Site(stack.enter_context(link()), tmp_path / f"site{count}", stack)
-            made.begin()
-            return made
+            new_site = Site(stack.enter_context(link()), tmp_path / f"site{count}", stack)
+            new_site.begin()
+            return new_site
 
         yield make
 
 
-def test_a_broken_link_is_noticed_by_both_sides_and_what_waited_goes_on_s39(site: Callable[[], Site]) -> None:
-    """Dropped in both directions, half open in either, and reset."""
+def test_both_sides_detect_a_broken_link_and_waiting_calls_resume(site: Callable[[], Site]) -> None:
+    """Covers packets dropped in both directions, dropped in either one, and a reset."""
     both, to_server, to_client, reset = (site() for _ in range(4))
     both.link.drop("client", "server")
     to_server.link.drop("server")
@@ -139,9 +149,9 @@ def test_a_broken_link_is_noticed_by_both_sides_and_what_waited_goes_on_s39(site
         assert each.programs["waiting"].popen.poll() is None, "it goes on waiting"
         each.link.heal()
     for each in (both, to_server, to_client, reset):
-        each.goes_on()
+        each.waiting_call_resumed()
 
 
-def test_the_bound_of_the_notice_is_20_seconds_on_both_sides() -> None:
+def test_both_sides_detect_a_dead_connection_within_20_seconds() -> None:
     assert connection.PING_EVERY_S + connection.PING_TIMEOUT_S <= 20
     assert 2 * server.Listen().ping_s <= 20

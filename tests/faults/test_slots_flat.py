@@ -1,9 +1,8 @@
-"""Memory and open files of an exec server and of its client stay flat over 100,000 jobs.
+"""The memory and open files of an exec server and its client stay flat over 100,000 jobs.
 
-They are honest jobs of an exec server's own network, exchange and broker, each from WANT to DONE over a websocket, but
-their commands are over as they begin: a process for each would take a run of the tests several minutes. Processes,
-scratch folders and pipes are real in a hundredth as many, and there also the client is looked at.
-ROTA_DEV_FLAT_JOBS asks for another number.
+Each job goes from WANT to DONE through the real WebSocket server, driver and broker, but its command ends immediately,
+because a process for each would add minutes to the test run. A second test runs a hundredth as many with real
+processes, scratch folders and pipes, and also measures the client. `ROTA_DEV_FLAT_JOBS` overrides the number.
 """
 
 import asyncio
@@ -32,12 +31,12 @@ JOBS = int(os.environ.get("ROTA_DEV_FLAT_JOBS", "100000"))
 REAL_JOBS = JOBS // 100
 CLIENTS, AT_ONCE = 4, 32
 GROWTH_BYTES_MAX = 4_000_000
-"""A job that leaves its call behind leaves half a kilobyte, 50 MB in all; allocators round up too."""
+"""Leaking each job's call would cost half a kilobyte, 50 MB in all. The margin allows for allocator rounding."""
 
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """What a process holds."""
+    """A process's resident memory and open files."""
 
     memory_bytes: int
     files: int
@@ -54,7 +53,7 @@ class Size:
 
 @contextmanager
 def instant_server() -> Iterator[tuple[int, int]]:
-    """An exec server whose commands are over as they begin. Gives its process and its port."""
+    """Starts an exec server whose commands end immediately. Yields its pid and port."""
     argv = [sys.executable, "-m", "bench.slots.grant_host", str(CLIENTS * AT_ONCE // 2)]
     host = subprocess.Popen(argv, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert host.stdin is not None and host.stdout is not None
@@ -71,7 +70,7 @@ def instant_server() -> Iterator[tuple[int, int]]:
 
 
 async def cycles(socket: ClientConnection, count: int, name: str) -> None:
-    """So many jobs from WANT to DONE, some of them at once."""
+    """Runs `count` jobs from WANT to DONE, several at a time."""
     wanted = ended = 0
     while ended < count:
         while wanted < count and wanted - ended < AT_ONCE:
@@ -86,7 +85,7 @@ async def cycles(socket: ClientConnection, count: int, name: str) -> None:
                 pass
 
 
-async def test_an_exec_server_is_flat_over_many_jobs() -> None:
+async def test_an_exec_server_does_not_grow_over_many_jobs() -> None:
     with instant_server() as (pid, port):
         async with asyncio.timeout(600), asyncio.TaskGroup() as group:
 
@@ -107,8 +106,8 @@ async def test_an_exec_server_is_flat_over_many_jobs() -> None:
 
 @pytest.fixture
 def stack() -> Iterator[ExitStack]:
-    with ExitStack() as made:
-        yield made
+    with ExitStack() as exit_stack:
+        yield exit_stack
 
 
 async def test_commands_and_pipes_leave_nothing_behind(tmp_path: Path, stack: ExitStack) -> None:
@@ -121,19 +120,19 @@ async def test_commands_and_pipes_leave_nothing_behind(tmp_path: Path, stack: Ex
         for _ in range(count):
             assert (await run_whole(client, Call("cat", stdin=b"x" * 5000))).output == b"x" * 5000
 
-    def below() -> int:
+    def descendants() -> int:
         return len(psutil.Process(server.program.pid).children(recursive=True))
 
     try:
         async with asyncio.timeout(600):
-            # Garbage is collected seldom in an exec server: it is as large as it gets after some 1,500 commands.
+            # An exec server collects garbage rarely, so it reaches its full size only after about 1,500 commands.
             await asyncio.gather(run(3 * REAL_JOBS // 4), run(3 * REAL_JOBS // 4))
-            before, children = (Size.of(server.program.pid), Size.of(own)), below()
+            before, children = (Size.of(server.program.pid), Size.of(own)), descendants()
             await asyncio.gather(run(REAL_JOBS // 2), run(REAL_JOBS // 2))
-            await asyncio.to_thread(server.reaches, 0, 0)
+            await asyncio.to_thread(server.wait_for_counts, 0, 0)
             for size, pid in zip(before, (server.program.pid, own), strict=True):
                 size.check(Size.of(pid))
     finally:
         await client.stop()
-    until(lambda: below() <= children, "no command is left")
+    until(lambda: descendants() <= children, "no command is left")
     assert not client._runs and not client._pipes

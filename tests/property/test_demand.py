@@ -1,5 +1,4 @@
-"""The demand against exec servers that cross every message: each want is served at most once at a time, no slot leaks,
-and none is lost."""
+"""`Demand` against model servers with messages in flight: no want runs twice at once or is lost, and no slot leaks."""
 
 from collections import deque
 from dataclasses import dataclass, field
@@ -8,7 +7,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from rota.slots.client import demand as demands
+from rota.slots.client import demand
 from rota.slots.client.demand import Demand
 from rota.slots.messages import Cancel, Decline, ErrorCode, Query, Receipt, Unwant, Want
 
@@ -17,23 +16,23 @@ SLOTS = 2
 
 @dataclass
 class Server:
-    """An exec server in a few lines; what it says and hears lies on the way until a rule delivers it."""
+    """A minimal exec server. Messages in both directions stay in flight until a rule delivers them."""
 
     book: dict[str, None] = field(default_factory=dict)
     offered: set[str] = field(default_factory=set)
     running: set[str] = field(default_factory=set)
     inbox: deque[object] = field(default_factory=deque)
     outbox: deque[object] = field(default_factory=deque)
-    hello_said: bool = False
+    hello_sent: bool = False
 
-    def deal(self) -> None:
+    def offer_slots(self) -> None:
         while self.book and len(self.offered) + len(self.running) < SLOTS:
             job_id = next(iter(self.book))
             del self.book[job_id]
             self.offered.add(job_id)
             self.outbox.append(("offer", job_id))
 
-    def hear(self) -> None:
+    def receive(self) -> None:
         match self.inbox.popleft():
             case Want(job_id):
                 assert job_id not in self.book, f"{job_id} is parked twice"
@@ -56,7 +55,7 @@ class Server:
                 pass
             case other:
                 raise AssertionError(other)
-        self.deal()
+        self.offer_slots()
 
 
 class Fleet(RuleBasedStateMachine):
@@ -70,17 +69,17 @@ class Fleet(RuleBasedStateMachine):
         self.open: set[str] = set()
         self.ends: dict[str, str] = {}
 
-    def tell(self, event: demands.Event) -> None:
+    def apply(self, event: demand.Event) -> None:
         for command in self.demand.handle(event, self.now):
             match command:
-                case demands.Send(connection, message):
+                case demand.Send(connection, message):
                     if connection in self.servers:
                         self.servers[connection].inbox.append(message)
-                case demands.Place(connection, job_id):
+                case demand.Accept(connection, job_id):
                     self.servers[connection].inbox.append(("job", job_id))
-                case demands.Return():
+                case demand.Requeue():
                     pass
-                case demands.Settle(job_id) | demands.Lose(job_id) | demands.Refuse(job_id) | demands.GiveUp(job_id):
+                case demand.Settle(job_id) | demand.Lose(job_id) | demand.Refuse(job_id) | demand.GiveUp(job_id):
                     assert job_id in self.open, "each want ends once"
                     self.open.remove(job_id)
                     self.ends[job_id] = type(command).__name__
@@ -97,33 +96,33 @@ class Fleet(RuleBasedStateMachine):
     @rule(number=st.integers(0, 3))
     def greets(self, number: int) -> None:
         if (at := self.pick(number)) is not None:
-            self.servers[at].hello_said = True
-            self.tell(demands.Announced(at, 0, frozenset({"ocr"})))
+            self.servers[at].hello_sent = True
+            self.apply(demand.Announced(at, 0, frozenset({"ocr"})))
 
     @rule(number=st.integers(0, 3))
     def drops(self, number: int) -> None:
         if (at := self.pick(number)) is not None:
             del self.servers[at]
-            self.tell(demands.Dropped(at))
+            self.apply(demand.Dropped(at))
 
-    @rule(patience=st.one_of(st.none(), st.floats(0.0, 5.0)))
-    def wants(self, patience: float | None) -> None:
+    @rule(wait_s=st.one_of(st.none(), st.floats(0.0, 5.0)))
+    def wants(self, wait_s: float | None) -> None:
         self.jobs += 1
         job_id = f"j{self.jobs}"
         self.open.add(job_id)
-        self.tell(demands.Wanted(Want(job_id, "ocr"), None if patience is None else self.now + patience))
+        self.apply(demand.SlotRequested(Want(job_id, "ocr"), None if wait_s is None else self.now + wait_s))
 
     @rule(number=st.integers(0, 50))
     def withdraws(self, number: int) -> None:
         if self.open:
             job_id = sorted(self.open)[number % len(self.open)]
             self.open.remove(job_id)
-            self.tell(demands.Withdrawn(job_id))
+            self.apply(demand.Withdrawn(job_id))
 
     @rule(number=st.integers(0, 3))
-    def server_hears(self, number: int) -> None:
+    def server_receives(self, number: int) -> None:
         if (at := self.pick(number)) is not None and self.servers[at].inbox:
-            self.servers[at].hear()
+            self.servers[at].receive()
 
     @rule(number=st.integers(0, 3))
     def offer_expires(self, number: int) -> None:
@@ -132,7 +131,7 @@ class Fleet(RuleBasedStateMachine):
             job_id = sorted(server.offered)[0]
             server.offered.remove(job_id)
             server.outbox.append(("refuse", job_id, ErrorCode.OFFER_EXPIRED))
-            server.deal()
+            server.offer_slots()
 
     @rule(number=st.integers(0, 3))
     def command_ends(self, number: int) -> None:
@@ -141,35 +140,35 @@ class Fleet(RuleBasedStateMachine):
             job_id = sorted(server.running)[0]
             server.running.remove(job_id)
             server.outbox.append(("done", job_id))
-            server.deal()
+            server.offer_slots()
 
     @rule(number=st.integers(0, 3))
-    def client_hears(self, number: int) -> None:
+    def client_receives(self, number: int) -> None:
         if (at := self.pick(number)) is not None and self.servers[at].outbox:
             self.deliver(at)
 
     def deliver(self, at: int) -> None:
         match self.servers[at].outbox.popleft():
             case ("offer", str(job_id)):
-                self.tell(demands.Offered(at, job_id))
+                self.apply(demand.Offered(at, job_id))
             case ("done", str(job_id)):
-                self.tell(demands.CallEnded(at, job_id, Receipt(ended_by="exit", exit=0)))
+                self.apply(demand.CallEnded(at, job_id, Receipt(ended_by="exit", exit=0)))
             case ("refuse", str(job_id), ErrorCode() as code):
-                self.tell(demands.Refused(at, job_id, code, ""))
+                self.apply(demand.Refused(at, job_id, code, ""))
 
     @rule(seconds=st.floats(0.0, 2.0))
     def time_passes(self, seconds: float) -> None:
         self.now += seconds
-        self.tell(demands.Ticked())
+        self.apply(demand.Ticked())
 
     @invariant()
-    def holds(self) -> None:
+    def invariants_hold(self) -> None:
         self.demand.check()
-        places = [job_id for server in self.servers.values() for job_id in server.running & self.open]
-        assert len(places) == len(set(places)), "a want runs in one place"
+        running_ids = [job_id for server in self.servers.values() for job_id in server.running & self.open]
+        assert len(running_ids) == len(set(running_ids)), "a want runs in one place"
 
     def teardown(self) -> None:
-        """Everything is delivered and every command ends: nothing waits where there are slots, and no slot is taken."""
+        """Delivers all messages and ends all commands, then checks that no want is left and no slot is in use."""
         if not self.servers:
             self.connects()
         for number in range(4):
@@ -181,7 +180,7 @@ class Fleet(RuleBasedStateMachine):
             for at in busy:
                 server = self.servers[at]
                 while server.inbox:
-                    server.hear()
+                    server.receive()
                 while server.outbox:
                     self.deliver(at)
                 if server.running:

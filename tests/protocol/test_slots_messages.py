@@ -1,4 +1,4 @@
-"""The frames of the slot broker against golden files: what other implementations can build on."""
+"""The slot protocol's frames against golden files, which other implementations can rely on."""
 
 import json
 from pathlib import Path
@@ -19,7 +19,7 @@ def decode(frame: str | bytes) -> Any:
 
 
 @pytest.mark.parametrize("path", FIXTURES, ids=lambda path: path.stem)
-def test_each_golden_frame_is_read_and_written_alike(path: Path) -> None:
+def test_each_golden_frame_round_trips(path: Path) -> None:
     frame = path.read_text().strip()
     message = decode(frame)
     assert isinstance(message, TYPES[path.stem.split(".")[0].upper()])
@@ -40,7 +40,7 @@ def test_unknown_fields_are_ignored(path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", FIXTURES, ids=lambda path: path.stem)
-def test_each_field_that_must_be_there_is_missed_by_name(path: Path) -> None:
+def test_a_missing_required_field_is_named_in_the_error(path: Path) -> None:
     content = json.loads(path.read_text())
     for field in TYPES[content["type"]].__struct_fields__:
         if field not in content or field in {f for f, d in zip(*_defaults(TYPES[content["type"]]), strict=True) if d}:
@@ -59,11 +59,11 @@ def _defaults(kind: Any) -> tuple[list[str], list[bool]]:
 def test_unknown_types_are_ignored_by_both_sides() -> None:
     assert from_client('{"type":"PARLEY","job_id":7}') is None
     assert from_server('{"type":"PARLEY","job_id":7}') is None
-    assert from_client('{"type":"OFFER","job_id":"a"}') is None, "a client's word only"
+    assert from_client('{"type":"OFFER","job_id":"a"}') is None, "only client message types are decoded"
 
 
 @pytest.mark.parametrize(
-    ("frame", "says"),
+    ("frame", "message"),
     [
         ("", "truncated"),
         ("hello", "malformed"),
@@ -76,27 +76,27 @@ def test_unknown_types_are_ignored_by_both_sides() -> None:
         ('{"type":"WANT","job_id":"a","service":"s","priority":"high"}', "priority"),
         ('{"type":"WANT","job_id":"a","service":"s","priority":99999999999}', "priority"),
         ('{"type":"JOB","job_id":"a","job":{"args":{"x":{"y":1}}}}', "args"),
-        ("[" * 100_000, "no good"),
-        (b"\xff\xfe{}", "no good"),
-        (b'{"type":"WANT","job_id":"a","service":"\xff"}', "no good"),
+        ("[" * 100_000, "is invalid"),
+        (b"\xff\xfe{}", "is invalid"),
+        (b'{"type":"WANT","job_id":"a","service":"\xff"}', "is invalid"),
     ],
 )
-def test_a_bad_frame_is_refused_with_its_place(frame: str | bytes, says: str) -> None:
-    with pytest.raises(ProtocolError, match=says) as caught:
+def test_an_invalid_frame_is_rejected_with_the_reason(frame: str | bytes, message: str) -> None:
+    with pytest.raises(ProtocolError, match=message) as caught:
         from_client(frame)
     assert caught.value.code == "bad_frame"
 
 
-def test_a_refused_frame_names_its_job_where_one_can_be_read() -> None:
+def test_the_error_carries_the_job_id_if_it_is_readable() -> None:
     with pytest.raises(ProtocolError) as caught:
         from_client('{"type":"WANT","job_id":"a7"}')
     assert caught.value.job_id == "a7"
 
 
-def test_a_frame_that_the_other_side_does_not_take_is_not_made() -> None:
+def test_a_frame_over_the_peers_limit_is_not_encoded() -> None:
     big = messages.Job("a", messages.Work(args=["x" * 2000]))
     assert len(encode(big)) > 2000
-    with pytest.raises(ProtocolError, match=r"JOB would be a frame of 2,.* takes 1,000") as caught:
+    with pytest.raises(ProtocolError, match=r"JOB would be a frame of 2,.* limit is 1,000") as caught:
         encode(big, frame_bytes_max=1000)
     assert (caught.value.code, caught.value.job_id) == ("frame_too_large", "a")
 

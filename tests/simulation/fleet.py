@@ -1,8 +1,8 @@
-"""Fleets in virtual time: clients and exec servers with their real rules, and a network that is as bad as it gets.
+"""Simulates fleets of clients and exec servers in virtual time, on an unreliable network.
 
-The cores are the program's own: `Broker` on one side, `Demand` and `Pool` on the other. What is simulated is what lies
-between: balancers, links that are slow, cut or half open, exec servers that crash, drain and come back, commands and
-how long they take. One seed gives one history.
+The state machines are the real ones: `Broker` on one side, `Demand` and `Pool` on the other. Everything between them is
+simulated: load balancers; slow, cut or half-open links; servers that crash, drain and restart; and commands with their
+run times. Each seed gives one reproducible history.
 """
 
 import heapq
@@ -12,8 +12,7 @@ from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any, Final
 
-from rota.slots.client import demand as demands
-from rota.slots.client import pool as pools
+from rota.slots.client import demand, pool
 from rota.slots.client.demand import Demand
 from rota.slots.client.pool import Pool
 from rota.slots.messages import Done, Error, Hello, Job, Offer, Query, Receipt, Want, Work
@@ -36,29 +35,29 @@ from rota.slots.server.events import (
 from rota.slots.server.policy import Rules
 
 NOTICED_S: Final = 20.0
-"""How long a half-open link may stay unnoticed: a ping's interval and its timeout."""
+"""How long a half-open link may go undetected: the ping interval plus the pong timeout."""
 FAULTS_UNTIL_S: Final = 300.0
 LIMIT_S: Final = 4000.0
-"""By then all calls must have ended; the last fault is over by `FAULTS_UNTIL_S`."""
+"""All calls must have ended by this time. No fault happens after `FAULTS_UNTIL_S`."""
 IDLE_S: Final = 600.0
 SERVICES: Final = ("cut", "mix")
 
 
 @dataclass(slots=True)
 class Time:
-    """The clock and the events to come; those of one moment happen in the order in which they were planned."""
+    """The virtual clock and its scheduled events. Simultaneous events run in the order in which they were scheduled."""
 
     now: float = 0.0
     _events: list[tuple[float, int, Callable[[], None]]] = field(default_factory=list)
     _planned: int = 0
 
     def after(self, delay_s: float, event: Callable[[], None]) -> None:
-        """Plans an event."""
+        """Schedules an event."""
         self._planned += 1
         heapq.heappush(self._events, (self.now + max(0.0, delay_s), self._planned, event))
 
     def run(self, until: float, done: Callable[[], bool] = lambda: False) -> None:
-        """Lets time pass until then, or until it is done."""
+        """Runs events until the given time, or until `done` returns true."""
         while self._events and self._events[0][0] <= until and not done():
             self.now, _, event = heapq.heappop(self._events)
             event()
@@ -67,26 +66,26 @@ class Time:
 
 
 class Link:
-    """One connection: frames arrive in order, after a while, or never."""
+    """One connection. Frames arrive in order after a delay, or never."""
 
     def __init__(self, fleet: "Fleet", client: "Client", server: "Server") -> None:
         self.fleet, self.client, self.server = fleet, client, server
         self.delay_s = fleet.random.choice([0.001, 0.001, 0.02, 0.8])
-        self.up = True  # frames go through
+        self.up = True  # Whether frames get through.
         self.to_client: deque[Any] = deque()
         self.to_server: deque[Any] = deque()
-        self.number_there = 0  # the server's number of it, once it is connected
+        self.server_side_number = 0  # The server's number for it, once it is connected.
         self.address = 0
         self.pool_number = 0
-        self.number_here = 0
-        self.closed_here = self.closed_there = False
+        self.client_side_number = 0
+        self.client_closed = self.server_closed = False
 
     def send(self, message: Any, *, to_client: bool) -> None:
         if not self.up:
             return
         self.fleet.frames += 1
-        if isinstance(message, Offer | Job | Done) and self.fleet.strikes():
-            # The moments that matter: between a slot and its offer, an offer and its job, an end and its receipt.
+        if isinstance(message, Offer | Job | Done) and self.fleet.should_cut():
+            # Cut at the critical moments: while an OFFER, a JOB or a DONE is in flight.
             half_open = self.fleet.random.random() < 0.5
             self.cut(noticed_after_s=lambda: self.fleet.random.uniform(0, NOTICED_S if half_open else 0.1))
             return
@@ -99,67 +98,67 @@ class Link:
         if not queue:
             return
         message = queue.popleft()
-        if to_client and not self.closed_here:
-            self.client.hear(self, message)
-        elif not to_client and not self.closed_there:
-            self.server.happens(MessageReceived(self.number_there, message))
+        if to_client and not self.client_closed:
+            self.client.receive(self, message)
+        elif not to_client and not self.server_closed:
+            self.server.apply(MessageReceived(self.server_side_number, message))
 
     def close(self) -> None:
-        """The client ends it in good order: what it said before still arrives."""
-        self.closed_here = True
-        self.fleet.time.after(self.delay_s, self.end_there)
+        """Closes the link cleanly from the client. Frames in flight still arrive."""
+        self.client_closed = True
+        self.fleet.time.after(self.delay_s, self.end_at_server)
 
-    def close_there(self) -> None:
-        """The server ends it in good order: what it said before still arrives."""
-        self.closed_there = True
-        self.fleet.time.after(self.delay_s, self.end_here)
+    def close_from_server(self) -> None:
+        """Closes the link cleanly from the server. Frames in flight still arrive."""
+        self.server_closed = True
+        self.fleet.time.after(self.delay_s, self.end_at_client)
 
     def cut(self, *, noticed_after_s: Callable[[], float]) -> None:
-        """Nothing goes through any more. Each side notices by itself."""
+        """Drops all traffic from here on. Each side detects that independently."""
         self.up = False
         self.to_client.clear()
         self.to_server.clear()
-        self.fleet.time.after(noticed_after_s(), self.end_here)
-        self.fleet.time.after(noticed_after_s(), self.end_there)
+        self.fleet.time.after(noticed_after_s(), self.end_at_client)
+        self.fleet.time.after(noticed_after_s(), self.end_at_server)
 
-    def end_here(self) -> None:
-        if not self.closed_here:
-            self.closed_here = True
+    def end_at_client(self) -> None:
+        if not self.client_closed:
+            self.client_closed = True
             self.client.lost(self)
 
-    def end_there(self) -> None:
-        if not self.closed_there:
-            self.closed_there = True
+    def end_at_server(self) -> None:
+        if not self.server_closed:
+            self.server_closed = True
             self.up = False
             self.server.lost(self)
 
 
 class Server:
-    """An exec server: one start of it."""
+    """One exec server, from its start until it stops."""
 
     def __init__(self, fleet: "Fleet", name: str, rules: Rules) -> None:
         self.fleet, self.name = fleet, name
         self.broker = Broker(rules, Load(learns=fleet.learns))
         self.links: dict[int, Link] = {}
-        self.alive: dict[str, int] = {}  # the commands with live processes, and which start of theirs
+        self.alive: dict[str, int] = {}  # The commands with live processes, and the number of their start.
         self.killed: set[str] = set()
         self.up = True
-        self.in_use = 0  # after the last event
-        self.declared = rules  # as it was started
+        self.in_use = 0  # After the last event.
+        self.declared = rules  # The rules at startup.
         self._numbers = 0
         self._tick_at: float | None = None
 
     def accept(self, link: Link) -> None:
         self._numbers += 1
-        link.number_there = self._numbers
+        link.server_side_number = self._numbers
         self.links[self._numbers] = link
-        self.happens(Connected(self._numbers, weight=self.fleet.random.choice([1, 1, 3])))
+        self.apply(Connected(self._numbers, weight=self.fleet.random.choice([1, 1, 3])))
 
     def lost(self, link: Link) -> None:
-        if self.up and self.links.pop(link.number_there, None) is not None:
-            self.happens(Dropped(link.number_there))
+        if self.up and self.links.pop(link.server_side_number, None) is not None:
+            self.apply(Dropped(link.server_side_number))
 
-    def happens(self, event: Any) -> None:
+    def apply(self, event: Any) -> None:
         if not self.up:
             return
         checks = self.fleet.checks
@@ -173,7 +172,7 @@ class Server:
                     self._begin(job_id, service)
                 case Kill(job_id):
                     self.killed.add(job_id)
-                    self._dies(job_id, self.fleet.random.uniform(0, 2), "cancelled")
+                    self._schedule_exit(job_id, self.fleet.random.uniform(0, 2), "cancelled")
                 case Close(client):
                     self.links[client].cut(noticed_after_s=lambda: 0.01)
         checks.after(self, event, commands, expected)
@@ -184,7 +183,7 @@ class Server:
 
     def _tick(self) -> None:
         self._tick_at = None
-        self.happens(Tick())
+        self.apply(Tick())
 
     def _deliver(self, client: int, message: Any) -> None:
         link = self.links.get(client)
@@ -197,12 +196,12 @@ class Server:
         self.alive[job_id] = self.fleet.starts
         roll = self.fleet.random.random()
         if roll < 0.03:
-            self._dies(job_id, 0.0, "refused")
+            self._schedule_exit(job_id, 0.0, "refused")
         else:
             mean_s = 2.0 if service == "cut" else 0.3
-            self._dies(job_id, self.fleet.random.expovariate(1 / mean_s), "exit")
+            self._schedule_exit(job_id, self.fleet.random.expovariate(1 / mean_s), "exit")
 
-    def _dies(self, job_id: str, delay_s: float, ended_by: str) -> None:
+    def _schedule_exit(self, job_id: str, delay_s: float, ended_by: str) -> None:
         start = self.alive.get(job_id)
 
         def dead() -> None:
@@ -211,33 +210,33 @@ class Server:
                 receipt = Receipt(
                     ended_by=ended_by, exit=0 if ended_by == "exit" else None, retryable=ended_by != "exit"
                 )
-                self.happens(CommandEnded(job_id, receipt))
+                self.apply(CommandEnded(job_id, receipt))
 
         self.fleet.time.after(delay_s, dead)
 
     def crash(self) -> None:
-        """It is gone, and its commands with it. Clients notice at once, or only by their pings."""
+        """Kills the server and its commands. Clients notice immediately, or only through their pings."""
         self.up = False
         self.alive.clear()
         half_open = self.fleet.random.random() < 0.3
         for link in list(self.links.values()):
             link.cut(noticed_after_s=lambda: self.fleet.random.uniform(0, NOTICED_S if half_open else 0.05))
         self.links.clear()
-        self.fleet.gone(self)
+        self.fleet.restart_later(self)
 
-    def redeclare(self) -> None:
-        """It is told of other slots, and perhaps of fewer services; after a while of the first again."""
+    def reload(self) -> None:
+        """Reloads with a different number of slots and perhaps fewer services, and restores the rules later."""
         random = self.fleet.random
         services = self.declared.services
         if random.random() < 0.3:
             services = {name: services[name] for name in sorted(services)[:1]}
         slots = random.choice([1, 2, 5])
-        self.happens(ConfigReloaded(replace(self.declared, services=services, waitgroups={"cpu": slots})))
-        self.fleet.time.after(random.uniform(0.5, 30), lambda: self.happens(ConfigReloaded(self.declared)))
+        self.apply(ConfigReloaded(replace(self.declared, services=services, waitgroups={"cpu": slots})))
+        self.fleet.time.after(random.uniform(0.5, 30), lambda: self.apply(ConfigReloaded(self.declared)))
 
     def drain(self) -> None:
-        """It ends in good order: a while for what runs, then the rest is handed back."""
-        self.happens(Drain())
+        """Shuts down gracefully: running commands get some time, and the rest are handed back."""
+        self.apply(Drain())
         self.fleet.time.after(self.fleet.random.uniform(1, 10), self._stop)
 
     def _stop(self) -> None:
@@ -245,17 +244,17 @@ class Server:
             return
         for job_id in list(self.alive):
             del self.alive[job_id]
-            self.happens(CommandEnded(job_id, Receipt(ended_by="stopped", retryable=True)))
+            self.apply(CommandEnded(job_id, Receipt(ended_by="stopped", retryable=True)))
         self.up = False
         for link in list(self.links.values()):
-            link.close_there()
+            link.close_from_server()
         self.links.clear()
-        self.fleet.gone(self)
+        self.fleet.restart_later(self)
 
 
 @dataclass(slots=True)
 class Call:
-    """What somebody at a client wants done, however many tries it takes."""
+    """A piece of work that a client wants done, however many tries it takes."""
 
     service: str
     priority: int
@@ -263,116 +262,116 @@ class Call:
 
 
 class Client:
-    """A worker process: its demand, a pool for each address, and calls that come at random."""
+    """A worker process: its demand, a pool for each address, and calls that arrive at random."""
 
     def __init__(self, fleet: "Fleet", name: str, addresses: int) -> None:
         self.fleet, self.name = fleet, name
         self.demand = Demand()
         self.pools = [Pool(fleet.random) for _ in range(addresses)]
-        self.links: dict[int, Link] = {}  # those that were greeted, by their number here
+        self.links: dict[int, Link] = {}  # Links that have received a HELLO, by the client's number.
         self.dialled: dict[tuple[int, int], Link] = {}
         self.calls: dict[str, Call] = {}
         self.done = 0
         self._numbers = 0
         self._tick_at: float | None = None
         for address in range(addresses):
-            self._tell_pool(address, pools.Started())
+            self._apply_to_pool(address, pool.Started())
 
     def wants(self, call: Call) -> None:
         call.tries += 1
         self._numbers += 1
         job_id = f"{self.name}.{self._numbers}"
         self.calls[job_id] = call
-        self._tell(demands.Wanted(Want(job_id, call.service, call.priority)))
-        self._tick_by(self.fleet.time.now + pools.TICK_S)
+        self._apply(demand.SlotRequested(Want(job_id, call.service, call.priority)))
+        self._tick_by(self.fleet.time.now + pool.TICK_S)
 
     def withdraws(self) -> None:
-        """Somebody gives up: a call is over without having run, or its command is stopped."""
+        """Abandons a random call, whether it is waiting or running."""
         if self.calls:
             job_id = self.fleet.random.choice(sorted(self.calls))
             del self.calls[job_id]
             self.done += 1
-            self._tell(demands.Withdrawn(job_id))
+            self._apply(demand.Withdrawn(job_id))
 
-    def hear(self, link: Link, message: Any) -> None:
+    def receive(self, link: Link, message: Any) -> None:
         match message:
             case Hello():
                 self._greeted(link, message)
             case Offer(job_id):
-                self._tell(demands.Offered(link.number_here, job_id))
+                self._apply(demand.Offered(link.client_side_number, job_id))
             case Done(job_id, receipt):
-                self._tell(demands.CallEnded(link.number_here, job_id, receipt))
-            case Error(code, words, job_id) if job_id is not None:
-                self._tell(demands.Refused(link.number_here, job_id, code, words))
+                self._apply(demand.CallEnded(link.client_side_number, job_id, receipt))
+            case Error(code, text, job_id) if job_id is not None:
+                self._apply(demand.Refused(link.client_side_number, job_id, code, text))
 
     def lost(self, link: Link) -> None:
         self._forget(link)
-        self._tell_pool(link.address, pools.Dropped(link.pool_number))
+        self._apply_to_pool(link.address, pool.Dropped(link.pool_number))
 
     def _greeted(self, link: Link, hello: Hello) -> None:
-        self._tell_pool(link.address, pools.Greeted(link.pool_number, hello.instance_id, hello.draining))
-        if link.closed_here:
+        self._apply_to_pool(link.address, pool.Greeted(link.pool_number, hello.instance_id, hello.draining))
+        if link.client_closed:
             return
-        self.links[link.number_here] = link
-        self.fleet.told[id(link)] = hello.clients
-        self._tell(
-            demands.Announced(link.number_here, link.address, frozenset(hello.services), draining=hello.draining)
+        self.links[link.client_side_number] = link
+        self.fleet.reported_clients[id(link)] = hello.clients
+        self._apply(
+            demand.Announced(link.client_side_number, link.address, frozenset(hello.services), draining=hello.draining)
         )
 
     def _forget(self, link: Link) -> None:
         self.dialled.pop((link.address, link.pool_number), None)
-        if self.links.pop(link.number_here, None) is not None:
-            self._tell(demands.Dropped(link.number_here))
+        if self.links.pop(link.client_side_number, None) is not None:
+            self._apply(demand.Dropped(link.client_side_number))
 
-    def _tell_pool(self, address: int, event: Any) -> None:
-        pool = self.pools[address]
-        for command in pool.handle(event, self.fleet.time.now):
+    def _apply_to_pool(self, address: int, event: Any) -> None:
+        address_pool = self.pools[address]
+        for command in address_pool.handle(event, self.fleet.time.now):
             match command:
-                case pools.Dial(connection):
+                case pool.Dial(connection):
                     self._dial(address, connection)
-                case pools.Close(connection):
+                case pool.Close(connection):
                     link = self.dialled[address, connection]
                     self._forget(link)
                     link.close()
-        if pool.due_at is not None:
-            self._tick_by(pool.due_at)
+        if address_pool.due_at is not None:
+            self._tick_by(address_pool.due_at)
 
     def _dial(self, address: int, pool_number: int) -> None:
         self.fleet.dials += 1
         server = self.fleet.balance(address)
         if server is None:
-            self.fleet.time.after(0.05, lambda: self._tell_pool(address, pools.Dropped(pool_number)))
+            self.fleet.time.after(0.05, lambda: self._apply_to_pool(address, pool.Dropped(pool_number)))
             return
         link = Link(self.fleet, self, server)
         self._numbers += 1
-        link.address, link.pool_number, link.number_here = address, pool_number, self._numbers
+        link.address, link.pool_number, link.client_side_number = address, pool_number, self._numbers
         self.dialled[address, pool_number] = link
         self.fleet.links.append(link)
 
         def arrives() -> None:
-            if server.up and not link.closed_there:
+            if server.up and not link.server_closed:
                 server.accept(link)
             else:
-                link.end_here()
+                link.end_at_client()
 
         self.fleet.time.after(link.delay_s, arrives)
 
-    def _tell(self, event: Any) -> None:
+    def _apply(self, event: Any) -> None:
         for command in self.demand.handle(event, self.fleet.time.now):
             match command:
-                case demands.Send(connection, message):
+                case demand.Send(connection, message):
                     if connection in self.links:
                         self.links[connection].send(message, to_client=False)
-                case demands.Place(connection, job_id):
+                case demand.Accept(connection, job_id):
                     self.links[connection].send(Job(job_id, Work()), to_client=False)
-                case demands.Settle(job_id, receipt):
+                case demand.Settle(job_id, receipt):
                     call = self.calls.pop(job_id, None)
                     if call is not None and receipt.retryable:
                         self.fleet.time.after(1.0, lambda call=call: self.wants(call))
                         self.fleet.retries += 1
                     else:
                         self.done += call is not None
-                case demands.Lose(job_id) | demands.Refuse(job_id):
+                case demand.Lose(job_id) | demand.Refuse(job_id):
                     call = self.calls.pop(job_id)
                     self.fleet.retries += 1
                     self.fleet.time.after(1.0, lambda call=call: self.wants(call))
@@ -386,15 +385,15 @@ class Client:
         if self._tick_at is None or self._tick_at > self.fleet.time.now:
             return
         self._tick_at = None
-        self._tell(demands.Ticked())
+        self._apply(demand.Ticked())
         for address in range(len(self.pools)):
-            self._tell_pool(address, pools.Ticked(self.demand.waiting_since(address)))
+            self._apply_to_pool(address, pool.Ticked(self.demand.waiting_since(address)))
         if self.demand.waiting():
-            self._tick_by(self.fleet.time.now + pools.TICK_S)
+            self._tick_by(self.fleet.time.now + pool.TICK_S)
 
 
 class Fleet:
-    """One history."""
+    """One simulated history."""
 
     def __init__(self, seed: int, checks: Any) -> None:
         self.random = random = Random(seed)
@@ -403,12 +402,12 @@ class Fleet:
         self.frames = self.dials = self.starts = self.retries = self.faults = 0
         self.learns = random.random() < 0.3
         self.links: list[Link] = []
-        self.told: dict[int, int] = {}  # clients, by the newest HELLO of each link
-        self._starts_of = 0
-        self.strike_share = random.choice([0.0, 0.01, 0.05])
+        self.reported_clients: dict[int, int] = {}  # The client count in each link's latest HELLO.
+        self._server_starts = 0
+        self.cut_probability = random.choice([0.0, 0.01, 0.05])
         self.floor = random.choice([None, None, 3])
         self.weight_max = random.choice([1, 1, 3])
-        # Behind each address stand one or more exec servers; not all offer everything.
+        # Each address has one or more exec servers behind it, and not all of them offer every service.
         self.addresses: list[list[Server]] = []
         for _ in range(random.choice([1, 1, 2])):
             count = random.choice([1, 2, 3])
@@ -428,23 +427,23 @@ class Fleet:
         for _ in range(random.randint(0, 14)):
             self.time.after(random.uniform(0, FAULTS_UNTIL_S), self._fault)
 
-    def strikes(self) -> bool:
-        """Whether the link breaks with this frame."""
-        struck = self.time.now < FAULTS_UNTIL_S and self.random.random() < self.strike_share
-        self.faults += struck
-        return struck
+    def should_cut(self) -> bool:
+        """Decides whether the link is cut while this frame is in flight."""
+        cut = self.time.now < FAULTS_UNTIL_S and self.random.random() < self.cut_probability
+        self.faults += cut
+        return cut
 
     def servers(self) -> list[Server]:
         return [server for servers in self.addresses for server in servers]
 
     def balance(self, address: int) -> Server | None:
-        """Whom the balancer of this address sends the next connection to: the next in turn that is up."""
+        """Returns the server that the address's balancer picks next: round-robin among those that are up."""
         up = [server for server in self.addresses[address] if server.up and not server.broker.draining]
         self._turns[address] += 1
         return up[self._turns[address] % len(up)] if up else None
 
-    def gone(self, server: Server) -> None:
-        """It comes back after a while, as another instance."""
+    def restart_later(self, server: Server) -> None:
+        """Schedules the restart of a stopped server as a new instance."""
 
         def back() -> None:
             for servers in self.addresses:
@@ -454,8 +453,8 @@ class Fleet:
         self.time.after(self.random.uniform(0.5, 30), back)
 
     def _server(self, services: tuple[str, ...]) -> Server:
-        self._starts_of += 1
-        name = f"box{self._starts_of}"
+        self._server_starts += 1
+        name = f"box{self._server_starts}"
         processes = self.random.choice([1, 2, 3, 8])
         rules = Rules(
             name, dict.fromkeys(services, "cpu"), {"cpu": processes}, floor=self.floor, weight_max=self.weight_max,
@@ -465,9 +464,9 @@ class Fleet:
 
     def _fault(self) -> None:
         self.faults += 1
-        up = [link for link in self.links if link.up and not link.closed_here and not link.closed_there]
+        up = [link for link in self.links if link.up and not link.client_closed and not link.server_closed]
         servers = [server for server in self.servers() if server.up]
-        match self.random.choice(["cut", "half open", "crash", "drain", "redeclare", "withdraw", "slow", "ask"]):
+        match self.random.choice(["cut", "half open", "crash", "drain", "reload", "withdraw", "slow", "ask"]):
             case "cut" if up:
                 self.random.choice(up).cut(noticed_after_s=lambda: self.random.uniform(0, 0.1))
             case "half open" if up:
@@ -476,8 +475,8 @@ class Fleet:
                 self.random.choice(servers).crash()
             case "drain" if servers:
                 self.random.choice(servers).drain()
-            case "redeclare" if servers:
-                self.random.choice(servers).redeclare()
+            case "reload" if servers:
+                self.random.choice(servers).reload()
             case "withdraw":
                 self.random.choice(self.clients).withdraws()
             case "slow" if up:

@@ -1,8 +1,8 @@
-"""What has to hold in each history of a fleet, looked at after every event, and at the end.
+"""The invariants of a simulated fleet, checked after every event and at the end.
 
-Slots in use are live processes and open offers, no more than there are (S31). Who is dealt a slot is who stood first in
-line when it was free: the position that was told comes true (I7). No job begins twice. In the end no want is lost, no
-slot is leaked, nobody counts as a client who is gone; and then nothing is said (I8).
+Slots in use equal live processes plus open offers, and never exceed the waitgroup's size. A free slot goes to the first
+want in the queue, so reported positions are accurate. No job starts twice. At the end no want is lost, no slot has
+leaked, no disconnected client is still counted, and no more messages are sent.
 """
 
 from collections import Counter
@@ -17,15 +17,15 @@ from tests.simulation import fleet as fleets
 from tests.simulation.checks import Broken
 
 SETTLE_S = 150.0
-"""After the last call: links that are half open are noticed, dropped ones dialled again, the last HELLO sent."""
+"""Time after the last call for half-open links to be detected, reconnects to finish and the last HELLO to go out."""
 MOMENT_S: Final = 1e-6
 
 
 @dataclass(frozen=True, slots=True)
 class Told:
-    """What a history was like."""
+    """Statistics of one history."""
 
-    jobs: int  # calls that somebody wanted done
+    jobs: int  # The number of calls made.
     starts: int
     retries: int
     faults: int
@@ -34,13 +34,13 @@ class Told:
 
 
 class Checks:
-    """Watches one history."""
+    """Checks the invariants of one history."""
 
     def __init__(self) -> None:
-        self.begun: Counter[str] = Counter()
+        self.starts_by_job: Counter[str] = Counter()
 
     def before(self, server: "fleets.Server", event: Any) -> list[Any] | None:
-        """The line, where the event changes nothing of it but by dealing slots."""
+        """Returns the queue order if the event can change the queue only by granting slots, otherwise `None`."""
         broker = server.broker
         if broker.load.learns:
             return None  # the fast reserve lets quick services go earlier
@@ -52,67 +52,68 @@ class Checks:
         return list(position.replay(broker.groups["cpu"].book)) if frees else None
 
     def after(self, server: "fleets.Server", event: Any, commands: list[Any], expected: list[Any] | None) -> None:
-        """Looks at what came of an event."""
+        """Checks the state and the commands after an event."""
         broker = server.broker
         group = broker.groups["cpu"]
         offered = [call for call in broker.busy(group) if call.state == "offered"]
         if group.ledger.in_use != len(offered) + len(server.alive):
             raise Broken(
-                f"S31: {server.name} has {group.ledger.in_use} slots in use, {len(offered)} offers and "
+                f"{server.name} has {group.ledger.in_use} slots in use, {len(offered)} offers and "
                 f"{len(server.alive)} live commands after {event}"
             )
-        # Where there are fewer slots than before, what has one keeps it, and nobody gets another.
+        # After a waitgroup shrinks, calls keep their slots but no new one may be granted.
         most = max(group.ledger.processes, server.in_use)
         server.in_use = group.ledger.in_use
         if not 0 <= group.ledger.in_use <= most:
-            raise Broken(f"I7: {server.name} uses {group.ledger.in_use} of {group.ledger.processes} slots")
-        deals = [(command.client, command.message.job_id) for command in commands if isinstance(command, Deal)]
+            raise Broken(f"{server.name} uses {group.ledger.in_use} of {group.ledger.processes} slots")
+        grants = [(command.client, command.message.job_id) for command in commands if isinstance(command, Deal)]
         if expected is not None:
-            line = [(call.client.number, call.job_id) for call in expected]
-            if deals != line[: len(deals)]:
-                raise Broken(f"I7: {server.name} dealt {deals}, and the line was {line[:8]}")
+            queue = [(call.client.number, call.job_id) for call in expected]
+            if grants != queue[: len(grants)]:
+                raise Broken(f"{server.name} granted {grants}, but the queue was {queue[:8]}")
         if group.ledger.free and len(group.book) and not broker.draining and not broker.load.learns:
             raise Broken(
                 f"{server.name} has {group.ledger.free} free slots while {len(group.book)} wait, after {event}"
             )
-        self._timely(server, offered)
+        self._check_timeouts(server, offered)
         for command in commands:
             if isinstance(command, Send):
-                self._said(server, command)
+                self._check_sent(server, command)
 
     def begins(self, server: "fleets.Server", job_id: str) -> None:
-        """A command begins."""
-        self.begun[job_id] += 1
-        if self.begun[job_id] > 1:
+        """Checks that a command starts only once."""
+        self.starts_by_job[job_id] += 1
+        if self.starts_by_job[job_id] > 1:
             raise Broken(f"{job_id} begins again, at {server.name}")
 
-    def _timely(self, server: "fleets.Server", offered: list[Call]) -> None:
+    def _check_timeouts(self, server: "fleets.Server", offered: list[Call]) -> None:
         broker, now = server.broker, server.fleet.time.now
         for call in offered:
             if now - call.since > broker.rules.offer_timeout_s + MOMENT_S:
-                raise Broken(f"S37: the offer of {call.job_id} is {now - call.since:.0f} s old")
+                raise Broken(f"the offer of {call.job_id} is {now - call.since:.0f} s old")
         for call in broker.busy(broker.groups["cpu"]):
-            if call.client.gone and call.state == "running" and call.job_id not in server.killed:
-                raise Broken(f"S39: {call.job_id} runs on for a client that is gone")
+            if call.client.disconnected and call.state == "running" and call.job_id not in server.killed:
+                raise Broken(f"{call.job_id} runs on for a client that is gone")
 
-    def _said(self, server: "fleets.Server", said: Send) -> None:
-        match said.message:
+    def _check_sent(self, server: "fleets.Server", sent: Send) -> None:
+        match sent.message:
             case Error("offer_expired", _, job_id):
-                link = server.links.get(said.client)
-                if link is not None and link.up and not link.closed_here:
-                    raise Broken(f"the offer of {job_id} was not answered, and its link is well")
-            case Position(job_id, told):
-                line = position.replay(server.broker.groups["cpu"].book)
-                names = [(call.client.number, call.job_id) for call in line if isinstance(call, Call)]
-                mine = (said.client, job_id)
-                if mine in names and names.index(mine) != told:
-                    raise Broken(f"{job_id} is told {told} ahead, and {names.index(mine)} are")
+                link = server.links.get(sent.client)
+                if link is not None and link.up and not link.client_closed:
+                    raise Broken(f"the offer of {job_id} was not answered, although its link is healthy")
+            case Position(job_id, ahead):
+                queue = position.replay(server.broker.groups["cpu"].book)
+                names = [(call.client.number, call.job_id) for call in queue if isinstance(call, Call)]
+                mine = (sent.client, job_id)
+                if mine in names and names.index(mine) != ahead:
+                    raise Broken(f"{job_id} is told {ahead} ahead, and {names.index(mine)} are")
 
 
 def run(seed: int) -> Told:
-    """Plays the history of a seed.
+    """Simulates the history of a seed.
 
-    Raises: Broken if something did not hold.
+    Raises:
+        Broken: An invariant was violated.
     """
     fleet = fleets.Fleet(seed, Checks())
 
@@ -126,21 +127,21 @@ def run(seed: int) -> Told:
         raise Broken(f"wants were lost: {left or 'a call that nobody holds'}")
     took = fleet.time.now
     fleet.time.run(took + SETTLE_S)
-    _at_rest(fleet)
+    _check_idle(fleet)
     frames, dials = fleet.frames, fleet.dials
     fleet.time.run(fleet.time.now + fleets.IDLE_S)
     if (fleet.frames, fleet.dials) != (frames, dials):
-        raise Broken(f"I8: {fleet.frames - frames} frames and {fleet.dials - dials} dials while nothing waited")
+        raise Broken(f"{fleet.frames - frames} frames and {fleet.dials - dials} dials while nothing waited")
     return Told(fleet.calls, fleet.starts, fleet.retries, fleet.faults, frames, took)
 
 
-def _at_rest(fleet: "fleets.Fleet") -> None:
+def _check_idle(fleet: "fleets.Fleet") -> None:
     for server in fleet.servers():
         broker = server.broker
         if (broker.in_use, broker.waiting, server.alive) != (0, 0, {}):
             raise Broken(f"{server.name} still has {broker.in_use} slots in use, {broker.waiting} wants")
         held = [client for client in broker.clients.values() if client.calls]
-        links = [link for link in server.links.values() if link.up and not link.closed_here]
+        links = [link for link in server.links.values() if link.up and not link.client_closed]
         if held or len(broker.clients) != len(links):
             raise Broken(f"{server.name} knows {len(broker.clients)} clients, and {len(links)} are connected")
     for client in fleet.clients:
@@ -153,8 +154,8 @@ def _at_rest(fleet: "fleets.Fleet") -> None:
             if not pool.instances:
                 raise Broken(f"{client.name} gave up an address")
         for link in client.links.values():
-            told = fleet.told.get(id(link))
-            if told != len(link.server.broker.clients):
-                raise Broken(f"{client.name} was told of {told} clients of {link.server.name}")
-            if not link.server.up or link.closed_there:
+            count = fleet.reported_clients.get(id(link))
+            if count != len(link.server.broker.clients):
+                raise Broken(f"{client.name} was told of {count} clients of {link.server.name}")
+            if not link.server.up or link.server_closed:
                 raise Broken(f"{client.name} did not notice that {link.server.name} is gone")

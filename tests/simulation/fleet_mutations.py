@@ -1,4 +1,4 @@
-"""Rules of the slot broker broken on purpose: each must be caught by some history of a fleet."""
+"""Deliberate bugs in the broker and the client. Some simulated history must catch each of them."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -12,7 +12,7 @@ from tests.simulation.mutations import Mutation, Patch, around, method
 
 
 def _before(owner: type, name: str, does: Callable[..., Any]) -> Patch:
-    """Does something more, before the method."""
+    """Returns a patch that calls `does` before the method."""
 
     def change(original: Any, self: Any, *args: Any, **options: Any) -> Any:
         does(self, *args)
@@ -22,7 +22,7 @@ def _before(owner: type, name: str, does: Callable[..., Any]) -> Patch:
 
 
 def _without(kind: str) -> Callable[..., Any]:
-    """What the method says to do, less one kind of command."""
+    """Returns a wrapper that drops one type of command from the method's result."""
 
     def change(original: Any, self: Any, *args: Any, **options: Any) -> Any:
         return [command for command in original(self, *args, **options) if type(command).__name__ != kind]
@@ -38,9 +38,9 @@ def _without_message(*kinds: str) -> Callable[..., Any]:
     return change
 
 
-def _newest_first(original: Any, book: WantBook, line: Any, service: str, turn: Any) -> Any:
+def _newest_first(original: Any, book: WantBook, level: Any, service: str, turn: Any) -> Any:
     turn.queues[service].rotate(1)
-    return original(book, line, service, turn)
+    return original(book, level, service, turn)
 
 
 def _lowest_first(original: Any, book: WantBook, *args: Any) -> Any:
@@ -48,7 +48,7 @@ def _lowest_first(original: Any, book: WantBook, *args: Any) -> Any:
     try:
         return original(book, *args)
     finally:
-        book._order.sort(key=lambda line: line.priority)
+        book._order.sort(key=lambda level: level.priority)
 
 
 def _keeps_offers(original: Any, broker: Broker, event: Any, now: float) -> None:
@@ -73,7 +73,7 @@ def _no_grant_after(name: str) -> Patch:
 
 def _offers_twice(original: Any, broker: Broker, group: Any, now: float) -> None:
     original(broker, group, now)
-    broker._out += [command for command in broker._out if type(command).__name__ == "Deal"]
+    broker._commands += [command for command in broker._commands if type(command).__name__ == "Deal"]
 
 
 def _counts_one_more(ledger: Ledger) -> int:
@@ -90,7 +90,7 @@ def _without_loss(original: Any, demand: Demand, connection: int) -> list[Any]:
     return []
 
 
-def _calm(original: Any, pool: Pool, _waiting_since: float | None, now: float) -> Any:
+def _ignores_backlog(original: Any, pool: Pool, _waiting_since: float | None, now: float) -> Any:
     return original(pool, None, now)
 
 
@@ -103,18 +103,18 @@ def _hello_again(broker: Broker, _event: Any, now: float) -> None:
 
 
 def _hello_never(broker: Broker, *_args: Any) -> None:
-    """The number of clients is not told again."""
+    """Does not send the new client count."""
 
 
-def _kept(_ledger: Ledger, _service: str) -> None:
-    """The slot is not given back."""
+def _never_releases(_ledger: Ledger, _service: str) -> None:
+    """Does not release the slot."""
 
 
 def _free(free: Any) -> Patch:
     return lambda monkeypatch: monkeypatch.setattr(Ledger, "free", property(free))
 
 
-def _forgets_who_waits(broker: Broker, *_args: Any) -> None:
+def _forgets_wants(broker: Broker, *_args: Any) -> None:
     for group in broker.groups.values():
         for want in list(group.book):
             group.book.remove(want)
@@ -130,29 +130,29 @@ def _counts_as_before(original: Any, broker: Broker, *args: Any) -> Any:
             )
 
 
+# DECLINE and UNWANT are dropped together, because either one alone ends a surplus offer.
 MUTATIONS: Final = (
-    Mutation("S31", "the offers of a dropped connection stay reserved", around(Broker, "_dropped", _keeps_offers)),
-    Mutation("S31", "no slot is given back", method(Ledger, "give_back", _kept)),
-    Mutation("S32", "a drop wakes nobody", _no_grant_after("_dropped")),
-    Mutation("S36", "an end wakes nobody", _no_grant_after("_ended")),
-    Mutation("S36", "what is declined wakes nobody", _no_grant_after("_give_up")),
-    Mutation("S36", "each slot is offered twice", around(Broker, "_grant", _offers_twice)),
-    Mutation("S37", "offers never time out", method(Broker, "next_at", lambda broker: broker._hello_at)),
-    Mutation("S39", "commands of a dropped connection live on", around(Broker, "handle", _without("Kill"))),
-    Mutation("I7", "one slot more than there is", _free(_counts_one_more)),
-    Mutation("I7", "the newest want of a client first", around(WantBook, "_deal", _newest_first)),
-    Mutation("I7", "the lowest priority first", around(WantBook, "take", _lowest_first)),
-    Mutation("SIGHUP", "who waits is forgotten", _before(Broker, "_redeclared", _forgets_who_waits)),
-    Mutation("SIGHUP", "slots that are gone are free", around(Broker, "_redeclared", _counts_as_before)),
-    Mutation("I8", "HELLO over and over", _before(Broker, "_tick", _hello_again)),
-    Mutation("seed", "HELLO is not sent again", method(Broker, "_hello_later", _hello_never)),
+    Mutation("slots", "the offers of a dropped connection stay reserved", around(Broker, "_dropped", _keeps_offers)),
+    Mutation("slots", "no slot is released", method(Ledger, "give_back", _never_releases)),
+    Mutation("slots", "one slot too many is granted", _free(_counts_one_more)),
+    Mutation("grants", "no grant follows a disconnect", _no_grant_after("_dropped")),
+    Mutation("grants", "no grant follows the end of a command", _no_grant_after("_ended")),
+    Mutation("grants", "no grant follows a declined offer", _no_grant_after("_withdraw")),
+    Mutation("grants", "each slot is offered twice", around(Broker, "_grant", _offers_twice)),
+    Mutation("offers", "offers never time out", method(Broker, "next_at", lambda broker: broker._hello_at)),
+    Mutation("disconnect", "commands of a dropped connection live on", around(Broker, "handle", _without("Kill"))),
+    Mutation("order", "the newest want of a client goes first", around(WantBook, "_grant", _newest_first)),
+    Mutation("order", "the lowest priority goes first", around(WantBook, "take", _lowest_first)),
+    Mutation("reload", "waiting wants are forgotten", _before(Broker, "_config_reloaded", _forgets_wants)),
+    Mutation("reload", "removed slots count as free", around(Broker, "_config_reloaded", _counts_as_before)),
+    Mutation("hello", "HELLO is sent over and over", _before(Broker, "_tick", _hello_again)),
+    Mutation("hello", "HELLO is not sent again", method(Broker, "_hello_later", _hello_never)),
     Mutation(
-        "seed", "surplus offers are not answered", around(Demand, "handle", _without_message("Decline", "Unwant"))
+        "demand", "surplus offers are not answered", around(Demand, "handle", _without_message("Decline", "Unwant"))
     ),
-    Mutation("seed", "wants are not parked again", method(Demand, "_announced", _never_parks_again)),
-    Mutation("seed", "what a lost connection ran is not told", around(Demand, "_dropped", _without_loss)),
-    Mutation("S35", "a second connection to one instance stays", around(Pool, "handle", _without("Close"))),
-    Mutation("S35", "a pool never grows", around(Pool, "_ticked", _calm)),
-    Mutation("S35", "a dropped connection is not dialled again", method(Pool, "_wait", _never_dials_again)),
+    Mutation("demand", "wants are not parked again", method(Demand, "_announced", _never_parks_again)),
+    Mutation("demand", "lost commands are not reported", around(Demand, "_dropped", _without_loss)),
+    Mutation("pool", "a duplicate connection stays open", around(Pool, "handle", _without("Close"))),
+    Mutation("pool", "a pool never grows", around(Pool, "_ticked", _ignores_backlog)),
+    Mutation("pool", "a dropped connection is not dialled again", method(Pool, "_back_off", _never_dials_again)),
 )
-"""DECLINE and UNWANT each make up for the other: a surplus offer is over with the one that comes first."""

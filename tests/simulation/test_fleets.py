@@ -1,4 +1,4 @@
-"""Seeded fleets of clients and exec servers: a fixed set, and fresh ones; and every rule broken once.
+"""Runs simulated fleets from fixed and from random seeds, and checks that every deliberate bug is caught.
 
 `./dev sim slots SEED` replays one.
 """
@@ -12,21 +12,21 @@ from tests.simulation.plays import FLEETS, name_of
 FIXED = 120
 FRESH = 60
 CATCHES_WITHIN = 60
-"""Histories in which a broken rule must show."""
+"""The number of histories within which a deliberate bug must be caught."""
 
 
-def test_the_rules_hold_in_the_fixed_fleets() -> None:
+def test_invariants_hold_for_the_fixed_seeds() -> None:
     FLEETS.holds(range(FIXED))
 
 
-def test_the_rules_hold_in_fresh_fleets() -> None:
+def test_invariants_hold_for_random_seeds() -> None:
     FLEETS.holds_afresh(FRESH)
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=name_of)
-def test_a_broken_rule_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_deliberate_bug_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
     FLEETS.shows_broken(mutation, monkeypatch, within=CATCHES_WITHIN)
 
 
-def test_a_fleet_repeats() -> None:
+def test_the_same_seed_gives_the_same_history() -> None:
     FLEETS.repeats()

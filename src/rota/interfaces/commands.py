@@ -1,7 +1,8 @@
-"""Commands in slots of exec servers, as their callers see them: what a call is, and who can run one. Pure.
+"""The caller's view of exec calls: running a declared command in a slot of an exec server. This module is pure.
 
-The queue hands a job's calls on and knows nothing of slots; `rota.slots` runs them and knows nothing of jobs;
-`rota.testing` answers them without an exec server. What they share is here: `Commands` has one method.
+The worker passes a job's calls on without knowing about slots, `rota.slots` runs them without knowing about jobs, and
+`rota.testing` answers them without an exec server. This module holds the types that they share. The central one is
+`Commands`, which has a single method.
 """
 
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
@@ -12,97 +13,100 @@ from typing import BinaryIO, Final, Protocol, TypedDict
 
 from rota.metrics import ExecStats
 
-CALLS_TOLD: Final = 50
-"""Calls of one process that are told of one by one; more are only counted."""
+REPORTED_CALLS_MAX: Final = 50
+"""How many calls a process lists individually in its capacity report. Further calls are only counted."""
 OUTPUT_BYTES_MAX: Final = 64 * 1024 * 1024
-"""How much output `run` takes into memory; `exec` streams any amount."""
+"""The most output that `run` buffers in memory. `exec` streams any amount."""
 
 Value = str | int | float | bool
 Args = Mapping[str, Value] | Sequence[Value]
-"""The arguments of a service's template, by name or as a list."""
+"""The arguments for a service's command template, by name or as a list."""
 Stdin = bytes | Path | BinaryIO | Iterable[bytes] | AsyncIterable[bytes]
-"""What a command reads: bytes, a file by its path, an open binary file, or chunks; an asyncio.StreamReader, too."""
+"""A command's input: bytes, a file path, an open binary file, an iterable of chunks or an `asyncio.StreamReader`."""
 
 
 class Receipt(Protocol):
-    """How a command ended."""
+    """The result of a command: how it ended, its exit status and its resource usage."""
 
     @property
     def ended_by(self) -> str:
-        """`exit`, `timeout`, `stall`, `memory`, `output`, `cancelled`, `stopped`, `refused` or `broken`."""
+        """Why it ended: `exit`, `timeout`, `stall`, `memory`, `output`, `cancelled`, `stopped`, `refused` or
+        `broken`.
+        """
         ...
 
     @property
     def exit(self) -> int | None:
-        """Its exit status, if it ended by itself."""
+        """The exit status, or `None` if the command did not exit normally."""
         ...
 
     @property
     def signal(self) -> str | None:
-        """The signal that ended it."""
+        """The name of the signal that terminated the command, such as `SIGKILL`."""
         ...
 
     @property
     def stderr_line(self) -> str | None:
-        """The line of its stderr that says what went wrong."""
+        """The line of stderr that best explains a failure."""
         ...
 
     @property
     def stdout_prefix(self) -> str | None:
-        """The beginning of its output where that was not handed on."""
+        """The start of the output, for cases in which it was not streamed to the caller."""
         ...
 
     @property
     def duration_s(self) -> float:
-        """How long it ran."""
+        """How long the command ran, in seconds."""
         ...
 
     @property
     def peak_memory_bytes(self) -> int:
-        """The most memory that its processes had together."""
+        """The peak memory use of all of the command's processes together."""
         ...
 
     @property
     def bytes_in(self) -> int:
-        """What it was fed."""
+        """The number of bytes written to the command's stdin."""
         ...
 
     @property
     def bytes_out(self) -> int:
-        """What it wrote to stdout."""
+        """The number of bytes that the command wrote to stdout."""
         ...
 
     @property
     def dropped_bytes(self) -> int:
-        """What it wrote beyond its limits, and nobody kept."""
+        """The number of output bytes that were discarded because they exceeded a limit."""
         ...
 
     @property
     def error(self) -> str | None:
-        """Why it did not go well, in a sentence."""
+        """A sentence that explains why the exec server refused or terminated the command."""
         ...
 
     @property
     def retryable(self) -> bool:
-        """Whether the same call may go well elsewhere or later."""
+        """Whether the same call may succeed later or on another exec server."""
         ...
 
     @property
     def ok(self) -> bool:
-        """Whether it ended by itself with status 0."""
+        """Whether the command exited normally with status 0."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a call stands in line.
+    """The queue position of a call that is waiting for a slot.
 
     Attributes:
-        ahead: calls that get a slot before it; the least over the exec servers it waits at, and in a job also the jobs
-            that no worker has claimed yet and that will go before it.
-        running: commands that run in those slots now.
-        eta_low_s, eta_high_s: when its turn may come, in seconds from now; a guess, None without one.
-        unclaimed: those of `ahead` that are in the database only.
+        ahead: The number of calls that will get a slot first, at the exec server where that number is lowest. Inside a
+            job, it includes the unclaimed jobs that will go first.
+        running: The number of commands running in those slots.
+        eta_low_s: The low estimate of the remaining wait, in seconds; `None` if there is no estimate.
+        eta_high_s: The high estimate of the remaining wait, in seconds; `None` if there is no estimate.
+        unclaimed: How many of `ahead` are jobs in the database that no worker has claimed yet.
     """
 
     ahead: int
@@ -112,32 +116,40 @@ class Place:
     unclaimed: int = 0
 
     def behind(self, unclaimed: int) -> "Place":
-        """The place with so many jobs before it that stand in no line yet. They are taken to be like the others, so
-        the guess grows with their number."""
-        more = 1 + unclaimed / (self.ahead + 1)
-        low_s, high_s = (None if eta_s is None else eta_s * more for eta_s in (self.eta_low_s, self.eta_high_s))
+        """Returns this position with `unclaimed` more jobs ahead of it.
+
+        They are assumed to take as long as the other calls, so the estimates grow in proportion.
+        """
+        factor = 1 + unclaimed / (self.ahead + 1)
+        low_s, high_s = (None if eta_s is None else eta_s * factor for eta_s in (self.eta_low_s, self.eta_high_s))
         return Place(self.ahead + unclaimed, self.running, low_s, high_s, self.unclaimed + unclaimed)
 
 
 @dataclass(frozen=True, slots=True)
 class Completed:
-    """A command that went well, with all its output."""
+    """The result of a command that was run with `run`.
+
+    Attributes:
+        output: Everything that the command wrote to stdout.
+        receipt: The exit status and resource usage.
+    """
 
     output: bytes
     receipt: Receipt
 
 
 class Options(TypedDict, total=False):
-    """What a call can be told beside its service and arguments.
+    """The keyword options of an exec call.
 
-    env: variables that the service declares.
-    priority: higher is served first; else the job's, or 0.
-    tenant: whose work it is; else the job's.
-    timeout_s: how long it may run, at most what the service allows.
-    wait_s: how long to wait for a slot; else the setting `exec_wait_s`.
-    check: False leaves a bad end to the caller, who looks at the receipt.
-    output: False: nobody wants what it writes to stdout. No stream is made for it, `run.stdout` gives nothing, and the
-        receipt has its beginning.
+    Attributes:
+        env: Environment variables. The service must declare each of them.
+        priority: Calls with a higher priority get a slot first. Defaults to the job's priority, or 0 outside a job.
+        tenant: The tenant that the work belongs to. Defaults to the job's tenant.
+        timeout_s: The command's time limit, in seconds. It cannot exceed the service's own limit.
+        wait_s: How long to wait for a slot, in seconds. Defaults to the `exec_wait_s` setting.
+        check: If `False`, a failed command does not raise; inspect the receipt instead.
+        output: If `False`, stdout is not streamed: `run.stdout` yields nothing, and the receipt holds the start of the
+            output.
     """
 
     env: Mapping[str, str]
@@ -149,21 +161,23 @@ class Options(TypedDict, total=False):
     output: bool
 
 
-def _nothing() -> None:
+def _noop() -> None:
     pass
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One command to run.
+    """An exec call: one command to run. See `Options` for the attributes that are not listed here.
 
     Attributes:
-        service, args, stdin, env, priority, tenant, timeout_s, wait_s, check, output: see `Options`.
-        name: what it is for, such as the id of its job: it is part of the call's id on the wire, and what
-            its exec server knows poison by; None: nothing.
-        moved: called whenever it is seen to go on, also while it waits in line for its limited time.
-        unclaimed: asked, for its place in line, how many jobs that no worker has claimed will go before it; None: it
-            is no job's.
+        service: The name of the declared command.
+        args: The arguments for the service's template.
+        stdin: The command's input.
+        name: What the call belongs to, usually a job id. It becomes part of the call's id on the wire, and the exec
+            server uses it to recognise poison work.
+        moved: Called whenever the call makes progress, and periodically during its limited wait for a slot.
+        unclaimed: Returns how many unclaimed jobs will go before this call, for its queue position. `None` if the call
+            does not belong to a job.
     """
 
     service: str
@@ -177,19 +191,19 @@ class Call:
     check: bool = True
     output: bool = True
     name: str | None = None
-    moved: Callable[[], None] = _nothing
+    moved: Callable[[], None] = _noop
     unclaimed: Callable[[], Awaitable[int]] | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class KindShare:
-    """What a worker may have of the slots that a kind needs.
+    """A worker's share of the slots that one kind needs.
 
     Attributes:
-        services: that its jobs use.
-        pool: these, and all services that draw from the same slots anywhere.
-        share: so many jobs of kinds that draw from them may be here at once; 0: nothing that is connected offers them.
-        slots: of all clients together, for the service that has the fewest; 0: not known.
+        services: The services that the kind's jobs use.
+        pool: Those services, plus all that share a waitgroup with them on any exec server.
+        share: How many jobs that use the pool this worker may hold at once; 0 if no connected server offers it.
+        slots: The total slots, for all clients, of the service that has the fewest; 0 if unknown.
     """
 
     services: tuple[str, ...]
@@ -200,15 +214,15 @@ class KindShare:
 
 @dataclass(frozen=True, slots=True)
 class QueuedCall:
-    """A call of a job: it waits for a slot, or its command runs.
+    """A job's exec call that is waiting for a slot or running.
 
     Attributes:
-        name: of its job.
-        service: what it wants.
-        priority: of the call.
-        for_s: for how long it has been there.
-        place: where it stood when it was last asked for; None: it runs, or it is not known.
-        runs: whether it has a slot.
+        name: The id of the job.
+        service: The service that the call needs.
+        priority: The call's priority.
+        for_s: The age of the call, in seconds.
+        place: The last known queue position; `None` if the call is running or the position is unknown.
+        runs: Whether the call holds a slot.
     """
 
     name: str
@@ -221,14 +235,14 @@ class QueuedCall:
 
 @dataclass(frozen=True, slots=True)
 class ExecCapacity:
-    """How a process stands with exec servers.
+    """A process's view of the exec servers, for its capacity report.
 
     Attributes:
-        connected: exec servers that it is connected to; an address that is polled in the older way counts as one.
-        kinds: what it may have for each kind that needs slots.
-        calls: those of its calls that were made for jobs, the oldest first, at most CALLS_TOLD.
-        parked: how many of its calls wait, by service and priority.
-        times: how long commands take, from and to, in seconds, by service: of those that kinds need and that ran here.
+        connected: The number of connected exec servers. An address polled with the legacy protocol counts as one.
+        kinds: The worker's share for each kind that needs slots.
+        calls: The calls made by jobs, oldest first, and at most `REPORTED_CALLS_MAX`.
+        parked: `(service, priority, count)` for the calls that are waiting.
+        times: The low and high run time in seconds for each service that a kind needs and this process has run.
     """
 
     connected: int = 0
@@ -239,72 +253,93 @@ class ExecCapacity:
 
 
 class Run(Protocol):
-    """One command while it waits, runs, and after."""
+    """A handle on one command, from the wait for a slot until after it has ended."""
 
     @property
     def stdout(self) -> AsyncIterator[bytes]:
-        """Its output as it comes. It ends only where the output is whole and the command went well (I9).
+        """The command's output, as it arrives.
 
-        Raises, at its end: ExecFailed, ExecLost, ExecRefused, ExecStopped, NoSlot.
+        The iteration ends normally only if the output is complete and the command succeeded. Otherwise it raises after
+        the last chunk, so truncated output cannot be mistaken for a result. With `check=False`, a command that failed
+        does not raise.
+
+        Raises:
+            ExecFailed: The command failed, or its output was incomplete.
+            ExecLost: The connection to the exec server was lost.
+            ExecRefused: The exec server refused to run the command.
+            ExecStopped: The exec server handed the command back, for example because it is shutting down.
+            NoSlot: No slot became free in time.
         """
         ...
 
     @property
     def receipt(self) -> Receipt:
-        """How it ended; after the `async with` block, or after the end of stdout.
+        """The command's result. It is available after the `async with` block, or once `stdout` has ended.
 
-        Raises: RuntimeError if it has not ended.
+        Raises:
+            RuntimeError: The command has not ended.
         """
         ...
 
     def started(self) -> Awaitable[None]:
-        """Awaits its slot.
+        """Waits until the command has a slot.
 
-        Raises: NoSlot.
+        Raises:
+            NoSlot: No slot became free in time.
         """
         ...
 
     def position(self) -> Awaitable[Place | None]:
-        """Where it stands in line; None once it has a slot, or where it cannot be told."""
+        """Returns the queue position, or `None` if the command has a slot or the position is unknown."""
         ...
 
     def cancel(self) -> None:
-        """Stops it, or its wait. The block ends as if the command had ended; its receipt says `cancelled`."""
+        """Cancels the command or its wait for a slot. The block exits normally, with `cancelled` in the receipt."""
         ...
 
 
 class Commands(Protocol):
-    """Who can run commands."""
+    """Anything that can run exec calls."""
 
     def exec(self, call: Call) -> AbstractAsyncContextManager[Run]:
-        """Asks for a slot for the call, at once; the block may look on while it waits. Leaving the block waits for
-        the command's end, or cancels it if output was left unread or the block raised."""
+        """Requests a slot for the call immediately. The block starts while the call may still be waiting.
+
+        Leaving the block waits for the command to end. If the block raised or left output half read, the command is
+        cancelled instead.
+        """
         ...
 
 
 class ExecServers(Commands, Protocol):
-    """The exec servers as a worker sees them."""
+    """A worker's interface to the exec servers."""
 
     def room(self, kind: str, *, services: Mapping[str, Sequence[str]], running: Mapping[str, int]) -> int:
-        """How many more jobs of a kind that needs slots may be claimed now; `services` of each such kind.
+        """Returns how many more jobs of a kind that needs slots may be claimed.
 
-        The first question connects, and until that is done the answer is 0.
+        The first call starts connecting, and the result is 0 until a connection is established.
+
+        Args:
+            kind: The kind to claim.
+            services: The services of each kind that needs slots.
+            running: The number of jobs of each kind that run in this process.
         """
         ...
 
     def watch(self, changed: Callable[[], None]) -> None:
-        """Calls `changed` when `room` may answer otherwise; safe to repeat."""
+        """Registers a callback for whenever the result of `room` may have changed. Idempotent."""
         ...
 
     def standing(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
-        """How things stand, for people; `services` of each kind that needs slots. Places in line are those that were
-        last told, and asking has them told anew."""
+        """Returns the current state, for monitoring. `services` lists the services of each kind that needs slots.
+
+        Queue positions are the last known ones. Each call also requests fresh positions for the next one.
+        """
         ...
 
     def tally(self) -> ExecStats:
-        """What was counted so far; it belongs to whoever asks."""
+        """Returns a copy of the client's statistics."""
         ...
 
     def stop(self) -> Awaitable[None]:
-        """Ends all calls and closes all connections; safe to repeat."""
+        """Ends all calls and closes all connections. Idempotent."""
         ...

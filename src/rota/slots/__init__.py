@@ -1,4 +1,5 @@
-"""The slot broker: commands in the scarce slots of exec servers.
+"""Exec servers and their client: running declared commands in a limited number of slots.
 
-Spec: slot broker. Rules stand in this package, effects in `rota.slots.io`.
+`server/` is the exec server, and `client/` runs inside a worker or `rota exec`. The modules at this level are shared by
+both. Start with `messages` and docs/protocol/slots.md.
 """

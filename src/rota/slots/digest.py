@@ -8,27 +8,27 @@ _DIGEST_PREFIX: Final = "blake3:"
 
 
 class Digest:
-    """What a stream is summed up in on both of its sides: BLAKE3, which keeps up with a fast network."""
+    """An incremental BLAKE3 digest of a stream. BLAKE3 is fast enough to keep up with the network."""
 
     def __init__(self) -> None:
         self._hash = blake3()
 
     def update(self, data: bytes | memoryview) -> None:
-        """What has come."""
+        """Adds the next bytes of the stream."""
         self._hash.update(data)
 
     @property
     def text(self) -> str:
-        """The name of the digest, a colon, and 64 hexadecimal digits."""
+        """The algorithm's name, a colon and 64 hexadecimal digits."""
         return _DIGEST_PREFIX + self._hash.hexdigest()
 
-    def denies(self, said: str | None) -> bool:
-        """Whether the other side tells of other bytes; what is another kind of digest denies nothing."""
-        return said is not None and said.startswith(_DIGEST_PREFIX) and said != self.text
+    def contradicts(self, other: str | None) -> bool:
+        """Returns whether the peer's digest differs from this one. A digest of another algorithm is ignored."""
+        return other is not None and other.startswith(_DIGEST_PREFIX) and other != self.text
 
 
 def digest_of(data: bytes) -> str:
-    """The digest of bytes that are all there, as `Digest.text`."""
+    """Returns the digest of `data` in the format of `Digest.text`."""
     digest = Digest()
     digest.update(data)
     return digest.text

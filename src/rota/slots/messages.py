@@ -1,8 +1,8 @@
-"""What a client and an exec server say to each other over `GET /broker`. Pure.
+"""The messages that a client and an exec server exchange over `GET /broker`. This module is pure.
 
-One frame is one JSON object with its `type`. Where it does not fit, its type is looked at first, then the fields of
-that type: an unknown type is ignored, as unknown fields are, because either side may be newer than the other; what a
-known type lacks or has wrong is a `ProtocolError` that names it. Fields that are not set are not sent.
+Each frame is a JSON object with a `type`. Unknown types and unknown fields are ignored, because either side may be
+newer than the other. A missing or invalid field of a known type raises a `ProtocolError` that names it. Fields with
+default values are not sent. See docs/protocol/slots.md.
 
     client → exec server   WANT  UNWANT  JOB  DECLINE  CANCEL  QUERY
     exec server → client   HELLO  QUEUED  OFFER  DONE  POSITION  PROGRESS  OVERVIEW  ERROR
@@ -19,14 +19,14 @@ from msgspec import Meta, Struct
 from rota.errors import ProtocolError
 
 FRAME_BYTES_MAX: Final = 1024 * 1024
-"""What each side takes in one frame, unless HELLO says another number. Bulk goes through pipes, never through here."""
+"""The frame size limit, unless HELLO announces another. Bulk data goes through pipes, never through frames."""
 STDOUT_PREFIX_BYTES_MAX: Final = 4000
-"""How much of a command's output a receipt holds at most; as much as is kept back before an output is committed."""
+"""The most output that a receipt holds. The same amount is buffered before the output stream is opened."""
 OVERVIEW_ROWS_MAX: Final = 200
-"""How many wants, and how many running commands, an OVERVIEW lists."""
+"""The most wants and running commands that an OVERVIEW lists."""
 
 Id = Annotated[str, Meta(pattern=r"^[A-Za-z0-9_][A-Za-z0-9._:-]{0,99}$(?!\n)")]
-"""Of one exec call: unguessable, chosen by the client, the same on every exec server it is parked at."""
+"""The id of an exec call. The client chooses an unguessable one and uses it at every exec server."""
 Name = Annotated[str, Meta(min_length=1, max_length=100)]
 Subject = Annotated[str, Meta(min_length=1, max_length=200)]
 Count = Annotated[int, Meta(ge=0)]
@@ -34,36 +34,36 @@ Seconds = Annotated[float, Meta(ge=0)]
 PRIORITY_MAX: Final = 2**31 - 1
 Priority = Annotated[int, Meta(ge=-PRIORITY_MAX - 1, le=PRIORITY_MAX)]
 Value = str | int | float | bool
-"""A value for a template; on its way to a command it becomes text."""
+"""An argument for a command template. It is converted to text on the command line."""
 
 
 class EndedBy(StrEnum):
-    """How a command ended. A receipt may hold a word that is not here, from a newer exec server."""
+    """How a command ended. A receipt from a newer exec server may hold a value that is not listed here."""
 
-    EXIT = "exit"  # by itself: `exit` or `signal` of the receipt says how
-    TIMEOUT = "timeout"  # the wall-clock limit
-    STALL = "stall"  # no progress for too long
-    MEMORY = "memory"  # its processes together took too much
-    OUTPUT = "output"  # it wrote more than its service allows
-    CANCELLED = "cancelled"  # the client said so, or went away
-    STOPPED = "stopped"  # the exec server ends
-    REFUSED = "refused"  # it never began: arguments, environment, a full disk
-    BROKEN = "broken"  # a stream of it broke
+    EXIT = "exit"  # It ended on its own; see the receipt's `exit` or `signal`.
+    TIMEOUT = "timeout"  # It reached its wall-clock limit.
+    STALL = "stall"  # It made no progress for too long.
+    MEMORY = "memory"  # Its processes together exceeded the memory limit.
+    OUTPUT = "output"  # It wrote more output than its service allows.
+    CANCELLED = "cancelled"  # The client cancelled it or disconnected.
+    STOPPED = "stopped"  # The exec server is shutting down.
+    REFUSED = "refused"  # It never started, for example because of invalid arguments or a full disk.
+    BROKEN = "broken"  # One of its streams failed.
 
 
 class Hello(Struct, frozen=True, tag_field="type", tag="HELLO", omit_defaults=True):
-    """What the exec server is: first on each connection, and again when it changes."""
+    """Describes the exec server. It is the first message on each connection, and is sent again on changes."""
 
     instance_id: Name
-    services: dict[str, str]  # service: waitgroup
-    waitgroups: dict[str, Count]  # waitgroup: processes
+    services: dict[str, str]  # The waitgroup of each service.
+    waitgroups: dict[str, Count]  # The number of slots in each waitgroup.
     clients: Count
     draining: bool = False
     frame_bytes_max: Count = FRAME_BYTES_MAX
 
 
 class Want(Struct, frozen=True, tag_field="type", tag="WANT", omit_defaults=True):
-    """A standing ask for one slot."""
+    """Requests one slot. The request stays queued until it is granted or withdrawn."""
 
     job_id: Id
     service: Name
@@ -72,55 +72,55 @@ class Want(Struct, frozen=True, tag_field="type", tag="WANT", omit_defaults=True
 
 
 class Unwant(Struct, frozen=True, tag_field="type", tag="UNWANT", omit_defaults=True):
-    """The want is over: served elsewhere, or given up."""
+    """Withdraws a want, because it was served elsewhere or abandoned."""
 
     job_id: Id
 
 
 class Queued(Struct, frozen=True, tag_field="type", tag="QUEUED", omit_defaults=True):
-    """No slot was free: the want stands in the want-book."""
+    """Reports that no slot was free, so the want is queued."""
 
     job_id: Id
 
 
 class Offer(Struct, frozen=True, tag_field="type", tag="OFFER", omit_defaults=True):
-    """A slot is reserved for this want, for a short time."""
+    """Reports that a slot is reserved for this want for a short time."""
 
     job_id: Id
 
 
 class Work(Struct, frozen=True, omit_defaults=True):
-    """What to run: the arguments of the service's template, and where its streams are."""
+    """The payload of a JOB: the arguments for the service's template, and the URLs of the command's streams."""
 
     args: dict[str, Value] | list[Value] = {}
     stdin: str | None = None
     stdout: str | None = None
     timeout_s: Seconds | None = None
     env: dict[str, str] = {}
-    subject: Subject | None = None  # what it is about: the same when it is tried again, so that poison is recognised
+    subject: Subject | None = None  # Identifies the work across retries, so that poison work can be recognised.
 
 
 class Job(Struct, frozen=True, tag_field="type", tag="JOB", omit_defaults=True):
-    """The offer is taken: run this."""
+    """Accepts an offer and starts the command."""
 
     job_id: Id
     job: Work
 
 
 class Decline(Struct, frozen=True, tag_field="type", tag="DECLINE", omit_defaults=True):
-    """The offer is not needed: another exec server was faster."""
+    """Declines an offer, because another exec server was faster."""
 
     job_id: Id
 
 
 class Cancel(Struct, frozen=True, tag_field="type", tag="CANCEL", omit_defaults=True):
-    """Stop this command, or forget this want. The answer to a running one is its DONE."""
+    """Cancels a command or withdraws a want. A running command is answered with its DONE."""
 
     job_id: Id
 
 
 class Receipt(Struct, frozen=True, omit_defaults=True, kw_only=True):
-    """What a finished command reports. `error` says in a sentence why it did not go well."""
+    """The result of a command. `rota.interfaces.commands.Receipt` describes the fields."""
 
     ended_by: str
     exit: int | None = None
@@ -131,32 +131,32 @@ class Receipt(Struct, frozen=True, omit_defaults=True, kw_only=True):
     peak_memory_bytes: Count = 0
     bytes_in: Count = 0
     bytes_out: Count = 0
-    digest: str | None = None  # of all of stdout: its name, a colon, and hexadecimal digits
+    digest: str | None = None  # Of all of stdout: the algorithm, a colon and hexadecimal digits.
     dropped_bytes: Count = 0
     error: str | None = None
     retryable: bool = False
 
     @property
     def ok(self) -> bool:
-        """Whether the command ended by itself with status 0."""
+        """Whether the command exited normally with status 0."""
         return self.ended_by == EndedBy.EXIT and self.exit == 0 and self.error is None
 
 
 class Done(Struct, frozen=True, tag_field="type", tag="DONE", omit_defaults=True):
-    """The command is over and its slot is free."""
+    """Reports that the command has ended and its slot is free."""
 
     job_id: Id
     receipt: Receipt
 
 
 class Query(Struct, frozen=True, tag_field="type", tag="QUERY", omit_defaults=True):
-    """Where is this want? The answer is a POSITION. Without a job_id: how is all? The answer is an OVERVIEW."""
+    """Requests the POSITION of a want or, without a `job_id`, an OVERVIEW of the server."""
 
     job_id: Id | None = None
 
 
 class Position(Struct, frozen=True, tag_field="type", tag="POSITION", omit_defaults=True):
-    """How many wants are dealt a slot before this one. The time is a guess from mean run times, never a promise."""
+    """Reports how many wants will get a slot before this one. The times are estimates from mean run times."""
 
     job_id: Id
     ahead: Count
@@ -167,7 +167,7 @@ class Position(Struct, frozen=True, tag_field="type", tag="POSITION", omit_defau
 
 
 class Progress(Struct, frozen=True, tag_field="type", tag="PROGRESS", omit_defaults=True):
-    """A command moved."""
+    """Reports that a command has made progress."""
 
     job_id: Id
     bytes_in: Count = 0
@@ -176,17 +176,17 @@ class Progress(Struct, frozen=True, tag_field="type", tag="PROGRESS", omit_defau
 
 
 class WaitgroupView(Struct, frozen=True, omit_defaults=True):
-    """The slots of one waitgroup as an OVERVIEW shows them."""
+    """The slots of one waitgroup in an OVERVIEW."""
 
     processes: Count
     running: Count = 0
     offered: Count = 0
     waiting: Count = 0
-    reserve: Count = 0  # slots that only quick services may take
+    reserve: Count = 0  # Slots reserved for quick services.
 
 
 class ServiceView(Struct, frozen=True, omit_defaults=True):
-    """What an exec server has learned of one service."""
+    """The measured run time of one service in an OVERVIEW."""
 
     waitgroup: str
     runs: Count = 0
@@ -195,7 +195,7 @@ class ServiceView(Struct, frozen=True, omit_defaults=True):
 
 
 class JobView(Struct, frozen=True, omit_defaults=True):
-    """One want, or one running command. `for_s` is how long it has been that; when a want's turn comes is a guess."""
+    """One want or running command in an OVERVIEW. `for_s` is how long it has been in its current state."""
 
     job_id: Id
     client: str
@@ -210,7 +210,7 @@ class JobView(Struct, frozen=True, omit_defaults=True):
 
 
 class Overview(Struct, frozen=True, tag_field="type", tag="OVERVIEW", omit_defaults=True):
-    """All of an exec server at a glance, for people."""
+    """A summary of an exec server's state, for monitoring."""
 
     instance_id: Name
     clients: Count
@@ -218,26 +218,26 @@ class Overview(Struct, frozen=True, tag_field="type", tag="OVERVIEW", omit_defau
     services: dict[str, ServiceView]
     jobs: list[JobView] = []
     draining: bool = False
-    truncated: bool = False  # there are more jobs than are listed
+    truncated: bool = False  # There are more jobs than are listed.
 
 
 class ErrorCode(StrEnum):
-    """Why an exec server refuses. A client may meet a word that is not here."""
+    """Why an exec server rejects a message. A newer server may send a code that is not listed here."""
 
-    BAD_FRAME = "bad_frame"  # no JSON, a field is missing or wrong
+    BAD_FRAME = "bad_frame"  # Invalid JSON, or a missing or invalid field.
     FRAME_TOO_LARGE = "frame_too_large"
     UNKNOWN_SERVICE = "unknown_service"
-    DUPLICATE_WANT = "duplicate_want"  # this job id is live on this connection
+    DUPLICATE_WANT = "duplicate_want"  # This job id is already in use on this connection.
     TOO_MANY_WANTS = "too_many_wants"
-    OFFER_EXPIRED = "offer_expired"  # not answered in time: the slot went to another; want again if you still do
-    NO_OFFER = "no_offer"  # JOB without an offer, or too late
-    RUNNING = "running"  # this job id has its command already: JOB twice, UNWANT or DECLINE after JOB
-    UNKNOWN_JOB = "unknown_job"  # QUERY of what is not here
+    OFFER_EXPIRED = "offer_expired"  # Not answered in time, so the slot went to another want. Send WANT again.
+    NO_OFFER = "no_offer"  # A JOB without an offer, or after the offer expired.
+    RUNNING = "running"  # The command has started: a second JOB, or an UNWANT or DECLINE after the JOB.
+    UNKNOWN_JOB = "unknown_job"  # A QUERY for an unknown job id.
     DRAINING = "draining"
 
 
 class Error(Struct, frozen=True, tag_field="type", tag="ERROR", omit_defaults=True):
-    """Something that was said is refused. Nothing else changes by it."""
+    """Rejects a message. The rejected message has no other effect."""
 
     code: str
     message: str
@@ -253,7 +253,7 @@ class _Envelope(Struct, frozen=True):
     type: str
 
 
-class _Named(Struct, frozen=True):
+class _WithJobId(Struct, frozen=True):
     job_id: str | None = None
 
 
@@ -269,25 +269,27 @@ _FROM_SERVER: Final[Mapping[str, msgspec.json.Decoder[ServerMessage]]] = _decode
 _any_from_client: Final = msgspec.json.Decoder(ClientMessage)
 _any_from_server: Final = msgspec.json.Decoder(ServerMessage)
 _envelope: Final = msgspec.json.Decoder(_Envelope)
-_named: Final = msgspec.json.Decoder(_Named)
+_with_job_id: Final = msgspec.json.Decoder(_WithJobId)
 _encoder: Final = msgspec.json.Encoder()
 
 
 def from_client(frame: str | bytes) -> ClientMessage | None:
-    """What a client said; None: a type that this exec server does not know, to be ignored.
+    """Decodes a client's frame. Returns `None` for an unknown type, which must be ignored.
 
-    Raises: ProtocolError if the frame is no JSON object with a type, or a field is missing or wrong.
+    Raises:
+        ProtocolError: The frame is not a JSON object with a type, or a field is missing or invalid.
     """
     try:
         return _any_from_client.decode(frame)
     except (msgspec.DecodeError, UnicodeError, RecursionError):
-        return _decode(frame, _FROM_CLIENT)  # slower: whether its type is known, and what it lacks
+        return _decode(frame, _FROM_CLIENT)  # The slow path distinguishes an unknown type from an invalid frame.
 
 
 def from_server(frame: str | bytes) -> ServerMessage | None:
-    """What an exec server said; None: a type that this client does not know, to be ignored.
+    """Decodes an exec server's frame. Returns `None` for an unknown type, which must be ignored.
 
-    Raises: ProtocolError as `from_client`.
+    Raises:
+        ProtocolError: The frame is not a JSON object with a type, or a field is missing or invalid.
     """
     try:
         return _any_from_server.decode(frame)
@@ -296,15 +298,16 @@ def from_server(frame: str | bytes) -> ServerMessage | None:
 
 
 def encode(message: Message, *, frame_bytes_max: int = FRAME_BYTES_MAX) -> bytes:
-    """The message as one frame, UTF-8.
+    """Encodes a message as one UTF-8 frame.
 
-    Raises: ProtocolError if it is larger than the other side takes. It is not sent then, and no retry helps.
+    Raises:
+        ProtocolError: The frame exceeds the peer's size limit. Retrying does not help.
     """
     frame = _encoder.encode(message)
     if len(frame) > frame_bytes_max:
         raise ProtocolError(
-            f"{type(message).__name__.upper()} would be a frame of {len(frame):,} bytes, and the other side takes "
-            f"{frame_bytes_max:,}. Send bulk through a pipe (stdin), not as an argument.",
+            f"{type(message).__name__.upper()} would be a frame of {len(frame):,} bytes, but the peer's limit is "
+            f"{frame_bytes_max:,}. Send large data through a pipe (stdin), not as an argument.",
             code=ErrorCode.FRAME_TOO_LARGE,
             job_id=getattr(message, "job_id", None),
         )
@@ -318,9 +321,9 @@ def _decode(frame: str | bytes, decoders: Mapping[str, msgspec.json.Decoder[M]])
         decoder = decoders.get(kind)
         return None if decoder is None else decoder.decode(frame)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-        what = f"This {kind[:40]} frame" if kind else "This frame"
+        subject = f"This {kind[:40]} frame" if kind else "This frame"
         raise ProtocolError(
-            f"{what} is no good: {error}. See docs/protocol/slots.md.",
+            f"{subject} is invalid: {error}. See docs/protocol/slots.md.",
             code=ErrorCode.BAD_FRAME,
             job_id=_job_id(frame) if kind else None,
         ) from None
@@ -328,7 +331,7 @@ def _decode(frame: str | bytes, decoders: Mapping[str, msgspec.json.Decoder[M]])
 
 def _job_id(frame: str | bytes) -> str | None:
     try:
-        found = _named.decode(frame).job_id
+        job_id = _with_job_id.decode(frame).job_id
     except (msgspec.DecodeError, UnicodeError, RecursionError):
         return None
-    return None if found is None else found[:100]
+    return None if job_id is None else job_id[:100]

@@ -1,8 +1,8 @@
-"""What an exec server learns of its services: how long each one takes. Pure.
+"""Run time statistics for each service. This module is pure.
 
-It serves two things. A position becomes a time. And short work need not wait behind long: of a waitgroup that several
-services share, a *fast reserve* of slots is closed to services that are long, or that were never measured. Learning can
-be switched off; then nothing is closed and no time is told.
+They serve two purposes. They turn a queue position into an estimated wait. And they keep short commands from waiting
+behind long ones: in a waitgroup that several services share, a *fast reserve* of slots is closed to services that are
+slow or have not been measured. If learning is turned off, there is no reserve and no estimate.
 """
 
 from collections.abc import Iterable, Mapping
@@ -14,35 +14,36 @@ import msgspec
 from rota.slots.messages import EndedBy
 
 RUNS_MIN: Final = 3
-"""Runs before a service counts as measured: one may be a fluke."""
+"""The number of runs before a service counts as measured. A single run may be an outlier."""
 NEWEST_SHARE: Final = 0.2
-"""How much the newest run moves the mean: about the last ten count."""
+"""The weight of the newest run in the moving average, so that about the last ten runs count."""
 QUICK_S: Final = 5.0
-"""A service whose runs take no longer, spread included, is quick: a person waits for that without going away."""
+"""A service is quick if its mean plus its spread is at most this: about as long as a person will sit and wait."""
 RESERVE_SHARE: Final = 4
-"""One slot in so many is kept for quick services. With fewer slots than this there is no reserve: it would cost more
-than it gives."""
+"""One slot in this many is reserved for quick services. A smaller waitgroup has no reserve, which would cost more than
+it gains.
+"""
 MEASURED: Final = frozenset({EndedBy.EXIT, EndedBy.TIMEOUT, EndedBy.STALL, EndedBy.MEMORY})
-"""What ends a run that used its slot as its service does. One that was cancelled or refused says nothing."""
+"""The endings that reflect a service's real run time. Cancelled and refused runs do not."""
 _NONE: Final[frozenset[str]] = frozenset()
 
 
-class Learned(msgspec.Struct, frozen=True):
-    """What is known of one service; also how it is stored."""
+class ServiceStats(msgspec.Struct, frozen=True):
+    """The statistics of one service. They are stored on disk in this form."""
 
     runs: int
     mean_s: float
-    spread_s: float  # mean distance from the mean
+    spread_s: float  # The mean absolute deviation.
 
 
 @dataclass(frozen=True, slots=True)
 class Reserve:
-    """How a waitgroup's slots are shared by quick and long services.
+    """How a waitgroup's slots are divided between quick and slow services.
 
     Attributes:
-        services: that draw from the waitgroup.
-        processes: its slots.
-        slots: how many are kept for quick ones; None: a share of them.
+        services: The services that use the waitgroup.
+        processes: The number of slots in the waitgroup.
+        slots: The number reserved for quick services; `None` uses `RESERVE_SHARE`.
     """
 
     services: frozenset[str]
@@ -51,21 +52,21 @@ class Reserve:
 
     @property
     def size(self) -> int:
-        """The slots that long services may not take."""
+        """The number of slots that slow services may not use."""
         if len(self.services) < 2:
             return 0
         slots = self.processes // RESERVE_SHARE if self.slots is None else self.slots
-        # One slot stays open to all, or long services would never run.
+        # One slot stays open to all services, or slow ones would never run.
         return min(slots, self.processes - 1)
 
 
 class Load:
-    """Learned run times.
+    """The measured run times of all services.
 
     Args:
-        known: what `data` gave before a restart; what is no such thing is left out.
-        learns: whether to learn at all.
-        quick_s: which services are quick.
+        known: The result of `data` from before a restart. Invalid entries are skipped.
+        learns: Whether to record run times at all.
+        quick_s: The threshold for a quick service.
     """
 
     def __init__(
@@ -73,69 +74,69 @@ class Load:
     ) -> None:
         self.learns = learns
         self.quick_s = quick_s
-        self._services: dict[str, Learned] = {}
+        self._services: dict[str, ServiceStats] = {}
         for service, entry in (known or {}).items() if learns else ():
             try:
-                learned = msgspec.convert(entry, Learned)
+                stats = msgspec.convert(entry, ServiceStats)
             except msgspec.ValidationError:
                 continue
-            if learned.runs > 0 and 0 <= learned.mean_s < float("inf") and 0 <= learned.spread_s < float("inf"):
-                self._services[service] = learned
+            if stats.runs > 0 and 0 <= stats.mean_s < float("inf") and 0 <= stats.spread_s < float("inf"):
+                self._services[service] = stats
 
     def data(self) -> dict[str, Any]:
-        """All that is known, as plain data for a file."""
-        return {service: msgspec.to_builtins(learned) for service, learned in sorted(self._services.items())}
+        """Returns all statistics as plain data, for saving to a file."""
+        return {service: msgspec.to_builtins(stats) for service, stats in sorted(self._services.items())}
 
     def observe(self, service: str, ended_by: str, duration_s: float) -> None:
-        """A run of this service ended."""
+        """Records a finished run of a service."""
         if not self.learns or ended_by not in MEASURED:
             return
         known = self._services.get(service)
         if known is None:
-            self._services[service] = Learned(1, duration_s, 0.0)
+            self._services[service] = ServiceStats(1, duration_s, 0.0)
             return
-        # While there are few runs each counts alike.
+        # The first few runs are weighted equally.
         share = max(NEWEST_SHARE, 1 / (known.runs + 1))
-        off = duration_s - known.mean_s
-        self._services[service] = Learned(
-            known.runs + 1, known.mean_s + share * off, known.spread_s + share * (abs(off) - known.spread_s)
+        deviation = duration_s - known.mean_s
+        self._services[service] = ServiceStats(
+            known.runs + 1, known.mean_s + share * deviation, known.spread_s + share * (abs(deviation) - known.spread_s)
         )
 
-    def of(self, service: str) -> Learned | None:
-        """What is known of a service; None: it never ran."""
+    def of(self, service: str) -> ServiceStats | None:
+        """Returns a service's statistics, or `None` if it has never run."""
         return self._services.get(service)
 
     def range_s(self, service: str) -> tuple[float, float] | None:
-        """How long a run takes, from and to; None: nobody knows."""
+        """Returns the low and high estimate of a service's run time, or `None` if it has never run."""
         known = self._services.get(service)
         if known is None:
             return None
         return max(0.0, known.mean_s - known.spread_s), known.mean_s + 2 * known.spread_s
 
     def quick(self, service: str) -> bool:
-        """Whether a service is measured, and short."""
+        """Returns whether a service has been measured and is quick."""
         known = self._services.get(service)
         return known is not None and known.runs >= RUNS_MIN and known.mean_s + known.spread_s <= self.quick_s
 
     def measured(self, service: str) -> bool:
-        """Whether enough runs of a service have ended."""
+        """Returns whether a service has run often enough for its statistics to be trusted."""
         known = self._services.get(service)
         return known is not None and known.runs >= RUNS_MIN
 
     def closed(self, reserve: Reserve, in_use: Mapping[str, int]) -> frozenset[str]:
-        """The services that may not have the next slot.
+        """Returns the services that may not take the next slot.
+
+        A slow service is excluded from the reserve once another service is known to be quick. An unmeasured service is
+        always excluded, because it may be slow.
 
         Args:
-            reserve: of the waitgroup.
-            in_use: slots by service, of those that have some.
-
-        A service that is long is closed out of the reserve as soon as some other service is known to be quick. One that
-        was not measured is closed out of it in any case: it may be long.
+            reserve: The waitgroup's reserve.
+            in_use: The number of slots that each service holds.
         """
-        if not self.learns or not (kept := reserve.size):
+        if not self.learns or not (reserved := reserve.size):
             return _NONE
-        longs = sum(count for service, count in in_use.items() if not self.quick(service))
-        if longs < reserve.processes - kept:
+        slow_in_use = sum(count for service, count in in_use.items() if not self.quick(service))
+        if slow_in_use < reserve.processes - reserved:
             return _NONE
         quick = self._quick_of(reserve.services)
         return frozenset(service for service in reserve.services - quick if quick or not self.measured(service))

@@ -1,4 +1,4 @@
-"""A TCP balancer in a few lines: round robin over its backends; it can also swallow all bytes without a word."""
+"""A minimal round-robin TCP load balancer that can also drop all traffic silently."""
 
 import asyncio
 import contextlib
@@ -7,16 +7,16 @@ from collections.abc import Sequence
 
 
 class Balancer:
-    """Listens on loopback.
+    """A load balancer on loopback.
 
     Attributes:
-        backends: the ports behind it; may change.
-        swallows: bytes in both directions vanish, and nobody is told.
+        backends: The ports behind it. The list may be changed.
+        drops_traffic: Whether bytes in both directions are silently discarded.
     """
 
     def __init__(self, backends: Sequence[int]) -> None:
         self.backends = list(backends)
-        self.swallows = False
+        self.drops_traffic = False
         self.port = 0
         self._turn = itertools.count()
         self._server: asyncio.Server | None = None
@@ -41,23 +41,26 @@ class Balancer:
         task.add_done_callback(self._tasks.discard)
         port = self.backends[next(self._turn) % len(self.backends)]
         try:
-            behind, to_behind = await asyncio.open_connection("127.0.0.1", port)
+            backend_reader, backend_writer = await asyncio.open_connection("127.0.0.1", port)
         except OSError:
             writer.transport.abort()
             return
-        ways = [asyncio.create_task(self._pass(reader, to_behind)), asyncio.create_task(self._pass(behind, writer))]
+        copies = [
+            asyncio.create_task(self._copy(reader, backend_writer)),
+            asyncio.create_task(self._copy(backend_reader, writer)),
+        ]
         try:
-            await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait(copies, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            for way in ways:
-                way.cancel()
-            await asyncio.gather(*ways, return_exceptions=True)
-            for end in (writer, to_behind):
+            for copy in copies:
+                copy.cancel()
+            await asyncio.gather(*copies, return_exceptions=True)
+            for end in (writer, backend_writer):
                 end.transport.abort()
 
-    async def _pass(self, source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
+    async def _copy(self, source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
         with contextlib.suppress(OSError):
             while data := await source.read(65_536):
-                if not self.swallows:
+                if not self.drops_traffic:
                     target.write(data)
                     await target.drain()

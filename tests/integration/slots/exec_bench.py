@@ -1,4 +1,4 @@
-"""A place to run commands as an exec server does, with a worker's pipes beside it, for tests."""
+"""A test harness that runs commands as an exec server does, with a client's pipe server beside it."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -12,7 +12,7 @@ from rota.slots.server.config import read_exec_config
 from rota.slots.server.io.commands import Commands
 from rota.slots.server.stall import ProgressSample
 
-PATIENCE_S = 30.0
+WAIT_S = 30.0
 SERVICES = """
 [services.sh]
 command = ["/bin/sh", "-c", "{code}"]
@@ -31,7 +31,7 @@ grace_s = 0.3
 
 
 class Bench:
-    """Commands with their receipts as futures, and pipes."""
+    """A `Commands` object whose receipts are futures, and a pipe server."""
 
     def __init__(self, config: str, **options: Any) -> None:
         self.receipts: dict[str, asyncio.Future[Receipt]] = {}
@@ -42,7 +42,7 @@ class Bench:
         self._count = 0
 
     def start(self, service: str, args: Any = (), **work: Any) -> "asyncio.Future[Receipt]":
-        """Starts a command; its receipt comes by the future."""
+        """Starts a command and returns a future for its receipt."""
         self._count += 1
         self.last_id = f"job-{self._count}"
         future: asyncio.Future[Receipt] = asyncio.get_running_loop().create_future()
@@ -52,7 +52,7 @@ class Bench:
 
     async def run(self, service: str, args: Any = (), **work: Any) -> Receipt:
         """Starts a command and waits for its receipt."""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_S):
             return await self.start(service, args, **work)
 
     def _ended(self, job_id: str, receipt: Receipt) -> None:
@@ -61,23 +61,23 @@ class Bench:
 
 @asynccontextmanager
 async def bench(scratch: Path, config: str = SERVICES, **options: Any) -> AsyncIterator[Bench]:
-    """A bench that leaves nothing behind."""
-    made = Bench(config, scratch=scratch, **options)
-    await made.pipes.start()
+    """Yields a harness, and cleans up afterwards."""
+    harness = Bench(config, scratch=scratch, **options)
+    await harness.pipes.start()
     try:
-        yield made
+        yield harness
     finally:
-        await made.pipes.stop()
-        await made.commands.stop()
+        await harness.pipes.stop()
+        await harness.commands.stop()
 
 
 async def read_all(pipe: Pipe) -> bytes:
-    """All bytes of a sink."""
-    async with asyncio.timeout(PATIENCE_S):
+    """Reads all bytes of a sink."""
+    async with asyncio.timeout(WAIT_S):
         return b"".join([chunk async for chunk in pipe])
 
 
 async def pieces(*chunks: bytes) -> AsyncIterator[bytes]:
-    """A source of these."""
+    """Yields the chunks, for use as a source."""
     for chunk in chunks:
         yield chunk

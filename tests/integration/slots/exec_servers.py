@@ -1,5 +1,4 @@
-"""Exec servers for tests: in this process, with commands that end when the test says so, and clients on real
-sockets."""
+"""In-process exec servers whose commands end when the test says so, and raw clients on real sockets."""
 
 import asyncio
 import contextlib
@@ -27,11 +26,11 @@ from rota.slots.server.policy import Rules
 from rota.slots.server.stall import ProgressSample
 
 WAIT_S = 60.0
-"""A bound for what should happen at once, on a machine that does much else."""
+"""The timeout for things that should happen immediately, generous enough for a busy machine."""
 
 
-class Hands:
-    """Commands that run until the test ends them. A cancelled one dies when the test lets it (`dies`)."""
+class FakeRunner:
+    """Fake commands that run until the test ends them. A cancelled one ends only if `dies` is set."""
 
     def __init__(self, ended: Callable[[str, Receipt], None], moved: Callable[[str, ProgressSample], None]) -> None:
         self._ended = ended
@@ -40,17 +39,17 @@ class Hands:
         self.started: list[str] = []
         self.cancelled: list[str] = []
         self.dies = True
-        self.at_once = False
+        self.end_immediately = False
         self.changed = asyncio.Event()
-        self.most = 0
+        self.peak_running = 0
 
     def start(self, job_id: str, service: str, job: Work) -> None:
         assert job_id not in self.running, "nothing runs twice at once"
         self.running[job_id] = job
         self.started.append(job_id)
-        self.most = max(self.most, len(self.running))
+        self.peak_running = max(self.peak_running, len(self.running))
         self.changed.set()
-        if self.at_once:
+        if self.end_immediately:
             self.end(job_id)
 
     def cancel(self, job_id: str) -> None:
@@ -71,15 +70,15 @@ class Hands:
             self.changed.set()
             self._ended(job_id, receipt or Receipt(ended_by="exit", exit=0))
 
-    async def until(self, holds: Callable[[], Any], timeout_s: float = WAIT_S) -> None:
+    async def until(self, condition: Callable[[], Any], timeout_s: float = WAIT_S) -> None:
         async with asyncio.timeout(timeout_s):
-            while not holds():
+            while not condition():
                 self.changed.clear()
                 await self.changed.wait()
 
 
 class Client:
-    """A client that does nothing by itself."""
+    """A raw protocol client that sends only what the test tells it to."""
 
     _ids = itertools.count(1)
 
@@ -101,14 +100,14 @@ class Client:
         return message
 
     async def expect(self, kind: type[Any]) -> Any:
-        """The next message of this type; others are passed over."""
+        """Returns the next message of this type, skipping others."""
         while True:
             message = await self.get()
             if isinstance(message, kind):
                 return message
 
     async def until_clients(self, count: int) -> None:
-        """Asks until so many clients are connected. HELLO does not tell of who came and went between two of them."""
+        """Polls until `count` clients are connected. HELLO is not enough, because it batches changes."""
         async with asyncio.timeout(WAIT_S):
             while True:
                 await self.send(Query())
@@ -116,7 +115,7 @@ class Client:
                     return
 
     async def closed(self) -> int:
-        """Waits for the end of the connection. Returns: its close code."""
+        """Waits for the connection to close and returns its close code."""
         await asyncio.wait_for(self.websocket.wait_closed(), WAIT_S)
         return self.websocket.close_code or 0
 
@@ -124,22 +123,22 @@ class Client:
 @contextlib.asynccontextmanager
 async def exec_server(
     *, processes: int = 1, services: dict[str, str] | None = None, listen: Listen | None = None, **rules: Any
-) -> AsyncIterator[tuple[ExecServer, Hands]]:
-    """A running exec server and its commands."""
-    told = Rules("box:1", services or {"cut": "cpu"}, {"cpu": processes}, **rules)
-    server = ExecServer(Broker(told, Load(learns=False)), listen or Listen(), Hands)
+) -> AsyncIterator[tuple[ExecServer, FakeRunner]]:
+    """Yields a running exec server and its fake command runner."""
+    broker_rules = Rules("box:1", services or {"cut": "cpu"}, {"cpu": processes}, **rules)
+    server = ExecServer(Broker(broker_rules, Load(learns=False)), listen or Listen(), FakeRunner)
     await server.start()
-    hands = server.exchange.runner
-    assert isinstance(hands, Hands)
+    runner = server.driver.runner
+    assert isinstance(runner, FakeRunner)
     try:
-        yield server, hands
+        yield server, runner
     finally:
         await server.stop()
 
 
 @contextlib.asynccontextmanager
 async def client_of(server: ExecServer, **options: Any) -> AsyncIterator[Client]:
-    """A connected client, which has had its HELLO."""
+    """Yields a connected client that has received its HELLO."""
     options.setdefault("proxy", None)
     async with connect(f"ws://127.0.0.1:{server.port}/broker", **options) as websocket:
         client = Client(websocket)

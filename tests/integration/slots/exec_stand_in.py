@@ -1,5 +1,4 @@
-"""A small exec server for tests of the client: it speaks the messages, runs functions in place of commands, and can be
-made to behave badly."""
+"""A small exec server for testing the client. It runs functions instead of commands and can be made to misbehave."""
 
 import asyncio
 import contextlib
@@ -40,8 +39,8 @@ Command = Callable[["Streams", Any], Awaitable[Receipt | None]]
 class Streams:
     """The streams of one command."""
 
-    def __init__(self, session: aiohttp.ClientSession, job: Job, say: Callable[[Message], Awaitable[None]]) -> None:
-        self.job, self.session, self.say = job, session, say
+    def __init__(self, session: aiohttp.ClientSession, job: Job, send: Callable[[Message], Awaitable[None]]) -> None:
+        self.job, self.session, self.send = job, session, send
 
     async def read(self) -> bytes:
         assert self.job.job.stdin is not None
@@ -50,7 +49,7 @@ class Streams:
             return await response.read()
 
     async def write(self, *chunks: bytes, length: int | None = None) -> Receipt:
-        """Writes all of the output. With a `length` that is not its own, the receipt lies."""
+        """Writes the whole output. Pass `length` to make the receipt report a wrong size."""
 
         async def body() -> AsyncIterator[bytes]:
             for chunk in chunks:
@@ -59,24 +58,24 @@ class Streams:
         assert self.job.job.stdout is not None
         async with self.session.put(self.job.job.stdout, data=body()) as response:
             assert response.status < 300, response.status
-        whole = b"".join(chunks)
+        output = b"".join(chunks)
         return Receipt(
             ended_by=EndedBy.EXIT,
             exit=0,
-            bytes_out=len(whole) if length is None else length,
-            digest=digest_of(whole),
+            bytes_out=len(output) if length is None else length,
+            digest=digest_of(output),
         )
 
     async def progress(self) -> None:
-        await self.say(Progress(self.job.job_id))
+        await self.send(Progress(self.job.job_id))
 
 
 class StandIn:
-    """One exec server with slots for its commands.
+    """One stand-in exec server.
 
     Attributes:
-        heard: every message of every client.
-        connections: the sockets that are open.
+        heard: Every message received from any client.
+        connections: The open sockets.
     """
 
     def __init__(self, commands: dict[str, Command], *, slots: int = 2, name: str = "stand-in") -> None:
@@ -86,13 +85,13 @@ class StandIn:
         self.wants: list[tuple[ServerConnection, Want]] = []
         self.offers: set[str] = set()
         self.running: dict[str, asyncio.Task[None]] = {}
-        self.news = asyncio.Condition()
+        self.changed = asyncio.Condition()
         self.token: str | None = None
         self.status: int | None = None
         self.offering = True
         self.draining = False
         self.refuse_jobs = 0
-        """So many jobs come too late for their offer."""
+        """The number of upcoming JOBs to reject as too late for their offer."""
         self.port = 0
         self._server: Server | None = None
 
@@ -105,12 +104,12 @@ class StandIn:
 
     async def listen(self) -> None:
         self._server = await serve(
-            self._serve, "127.0.0.1", self.port, process_request=self._greet, compression=None, close_timeout=1
+            self._serve, "127.0.0.1", self.port, process_request=self._check_request, compression=None, close_timeout=1
         )
         self.port = next(iter(self._server.sockets)).getsockname()[1]
 
     async def crash(self) -> None:
-        """Every socket breaks and every command dies, as with SIGKILL."""
+        """Aborts every socket and command, as SIGKILL would."""
         if self._server is None:
             return
         server, self._server = self._server, None
@@ -126,18 +125,18 @@ class StandIn:
         self.offers.clear()
 
     async def until(self, condition: Callable[[], Any]) -> None:
-        """Returns when it holds; looks after each message."""
-        async with asyncio.timeout(30), self.news:
-            await self.news.wait_for(condition)
+        """Waits until the condition holds, checking it after each message."""
+        async with asyncio.timeout(30), self.changed:
+            await self.changed.wait_for(condition)
 
     def count(self, kind: type) -> int:
         return sum(isinstance(message, kind) for message in self.heard)
 
-    async def greet_again(self) -> None:
+    async def resend_hello(self) -> None:
         for connection in self.connections:
-            await self._say(connection, self._hello())
+            await self._send(connection, self._hello())
 
-    def _greet(self, _connection: ServerConnection, request: Request) -> Response | None:
+    def _check_request(self, _connection: ServerConnection, request: Request) -> Response | None:
         if self.status is not None:
             return _connection.respond(self.status, "no")
         if self.token is not None and request.headers.get("Authorization") != f"Bearer {self.token}":
@@ -152,34 +151,34 @@ class StandIn:
     async def _serve(self, connection: ServerConnection) -> None:
         self.connections.append(connection)
         try:
-            await self._say(connection, self._hello())
-            await self._tell()
+            await self._send(connection, self._hello())
+            await self._notify()
             async for frame in connection:
                 message = from_client(frame)
                 assert message is not None
-                await self._take(connection, message)
-                await self._tell(message)
+                await self._handle(connection, message)
+                await self._notify(message)
         finally:
             self.connections.remove(connection)
             self.wants = [(at, want) for at, want in self.wants if at is not connection]
-            await self._tell()
+            await self._notify()
 
-    async def _take(self, connection: ServerConnection, message: Message) -> None:
+    async def _handle(self, connection: ServerConnection, message: Message) -> None:
         match message:
             case Want():
                 self.wants.append((connection, message))
-                if not await self.deal():
-                    await self._say(connection, Queued(message.job_id))
+                if not await self.offer_slots():
+                    await self._send(connection, Queued(message.job_id))
             case Unwant(job_id):
                 self.wants = [(at, want) for at, want in self.wants if want.job_id != job_id]
             case Decline(job_id):
                 self.offers.discard(job_id)
-                await self.deal()
+                await self.offer_slots()
             case Job(job_id) if self.refuse_jobs:
                 self.refuse_jobs -= 1
                 self.offers.discard(job_id)
                 for code in (ErrorCode.OFFER_EXPIRED, ErrorCode.NO_OFFER):
-                    await self._say(connection, Error(code, "too late", job_id))
+                    await self._send(connection, Error(code, "too late", job_id))
             case Job(job_id):
                 self.offers.discard(job_id)
                 self.running[job_id] = asyncio.create_task(self._run(connection, message))
@@ -191,16 +190,16 @@ class StandIn:
                 answer: Position | Error = Error(ErrorCode.UNKNOWN_JOB, "it waits no more", job_id)
                 if job_id in waiting:
                     answer = Position(job_id, waiting.index(job_id), eta_low_s=1.0, eta_high_s=2.0)
-                await self._say(connection, answer)
+                await self._send(connection, answer)
 
-    async def deal(self) -> bool:
-        dealt = False
+    async def offer_slots(self) -> bool:
+        offered = False
         while self.offering and self.wants and len(self.offers) + len(self.running) < self.slots:
             connection, want = self.wants.pop(0)
             self.offers.add(want.job_id)
-            await self._say(connection, Offer(want.job_id))
-            dealt = True
-        return dealt
+            await self._send(connection, Offer(want.job_id))
+            offered = True
+        return offered
 
     async def _run(self, connection: ServerConnection, job: Job) -> None:
         receipt: Receipt | None = Receipt(ended_by=EndedBy.CANCELLED, error="It was cancelled.")
@@ -208,7 +207,7 @@ class StandIn:
             async with aiohttp.ClientSession() as session:
                 service = job.job.args["service"] if isinstance(job.job.args, dict) else self._service_of(job)
                 receipt = await self.commands[service](
-                    Streams(session, job, lambda message: self._say(connection, message)), job.job.args
+                    Streams(session, job, lambda message: self._send(connection, message)), job.job.args
                 )
         except aiohttp.ClientError as error:
             receipt = Receipt(ended_by=EndedBy.BROKEN, error=str(error))
@@ -217,24 +216,24 @@ class StandIn:
         finally:
             del self.running[job.job_id]
         if receipt is not None and connection in self.connections:
-            await self._say(connection, Done(job.job_id, receipt))
-        await self.deal()
-        await self._tell()
+            await self._send(connection, Done(job.job_id, receipt))
+        await self.offer_slots()
+        await self._notify()
 
     def _service_of(self, job: Job) -> str:
         return next(
             message.service for message in self.heard if isinstance(message, Want) and message.job_id == job.job_id
         )
 
-    async def _say(self, connection: ServerConnection, message: Message) -> None:
+    async def _send(self, connection: ServerConnection, message: Message) -> None:
         with contextlib.suppress(ConnectionClosed):
             await connection.send(encode(message), text=True)
 
-    async def _tell(self, message: Message | None = None) -> None:
-        async with self.news:
+    async def _notify(self, message: Message | None = None) -> None:
+        async with self.changed:
             if message is not None:
                 self.heard.append(message)
-            self.news.notify_all()
+            self.changed.notify_all()
 
 
 async def cat(streams: Streams, _args: Any) -> Receipt:

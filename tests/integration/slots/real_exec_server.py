@@ -1,4 +1,4 @@
-"""A real exec server inside the test: the broker, the network and real commands, from the text of an exec.toml."""
+"""A real exec server inside the test process, with its broker, sockets and commands, built from exec.toml text."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -10,7 +10,7 @@ from rota.slots.runtimes import Load
 from rota.slots.server.broker import Broker
 from rota.slots.server.config import read_exec_config
 from rota.slots.server.io.commands import Commands
-from rota.slots.server.io.legacy import Legacy
+from rota.slots.server.io.legacy import LegacyRoutes
 from rota.slots.server.io.metrics import ExecServerMetrics
 from rota.slots.server.io.server import ExecServer, Listen
 from rota.slots.server.policy import Rules
@@ -38,9 +38,9 @@ waitgroup = "all"
 
 
 class OldExecServer(ExecServer):
-    """One of the time before the broker: it has the two older routes alone."""
+    """A legacy exec server: it has only the two legacy routes."""
 
-    def _app(self, figures: ExecServerMetrics) -> Starlette:
+    def _app(self, metrics: ExecServerMetrics) -> Starlette:
         assert self._routes is not None
         return Starlette(routes=list(self._routes(self)))
 
@@ -56,18 +56,18 @@ async def real_exec_server(
     tls: tuple[str, str] | tuple[None, None] = (None, None),
     **rules: Any,
 ) -> AsyncIterator[ExecServer]:
-    """It listens on loopback."""
+    """Yields a started exec server on loopback."""
     config = read_exec_config(text)
-    told = Rules(
+    broker_rules = Rules(
         name,
         {service.name: service.waitgroup for service in config.services.values()},
         {group.name: group.processes for group in config.waitgroups.values()},
         **rules,
     )
-    legacy = Legacy()
+    legacy = LegacyRoutes()
     kind = OldExecServer if old else ExecServer
     server = kind(
-        Broker(told, Load(learns=False)), Listen(port=port, token=token, tls_cert=tls[0], tls_key=tls[1]),
+        Broker(broker_rules, Load(learns=False)), Listen(port=port, token=token, tls_cert=tls[0], tls_key=tls[1]),
         lambda ended, moved: Commands(config.services, ended=ended, moved=moved), routes=legacy.routes,
     )  # fmt: skip
     await server.start()
@@ -79,10 +79,10 @@ async def real_exec_server(
 
 
 def slots_in_use(server: ExecServer) -> int:
-    """Slots that are offered or taken."""
+    """Returns the number of slots that are offered or running a command."""
     return server.broker.in_use
 
 
 def running(server: ExecServer) -> int:
-    """Commands that have begun; an offer is no command yet."""
+    """Returns the number of started commands, not counting offers."""
     return sum(call.state == "running" for group in server.broker.groups.values() for call in server.broker.busy(group))

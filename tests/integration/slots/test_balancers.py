@@ -1,4 +1,4 @@
-"""Several exec servers behind one address of a real nginx or HAProxy, with the configuration that the guide shows."""
+"""Several exec servers behind a real nginx or HAProxy, configured as the guide shows."""
 
 import asyncio
 import io
@@ -59,8 +59,8 @@ def name(request: pytest.FixtureRequest) -> Name:
 
 
 @pytest.fixture
-def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The waits of the policy, shortened alike."""
+def short_intervals(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Shortens all of the pool's intervals."""
     monkeypatch.setattr(pool, "TICK_S", 0.1)
     monkeypatch.setattr(pool, "GROW_EVERY_S", 0.2)
     monkeypatch.setattr(pool, "REPROBE_FIRST_S", 0.2)
@@ -78,9 +78,9 @@ async def client_at(*addresses: Address, **options: Any) -> AsyncIterator[SlotCl
         await client.stop()
 
 
-async def reaches(what: Any) -> None:
+async def until(condition: Any) -> None:
     async with asyncio.timeout(60):
-        while not what():
+        while not condition():
             await asyncio.sleep(0.02)
 
 
@@ -88,8 +88,8 @@ def clients(server: ExecServer) -> int:
     return server.broker.hello().clients
 
 
-@pytest.mark.usefixtures("hurry")
-async def test_demand_reaches_all_exec_servers_and_those_added_later_s35(name: Name, tmp_path: Path) -> None:
+@pytest.mark.usefixtures("short_intervals")
+async def test_demand_reaches_all_exec_servers_including_those_added_later(name: Name, tmp_path: Path) -> None:
     ports = [free_port() for _ in range(3)]
     async with AsyncExitStack() as stack:
         pods = [
@@ -100,18 +100,18 @@ async def test_demand_reaches_all_exec_servers_and_those_added_later_s35(name: N
         assert (await run_whole(client, Call("cat", stdin=b"through"))).output == b"through"
         assert [clients(pod) for pod in pods] in ([1, 0], [0, 1]), "without a backlog nothing grows"
         calls = [asyncio.create_task(run_whole(client, Call("hang", wait_s=600))) for _ in range(4)]
-        stack.push_async_callback(ended, calls)
-        await reaches(lambda: [running(pod) for pod in pods] == [1, 1])
-        # A connection that circled back is closed again, and the address is covered for a while.
-        await reaches(lambda: client._sites[0].pool.covered_until is not None)
-        await reaches(lambda: [clients(pod) for pod in pods] == [1, 1])
+        stack.push_async_callback(cancel_all, calls)
+        await until(lambda: [running(pod) for pod in pods] == [1, 1])
+        # A duplicate connection is closed, and the address is marked as covered for a while.
+        await until(lambda: client._endpoints[0].pool.covered_until is not None)
+        await until(lambda: [clients(pod) for pod in pods] == [1, 1])
         pods.append(await stack.enter_async_context(real_exec_server(SLEEPER, name="pod-2", port=ports[2])))
-        await reaches(lambda: [running(pod) for pod in pods] == [1, 1, 1])
-        await reaches(lambda: [clients(pod) for pod in pods] == [1, 1, 1])
+        await until(lambda: [running(pod) for pod in pods] == [1, 1, 1])
+        await until(lambda: [clients(pod) for pod in pods] == [1, 1, 1])
         assert [instance.instance_id for instance in client.instances()] == ["pod-0", "pod-1", "pod-2"]
 
 
-def test_a_free_port_is_not_given_again_before_its_server_has_come(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_free_port_is_not_handed_out_twice_before_it_is_bound(monkeypatch: pytest.MonkeyPatch) -> None:
     port = free_port()
     monkeypatch.setattr("rota.demo.balancers.PORTS", (port, port))
     with pytest.raises(BalancerError, match="No port"):
@@ -119,31 +119,31 @@ def test_a_free_port_is_not_given_again_before_its_server_has_come(monkeypatch: 
     socket.create_server(("127.0.0.1", port)).close()
 
 
-async def ended(calls: "list[asyncio.Task[Any]]") -> None:
+async def cancel_all(calls: "list[asyncio.Task[Any]]") -> None:
     for call in calls:
         call.cancel()
     await asyncio.gather(*calls, return_exceptions=True)
 
 
-@pytest.mark.usefixtures("hurry")
-async def test_what_waits_goes_on_at_the_others_when_an_exec_server_dies(name: Name, tmp_path: Path) -> None:
+@pytest.mark.usefixtures("short_intervals")
+async def test_waiting_calls_continue_on_the_other_servers_when_one_dies(name: Name, tmp_path: Path) -> None:
     async with AsyncExitStack() as stack:
         pods = [await stack.enter_async_context(real_exec_server(SLEEPER, name=f"pod-{n}")) for n in range(2)]
-        places = [f"127.0.0.1:{pod.port}" for pod in pods]
-        balancer = stack.enter_context(Balancer(name, tmp_path, places))
+        backends = [f"127.0.0.1:{pod.port}" for pod in pods]
+        balancer = stack.enter_context(Balancer(name, tmp_path, backends))
         client = await stack.enter_async_context(client_at(Address("127.0.0.1", balancer.port)))
         calls = [asyncio.create_task(run_whole(client, Call("hang", wait_s=600))) for _ in range(3)]
-        stack.push_async_callback(ended, calls)
-        await reaches(lambda: [running(pod) for pod in pods] == [1, 1])
+        stack.push_async_callback(cancel_all, calls)
+        await until(lambda: [running(pod) for pod in pods] == [1, 1])
         await pods[0].stop()
-        await reaches(lambda: sum(call.done() for call in calls) == 1)
+        await until(lambda: sum(call.done() for call in calls) == 1)
         other = next(pod for pod in pods[1:])
-        await reaches(lambda: other.broker.waiting == 1)
+        await until(lambda: other.broker.waiting == 1)
         next(call for call in calls if not call.done()).cancel()
-        await reaches(lambda: (running(other), other.broker.waiting) == (1, 0))
+        await until(lambda: (running(other), other.broker.waiting) == (1, 0))
 
 
-async def test_tls_ends_at_the_balancer_and_the_token_goes_through(name: Name, tmp_path: Path) -> None:
+async def test_tls_terminates_at_the_balancer_and_the_token_is_forwarded(name: Name, tmp_path: Path) -> None:
     if shutil.which("openssl") is None:
         unavailable("openssl", "openssl makes the certificate, and is not here")
     subprocess.run(
@@ -168,45 +168,45 @@ async def test_tls_ends_at_the_balancer_and_the_token_goes_through(name: Name, t
         text = b"line\n" * 100_000
         assert (await run_whole(client, Call("cat", stdin=text))).output == text
         wrong = await look_at([address], token="guess", tls=trusting)
-        assert [(seen.overview, "another token" in (seen.error or "")) for seen in wrong] == [(None, True)]
+        assert [(seen.overview, "rejected the token" in (seen.error or "")) for seen in wrong] == [(None, True)]
         seen = await look_at([address], token="s3cret", tls=trusting)
         assert sorted(one.overview.instance_id for one in seen if one.overview) == ["pod-0", "pod-1"]
 
 
-async def test_an_idle_session_outlives_the_idle_limits_of_balancers_s49(
+async def test_pings_keep_an_idle_connection_open_past_the_balancers_idle_timeout(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Scaled: a limit of 3 s, pings every 0.25 s, and 8 s of silence. A connection without pings is cut meanwhile."""
+    """Scaled down: a 3 s timeout, pings every 0.25 s and 8 s of idleness. A connection without pings is closed."""
     monkeypatch.setattr(connection, "PING_EVERY_S", 0.25)
     names: list[Name] = [name for name in NAMES if find(name)]
     if len(names) < len(NAMES):
         unavailable(next(name for name in NAMES if name not in names), "it is not installed")
     async with AsyncExitStack() as stack:
-        server, hands = await stack.enter_async_context(exec_server())
+        server, runner = await stack.enter_async_context(exec_server())
         balancers = [
             stack.enter_context(Balancer(name, tmp_path / name, [f"127.0.0.1:{server.port}"], idle_s=3))
             for name in names
         ]
-        sites = [
+        pinging = [
             await stack.enter_async_context(client_at(Address("127.0.0.1", balancer.port))) for balancer in balancers
         ]
-        mute = [
+        silent = [
             await stack.enter_async_context(
                 connect(f"ws://127.0.0.1:{balancer.port}/broker", proxy=None, ping_interval=None)
             )
             for balancer in balancers
         ]
-        await reaches(lambda: all(client._hellos for client in sites))
-        before = [client._numbers for client in sites]
-        await asyncio.gather(asyncio.sleep(8), *(asyncio.wait_for(websocket.wait_closed(), 60) for websocket in mute))
-        assert [client._numbers for client in sites] == before, "nobody had to dial again"
-        hands.at_once = True
-        for client in sites:
+        await until(lambda: all(client._hellos for client in pinging))
+        before = [client._last_number for client in pinging]
+        await asyncio.gather(asyncio.sleep(8), *(asyncio.wait_for(websocket.wait_closed(), 60) for websocket in silent))
+        assert [client._last_number for client in pinging] == before, "nobody had to dial again"
+        runner.end_immediately = True
+        for client in pinging:
             assert (await run_whole(client, Call("cut"))).receipt.ok
 
 
-async def test_whole_outputs_go_through_to_a_folder_of_objects(name: Name, tmp_path: Path) -> None:
-    """nginx takes a body of one MiB unless it is told otherwise; an op's is up to four."""
+async def test_large_objects_pass_through_the_balancer_to_a_folder_store(name: Name, tmp_path: Path) -> None:
+    """By default nginx limits a request body to 1 MiB, and an op's body may be up to 4 MiB."""
     content = b"x" * (8 << 20)
     app = Starlette(routes=[Route("/readyz", lambda _request: Response())])
     async with served(app) as address:
@@ -215,19 +215,19 @@ async def test_whole_outputs_go_through_to_a_folder_of_objects(name: Name, tmp_p
             app.routes.append(Mount("/objects", FolderServer(store).app()))
             async with aiohttp.ClientSession() as http:
                 url = await store.mint_put("films/a.mp4")
-                async with http.put(url, data=io.BytesIO(content), headers={"Content-Type": CONTENT_TYPE}) as answer:
-                    assert answer.status == 200
-                async with http.get(await store.mint_get("films/a.mp4")) as answer:
-                    assert await answer.read() == content
+                async with http.put(url, data=io.BytesIO(content), headers={"Content-Type": CONTENT_TYPE}) as response:
+                    assert response.status == 200
+                async with http.get(await store.mint_get("films/a.mp4")) as response:
+                    assert await response.read() == content
 
 
-def test_the_exec_toml_of_the_sizing_guide_is_one() -> None:
+def test_the_exec_toml_in_the_sizing_guide_is_valid() -> None:
     text = (GUIDE.parent / "sizing-slots.md").read_text(encoding="utf-8")
     config = read_exec_config(text.partition("```toml\n")[2].partition("```")[0])
     assert set(config.services) == {"thumbnail", "upscale"}
 
 
-def test_the_guide_shows_these_very_texts() -> None:
+def test_the_guide_shows_the_tested_configurations() -> None:
     guide = GUIDE.read_text(encoding="utf-8")
     servers = ["10.0.0.11:8750", "10.0.0.12:8750", "10.0.0.13:8750"]
     assert f"```nginx\n{nginx_text(Front('8750', servers))}```" in guide

@@ -1,4 +1,4 @@
-"""`rota exec` and `rota slots` as a person or a script calls them."""
+"""`rota exec` and `rota slots`, run as a person or script would run them."""
 
 import asyncio
 import json
@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from rota.cli.slots.unclaimed import ASK_EVERY_S, Above
+from rota.cli.slots.unclaimed import CACHE_S, UnclaimedCounter
 from rota.ids import Holder
 from rota.interfaces.commands import Call, ExecCapacity, KindShare
 from rota.io.postgres.database import Database, Target
@@ -43,8 +43,8 @@ async def flood(streams: Streams, _args: Any) -> Receipt | None:
 
 @pytest.fixture
 async def server() -> AsyncIterator[StandIn]:
-    async with StandIn({"cat": cat, "say": say, "fail": fail, "hang": hang, "flood": flood}) as made:
-        yield made
+    async with StandIn({"cat": cat, "say": say, "fail": fail, "hang": hang, "flood": flood}) as stand_in:
+        yield stand_in
 
 
 def environment(server: StandIn | None) -> dict[str, str]:
@@ -56,7 +56,7 @@ def environment(server: StandIn | None) -> dict[str, str]:
 
 @asynccontextmanager
 async def served(dsn: str, **services: str) -> AsyncIterator[Store]:
-    """A database in which a worker says that each kind needs a service."""
+    """Yields a store in which a worker has reported the service that each kind needs."""
     database = Database(Target(dsn), size=1)
     shares = {kind: KindShare((service,), (service,), 3) for kind, service in services.items()}
     worker = Server(Holder("web:1:aa"), "web", 1, "1", "all", "d", kinds=dict.fromkeys(services, 9), passes={})
@@ -66,50 +66,50 @@ async def served(dsn: str, **services: str) -> AsyncIterator[Store]:
     await database.stop()
 
 
-async def start(server: StandIn | None, *words: str, stdin: int | None = subprocess.DEVNULL) -> Process:
+async def start(server: StandIn | None, *args: str, stdin: int | None = subprocess.DEVNULL) -> Process:
     return await asyncio.create_subprocess_exec(
-        *ROTA, *words, env=environment(server), stdin=stdin, stdout=PIPE, stderr=PIPE
+        *ROTA, *args, env=environment(server), stdin=stdin, stdout=PIPE, stderr=PIPE
     )
 
 
-async def run(server: StandIn | None, *words: str, data: bytes | None = None) -> tuple[int, bytes, str]:
-    process = await start(server, *words, stdin=subprocess.DEVNULL if data is None else PIPE)
+async def run(server: StandIn | None, *args: str, data: bytes | None = None) -> tuple[int, bytes, str]:
+    process = await start(server, *args, stdin=subprocess.DEVNULL if data is None else PIPE)
     async with asyncio.timeout(WAIT_S):
         out, err = await process.communicate(data)
     assert process.returncode is not None
     return process.returncode, out, err.decode()
 
 
-async def test_streams_go_in_and_out_like_those_of_a_local_command(server: StandIn, tmp_path: Path) -> None:
+async def test_input_and_output_stream_like_those_of_a_local_command(server: StandIn, tmp_path: Path) -> None:
     data = os.urandom(3_000_000)
     assert await run(server, "exec", "cat", data=data) == (0, data, "")
     source, target = tmp_path / "in", tmp_path / "out"
     source.write_bytes(data)
-    for words in (["-i", str(source)], [str(source)]):
-        assert await run(server, "exec", "cat", *words, "-o", str(target)) == (0, b"", "")
+    for args in (["-i", str(source)], [str(source)]):
+        assert await run(server, "exec", "cat", *args, "-o", str(target)) == (0, b"", "")
         assert target.read_bytes() == data
         assert target.stat().st_mode & 0o777 != 0o600
         target.unlink()
     assert list(tmp_path.iterdir()) == [source], "nothing half-written stays"
 
 
-async def test_unknown_options_are_the_services_own(server: StandIn) -> None:
+async def test_unknown_options_are_passed_to_the_service(server: StandIn) -> None:
     assert await run(server, "exec", "say", "--height", "720", "x") == (0, b"--height 720 x", "")
 
 
-async def test_a_last_argument_that_no_file_could_be_named_is_an_argument(server: StandIn) -> None:
+async def test_a_last_argument_too_long_for_a_file_name_is_an_argument(server: StandIn) -> None:
     assert await run(server, "exec", "say", "word " * 100) == (0, b"word " * 100, "")
 
 
 @pytest.mark.parametrize("name", ["out", "o" * 255], ids=["short", "the longest name"])
-async def test_an_output_that_was_private_stays_so(server: StandIn, tmp_path: Path, name: str) -> None:
+async def test_a_replaced_output_file_keeps_its_mode(server: StandIn, tmp_path: Path, name: str) -> None:
     target = tmp_path / name
     target.touch(0o600)
     assert await run(server, "exec", "say", "secret", "-o", str(target)) == (0, b"", "")
     assert (target.read_text(), target.stat().st_mode & 0o777) == ("secret", 0o600)
 
 
-async def test_the_commands_status_is_the_status_and_no_file_appears_i9(server: StandIn, tmp_path: Path) -> None:
+async def test_a_failed_command_sets_the_exit_status_and_leaves_no_file(server: StandIn, tmp_path: Path) -> None:
     target = tmp_path / "out"
     status, out, err = await run(server, "exec", "fail", "-o", str(target))
     assert (status, out, err) == (3, b"{", "no such codec\n")
@@ -128,7 +128,7 @@ async def test_ctrl_c_cancels_the_command(server: StandIn, number: signal.Signal
 
 
 async def copying(server: StandIn, target: Path, *, hangup: signal.Handlers) -> Process:
-    """A command that runs and waits for its input, started with this way of taking SIGHUP."""
+    """Starts a command that waits for its input, with the given disposition for SIGHUP."""
     before = signal.signal(signal.SIGHUP, hangup)
     try:
         process = await start(server, "exec", "cat", "-o", str(target), stdin=PIPE)
@@ -139,7 +139,7 @@ async def copying(server: StandIn, target: Path, *, hangup: signal.Handlers) -> 
 
 
 @pytest.mark.parametrize("numbers", [[signal.SIGHUP], [signal.SIGINT, signal.SIGTERM]], ids=["hangup", "two"])
-async def test_signals_leave_no_part_of_a_file(server: StandIn, tmp_path: Path, numbers: list[signal.Signals]) -> None:
+async def test_signals_leave_no_partial_file(server: StandIn, tmp_path: Path, numbers: list[signal.Signals]) -> None:
     process = await copying(server, tmp_path / "out", hangup=signal.SIG_DFL)
     assert len(list(tmp_path.iterdir())) == 1
     for number in numbers:
@@ -150,15 +150,14 @@ async def test_signals_leave_no_part_of_a_file(server: StandIn, tmp_path: Path, 
     assert list(tmp_path.iterdir()) == []
 
 
-async def test_under_nohup_it_outlives_its_terminal(server: StandIn, tmp_path: Path) -> None:
+async def test_sighup_is_ignored_under_nohup(server: StandIn, tmp_path: Path) -> None:
     process = await copying(server, tmp_path / "out", hangup=signal.SIG_IGN)
     process.send_signal(signal.SIGHUP)
     await asyncio.wait_for(process.communicate(b"all"), WAIT_S)
     assert (process.returncode, (tmp_path / "out").read_bytes()) == (0, b"all")
 
 
-async def test_a_client_that_is_killed_leaves_no_want_and_no_connection(server: StandIn) -> None:
-    """The seed: it crashes with parked wants; its socket closes, and its entries go."""
+async def test_a_killed_client_leaves_no_want_and_no_connection(server: StandIn) -> None:
     server.offering = False
     process = await start(server, "exec", "say", "x")
     await server.until(lambda: server.wants)
@@ -167,14 +166,14 @@ async def test_a_client_that_is_killed_leaves_no_want_and_no_connection(server: 
     await server.until(lambda: not server.wants and not server.connections)
 
 
-async def test_no_slot_in_time_is_a_status_of_its_own(server: StandIn) -> None:
+async def test_no_slot_in_time_exits_with_75(server: StandIn) -> None:
     server.slots = 0
     status, _, err = await run(server, "exec", "say", "x", "--wait", "0.2")
     assert status == 75
     assert "every slot for say was taken for 0.2 s" in err
 
 
-async def test_what_is_handed_back_may_be_tried_again() -> None:
+async def test_a_command_that_is_handed_back_exits_with_75() -> None:
     async def stopped(_streams: Streams, _args: Any) -> Receipt:
         return Receipt(ended_by="stopped", error="The exec server is stopping", retryable=True)
 
@@ -183,19 +182,19 @@ async def test_what_is_handed_back_may_be_tried_again() -> None:
     assert (status, err) == (75, "rota: say: The exec server is stopping\n")
 
 
-async def test_a_slip_is_told_before_the_wait_is_over(server: StandIn) -> None:
+async def test_a_misspelled_service_is_reported_before_the_wait_times_out(server: StandIn) -> None:
     process = await start(server, "exec", "sya", "x", "--wait", "1000")
     assert process.stderr is not None
     async with asyncio.timeout(WAIT_S):
         line = (await process.stderr.readline()).decode()
-    assert line.startswith("rota: waiting: no exec server that is connected offers sya (they offer cat, fail, ")
+    assert line.startswith("rota: waiting: no connected exec server offers sya (they offer cat, fail, ")
     process.send_signal(signal.SIGINT)
     async with asyncio.timeout(WAIT_S):
         assert (await process.communicate())[1] == b""
     assert process.returncode == 130
 
 
-async def test_without_addresses_it_says_what_to_set() -> None:
+async def test_a_missing_or_invalid_address_is_reported() -> None:
     status, _, err = await run(None, "exec", "say")
     assert status == 2
     assert "ROTA_EXEC_ADDRESSES" in err
@@ -205,7 +204,7 @@ async def test_without_addresses_it_says_what_to_set() -> None:
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="needs a pseudo-terminal")
-async def test_a_terminal_shows_the_place_in_line(server: StandIn) -> None:
+async def test_a_terminal_shows_the_queue_position(server: StandIn) -> None:
     import pty
 
     server.offering = False
@@ -216,17 +215,19 @@ async def test_a_terminal_shows_the_place_in_line(server: StandIn) -> None:
     os.close(theirs)
     shown = ""
     async with asyncio.timeout(WAIT_S):
-        while "number 1 in line; its turn comes in 1 to 2 s" not in shown:
+        while "number 1 in the queue; starts in 1 to 2 s" not in shown:
             shown += (await asyncio.to_thread(os.read, ours, 4096)).decode()
         server.offering = True
-        await server.deal()
+        await server.offer_slots()
         out, _ = await process.communicate()
     os.close(ours)
     assert (process.returncode, out) == (0, b"x")
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="needs a pseudo-terminal")
-async def test_a_terminal_counts_the_more_urgent_jobs_of_the_database(server: StandIn, migrated_dsn: str) -> None:
+async def test_the_queue_position_includes_unclaimed_jobs_of_higher_priority(
+    server: StandIn, migrated_dsn: str
+) -> None:
     import pty
 
     async with served(migrated_dsn, voice="say", page="ocr") as store:
@@ -234,9 +235,9 @@ async def test_a_terminal_counts_the_more_urgent_jobs_of_the_database(server: St
             [NewJob("voice", priority=2), NewJob("voice", priority=1), NewJob("voice"), NewJob("page", priority=2)]
         )
     server.offering = False
-    for dsn, told in (
-        (migrated_dsn, "number 3 in line (2 unclaimed jobs before it)"),
-        ("postgresql://127.0.0.1:9/none", "number 1 in line; its turn"),
+    for dsn, expected in (
+        (migrated_dsn, "number 3 in the queue (2 unclaimed jobs before it)"),
+        ("postgresql://127.0.0.1:9/none", "number 1 in the queue; starts in"),
     ):
         ours, theirs = pty.openpty()
         process = await asyncio.create_subprocess_exec(
@@ -246,7 +247,7 @@ async def test_a_terminal_counts_the_more_urgent_jobs_of_the_database(server: St
         os.close(theirs)
         shown = ""
         async with asyncio.timeout(WAIT_S):
-            while told not in shown:
+            while expected not in shown:
                 shown += (await asyncio.to_thread(os.read, ours, 4096)).decode()
             process.send_signal(signal.SIGINT)
             await process.communicate()
@@ -254,22 +255,22 @@ async def test_a_terminal_counts_the_more_urgent_jobs_of_the_database(server: St
         assert process.returncode == 130
 
 
-async def test_the_more_urgent_jobs_are_counted_now_and_then(migrated_dsn: str) -> None:
-    """A terminal looks every second, and each question takes a connection."""
+async def test_the_count_of_unclaimed_jobs_is_cached(migrated_dsn: str) -> None:
+    """A terminal refreshes every second, and each query opens a connection."""
     now = 100.0
-    above = Above(Settings(dsn=migrated_dsn), clock=lambda: now)
+    counter = UnclaimedCounter(Settings(dsn=migrated_dsn), clock=lambda: now)
     call = Call("say", ())
     async with served(migrated_dsn, voice="say") as store:
-        assert await above.count(call) == 0
+        assert await counter.count(call) == 0
         await store.enqueue_many([NewJob("voice", priority=1)])
-        now += ASK_EVERY_S - 0.1
-        assert await above.count(call) == 0
+        now += CACHE_S - 0.1
+        assert await counter.count(call) == 0
         now += 0.1
-        assert await above.count(call) == 1
+        assert await counter.count(call) == 1
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="needs a pseudo-terminal")
-async def test_a_terminal_shows_what_a_call_waits_for_that_stands_in_no_line(server: StandIn) -> None:
+async def test_a_terminal_shows_why_a_call_is_not_queued_anywhere(server: StandIn) -> None:
     import fcntl
     import pty
     import struct
@@ -283,35 +284,37 @@ async def test_a_terminal_shows_what_a_call_waits_for_that_stands_in_no_line(ser
     os.close(theirs)
     shown = ""
     async with asyncio.timeout(WAIT_S):
-        while shown.count("waiting: no exec server that is connected offers speech") < 2:
+        while shown.count("waiting: no connected exec server offers speech") < 2:
             shown += (await asyncio.to_thread(os.read, ours, 4096)).decode()
         process.send_signal(signal.SIGINT)
         await process.communicate()
     os.close(ours)
-    assert max(map(len, shown.split("\r\x1b[K"))) == 59, "a line that went on could not be written over"
+    assert max(map(len, shown.split("\r\x1b[K"))) == 59, "a wrapped line could not be overwritten"
     assert process.returncode == 130
 
 
-async def test_slots_tell_of_jobs_that_no_worker_has_claimed_where_there_is_a_database(
-    server: StandIn, migrated_dsn: str
-) -> None:
+async def test_rota_slots_counts_unclaimed_jobs_if_there_is_a_database(server: StandIn, migrated_dsn: str) -> None:
     async with served(migrated_dsn, film="cat", page="ocr") as store:
         await store.enqueue_many([NewJob("film"), NewJob("film"), NewJob("page"), NewJob("film", delay_s=60.0)])
     async with real_exec_server() as real:
-        words = [*ROTA, "slots", "--exec-addresses", f"127.0.0.1:{real.port}"]
-        for dsn, told in ((migrated_dsn, 2), ("postgresql://127.0.0.1:9/none", None)):
+        args = [*ROTA, "slots", "--exec-addresses", f"127.0.0.1:{real.port}"]
+        for dsn, expected in ((migrated_dsn, 2), ("postgresql://127.0.0.1:9/none", None)):
             process = await asyncio.create_subprocess_exec(
-                *words, "--json", env={**environment(None), "ROTA_DSN": dsn}, stdin=subprocess.DEVNULL, stdout=PIPE
+                *args, "--json", env={**environment(None), "ROTA_DSN": dsn}, stdin=subprocess.DEVNULL, stdout=PIPE
             )
             out, _ = await asyncio.wait_for(process.communicate(), WAIT_S)
             assert process.returncode == 0
-            (seen,) = json.loads(out)
-            assert seen.get("unclaimed", {}).get("all") == told
-            assert (seen["draining"], seen["jobs"], seen["waitgroups"]["all"]["running"]) == (False, [], 0)
+            (status_json,) = json.loads(out)
+            assert status_json.get("unclaimed", {}).get("all") == expected
+            assert (status_json["draining"], status_json["jobs"], status_json["waitgroups"]["all"]["running"]) == (
+                False,
+                [],
+                0,
+            )
 
 
 async def shell(server: StandIn, script: str) -> tuple[int | None, bytes, str]:
-    """A line of a shell, in which `$rota` is the program."""
+    """Runs a shell script in which `$rota` is the program."""
     process = await asyncio.create_subprocess_exec(
         "bash", "-c", script, env=environment(server) | {"rota": " ".join(ROTA)}, stdin=subprocess.DEVNULL,
         stdout=PIPE, stderr=PIPE,
@@ -333,7 +336,7 @@ async def shell(server: StandIn, script: str) -> tuple[int | None, bytes, str]:
         ("$rota --version <&- >&- 2>&-", 0, b""),
     ],
 )
-async def test_a_stream_that_is_closed_or_full_changes_no_status(
+async def test_a_closed_or_full_standard_stream_does_not_change_the_status(
     server: StandIn, script: str, status: int, out: bytes
 ) -> None:
     found, written, err = await shell(server, script)
@@ -341,26 +344,26 @@ async def test_a_stream_that_is_closed_or_full_changes_no_status(
 
 
 @pytest.mark.parametrize("script", ["$rota exec flood | head -n 1", "$rota exec flood -o >(head -n 1)"])
-async def test_a_reader_who_has_enough_ends_the_command_as_sigpipe_ends_a_filter(server: StandIn, script: str) -> None:
+async def test_a_reader_that_exits_ends_the_command_like_sigpipe(server: StandIn, script: str) -> None:
     status, out, err = await shell(server, f"{script}; status=${{PIPESTATUS[0]}}; wait; exit $status")
     assert (status, out, err) == (141, b"y\n", "")
     await server.until(lambda: not server.running)
 
 
-async def test_an_output_that_does_not_fit_makes_a_status(server: StandIn) -> None:
+async def test_a_full_output_device_exits_with_1(server: StandIn) -> None:
     status, _, err = await shell(server, "$rota exec say x > /dev/full")
     assert status == 1
     assert "No space left" in err
 
 
-async def test_an_output_is_looked_at_before_the_command_runs(server: StandIn, tmp_path: Path) -> None:
-    for target, said in ((tmp_path, "is a folder"), (tmp_path / "none" / "out", "There is no folder")):
+async def test_input_and_output_paths_are_validated_before_the_command_runs(server: StandIn, tmp_path: Path) -> None:
+    for target, expected in ((tmp_path, "is a folder"), (tmp_path / "none" / "out", "There is no folder")):
         status, _, err = await run(server, "exec", "hang", "-o", str(target))
         assert status == 2
-        assert said in err
+        assert expected in err
     status, _, err = await run(server, "exec", "cat", "-i", "/dev/null")
     assert status == 2
-    assert "no regular file" in err
+    assert "not a regular file" in err
     assert not server.wants
 
 

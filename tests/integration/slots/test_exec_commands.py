@@ -1,4 +1,4 @@
-"""Commands as an exec server runs them: real processes, their limits, and what is left of them: nothing."""
+"""Commands as an exec server runs them: real processes, their limits and their clean-up."""
 
 import asyncio
 import contextlib
@@ -17,15 +17,15 @@ import pytest
 from rota.errors import SettingsError
 from rota.slots.digest import digest_of
 from rota.slots.messages import EndedBy
-from rota.slots.server.io.memory_limit import data_limit_stands
-from tests.integration.slots.exec_bench import PATIENCE_S, SERVICES, bench, pieces, read_all
+from rota.slots.server.io.memory_limit import data_limit_enforced
+from tests.integration.slots.exec_bench import SERVICES, WAIT_S, bench, pieces, read_all
 
 
-async def until(true: object, *, what: str) -> None:
-    """Waits for a condition, generously."""
-    assert callable(true)
-    deadline = time.monotonic() + PATIENCE_S
-    while not true():
+async def until(condition: object, *, what: str) -> None:
+    """Waits for a condition, with a generous timeout."""
+    assert callable(condition)
+    deadline = time.monotonic() + WAIT_S
+    while not condition():
         assert time.monotonic() < deadline, f"never: {what}"
         await asyncio.sleep(0.02)
 
@@ -35,7 +35,7 @@ def pids_in(path: Path) -> list[int]:
 
 
 def gone(pid: int) -> bool:
-    """Not there, not even as a zombie."""
+    """Returns whether the process no longer exists, not even as a zombie."""
     return not psutil.pid_exists(pid)
 
 
@@ -47,20 +47,20 @@ def slow(**limits: object) -> str:
     )
 
 
-async def test_a_receipt_tells_what_happened(tmp_path: Path) -> None:
+async def test_a_receipt_reports_status_output_and_signal(tmp_path: Path) -> None:
     async with bench(tmp_path) as b:
-        well = await b.run("sh", ["echo out; echo warning >&2"])
-        assert (well.ended_by, well.exit, well.stdout_prefix, well.stderr_line, well.ok) == (
+        succeeded = await b.run("sh", ["echo out; echo warning >&2"])
+        assert (succeeded.ended_by, succeeded.exit, succeeded.stdout_prefix, succeeded.stderr_line, succeeded.ok) == (
             "exit",
             0,
             "out\n",
             None,
             True,
         )
-        assert well.bytes_out == 4
-        assert well.duration_s > 0
-        badly = await b.run("sh", ["echo first; echo 'Error: no such thing' >&2; echo bye >&2; exit 7"])
-        assert (badly.exit, badly.stderr_line, badly.ok) == (7, "Error: no such thing", False)
+        assert succeeded.bytes_out == 4
+        assert succeeded.duration_s > 0
+        failed = await b.run("sh", ["echo first; echo 'Error: no such thing' >&2; echo bye >&2; exit 7"])
+        assert (failed.exit, failed.stderr_line, failed.ok) == (7, "Error: no such thing", False)
         signalled = await b.run("sh", ["kill -SEGV $$"])
         assert (signalled.ended_by, signalled.exit, signalled.signal) == ("exit", None, "SIGSEGV")
 
@@ -81,26 +81,26 @@ async def test_a_command_has_its_own_folder_and_only_declared_variables(tmp_path
     assert list(tmp_path.iterdir()) == []
 
 
-async def test_a_signal_that_the_exec_server_ignores_is_heard_by_its_commands(tmp_path: Path) -> None:
+async def test_a_signal_that_the_exec_server_ignores_is_not_ignored_by_its_commands(tmp_path: Path) -> None:
     before = signal.signal(signal.SIGUSR1, signal.SIG_IGN)
     try:
         async with bench(tmp_path) as b:
-            told = await b.run("sh", ["kill -USR1 $$; echo deaf"])
+            receipt = await b.run("sh", ["kill -USR1 $$; echo deaf"])
     finally:
         signal.signal(signal.SIGUSR1, before)
-    assert not told.ok and not told.stdout_prefix
+    assert not receipt.ok and not receipt.stdout_prefix
 
 
-async def test_nothing_is_given_to_a_shell(tmp_path: Path) -> None:
+async def test_arguments_are_not_interpreted_by_a_shell(tmp_path: Path) -> None:
     config = '[services.echo]\ncommand = ["/bin/echo", "{what}"]\nargs = { what = "argument" }\n'
     async with bench(tmp_path, config) as b:
-        told = await b.run("echo", {"what": "$HOME; touch here | `id`"})
-        assert told.stdout_prefix == "$HOME; touch here | `id`\n"
+        receipt = await b.run("echo", {"what": "$HOME; touch here | `id`"})
+        assert receipt.stdout_prefix == "$HOME; touch here | `id`\n"
 
 
 @pytest.mark.parametrize("how", ["cancel", "timeout"])
-async def test_all_of_a_command_dies_also_what_left_its_group_and_ignores_sigterm(tmp_path: Path, how: str) -> None:
-    """S28: children of children, one of them in a session of its own, all deaf to SIGTERM."""
+async def test_all_descendants_die_even_if_they_left_the_group_and_ignore_sigterm(tmp_path: Path, how: str) -> None:
+    """Grandchildren, one of them in its own session, all ignore SIGTERM."""
     pids, script = tmp_path / "pids", tmp_path / "deaf.sh"
     script.write_text(
         f"trap '' TERM\necho $$ >> {pids}\nif [ $1 -gt 0 ]; then setsid sh $0 $(($1 - 1)) & fi\nsleep 1000\n:\n"
@@ -110,12 +110,12 @@ async def test_all_of_a_command_dies_also_what_left_its_group_and_ignores_sigter
         if how == "cancel":
             await until(lambda: len(pids_in(pids)) == 5, what="all of them run")
             b.commands.cancel(b.last_id)
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_S):
             ended = await receipt
         assert ended.ended_by == ("cancelled" if how == "cancel" else "timeout")
         assert ended.signal == "SIGKILL"
         assert ended.error
-        # The receipt comes after the last of them, so there is nothing to wait for.
+        # The receipt is sent after the last one has died, so there is no need to wait.
         assert [pid for pid in pids_in(pids) if not gone(pid)] == []
 
 
@@ -134,9 +134,9 @@ time.sleep(1000 if sys.argv[2] == "stays" else 0)
 """
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="others read the table of processes, which takes longer")
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems scan the process table, which is too slow")
 @pytest.mark.parametrize("main", ["stays", "goes"])
-async def test_what_runs_away_by_ever_new_processes_and_sessions_is_caught(tmp_path: Path, main: str) -> None:
+async def test_processes_that_keep_forking_into_new_sessions_are_killed(tmp_path: Path, main: str) -> None:
     """Each of them lives for less than a millisecond."""
     script, got_away = tmp_path / "runaway.py", tmp_path / "got_away"
     script.write_text(RUNAWAY)
@@ -144,10 +144,10 @@ async def test_what_runs_away_by_ever_new_processes_and_sessions_is_caught(tmp_p
     async with bench(tmp_path / "scratch", f"{config}grace_s = 0\ntimeout_s = 1") as b:
         receipt = await b.run("run")
     assert receipt.ended_by == ("timeout" if main == "stays" else "exit")
-    assert not got_away.exists(), "they ended when they liked to"
+    assert not got_away.exists(), "they outlived the command"
 
 
-async def test_what_a_command_leaves_behind_ends_with_it(tmp_path: Path) -> None:
+async def test_background_processes_die_when_the_command_exits(tmp_path: Path) -> None:
     pids = tmp_path / "pids"
     async with bench(tmp_path / "scratch") as b:
         receipt = await b.run("sh", [f"setsid sleep 1000 & echo $! >> {pids}; sleep 1000 & echo $! >> {pids}; echo hi"])
@@ -155,19 +155,19 @@ async def test_what_a_command_leaves_behind_ends_with_it(tmp_path: Path) -> None
         assert all(gone(pid) for pid in pids_in(pids))
 
 
-async def test_a_command_that_ends_on_sigterm_may_clean_up(tmp_path: Path) -> None:
+async def test_a_command_can_clean_up_on_sigterm(tmp_path: Path) -> None:
     async with bench(tmp_path / "scratch", slow(grace_s=30).replace("grace_s = 0.2\n", "")) as b:
         ready = tmp_path / "ready"
         code = f"trap 'echo cleaned; exit 5' TERM; touch {ready}; while :; do sleep 0.05; done"
         receipt = b.start("slow", [code])
         await until(ready.exists, what="it runs")
         b.commands.cancel(b.last_id)
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_S):
             ended = await receipt
         assert (ended.ended_by, ended.exit, ended.stdout_prefix) == ("cancelled", 5, "cleaned\n")
 
 
-async def test_a_cancel_right_after_the_start(tmp_path: Path) -> None:
+async def test_a_command_can_be_cancelled_right_after_its_start(tmp_path: Path) -> None:
     async with bench(tmp_path) as b:
         receipts = []
         for wait in range(6):
@@ -175,12 +175,12 @@ async def test_a_cancel_right_after_the_start(tmp_path: Path) -> None:
             for _ in range(wait):
                 await asyncio.sleep(0)
             b.commands.cancel(b.last_id)
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_S):
             assert {(await receipt).ended_by for receipt in receipts} == {"cancelled"}
         b.commands.cancel("nobody")
 
 
-async def test_a_stall_is_no_bytes_and_no_cpu(tmp_path: Path) -> None:
+async def test_a_command_stalls_only_without_output_and_cpu_time(tmp_path: Path) -> None:
     config = slow(stall_s=0.6) + slow(stall_s=3, timeout_s=4).replace("services.slow", "services.busy")
     async with bench(tmp_path, config) as b:
         asleep, talks, works = await asyncio.gather(
@@ -190,10 +190,10 @@ async def test_a_stall_is_no_bytes_and_no_cpu(tmp_path: Path) -> None:
         )
         assert (asleep.ended_by, talks.ended_by, works.ended_by) == ("stall", "timeout", "timeout")
         assert asleep.error is not None
-        assert "Nothing moved for 0.6 s" in asleep.error
+        assert "No progress for 0.6 s" in asleep.error
 
 
-async def test_a_tree_that_takes_too_much_memory_is_ended(tmp_path: Path) -> None:
+async def test_a_process_tree_over_the_memory_limit_is_terminated(tmp_path: Path) -> None:
     child = "import time; x = b'x' * 400_000_000; time.sleep(1000)"
     hungry = f'import subprocess, sys; subprocess.run([sys.executable, "-c", "{child}"])'
     config = (
@@ -219,7 +219,7 @@ time.sleep(1000)
 """
 
 
-async def test_a_tree_whose_processes_are_each_below_the_ceiling_is_ended_where_their_sum_is_not(
+async def test_the_memory_limit_applies_to_the_sum_of_all_processes(
     tmp_path: Path,
 ) -> None:
     script = tmp_path / "family.py"
@@ -246,24 +246,24 @@ sys.exit(end)
 """
 
 
-@pytest.mark.skipif(not data_limit_stands(), reason="this system has no limit on the data of a process")
-async def test_a_command_that_takes_memory_faster_than_anybody_looks_is_bound_by_the_system(tmp_path: Path) -> None:
+@pytest.mark.skipif(not data_limit_enforced(), reason="this system has no limit on the data of a process")
+async def test_the_kernel_limits_a_command_that_allocates_faster_than_it_is_sampled(tmp_path: Path) -> None:
     script = tmp_path / "greedy.py"
     script.write_text(GREEDY)
     command = f'command = ["{sys.executable}", "-I", "-S", "{script}", "{{*}}"]\nargs = {{ "*" = "word" }}\n'
     config = f'[services.bound]\n{command}memory_max = "64 MiB"\n[services.free]\n{command}'
     async with bench(tmp_path / "scratch", config) as b:
-        # This is over before the first look: 100 MiB are touched, where 64 are allowed, and 1 GiB more is asked for.
+        # This ends before the first sample: it touches 100 MiB of the 64 allowed, and requests 1 GiB more.
         beyond = await b.run("bound", ["100", "1024", "0"])
         assert (beyond.ended_by, beyond.retryable) == (EndedBy.MEMORY, False), beyond
-        assert beyond.stdout_prefix == "576 576\n", "neither the program nor what it starts can allow itself more"
+        assert beyond.stdout_prefix == "576 576\n", "the hard limit is set, so it cannot be raised"
         assert beyond.peak_memory_bytes < 400 * 1024**2
-        # What is set aside and not touched is no memory that it holds, up to a point.
+        # Up to a point, memory that is reserved but not touched does not count.
         aside = await b.run("bound", ["1", "400", "0"])
         assert aside.ok, aside
         refused = await b.run("bound", ["1", "1024", "0"])
         assert (refused.ended_by, refused.exit) == (EndedBy.EXIT, 1), "it was refused memory that it never held"
-        # A keeper that has run one with a limit has none itself.
+        # A subreaper does not keep the limit of a previous command.
         assert (await b.run("free", ["1", "1024", "0"])).ok
 
 
@@ -274,8 +274,8 @@ async def test_peak_memory_is_that_of_the_command(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("to_stdout", "to_stderr"), [(1, 10_000_000), (10_000_000, 1)])
-async def test_both_outputs_are_read_together(tmp_path: Path, to_stdout: int, to_stderr: int) -> None:
-    """S27: much on one and little on the other, in either order."""
+async def test_stdout_and_stderr_are_read_concurrently(tmp_path: Path, to_stdout: int, to_stderr: int) -> None:
+    """A lot of output on one stream and little on the other, in both orders."""
     async with bench(tmp_path) as b:
         code = f"head -c {to_stderr} /dev/zero | tr '\\0' e >&2; head -c {to_stdout} /dev/zero; exit 3"
         receipt = await b.run("sh", [code])
@@ -284,7 +284,7 @@ async def test_both_outputs_are_read_together(tmp_path: Path, to_stdout: int, to
         assert receipt.stderr_line == "e" * min(500, to_stderr)
 
 
-async def test_too_much_output_ends_it_and_every_byte_is_counted(tmp_path: Path) -> None:
+async def test_too_much_output_terminates_the_command_and_every_byte_is_counted(tmp_path: Path) -> None:
     async with bench(tmp_path, slow(stdout_max=100_000).replace("grace_s = 0.2", "grace_s = 30")) as b:
         receipt = await b.run("slow", ["head -c 100000 /dev/zero"])
         assert (receipt.ended_by, receipt.exit, receipt.dropped_bytes) == ("exit", 0, 96_000)
@@ -294,7 +294,7 @@ async def test_too_much_output_ends_it_and_every_byte_is_counted(tmp_path: Path)
         assert "more than 100,000 bytes" in receipt.error
 
 
-async def test_what_does_not_fit_is_refused_with_a_receipt(tmp_path: Path) -> None:
+async def test_an_invalid_job_is_refused_with_a_receipt(tmp_path: Path) -> None:
     config = (
         SERVICES + '[services.nothing]\ncommand = ["/nowhere/to/be/found"]\n'
         f'[services.show]\ncommand = ["/bin/cat", "{{file}}"]\nargs = {{ file = "path {tmp_path}/files" }}\n'
@@ -303,7 +303,7 @@ async def test_what_does_not_fit_is_refused_with_a_receipt(tmp_path: Path) -> No
     (tmp_path / "files" / "out").symlink_to("/etc/hostname")
     (tmp_path / "files" / "in").write_text("inside")
     async with bench(tmp_path / "scratch", config, pipe_hosts=("127.0.0.1",)) as b:
-        for service, args, words in (
+        for service, args, message in (
             ("missing", [], "no service 'missing' here: there are sh, cat, python, nothing, show"),
             ("sh", [], "'code' is missing"),
             ("cat", ["x"], "more than the service takes"),
@@ -315,7 +315,7 @@ async def test_what_does_not_fit_is_refused_with_a_receipt(tmp_path: Path) -> No
             assert receipt.ended_by == "refused"
             assert not receipt.retryable
             assert receipt.error is not None
-            assert words in receipt.error
+            assert message in receipt.error
         assert (await b.run("show", ["in"])).stdout_prefix == "inside"
         for url in (
             "file:///etc/passwd", "http://127.0.0.1:1/other", "http://127.0.0.1/pipe/short", "http://[",
@@ -328,26 +328,26 @@ async def test_what_does_not_fit_is_refused_with_a_receipt(tmp_path: Path) -> No
 
 @pytest.fixture
 def tiny_disk(tmp_path: Path) -> Iterator[Path]:
-    """A disk of 64 KiB with room for a few files."""
-    place = tmp_path / "disk"
-    place.mkdir()
-    made = subprocess.run(
-        ["mount", "-t", "tmpfs", "-o", "size=64k,nr_inodes=6", "tmpfs", place], check=False, capture_output=True
+    """A 64 KiB file system with room for a few files."""
+    mount_point = tmp_path / "disk"
+    mount_point.mkdir()
+    mount = subprocess.run(
+        ["mount", "-t", "tmpfs", "-o", "size=64k,nr_inodes=6", "tmpfs", mount_point], check=False, capture_output=True
     )
-    if made.returncode:
+    if mount.returncode:
         pytest.skip("this machine does not let the test mount a disk")
     try:
-        yield place
+        yield mount_point
     finally:
-        subprocess.run(["umount", "-l", place], check=True)
+        subprocess.run(["umount", "-l", mount_point], check=True)
 
 
-async def test_a_full_scratch_disk_fails_what_needs_it_and_nothing_else(tiny_disk: Path, tmp_path: Path) -> None:
+async def test_a_full_scratch_disk_fails_only_the_commands_that_need_space(tiny_disk: Path, tmp_path: Path) -> None:
     marker = tmp_path / "runs"
     async with bench(tiny_disk) as b:
         assert (await b.run("sh", ["true"])).ok
         assert (await b.run("sh", ["chmod 755 ."])).ok
-        # A command that fills the disk meets its own error, and its folder gives the room back.
+        # A command that fills the disk gets its own error, and removing its folder frees the space.
         filled = await b.run("sh", ["head -c 1000000 /dev/zero > big"])
         assert filled.exit == 1
         assert filled.stderr_line is not None
@@ -359,7 +359,7 @@ async def test_a_full_scratch_disk_fails_what_needs_it_and_nothing_else(tiny_dis
                 (tiny_disk / f"other-{number}").touch()
             except OSError:
                 break
-        # One folder is there from before; a second one finds no room.
+        # One folder is left from before, and there is no room for a second.
         holds = b.start("sh", [f"touch {marker}; sleep 1000"])
         job_id = b.last_id
         await until(marker.exists, what="it runs")
@@ -374,11 +374,11 @@ async def test_a_full_scratch_disk_fails_what_needs_it_and_nothing_else(tiny_dis
         assert (await b.run("sh", ["true"])).ok
 
 
-async def test_a_stop_lets_what_runs_end_and_begins_nothing(tmp_path: Path) -> None:
+async def test_stop_lets_running_commands_finish_and_refuses_new_ones(tmp_path: Path) -> None:
     async with bench(tmp_path) as b:
         running = b.start("sh", [f"while [ ! -e {tmp_path}/go ]; do sleep 0.02; done; echo done"])
         await until(lambda: b.commands._running, what="it runs")
-        stopping = asyncio.ensure_future(b.commands.stop(grace_s=PATIENCE_S))
+        stopping = asyncio.ensure_future(b.commands.stop(grace_s=WAIT_S))
         await asyncio.sleep(0)
         late = await b.run("sh", ["true"])
         assert (late.ended_by, late.retryable) == ("refused", True)
@@ -388,7 +388,7 @@ async def test_a_stop_lets_what_runs_end_and_begins_nothing(tmp_path: Path) -> N
         await b.commands.stop()
 
 
-async def test_a_stop_hands_back_what_does_not_end(tmp_path: Path) -> None:
+async def test_stop_hands_back_commands_that_outlast_the_grace_period(tmp_path: Path) -> None:
     async with bench(tmp_path) as b:
         running = b.start("sh", [f"touch {tmp_path}/runs; sleep 1000"])
         await until((tmp_path / "runs").exists, what="it runs")
@@ -397,7 +397,7 @@ async def test_a_stop_hands_back_what_does_not_end(tmp_path: Path) -> None:
         assert (ended.ended_by, ended.retryable) == ("stopped", True)
 
 
-async def test_a_killed_keeper_takes_its_command_with_it_and_no_other(tmp_path: Path) -> None:
+async def test_a_killed_subreaper_takes_down_only_its_own_command(tmp_path: Path) -> None:
     pids = tmp_path / "pids"
     async with bench(tmp_path / "scratch") as b:
         receipt = b.start("sh", [f"setsid sleep 1000 & echo $! >> {pids}; echo $$ >> {pids}; wait"])
@@ -405,7 +405,7 @@ async def test_a_killed_keeper_takes_its_command_with_it_and_no_other(tmp_path: 
         await until(lambda: len(pids_in(pids)) == 2, what="it runs")
         command = psutil.Process(pids_in(pids)[1])
         os.kill(command.ppid(), signal.SIGKILL)
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_S):
             ended = await receipt
         assert (ended.ended_by, ended.retryable) == ("broken", True)
         await until(lambda: all(gone(pid) for pid in pids_in(pids)), what="all of it is gone")
@@ -415,46 +415,46 @@ async def test_a_killed_keeper_takes_its_command_with_it_and_no_other(tmp_path: 
 
 
 @pytest.mark.parametrize("script", ["kill -STOP $PPID; sleep 1000", "trap '' TERM; while :; do kill -STOP $PPID; done"])
-async def test_a_command_that_stops_its_keeper_ends_all_the_same(tmp_path: Path, script: str) -> None:
+async def test_a_command_that_suspends_its_subreaper_still_times_out(tmp_path: Path, script: str) -> None:
     async with bench(tmp_path) as b:
         receipt = await b.run("sh", [script], timeout_s=0.5)
         assert receipt.ended_by == "timeout"
         assert (await b.run("sh", ["echo hi"])).stdout_prefix == "hi\n"
 
 
-async def test_a_killed_nursery_is_started_again(tmp_path: Path) -> None:
+async def test_a_killed_fork_server_is_restarted(tmp_path: Path) -> None:
     async with bench(tmp_path) as b:
         receipt = b.start("sh", ["sleep 0.5; echo fine"])
         await until(lambda: b.commands._running, what="it runs")
-        await until(lambda: b.commands._keepers._nursery is not None, what="there is a nursery")
+        await until(lambda: b.commands._subreapers._nursery is not None, what="the fork server is running")
         await b.run("sh", ["true"])
-        nursery = b.commands._keepers._nursery
-        assert nursery is not None
-        nursery.kill()
+        fork_server = b.commands._subreapers._nursery
+        assert fork_server is not None
+        fork_server.kill()
         assert (await receipt).stdout_prefix == "fine\n"
         many = await asyncio.gather(*(b.run("sh", ["sleep 0.1"]) for _ in range(6)))
         assert all(one.ok for one in many)
 
 
-async def test_a_nursery_that_a_command_has_stopped_goes_on(tmp_path: Path) -> None:
+async def test_a_fork_server_suspended_by_a_command_is_resumed(tmp_path: Path) -> None:
     async with bench(tmp_path) as b:
         await b.run("sh", ["true"])
-        nursery = b.commands._keepers._nursery
-        assert nursery is not None
-        await b.run("sh", [f"kill -STOP {nursery.pid}"])
+        fork_server = b.commands._subreapers._nursery
+        assert fork_server is not None
+        await b.run("sh", [f"kill -STOP {fork_server.pid}"])
         many = await asyncio.gather(*(b.run("sh", ["sleep 0.1"]) for _ in range(3)))
         assert all(one.ok for one in many)
 
 
-async def test_progress_is_told(tmp_path: Path) -> None:
+async def test_progress_is_reported(tmp_path: Path) -> None:
     async with bench(tmp_path) as b:
         receipt = b.start("sh", ["echo 50% >&2; head -c 5000 /dev/zero; sleep 1000"])
         job_id = b.last_id
 
-        def told() -> bool:
+        def reported() -> bool:
             return any((who, move.bytes_out, move.line) == (job_id, 5000, "50%") for who, move in b.moves)
 
-        await until(told, what="it is told")
+        await until(reported, what="progress is reported")
         b.commands.cancel(job_id)
         await receipt
 
@@ -466,15 +466,15 @@ async def test_many_commands_leave_nothing_behind(tmp_path: Path) -> None:
         before = me.num_fds()
         for _ in range(25):
             await asyncio.gather(*(b.run("sh", ["echo x; echo y >&2; exit 1"]) for _ in range(4)))
-        assert me.num_fds() <= before  # what others have left open may be closed meanwhile
-        nursery = b.commands._keepers._nursery
-        assert nursery is not None
-        assert len(psutil.Process(nursery.pid).children(recursive=True)) == 4
+        assert me.num_fds() <= before  # Descriptors left open by other tests may be closed meanwhile.
+        fork_server = b.commands._subreapers._nursery
+        assert fork_server is not None
+        assert len(psutil.Process(fork_server.pid).children(recursive=True)) == 4
     assert list(tmp_path.iterdir()) == []
-    assert gone(nursery.pid)
+    assert gone(fork_server.pid)
 
 
-async def test_without_descriptors_what_needs_them_is_handed_back_and_none_is_lost(tmp_path: Path) -> None:
+async def test_running_out_of_descriptors_hands_commands_back_and_leaks_none(tmp_path: Path) -> None:
     me = psutil.Process()
     async with bench(tmp_path) as b:
         assert (await b.run("sh", ["true"])).ok
@@ -487,7 +487,7 @@ async def test_without_descriptors_what_needs_them_is_handed_back_and_none_is_lo
                 while True:
                     held.append(os.open(os.devnull, os.O_RDONLY))
             short = await b.run("sh", ["echo fine"])
-            os.close(held.pop())  # one, and it needs two
+            os.close(held.pop())  # Frees one descriptor, but the command needs two.
             longer = await b.run("sh", ["sleep 1000"])
             streams = await b.run("sh", ["echo fine"], stdout=sink)
         finally:
@@ -504,7 +504,7 @@ async def test_without_descriptors_what_needs_them_is_handed_back_and_none_is_lo
 
 
 async def test_a_command_has_three_descriptors_and_no_more(tmp_path: Path) -> None:
-    # With its keeper's socket it could say that it has ended, and with a second stdout it could not close it.
+    # With its subreaper's socket it could fake its own exit, and with a second stdout it could not close it.
     code = "import os; print([n for n in range(200) if os.path.exists(f'/proc/self/fd/{n}')])"
     async with bench(tmp_path) as b:
         kept = await b.run("python", [code])
@@ -515,7 +515,7 @@ async def test_a_command_has_three_descriptors_and_no_more(tmp_path: Path) -> No
         assert (await streamed).ok
 
 
-async def test_orphans_are_buried_while_their_command_goes_on(tmp_path: Path) -> None:
+async def test_orphans_are_reaped_while_their_command_is_running(tmp_path: Path) -> None:
     pids = tmp_path / "pids"
     async with bench(tmp_path / "scratch") as b:
         script = f"for n in 1 2 3 4 5 6 7 8; do (sleep 0.01 & echo $! >> {pids}); done; sleep 1000"
@@ -528,21 +528,21 @@ async def test_orphans_are_buried_while_their_command_goes_on(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("script", ["printf out; printf err >&2", "printf out; printf err >&2; sleep 0.1"])
-async def test_outputs_are_whole_whether_a_command_is_quick_or_not(tmp_path: Path, script: str) -> None:
+async def test_output_is_complete_for_both_quick_and_slow_commands(tmp_path: Path, script: str) -> None:
     async with bench(tmp_path) as b:
         receipt = await b.run("sh", [f"{script}; printf more; exit 3"])
         assert (receipt.stdout_prefix, receipt.stderr_line, receipt.bytes_out) == ("outmore", "err", 7)
         assert receipt.digest == digest_of(b"outmore")
 
 
-async def test_an_output_that_somebody_else_holds_is_read_on_for_a_while(
+async def test_an_output_held_open_by_another_process_is_read_only_for_a_while(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("rota.slots.server.io.stdio.LINGER_S", 0.2)
     fifo = tmp_path / "fifo"
     os.mkfifo(fifo)
     async with bench(tmp_path / "scratch") as b:
-        # It writes its pid, and waits until its stdout is open here, in a process that is none of its own.
+        # The command writes its pid, then waits until this unrelated process has opened its stdout.
         running = b.start("sh", [f"echo $$ > {fifo}; read _ < {fifo}; printf quick"])
         pid = await asyncio.to_thread(lambda: int(fifo.read_text()))
         held = os.open(f"/proc/{pid}/fd/1", os.O_WRONLY)

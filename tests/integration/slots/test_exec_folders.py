@@ -1,4 +1,4 @@
-"""The folders that an exec.toml names may be written as people write paths."""
+"""The folders in exec.toml may be relative or start with `~`."""
 
 import pytest
 
@@ -24,7 +24,7 @@ def test_commands_run_in_a_scratch_folder_that_is_relative_or_in_the_home_folder
         [*ROTA, "execserver", "--port", "0"], folder=folder, environ={"HOME": str(tmp_path / "home")}
     ) as server:
         address = server.says("exec server at ").partition("exec server at ")[2].split()[0].removesuffix(":")
-        for _ in range(2):  # the second command starts from the folder of the first
+        for _ in range(2):  # The second command starts from the first one's folder.
             done = run_rota(["exec", "where"], folder=folder, environ={"ROTA_EXEC_ADDRESSES": address})
             assert done.out.startswith(f"{tmp_path.resolve()}/{parent}/scratch/"), done
     assert (tmp_path / parent / "state").is_dir()

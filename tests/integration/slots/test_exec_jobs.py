@@ -1,4 +1,4 @@
-"""Handlers that run commands on exec servers: what becomes of their jobs, and how many are claimed."""
+"""Handlers that run commands on exec servers: the outcomes of their jobs, and how many jobs are claimed."""
 
 import asyncio
 import time
@@ -29,7 +29,7 @@ WAIT_S = 60.0
 
 
 class Bench:
-    """A program, its worker, and its database as seen from outside."""
+    """An app with its worker, and direct access to its database."""
 
     def __init__(self, app: rota.App, store: Store, conn: asyncpg.Connection) -> None:
         self.app, self.store, self.conn = app, store, conn
@@ -38,15 +38,15 @@ class Bench:
         (row,) = await self.store.show(job_id)
         return row
 
-    async def reaches(self, job_id: rota.JobId, condition: Any) -> JobRow:
+    async def wait_for(self, job_id: rota.JobId, condition: Any) -> JobRow:
         give_up_at = time.monotonic() + WAIT_S
         while not condition(row := await self.row(job_id)):
             assert time.monotonic() < give_up_at, f"the job is {row}"
             await asyncio.sleep(0.01)
         return row
 
-    async def ends(self, job_id: rota.JobId) -> JobRow:
-        return await self.reaches(job_id, lambda row: row.finished_at is not None)
+    async def wait_until_ended(self, job_id: rota.JobId) -> JobRow:
+        return await self.wait_for(job_id, lambda row: row.finished_at is not None)
 
     @asynccontextmanager
     async def working(self) -> AsyncIterator[rota.Worker]:
@@ -74,7 +74,7 @@ async def bench_of(dsn: str, *servers: StandIn, **settings: Any) -> AsyncIterato
         await app.stop()
 
 
-async def test_a_coroutine_streams_and_a_thread_waits(migrated_dsn: str) -> None:
+async def test_async_and_sync_handlers_can_run_commands(migrated_dsn: str) -> None:
     async with StandIn(COMMANDS) as server, bench_of(migrated_dsn, server) as bench:
 
         @bench.app.job(exec=["cat"])
@@ -96,11 +96,11 @@ async def test_a_coroutine_streams_and_a_thread_waits(migrated_dsn: str) -> None
         async with bench.working():
             jobs = [await bench.app.enqueue(copy, "x" * 9000), await bench.app.enqueue(speak)]
             jobs.append(await bench.app.enqueue(both))
-            results = [(await bench.ends(job.id)).result for job in jobs]
+            results = [(await bench.wait_until_ended(job.id)).result for job in jobs]
         assert results == ["9000", '"hello"', '"a b"']
 
 
-async def test_a_want_has_the_jobs_priority_and_tenant_and_says_whose_it_is(migrated_dsn: str) -> None:
+async def test_a_want_carries_the_jobs_priority_tenant_and_id(migrated_dsn: str) -> None:
     async with StandIn(COMMANDS) as server, bench_of(migrated_dsn, server) as bench:
 
         @bench.app.job
@@ -110,14 +110,14 @@ async def test_a_want_has_the_jobs_priority_and_tenant_and_says_whose_it_is(migr
 
         async with bench.working():
             job = await bench.app.enqueue(speak, priority=7, tenant="acme")
-            await bench.ends(job.id)
+            await bench.wait_until_ended(job.id)
         wants = [message for message in server.heard if isinstance(message, Want)]
         assert [(want.priority, want.tenant) for want in wants] == [(7, "acme"), (99, None)]
         assert all(want.job_id.startswith(f"{job.id}.") for want in wants)
         assert len({want.job_id for want in wants}) == 2
 
 
-async def test_no_slot_sends_the_job_back_for_a_minute_and_counts_no_try(migrated_dsn: str) -> None:
+async def test_no_slot_requeues_the_job_for_a_minute_without_using_a_try(migrated_dsn: str) -> None:
     async with StandIn(COMMANDS, slots=0) as server, bench_of(migrated_dsn, server, exec_wait_s=0.2) as bench:
 
         @bench.app.job
@@ -126,13 +126,13 @@ async def test_no_slot_sends_the_job_back_for_a_minute_and_counts_no_try(migrate
 
         async with bench.working():
             job = await bench.app.enqueue(speak)
-            row = await bench.reaches(job.id, lambda row: row.last_error is not None)
+            row = await bench.wait_for(job.id, lambda row: row.last_error is not None)
         assert (row.state, row.tries) == (State.QUEUED, 0)
         assert (row.run_after - row.now).total_seconds() <= 60 <= (row.run_after - row.created_at).total_seconds()
         assert "every slot for say was taken" in (row.last_error or "")
 
 
-async def test_a_command_that_is_handed_back_counts_no_try_and_one_that_is_lost_does_s46(migrated_dsn: str) -> None:
+async def test_a_handed_back_command_uses_no_try_but_a_lost_one_does(migrated_dsn: str) -> None:
     async def stopped(_streams: Streams, _args: Any) -> Receipt:
         return Receipt(ended_by=EndedBy.STOPPED, error="This exec server ends.", retryable=True)
 
@@ -144,17 +144,17 @@ async def test_a_command_that_is_handed_back_counts_no_try_and_one_that_is_lost_
 
         async with bench.working():
             job = await bench.app.enqueue(work, "stopped")
-            row = await bench.reaches(job.id, lambda row: row.last_error is not None)
+            row = await bench.wait_for(job.id, lambda row: row.last_error is not None)
             assert (row.state, row.tries) == (State.QUEUED, 0)
             job = await bench.app.enqueue(work, "hang")
             await server.until(lambda: server.running)
             await server.crash()
-            row = await bench.reaches(job.id, lambda row: row.last_error is not None)
+            row = await bench.wait_for(job.id, lambda row: row.last_error is not None)
             assert (row.state, row.tries) == (State.QUEUED, 1), "requeued once"
-            assert "broke while hang ran" in (row.last_error or "")
+            assert "was lost while hang ran" in (row.last_error or "")
 
 
-async def test_a_call_that_never_fits_fails_the_job_at_once(migrated_dsn: str) -> None:
+async def test_a_refused_call_fails_the_job_without_retries(migrated_dsn: str) -> None:
     async def refused(_streams: Streams, _args: Any) -> Receipt:
         return Receipt(ended_by=EndedBy.REFUSED, error="There is no argument 'width'.")
 
@@ -165,17 +165,17 @@ async def test_a_call_that_never_fits_fails_the_job_at_once(migrated_dsn: str) -
             await ctx.run("refused")
 
         async with bench.working():
-            row = await bench.ends((await bench.app.enqueue(work)).id)
+            row = await bench.wait_until_ended((await bench.app.enqueue(work)).id)
         assert (row.state, row.tries) == (State.FAILED, 1)
         assert "no argument 'width'" in (row.last_error or "")
 
 
-async def test_progress_and_the_wait_in_line_move_the_lease(migrated_dsn: str) -> None:
-    """The lease is a second; the job waits and runs for longer, and lives because its call goes on."""
-    goes_on = asyncio.Event()
+async def test_progress_and_waiting_for_a_slot_renew_the_lease(migrated_dsn: str) -> None:
+    """The lease is renewed both while the call waits and while its command reports progress."""
+    release = asyncio.Event()
 
     async def slow(streams: Streams, _args: Any) -> Receipt:
-        while not goes_on.is_set():
+        while not release.is_set():
             await streams.progress()
             await asyncio.sleep(0.05)
         return await streams.write(b"done")
@@ -188,19 +188,19 @@ async def test_progress_and_the_wait_in_line_move_the_lease(migrated_dsn: str) -
 
         async with bench.working():
             job = await bench.app.enqueue(work)
-            first = await bench.reaches(job.id, lambda row: row.state is State.LEASED)
-            waited = await bench.reaches(job.id, lambda row: row.heartbeat_at != first.heartbeat_at)
+            first = await bench.wait_for(job.id, lambda row: row.state is State.LEASED)
+            waited = await bench.wait_for(job.id, lambda row: row.heartbeat_at != first.heartbeat_at)
             assert server.count(Want) == 1
             server.slots = 1
-            await server.deal()
+            await server.offer_slots()
             await server.until(lambda: server.running)
-            ran = await bench.reaches(job.id, lambda row: row.heartbeat_at != waited.heartbeat_at)
+            ran = await bench.wait_for(job.id, lambda row: row.heartbeat_at != waited.heartbeat_at)
             assert ran.state is State.LEASED
-            goes_on.set()
-            assert (await bench.ends(job.id)).tries == 1
+            release.set()
+            assert (await bench.wait_until_ended(job.id)).tries == 1
 
 
-async def test_cancelling_a_job_cancels_its_command_s43(migrated_dsn: str) -> None:
+async def test_cancelling_a_job_cancels_its_command(migrated_dsn: str) -> None:
     async with StandIn(COMMANDS, slots=4) as server, bench_of(migrated_dsn, server) as bench:
 
         @bench.app.job
@@ -216,12 +216,12 @@ async def test_cancelling_a_job_cancels_its_command_s43(migrated_dsn: str) -> No
             await server.until(lambda: len(server.running) == 2)
             for job in jobs:
                 await bench.app.cancel(job.id)
-            rows = [await bench.ends(job.id) for job in jobs]
+            rows = [await bench.wait_until_ended(job.id) for job in jobs]
             await server.until(lambda: server.count(Cancel) == 2 and not server.running)
         assert [row.state for row in rows] == [State.CANCELLED, State.CANCELLED]
 
 
-async def test_nothing_exec_bound_is_claimed_without_an_exec_server_and_a_share_with_one_s40(migrated_dsn: str) -> None:
+async def test_exec_bound_jobs_are_claimed_only_up_to_the_claim_share(migrated_dsn: str) -> None:
     server = StandIn(COMMANDS, slots=3)
     await server.listen()
     await server.crash()
@@ -239,18 +239,18 @@ async def test_nothing_exec_bound_is_claimed_without_an_exec_server_and_a_share_
 
         async with bench.working():
             jobs = [await bench.app.enqueue(bound) for _ in range(9)]
-            await bench.ends((await bench.app.enqueue(free)).id)
+            await bench.wait_until_ended((await bench.app.enqueue(free)).id)
             assert started == ["free"]
             assert {(await bench.row(job.id)).state for job in jobs} == {State.QUEUED}
             await server.listen()
             await server.until(lambda: server.count(Want) == 3 + 2)
-            await bench.ends((await bench.app.enqueue(free)).id)
+            await bench.wait_until_ended((await bench.app.enqueue(free)).id)
             states = [(await bench.row(job.id)).state for job in jobs]
             assert states.count(State.LEASED) == 3 + 2, "three slots, one client, and the headroom"
     await server.crash()
 
 
-async def test_calls_outside_of_jobs(migrated_dsn: str) -> None:
+async def test_the_app_can_run_commands_outside_jobs(migrated_dsn: str) -> None:
     async with StandIn(COMMANDS) as server, bench_of(migrated_dsn, server) as bench:
         assert (await bench.app.run("cat", input=b"abc")).output == b"abc"
         async with bench.app.exec("say", ["a"]) as run:
@@ -265,11 +265,11 @@ async def test_without_an_address_the_error_says_what_to_set(migrated_dsn: str) 
             await ctx.run("say")
 
         async with bench.working():
-            row = await bench.ends((await bench.app.enqueue(work)).id)
+            row = await bench.wait_until_ended((await bench.app.enqueue(work)).id)
         assert "ROTA_EXEC_ADDRESSES" in (row.last_error or "")
 
 
-async def test_the_program_of_the_guide_does_what_it_says(migrated_dsn: str) -> None:
+async def test_the_example_in_the_guide_works(migrated_dsn: str) -> None:
     blocks = blocks_of(ROOT / "docs/guide/exec-calls.md")
     (toml,) = [block.text for block in blocks if block.language == "toml"]
     (program,) = [block.text for block in blocks if block.program is not None]
@@ -279,12 +279,12 @@ async def test_the_program_of_the_guide_does_what_it_says(migrated_dsn: str) -> 
     async with real_exec_server(toml) as server, bench_of(migrated_dsn) as bench:
         bench.app = app.override(dsn=migrated_dsn, exec_addresses=server.address, poll_s=0.1)
         async with bench.working():
-            row = await bench.ends((await app.enqueue("measure", "12345")).id)
+            row = await bench.wait_until_ended((await app.enqueue("measure", "12345")).id)
         assert row.result == "5"
         await app.stop()
 
 
-async def test_a_place_in_line_counts_what_is_parked_and_what_no_worker_has_claimed(
+async def test_the_queue_position_counts_parked_calls_and_unclaimed_jobs(
     migrated_dsn: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(registration, "NEWS_EVERY_S", 0.05)
@@ -301,12 +301,12 @@ async def test_a_place_in_line_counts_what_is_parked_and_what_no_worker_has_clai
             async with ctx.exec("hang") as run:
                 runs[ctx.id] = run
 
-        async def place(job: rota.Enqueued) -> tuple[int, int] | None:
+        async def position_of(job: rota.Enqueued) -> tuple[int, int] | None:
             found = await bench.app.position(job)
             return None if found is None else (found.ahead, found.unclaimed)
 
-        async def says(job: rota.Enqueued, *codes: str) -> Explanation:
-            """Waits until these gates hold a job."""
+        async def wait_for_blockers(job: rota.Enqueued, *codes: str) -> Explanation:
+            """Waits until exactly these blockers apply to the job."""
             give_up_at = time.monotonic() + WAIT_S
             while True:
                 facts = await MonitorQueries(await bench.app.database()).facts(await bench.row(job.id))
@@ -317,30 +317,30 @@ async def test_a_place_in_line_counts_what_is_parked_and_what_no_worker_has_clai
                 await asyncio.sleep(0.05)
 
         async with bench.working():
-            await bench.reaches((await bench.app.enqueue(film)).id, lambda row: row.state == "done")
+            await bench.wait_for((await bench.app.enqueue(film)).id, lambda row: row.state == "done")
             share = 1 + HEADROOM
             claimed = [await bench.app.enqueue(film) for _ in range(share)]
             await server.until(lambda: len(server.wants) == share - 1 and server.running)
             left = [await bench.app.enqueue(film) for _ in range(2)]
             urgent = await bench.app.enqueue(film, priority=5)
-            held = await says(left[1], "exec_share")
+            held = await wait_for_blockers(left[1], "exec_share")
             assert held.gates[0].details[0].endswith(f"{share} of {share}")
             assert held.line is not None and "2 of them by jobs that no worker has claimed yet" in held.line
-            # Parked: two calls. In the database: one that is urgent and two that are not.
-            assert [await place(job) for job in (urgent, *left)] == [(0, 0), (3, 1), (4, 2)]
-            # Each takes 4 s, and there is one slot; what has it may be over at once, or have just begun.
+            # Two calls are parked. The database holds one urgent job and two others.
+            assert [await position_of(job) for job in (urgent, *left)] == [(0, 0), (3, 1), (4, 2)]
+            # Each takes 4 s and there is one slot. The running command may be about to end or have just started.
             turns = [await bench.app.position(job) for job in (urgent, left[0])]
             assert [turn and (turn.eta_low_s, turn.eta_high_s) for turn in turns] == [(0.0, 4.0), (12.0, 16.0)]
             last = max((job for job in claimed), key=lambda job: job.id)
-            waits = await bench.reaches(last.id, lambda row: row.leased_by is not None)
+            waits = await bench.wait_for(last.id, lambda row: row.leased_by is not None)
             own = await runs[waits.id].position()
             assert own is not None and (own.ahead, own.unclaimed) == (2, 1), "the exec server is asked at once"
             give_up_at = time.monotonic() + WAIT_S
-            while await place(last) != (2, 1):
-                assert time.monotonic() < give_up_at, await place(last)
+            while await position_of(last) != (2, 1):
+                assert time.monotonic() < give_up_at, await position_of(last)
                 await asyncio.sleep(0.05)
-            (gate,) = (await says(last, "running")).gates
+            (gate,) = (await wait_for_blockers(last, "running")).gates
             assert any("2 calls get one before it (1 of them by jobs" in detail for detail in gate.details)
-            assert await place(claimed[0]) is None, "it has its slot"
+            assert await position_of(claimed[0]) is None, "it has its slot"
             await server.crash()
-            assert (await says(left[0], "no_exec_server")).gates[0].details
+            assert (await wait_for_blockers(left[0], "no_exec_server")).gates[0].details

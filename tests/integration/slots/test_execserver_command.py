@@ -1,4 +1,4 @@
-"""`rota execserver` and `rota config check` as a person calls them."""
+"""`rota execserver` and `rota config check`, run as a person would run them."""
 
 import json
 import os
@@ -36,34 +36,34 @@ waitgroup = "all"
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
-    made = tmp_path / "box"
-    made.mkdir()
-    return made
+    box = tmp_path / "box"
+    box.mkdir()
+    return box
 
 
-def rota(folder: Path, *words: str, **environ: str) -> Done:
-    return run([*ROTA, *words], folder=folder, environ={**PATHS, **environ})
+def rota(folder: Path, *args: str, **environ: str) -> Done:
+    return run([*ROTA, *args], folder=folder, environ={**PATHS, **environ})
 
 
 @contextmanager
 def exec_server(folder: Path, server: str = "", **environ: str) -> Iterator[tuple[Program, str]]:
     (folder / "exec.toml").write_text(CONFIG.format(server=server))
-    told = folder / "address"
-    told.unlink(missing_ok=True)
-    words = ["execserver", "--port", "0", "--address-file", str(told)]
-    with running([*ROTA, *words], folder=folder, environ={**PATHS, **environ}, name="execserver") as program:
+    address_file = folder / "address"
+    address_file.unlink(missing_ok=True)
+    args = ["execserver", "--port", "0", "--address-file", str(address_file)]
+    with running([*ROTA, *args], folder=folder, environ={**PATHS, **environ}, name="execserver") as program:
         program.says("exec server at")
-        until(lambda: told.exists() and told.read_text().endswith("\n"), "its address")
-        yield program, told.read_text().strip()
+        until(lambda: address_file.exists() and address_file.read_text().endswith("\n"), "its address")
+        yield program, address_file.read_text().strip()
 
 
-def look(address: str) -> Any:
-    with urllib.request.urlopen(f"{address}/overview", timeout=30) as answer:
-        return json.load(answer)
+def overview(address: str) -> Any:
+    with urllib.request.urlopen(f"{address}/overview", timeout=30) as response:
+        return json.load(response)
 
 
 def check(folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, *more: str) -> Done:
-    """`rota config check` in this process; starting one takes longer than all that it does."""
+    """Runs `rota config check` in this process, because starting a new one takes longer than the check."""
     monkeypatch.chdir(folder)
     monkeypatch.setattr(sys, "argv", ["rota", "config", "check", *more])
     with pytest.raises(SystemExit) as ended:
@@ -72,7 +72,7 @@ def check(folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.
     return Done(int(ended.value.code or 0), out, err)
 
 
-def test_config_check_says_what_is_there(
+def test_config_check_summarises_the_file_and_reports_missing_programs(
     folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (folder / "exec.toml").write_text(CONFIG.format(server=""))
@@ -89,10 +89,10 @@ def test_config_check_says_what_is_there(
         assert f"exec.toml: services.cat.command: there is no program '{program}' on this machine" in done.out
 
 
-def test_config_check_without_an_exec_server_is_about_the_settings(
+def test_config_check_without_an_exec_toml_checks_only_the_settings(
     folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert "there is none here" in check(folder, capsys, monkeypatch).out
+    assert "exec.toml: not found" in check(folder, capsys, monkeypatch).out
     assert json.loads(check(folder, capsys, monkeypatch, "--json").out) == {"settings": "fine", "config": None}
     assert check(folder, capsys, monkeypatch, "--config", "other.toml").status == 2
     monkeypatch.setenv("ROTA_LIMITT", "3")
@@ -103,17 +103,17 @@ def test_config_check_without_an_exec_server_is_about_the_settings(
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("services = 7", "exec.toml: services: give a table"),
-        (CONFIG.format(server="sped = 1"), "server.sped: this is no setting"),
+        ("services = 7", "exec.toml: services: expected a table"),
+        (CONFIG.format(server="sped = 1"), "server.sped: unknown setting"),
         (CONFIG.format(server="").replace('"all"', '"al"'), "services.cat.waitgroup: there is no waitgroup 'al'"),
         (CONFIG.format(server='listen = "0.0.0.0:8750"'), "set a token"),
         (CONFIG.format(server='scratch = "exec.toml/x"'), "server.scratch names exec.toml/x"),
         (CONFIG.format(server='tls_cert = "a"\ntls_key = "b"'), "server.tls_cert names a"),
         (CONFIG.format(server="weights = { gold = 3 }"), 'add fair_by = "tenant"'),
-        ("[", "is no TOML"),
+        ("[", "is not valid TOML"),
     ],
 )
-def test_a_mistake_is_one_sentence_with_its_place(
+def test_a_configuration_error_is_reported_with_its_location(
     folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, text: str, says: str
 ) -> None:
     (folder / "exec.toml").write_text(text)
@@ -122,7 +122,7 @@ def test_a_mistake_is_one_sentence_with_its_place(
     assert "Traceback" not in done.err
 
 
-def test_an_exec_server_does_not_start_with_a_mistake(folder: Path) -> None:
+def test_an_exec_server_does_not_start_with_an_unusable_address(folder: Path) -> None:
     (folder / "exec.toml").write_text(CONFIG.format(server='listen = "0.0.0.0:0"'))
     done = rota(folder, "execserver")
     assert (done.status, "set a token" in done.err) == (2, True)
@@ -132,38 +132,38 @@ def test_an_exec_server_does_not_start_with_a_mistake(folder: Path) -> None:
     assert (done.status, "cannot listen on 127.0.0.1" in done.err) == (2, True)
 
 
-def test_a_scratch_folder_that_is_none_is_said_at_the_start(folder: Path) -> None:
+def test_an_unusable_scratch_folder_is_reported_at_startup(folder: Path) -> None:
     (folder / "exec.toml").write_text(CONFIG.format(server='scratch = "exec.toml/x"'))
     done = rota(folder, "execserver", "--port", "0")
     assert (done.status, "exec.toml/x cannot be used: Not a directory" in done.err) == (2, True)
 
 
-def test_what_it_learned_is_there_after_a_restart(folder: Path) -> None:
+def test_run_times_survive_a_restart(folder: Path) -> None:
     state = folder / "state"
     for runs in (1, 2):
         with exec_server(folder, f'state = "{state}"') as (program, address):
             assert rota(folder, "exec", "cat", ROTA_EXEC_ADDRESSES=address).status == 0
-            assert look(address)["services"]["cat"]["runs"] == runs
+            assert overview(address)["services"]["cat"]["runs"] == runs
             program.signal(signal.SIGTERM)
             assert program.status() == 0
 
 
-def test_a_second_signal_hands_back_at_once_what_still_runs(folder: Path) -> None:
+def test_a_second_signal_hands_back_running_commands_immediately(folder: Path) -> None:
     with exec_server(folder, "drain_s = 600") as (program, address):
         waiting = [*ROTA, "exec", "hold"]
         environ = {**PATHS, "ROTA_EXEC_ADDRESSES": address}
         with running(waiting, folder=folder, environ=environ, name="client") as client:
-            until(lambda: look(address)["waitgroups"]["all"].get("running") == 1, "it runs")
+            until(lambda: overview(address)["waitgroups"]["all"].get("running") == 1, "it runs")
             program.signal(signal.SIGTERM)
             program.says("exec server drains")
-            until(lambda: look(address).get("draining"), "it drains")
+            until(lambda: overview(address).get("draining"), "it drains")
             program.signal(signal.SIGTERM)
             assert program.status() == 0
             assert client.status() != 0
             assert "stopping" in client.err
 
 
-def test_over_tls_with_a_token(folder: Path) -> None:
+def test_an_exec_server_works_over_tls_with_a_token(folder: Path) -> None:
     if shutil.which("openssl") is None:
         pytest.skip("openssl makes the certificate, and is not here")
     subprocess.run(
@@ -179,34 +179,34 @@ def test_over_tls_with_a_token(folder: Path) -> None:
         wrong = rota(folder, "exec", "--wait", "1", "cat", **{**secret, "ROTA_EXEC_TOKEN": "guess"})
         assert wrong.status != 0
         context = ssl.create_default_context(cafile=f"{folder}/cert.pem")
-        with urllib.request.urlopen(f"{address}/readyz", context=context, timeout=30) as answer:
-            assert answer.status == 200
+        with urllib.request.urlopen(f"{address}/readyz", context=context, timeout=30) as response:
+            assert response.status == 200
         assert "s3cret" not in program.out + program.err
 
 
-def test_sighup_reads_the_file_again_and_what_runs_goes_on(folder: Path) -> None:
+def test_sighup_reloads_the_configuration_without_interrupting_commands(folder: Path) -> None:
     with exec_server(folder) as (program, address):
         hold = running([*ROTA, "exec", "hold"], folder=folder, name="client",
                        environ={**PATHS, "ROTA_EXEC_ADDRESSES": address})  # fmt: skip
         with hold as client:
-            until(lambda: look(address)["waitgroups"]["all"].get("running") == 1, "it runs")
+            until(lambda: overview(address)["waitgroups"]["all"].get("running") == 1, "it runs")
             text = CONFIG.format(server="drain_s = 0")
             less = text.replace("processes = 2", "processes = 1").replace("services.cat", "services.copy")
             (folder / "exec.toml").write_text(less)
-            assert "copy" not in look(address)["services"], "a file that changes is no word to read it"
+            assert "copy" not in overview(address)["services"], "a changed file is not reloaded without SIGHUP"
             program.signal(signal.SIGHUP)
             program.says("configuration read again")
-            seen = look(address)
-            assert (seen["waitgroups"]["all"]["processes"], seen["waitgroups"]["all"]["running"]) == (1, 1)
-            assert sorted(seen["services"]) == ["copy", "hold"]
+            current = overview(address)
+            assert (current["waitgroups"]["all"]["processes"], current["waitgroups"]["all"]["running"]) == (1, 1)
+            assert sorted(current["services"]) == ["copy", "hold"]
 
             (folder / "exec.toml").write_text(less.replace("[server]", "[server]\nsped = 1"))
             program.signal(signal.SIGHUP)
-            assert "server.sped: this is no setting" in program.says("the one before stands")
+            assert "server.sped: unknown setting" in program.says("the one before stands")
             (folder / "exec.toml").write_text(less.replace("[server]", '[server]\nscratch = "elsewhere"'))
             program.signal(signal.SIGHUP)
-            program.says("server.scratch is not what it was at the start: only a restart can change it")
-            assert sorted(look(address)["services"]) == ["copy", "hold"]
+            program.says("server.scratch has changed since startup: only a restart can change it")
+            assert sorted(overview(address)["services"]) == ["copy", "hold"]
 
             (folder / "exec.toml").write_text(text.replace('["sleep"', '["no-such-tool"'))
             program.signal(signal.SIGHUP)

@@ -1,4 +1,4 @@
-"""A stream whose other end is always ready leaves the event loop to others too: to pings, time limits and cancels."""
+"""A stream whose peer is always ready still yields to the event loop, so pings, timeouts and cancellations run."""
 
 import asyncio
 import os
@@ -16,7 +16,7 @@ from rota.slots.pipe_http import Body
 PIECES = 10
 
 
-async def turns_of_others(piece: Callable[[], Awaitable[object]]) -> int:
+async def count_yields(piece: Callable[[], Awaitable[object]]) -> int:
     turns: list[None] = []
     for _ in range(PIECES):
         other = asyncio.get_running_loop().call_soon(turns.append, None)
@@ -25,23 +25,23 @@ async def turns_of_others(piece: Callable[[], Awaitable[object]]) -> int:
     return len(turns)
 
 
-async def test_an_output_that_never_runs_dry() -> None:
+async def test_reading_an_endless_output_yields() -> None:
     with closing(Reader(os.open("/dev/zero", os.O_RDONLY))) as reader:
-        assert await turns_of_others(reader.read) == PIECES
+        assert await count_yields(reader.read) == PIECES
 
 
 @pytest.mark.parametrize("chunk", [b"x", b""])
-async def test_a_line_that_takes_all_at_once(chunk: bytes) -> None:
+async def test_sending_to_a_socket_that_never_blocks_yields(chunk: bytes) -> None:
     ours, theirs = socket.socketpair()
     with ours, theirs:
-        line = PipeConnection(ours)
-        assert await turns_of_others(lambda: line.send_chunk(chunk)) == PIECES
+        connection = PipeConnection(ours)
+        assert await count_yields(lambda: connection.send_chunk(chunk)) == PIECES
 
 
-async def test_a_body_that_is_always_there(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_reading_a_body_that_is_always_available_yields(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pipe_connection, "READ_BYTES", 1)
     ours, theirs = socket.socketpair()
     with ours, theirs:
         theirs.sendall(bytes(PIECES))
         async with aclosing(PipeConnection(ours).pieces(Body(PIECES), b"")) as pieces:
-            assert await turns_of_others(pieces.__anext__) == PIECES
+            assert await count_yields(pieces.__anext__) == PIECES

@@ -1,4 +1,4 @@
-"""Mixed fleets: the older routes of an exec server, the client that polls them, and each against the other."""
+"""Mixed fleets: an exec server's legacy routes, the client that polls them, and each against the other."""
 
 import asyncio
 import io
@@ -43,17 +43,17 @@ async def client_of(*servers: ExecServer, **options: Any) -> AsyncIterator[SlotC
 
 
 async def token_of(session: aiohttp.ClientSession, server: ExecServer, service: str) -> str:
-    async with session.get(f"{server.address}/token/{service}") as answer:
-        assert answer.status == 200, await answer.text()
-        return str((await answer.json())["token"])
+    async with session.get(f"{server.address}/token/{service}") as response:
+        assert response.status == 200, await response.text()
+        return str((await response.json())["token"])
 
 
 async def put(
     session: aiohttp.ClientSession, server: ExecServer, token: str, job: dict[str, Any], data: Any = None
 ) -> tuple[int, bytes, str | None]:
     query = {"token": token, "job": json.dumps(job)}
-    async with session.put(f"{server.address}/job", params=query, data=data) as answer:
-        return answer.status, await answer.read(), answer.headers.get(RECEIPT_HEADER)
+    async with session.put(f"{server.address}/job", params=query, data=data) as response:
+        return response.status, await response.read(), response.headers.get(RECEIPT_HEADER)
 
 
 async def test_an_old_client_runs_commands_on_a_new_exec_server() -> None:
@@ -67,11 +67,11 @@ async def test_an_old_client_runs_commands_on_a_new_exec_server() -> None:
         status, body, _ = await put(session, server, await token_of(session, server, "say"), {"args": ["hello"]})
         assert (status, body) == (200, b"hello")
         status, body, _ = await put(session, server, await token_of(session, server, "cat"), {})
-        assert (status, body) == (200, b""), "an empty output is whole too"
+        assert (status, body) == (200, b""), "an empty output is complete too"
         assert slots_in_use(server) == 0
 
 
-async def test_a_command_that_fails_never_looks_whole_to_an_old_client_i9() -> None:
+async def test_a_failed_commands_output_never_looks_complete_to_an_old_client() -> None:
     async with real_exec_server() as server, aiohttp.ClientSession() as session:
         status, body, _ = await put(session, server, await token_of(session, server, "fail"), {})
         receipt = json.loads(body)
@@ -85,12 +85,12 @@ async def test_old_clients_steal_no_slot_from_parked_calls() -> None:
     async with real_exec_server() as server, client_of(server) as client, aiohttp.ClientSession() as session:
         tasks = [asyncio.create_task(run_whole(client, Call("hang"))) for _ in range(3)]
         await until(lambda: server.broker.waiting == 1 and running(server) == 2, "two run and one waits")
-        async with session.get(f"{server.address}/token/cat") as answer:
-            assert answer.status == 503
+        async with session.get(f"{server.address}/token/cat") as response:
+            assert response.status == 503
         tasks.pop().cancel()
         await until(lambda: server.broker.waiting == 0, "nobody waits")
-        async with session.get(f"{server.address}/token/cat") as answer:
-            assert answer.status == 503, "all slots are taken"
+        async with session.get(f"{server.address}/token/cat") as response:
+            assert response.status == 503, "all slots are taken"
         assert server.broker.waiting == 0, "it parked nothing"
         for task in tasks:
             task.cancel()
@@ -98,7 +98,7 @@ async def test_old_clients_steal_no_slot_from_parked_calls() -> None:
         assert await token_of(session, server, "cat")
 
 
-async def test_a_token_is_used_once_and_in_time() -> None:
+async def test_a_token_is_single_use_and_expires() -> None:
     async with real_exec_server(offer_timeout_s=0.2) as server, aiohttp.ClientSession() as session:
         token = await token_of(session, server, "say")
         assert (await put(session, server, token, {"args": ["x"]}))[0] == 200
@@ -109,29 +109,29 @@ async def test_a_token_is_used_once_and_in_time() -> None:
         assert not server.broker.clients, "nothing is kept of it"
 
 
-async def test_bad_requests_are_named_and_keep_no_slot() -> None:
+async def test_bad_requests_get_an_error_and_hold_no_slot() -> None:
     async with real_exec_server() as server, aiohttp.ClientSession() as session:
-        async with session.get(f"{server.address}/token/unknown") as answer:
-            assert answer.status == 404
+        async with session.get(f"{server.address}/token/unknown") as response:
+            assert response.status == 404
         token = await token_of(session, server, "say")
-        async with session.put(f"{server.address}/job", params={"token": token, "job": "{"}) as answer:
-            assert answer.status == 400
+        async with session.put(f"{server.address}/job", params={"token": token, "job": "{"}) as response:
+            assert response.status == 400
         status, body, _ = await put(session, server, await token_of(session, server, "say"), {"args": {"size": 1}})
         assert status == 500
         assert b"size" in body
         assert slots_in_use(server) == 0
 
 
-async def test_the_shared_token_is_wanted_here_too() -> None:
+async def test_the_legacy_routes_require_the_bearer_token() -> None:
     async with real_exec_server(token="s3cret") as server, aiohttp.ClientSession() as session:
-        async with session.get(f"{server.address}/token/say") as answer:
-            assert answer.status == 401
+        async with session.get(f"{server.address}/token/say") as response:
+            assert response.status == 401
         headers = {"Authorization": "Bearer s3cret"}
-        async with session.get(f"{server.address}/token/say", headers=headers) as answer:
-            assert answer.status == 200
+        async with session.get(f"{server.address}/token/say", headers=headers) as response:
+            assert response.status == 200
 
 
-async def test_an_old_client_that_goes_away_leaves_no_process() -> None:
+async def test_an_old_client_that_disconnects_leaves_no_process() -> None:
     async with real_exec_server() as server, aiohttp.ClientSession() as session:
         token = await token_of(session, server, "hang")
         call = asyncio.create_task(put(session, server, token, {}))
@@ -180,7 +180,7 @@ async def test_a_mixed_fleet_takes_work_wherever_there_is_a_slot() -> None:
 
 @pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl makes the certificate")
 @pytest.mark.parametrize("old", [False, True])
-async def test_over_tls_with_a_certificate_of_ones_own(tmp_path: Path, old: bool) -> None:
+async def test_tls_with_a_private_certificate(tmp_path: Path, old: bool) -> None:
     certificate, key = str(tmp_path / "cert.pem"), str(tmp_path / "key.pem")
     subprocess.run(
         ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2",

@@ -1,4 +1,4 @@
-"""The client of exec servers against one that can be made to behave badly: calls, streams, faults."""
+"""The exec client against a stand-in server that can misbehave: calls, streams and faults."""
 
 import asyncio
 import io
@@ -34,18 +34,18 @@ async def client_of(*servers: StandIn | ExecServer, **options: Any) -> AsyncIter
         await client.stop()
 
 
-async def run(client: SlotClient, service: str, *args: str, **facts: Any) -> bytes:
-    return (await run_whole(client, Call(service, args, **facts))).output
+async def run(client: SlotClient, service: str, *args: str, **options: Any) -> bytes:
+    return (await run_whole(client, Call(service, args, **options))).output
 
 
-async def test_a_small_command_runs_whole() -> None:
+async def test_a_small_command_returns_its_output() -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         done = await run_whole(client, Call("say", ("hello", "there")))
         assert done.output == b"hello there"
         assert done.receipt.ok
 
 
-async def test_an_output_that_nobody_wants_has_no_stream() -> None:
+async def test_output_false_creates_no_stream() -> None:
     async def quiet(streams: Streams, _args: Any) -> Receipt:
         assert streams.job.job.stdout is None
         return Receipt(ended_by=EndedBy.EXIT, exit=0, stdout_prefix="x", bytes_out=1, digest="of x")
@@ -68,14 +68,14 @@ async def test_an_output_that_nobody_wants_has_no_stream() -> None:
 
 
 @pytest.mark.parametrize("old", [False, True])
-async def test_a_command_writes_what_nobody_wants(old: bool) -> None:
+async def test_a_real_command_can_write_output_that_is_not_streamed(old: bool) -> None:
     async with real_exec_server(old=old) as server, client_of(server) as client:
         done = await run_whole(client, Call("cat", stdin=b"y" * 100_000, output=False))
         assert (done.output, done.receipt.bytes_out) == (b"", 100_000)
 
 
 @pytest.mark.parametrize("kind", ["bytes", "path", "file", "chunks", "async chunks", "stream", "empty"])
-async def test_stdin_may_be_anything_that_has_bytes(kind: str, tmp_path: Path) -> None:
+async def test_stdin_accepts_every_source_of_bytes(kind: str, tmp_path: Path) -> None:
     data = bytes(range(256)) * 4000
 
     async def pieces() -> AsyncIterator[bytes]:
@@ -84,7 +84,7 @@ async def test_stdin_may_be_anything_that_has_bytes(kind: str, tmp_path: Path) -
 
     path = tmp_path / "in"
     path.write_bytes(data)
-    # One line longer than it would read as a line.
+    # A single line that exceeds the stream's limit, so iterating over lines would fail.
     stream = asyncio.StreamReader(limit=1000)
     stream.feed_data(data.replace(b"\n", b"\r"))
     stream.feed_eof()
@@ -92,12 +92,12 @@ async def test_stdin_may_be_anything_that_has_bytes(kind: str, tmp_path: Path) -
         "bytes": data, "path": path, "file": io.BytesIO(data), "chunks": [data[:7], data[7:]], "empty": b"",
         "async chunks": pieces(), "stream": stream,
     }[kind]  # fmt: skip
-    told = {"empty": b"", "stream": data.replace(b"\n", b"\r")}.get(kind, data)
+    expected = {"empty": b"", "stream": data.replace(b"\n", b"\r")}.get(kind, data)
     async with StandIn(COMMANDS) as server, client_of(server) as client:
-        assert await run(client, "cat", stdin=stdin) == told
+        assert await run(client, "cat", stdin=stdin) == expected
 
 
-async def test_a_call_that_cannot_be_said_touches_no_other() -> None:
+async def test_an_invalid_call_does_not_affect_other_calls() -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client, client.exec(Call("hang")) as other:
         await other.started()
         for wrong in (Call("say", ["\ud800"]), Call("say", [float("nan")]), Call("say", priority=2**40)):
@@ -109,30 +109,30 @@ async def test_a_call_that_cannot_be_said_touches_no_other() -> None:
         other.cancel()
 
 
-async def test_an_input_that_fails_here_says_how(tmp_path: Path) -> None:
+async def test_a_failing_input_is_reported_with_its_cause(tmp_path: Path) -> None:
     def failing() -> Iterator[bytes]:
         yield b"x" * 10_000
         raise ValueError("of the caller")
 
     async with real_exec_server() as server, client_of(server) as client:
-        for stdin, words in (
+        for stdin, message in (
             (tmp_path / "nothing", "FileNotFoundError"),
             (failing(), "ValueError: of the caller"),
             ([b"a", "b"], "TypeError: a chunk is str"),
         ):
             with pytest.raises(ExecFailed, match=r"its input could not be read here") as failed:
                 await run_whole(client, Call("cat", stdin=stdin))  # type: ignore[arg-type]
-            assert words in str(failed.value)
+            assert message in str(failed.value)
             assert failed.value.__cause__ is not None
 
 
-async def test_text_is_no_stdin() -> None:
+async def test_a_str_is_rejected_as_stdin() -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         with pytest.raises(ExecRefused, match="stdin=str"):
             await run(client, "cat", stdin="text")
 
 
-async def test_output_streams_and_every_chunk_moves_the_lease() -> None:
+async def test_every_output_chunk_counts_as_progress() -> None:
     moves: list[None] = []
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         async with client.exec(Call("cat", stdin=b"x" * 1_000_000, moved=lambda: moves.append(None))) as call:
@@ -141,7 +141,7 @@ async def test_output_streams_and_every_chunk_moves_the_lease() -> None:
         assert len(moves) >= len(sizes)
 
 
-async def test_progress_of_the_exec_server_moves_the_lease() -> None:
+async def test_a_progress_message_counts_as_progress() -> None:
     moved = asyncio.Event()
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         with pytest.raises(TimeoutError):
@@ -153,7 +153,7 @@ async def test_progress_of_the_exec_server_moves_the_lease() -> None:
         await server.until(lambda: not server.running)
 
 
-async def test_a_command_that_fails_raises_with_its_receipt_i9() -> None:
+async def test_a_failed_command_raises_with_its_receipt() -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         with pytest.raises(ExecFailed, match=r"status 3.*no such codec") as raised:
             await run(client, "fail")
@@ -163,22 +163,22 @@ async def test_a_command_that_fails_raises_with_its_receipt_i9() -> None:
         assert call.receipt.exit == 3
 
 
-async def test_output_that_is_shorter_than_its_receipt_never_looks_whole_i9() -> None:
+async def test_output_shorter_than_its_receipt_raises() -> None:
     async def short(streams: Streams, _args: Any) -> Receipt:
         return await streams.write(b"part", length=8)
 
     async with StandIn({"short": short}) as server, client_of(server) as client:
-        with pytest.raises(ExecFailed, match="did not arrive whole"):
+        with pytest.raises(ExecFailed, match="is incomplete"):
             await run(client, "short")
 
 
-async def test_output_with_another_digest_is_refused_i9() -> None:
+async def test_output_with_a_wrong_digest_raises() -> None:
     async def wrong(streams: Streams, _args: Any) -> Receipt:
         receipt = await streams.write(b"good")
         return Receipt(ended_by=receipt.ended_by, exit=0, bytes_out=4, digest="blake3:" + "0" * 64)
 
     async with StandIn({"wrong": wrong}) as server, client_of(server) as client:
-        with pytest.raises(ExecFailed, match="did not arrive whole"):
+        with pytest.raises(ExecFailed, match="is incomplete"):
             await run(client, "wrong")
 
 
@@ -206,7 +206,7 @@ async def test_leaving_the_block_in_the_middle_cancels() -> None:
         assert server.count(Cancel) == 1
 
 
-async def test_a_handler_that_is_cancelled_cancels_its_command_s43() -> None:
+async def test_cancelling_the_handler_cancels_its_command() -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         task = asyncio.create_task(run(client, "hang"))
         await server.until(lambda: server.running)
@@ -231,19 +231,19 @@ async def test_cancel_stops_the_command_and_the_wait() -> None:
             _ = first.stdout
 
 
-async def test_the_place_in_line_is_the_least_that_is_told() -> None:
+async def test_position_reports_the_number_of_calls_ahead() -> None:
     async with StandIn(COMMANDS, slots=1) as server, client_of(server) as client, client.exec(Call("hang")) as first:
         await first.started()
         assert await first.position() is None
         async with client.exec(Call("hang")) as second, client.exec(Call("hang")) as third:
             await server.until(lambda: len(server.wants) == 2)
-            places = await asyncio.gather(second.position(), third.position())
-            assert [place and place.ahead for place in places] == [0, 1]
+            positions = await asyncio.gather(second.position(), third.position())
+            assert [position and position.ahead for position in positions] == [0, 1]
             for call in (first, second, third):
                 call.cancel()
 
 
-async def test_who_does_not_wait_for_a_place_any_more_leaves_it_to_others() -> None:
+async def test_cancelling_one_position_query_does_not_cancel_the_others() -> None:
     async with StandIn(COMMANDS, slots=1) as server, client_of(server) as client, client.exec(Call("hang")) as first:
         await first.started()
         async with client.exec(Call("hang")) as second:
@@ -251,13 +251,13 @@ async def test_who_does_not_wait_for_a_place_any_more_leaves_it_to_others() -> N
             one, other = (asyncio.create_task(second.position()) for _ in range(2))
             await asyncio.sleep(0)
             one.cancel()
-            place = await other
-            assert place is not None and place.ahead == 0
+            position = await other
+            assert position is not None and position.ahead == 0
             second.cancel()
         first.cancel()
 
 
-async def test_a_call_that_was_left_by_an_error_may_be_cancelled_once_more() -> None:
+async def test_cancel_does_nothing_after_the_block_has_raised() -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         with pytest.raises(ValueError, match="of the caller"):
             async with client.exec(Call("hang")) as run:
@@ -267,7 +267,7 @@ async def test_a_call_that_was_left_by_an_error_may_be_cancelled_once_more() -> 
         assert not run.cancelled
 
 
-async def test_no_slot_within_the_limit_is_an_error_that_sends_the_job_back() -> None:
+async def test_no_slot_in_time_raises_with_a_retry_delay() -> None:
     async with StandIn(COMMANDS, slots=1) as server, client_of(server) as client, client.exec(Call("hang")) as first:
         await first.started()
         with pytest.raises(NoSlot, match="every slot for say was taken") as raised:
@@ -279,7 +279,7 @@ async def test_no_slot_within_the_limit_is_an_error_that_sends_the_job_back() ->
         first.cancel()
 
 
-async def test_without_an_exec_server_the_wait_ends_too() -> None:
+async def test_the_wait_times_out_without_an_exec_server() -> None:
     client = SlotClient(ClientOptions((Address("127.0.0.1", 9),)))
     with pytest.raises(NoSlot, match=r"no exec server is connected \(http://127.0.0.1:9"):
         await run(client, "say", wait_s=0.1)
@@ -293,8 +293,8 @@ async def test_two_offers_race_and_one_is_declined_at_once() -> None:
             await one.until(lambda: one.wants)
             await two.until(lambda: two.wants)
             one.offering = two.offering = True
-            # Both offers are under way before the client answers either.
-            await asyncio.gather(one.deal(), two.deal())
+            # Both offers are in flight before the client answers either.
+            await asyncio.gather(one.offer_slots(), two.offer_slots())
             await call.started()
             taken = [
                 asyncio.create_task(server.until(lambda server=server: server.count(Job))) for server in (one, two)
@@ -309,9 +309,9 @@ async def test_two_offers_race_and_one_is_declined_at_once() -> None:
             call.cancel()
 
 
-async def test_an_exec_server_crashes_and_its_command_is_lost_s46() -> None:
+async def test_a_command_is_lost_when_its_exec_server_crashes() -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client:
-        with pytest.raises(ExecLost, match="broke while hang ran"):
+        with pytest.raises(ExecLost, match="was lost while hang ran"):
             async with client.exec(Call("hang", stdin=b"never read")) as call:
                 await call.started()
                 await server.until(lambda: server.running)
@@ -321,7 +321,7 @@ async def test_an_exec_server_crashes_and_its_command_is_lost_s46() -> None:
         assert all(len(pipes) == 0 for pipes in client._pipes.values()), "nothing is kept for it"
 
 
-async def test_parked_calls_wait_on_the_others_and_come_back_on_reconnect_s39() -> None:
+async def test_parked_calls_keep_waiting_elsewhere_and_are_parked_again_on_reconnect() -> None:
     async with StandIn(COMMANDS) as one, StandIn(COMMANDS, name="two") as two, client_of(one, two) as client:
         one.offering = two.offering = False
         call = asyncio.create_task(run(client, "say", "at last"))
@@ -333,11 +333,11 @@ async def test_parked_calls_wait_on_the_others_and_come_back_on_reconnect_s39() 
         await one.until(lambda: one.count(Want) == 1)
         assert len(two.wants) == 1, "it went on waiting there"
         one.offering = True
-        await one.deal()
+        await one.offer_slots()
         assert await call == b"at last"
 
 
-async def test_a_drop_between_offer_and_job_sends_nothing_for_the_old_offer_s37() -> None:
+async def test_a_reconnect_sends_no_job_for_an_old_offer() -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         server.offering = False
         call = asyncio.create_task(run(client, "say", "once"))
@@ -351,7 +351,7 @@ async def test_a_drop_between_offer_and_job_sends_nothing_for_the_old_offer_s37(
 
 
 @pytest.mark.parametrize("reading", [False, True])
-async def test_an_offer_that_expired_before_its_job_is_asked_for_again_s37(reading: bool) -> None:
+async def test_a_want_is_sent_again_if_its_offer_expired_before_the_job(reading: bool) -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         server.refuse_jobs = 1
         async with client.exec(Call("cat", stdin=b"abc")) as call:
@@ -361,7 +361,7 @@ async def test_an_offer_that_expired_before_its_job_is_asked_for_again_s37(readi
         assert [type(message) for message in server.heard] == [Want, Job, Want, Job]
 
 
-async def test_a_command_that_was_handed_back_counts_no_try() -> None:
+async def test_a_command_that_is_handed_back_raises_exec_stopped() -> None:
     async def stopped(_streams: Streams, _args: Any) -> Receipt:
         return Receipt(ended_by=EndedBy.STOPPED, error="This exec server ends.", retryable=True)
 
@@ -371,7 +371,7 @@ async def test_a_command_that_was_handed_back_counts_no_try() -> None:
         assert raised.value.after_s < 60
 
 
-async def test_a_job_that_is_too_large_is_refused_by_name_and_frees_the_slot() -> None:
+async def test_an_oversized_job_is_refused_and_frees_the_slot() -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         with pytest.raises(ExecRefused, match="pipe"):
             await run(client, "say", "x" * 2_000_000)
@@ -379,19 +379,19 @@ async def test_a_job_that_is_too_large_is_refused_by_name_and_frees_the_slot() -
         assert not server.offers
 
 
-async def test_what_drains_gets_no_wants() -> None:
+async def test_a_draining_server_gets_no_wants() -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         await run(client, "say", "it is there")
         changed = asyncio.Event()
         client.watch(changed.set)
         server.draining = True
-        await server.greet_again()
+        await server.resend_hello()
         await changed.wait()
         with pytest.raises(NoSlot):
             await run(client, "say", "hi", wait_s=0.2)
 
 
-async def test_the_token_is_sent_and_a_wrong_one_is_said(caplog: pytest.LogCaptureFixture) -> None:
+async def test_the_token_is_sent_and_a_wrong_one_is_reported(caplog: pytest.LogCaptureFixture) -> None:
     async with StandIn(COMMANDS) as server:
         server.token = "s3cret"
         async with client_of(server, token="s3cret") as client:
@@ -399,13 +399,13 @@ async def test_the_token_is_sent_and_a_wrong_one_is_said(caplog: pytest.LogCaptu
         async with client_of(server, token="wrong") as client:
             while "exec_token" not in caplog.text:
                 await asyncio.sleep(0.01)
-            with pytest.raises(NoSlot, match="it wants another token"):
+            with pytest.raises(NoSlot, match="it rejected the token"):
                 await run(client, "say", "hi", wait_s=0.1)
         assert "exec_token" in caplog.text
         assert "wrong" not in caplog.text
 
 
-async def test_instances_tell_what_may_be_claimed_s40() -> None:
+async def test_the_claim_share_follows_the_connected_servers() -> None:
     async with StandIn(COMMANDS, slots=4) as one, client_of(one) as client:
         changes: list[int] = []
         services = {"k": ["say"]}
@@ -425,7 +425,7 @@ async def test_instances_tell_what_may_be_claimed_s40() -> None:
         assert changes[-1] == 0, "no exec server, nothing claimed"
 
 
-async def test_stop_may_come_first_and_twice() -> None:
+async def test_start_and_stop_are_idempotent_in_any_order() -> None:
     client = SlotClient(ClientOptions(()))
     await client.stop()
     client.start()
@@ -434,7 +434,7 @@ async def test_stop_may_come_first_and_twice() -> None:
     await client.stop()
 
 
-def test_an_app_may_be_used_in_one_event_loop_after_another() -> None:
+def test_a_client_can_be_reused_on_another_event_loop() -> None:
     async def once(client: SlotClient) -> None:
         async with asyncio.timeout(30):
             with pytest.raises(NoSlot):

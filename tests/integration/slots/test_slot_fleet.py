@@ -1,4 +1,4 @@
-"""Several exec servers behind one address, links that go silent, and output that nobody reads."""
+"""Several exec servers behind one address, half-open connections, and unread output."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -24,8 +24,8 @@ COMMANDS = {"say": say, "hang": hang}
 
 
 @pytest.fixture(autouse=True)
-def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The waits of the policy, shortened alike."""
+def short_intervals(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Shortens all of the pool's intervals."""
     monkeypatch.setattr(pool, "TICK_S", 0.05)
     monkeypatch.setattr(pool, "GROW_EVERY_S", 0.1)
     monkeypatch.setattr(pool, "REPROBE_FIRST_S", 0.1)
@@ -49,7 +49,7 @@ async def all_connections(pods: list[StandIn], counts: list[int]) -> None:
             await asyncio.sleep(0.01)
 
 
-async def test_demand_reaches_every_pod_behind_one_address_and_no_pod_twice_s35() -> None:
+async def test_demand_reaches_every_server_behind_one_address_exactly_once() -> None:
     async with AsyncExitStack() as stack:
         pods = [await stack.enter_async_context(StandIn(COMMANDS, slots=1, name=f"pod-{n}")) for n in range(3)]
         balancer = await stack.enter_async_context(Balancer([pod.port for pod in pods[:2]]))
@@ -60,10 +60,10 @@ async def test_demand_reaches_every_pod_behind_one_address_and_no_pod_twice_s35(
         calls = [asyncio.create_task(run_whole(client, Call("hang"))) for _ in range(4)]
         await pods[1].until(lambda: pods[1].running)
         await all_connections(pods, [1, 1, 0])
-        # Probes circle back to a known pod, are closed and get no wants.
-        site = client._sites[0]
+        # Probes that reach a known server are closed and get no wants.
+        endpoint = client._endpoints[0]
         async with asyncio.timeout(30):
-            while site.pool.covered_until is None:
+            while endpoint.pool.covered_until is None:
                 await asyncio.sleep(0.01)
         balancer.backends = [pod.port for pod in pods]
         await pods[2].until(lambda: pods[2].running)
@@ -74,18 +74,18 @@ async def test_demand_reaches_every_pod_behind_one_address_and_no_pod_twice_s35(
         await asyncio.gather(*calls, return_exceptions=True)
 
 
-async def test_a_survey_finds_the_pods_behind_a_balancer() -> None:
+async def test_a_status_query_finds_the_servers_behind_a_balancer() -> None:
     async with (
         real_exec_server(name="one") as one,
         real_exec_server(name="two") as two,
         Balancer([one.port, two.port]) as balancer,
     ):
-        seen = await look_at([Address("127.0.0.1", balancer.port), Address("127.0.0.1", 9)], token=None, tls=None)
-        assert [found.overview and found.overview.instance_id for found in seen] == ["one", "two", None]
-        assert seen[2].error
+        statuses = await look_at([Address("127.0.0.1", balancer.port), Address("127.0.0.1", 9)], token=None, tls=None)
+        assert [found.overview and found.overview.instance_id for found in statuses] == ["one", "two", None]
+        assert statuses[2].error
 
 
-async def test_a_link_that_goes_silent_is_noticed_and_wants_are_parked_again_s39(
+async def test_a_half_open_connection_is_detected_and_wants_are_parked_again(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(connection, "PING_EVERY_S", 0.2)
@@ -96,20 +96,20 @@ async def test_a_link_that_goes_silent_is_noticed_and_wants_are_parked_again_s39
         await pod.until(lambda: pod.running)
         waiting = asyncio.create_task(run_whole(client, Call("say", ("again",))))
         await pod.until(lambda: pod.wants)
-        balancer.swallows = True
+        balancer.drops_traffic = True
         with pytest.raises(ExecLost):
             await running
         assert not waiting.done()
         wants = pod.count(Want)
-        balancer.swallows = False
+        balancer.drops_traffic = False
         await pod.until(lambda: pod.count(Want) > wants)
-        # The exec server of this test has no pings; the real one kills the command, as it would at a drop.
+        # The stand-in sends no pings. A real server would detect the dead connection and kill the command.
         for task in list(pod.running.values()):
             task.cancel()
         assert (await waiting).output == b"again"
 
 
-async def test_output_that_nobody_reads_holds_the_command_until_its_own_limit_s43() -> None:
+async def test_unread_output_blocks_the_command_until_its_timeout() -> None:
     text = """
     [services.flood]
     command = ["head", "-c", "2000000000", "/dev/zero"]
@@ -129,7 +129,7 @@ async def test_output_that_nobody_reads_holds_the_command_until_its_own_limit_s4
         assert receipt.bytes_out < 50_000_000, "it was held back"
 
 
-async def test_idle_is_silent_i8() -> None:
+async def test_an_idle_client_sends_no_messages() -> None:
     async with StandIn(COMMANDS) as pod, client_at(pod.port) as client:
         assert (await run_whole(client, Call("say", ("a",)))).output == b"a"
         heard = len(pod.heard)

@@ -1,6 +1,6 @@
-"""Lines between runners and gateways as they are in the world. Time is the test's own: nothing here waits for it.
+"""Runner connections over realistic networks: a slow link, a proxy with an idle timeout, and dropped pings.
 
-S47: a slow line. S49: a proxy that ends what is silent. S50: a middlebox that swallows pings.
+The tests control the clock, so nothing waits in real time.
 """
 
 import asyncio
@@ -21,11 +21,11 @@ from rota.runners.gateway.io import server
 from rota.runners.gateway.io.main import Replica
 from tests.integration.runners.gateways import STILL, WAIT_S, Engine, connected, gateway, pair
 from tests.integration.runners.test_runner_fabric import our_runner, session_of
-from tests.integration.slots.slow_connection import DOWN, UP, line
+from tests.integration.slots.slow_connection import DOWN, UP, proxy_to
 
 
 class Clock:
-    """A clock that stands until the test moves it."""
+    """A clock that only the test advances."""
 
     def __init__(self) -> None:
         self.now = 1000.0
@@ -57,10 +57,10 @@ def tick(replica: Replica) -> None:
     replica.exchange.post(events.Tick())
 
 
-async def test_s47_a_large_message_on_a_slow_line_is_life(replica: Replica, clock: Clock) -> None:
-    async with Engine(replica) as engine, line(replica.server.serving.port, clock) as slow:
+async def test_a_large_message_on_a_slow_link_keeps_the_connection_alive(replica: Replica, clock: Clock) -> None:
+    async with Engine(replica) as engine, proxy_to(replica.server.serving.port, clock) as slow:
         device = await pair(replica, engine)
-        # The runner's own library gives a peer 20 s to answer its pings; this line lets none through in that time.
+        # The runner's library allows 20 s for a pong, and this link lets none through in that time.
         async with connected(replica, device.auth(), port=slow.port) as runner:
             job = await engine.create()
             assign = await runner.take()
@@ -88,7 +88,7 @@ async def test_s47_a_large_message_on_a_slow_line_is_life(replica: Replica, cloc
             held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
             await runner.say("heartbeat", {"freeSlots": 0, "running": held})
             assert (await runner.hear("heartbeat"))["payload"]["leases"] == [{"jobId": assign["jobId"], "ok": True}]
-            # Bytes that make no message for three times the limit are life as well.
+            # Bytes also count as activity when they complete no message for three times the limit.
             text = json.dumps({"v": 1, "type": "invented", "id": str(uuid4()), "payload": {"text": "x" * 4_000_000}})
             slow.allow(0)
             sending = asyncio.create_task(runner.socket.send(text))
@@ -98,7 +98,7 @@ async def test_s47_a_large_message_on_a_slow_line_is_life(replica: Replica, cloc
                 await until(lambda: link.heard_at == clock.now)
                 tick(replica)
             assert link.number in replica.exchange.gateway.registry.links
-            # And only the rule of 45 s closes: not a moment before.
+            # The connection is closed after exactly 45 s of silence, and not earlier.
             slow.allow(None)
             await sending
             await runner.say("heartbeat", {"freeSlots": 0, "running": []})
@@ -111,14 +111,14 @@ async def test_s47_a_large_message_on_a_slow_line_is_life(replica: Replica, cloc
             assert (await runner.closed())[0] == 4408
 
 
-@pytest.mark.parametrize("deaf", [False, True], ids=["s49", "s50"])
+@pytest.mark.parametrize("drop_pings", [False, True], ids=["idle timeout", "idle timeout and dropped pings"])
 async def test_heartbeats_keep_both_directions_of_an_idle_session_busy(
-    replica: Replica, clock: Clock, tmp_path: Path, deaf: bool
+    replica: Replica, clock: Clock, tmp_path: Path, drop_pings: bool
 ) -> None:
     async with (
         Engine(replica) as engine,
-        line(replica.server.serving.port, clock, idle_s=60, deaf=deaf) as between,
-        our_runner(replica, tmp_path, port=between.port, clock=clock) as (runner, _made, _task),
+        proxy_to(replica.server.serving.port, clock, idle_s=60, drop_pings=drop_pings) as proxy,
+        our_runner(replica, tmp_path, port=proxy.port, clock=clock) as (runner, _made, _task),
     ):
         job = await engine.create()
         session = await session_of(engine, job)
@@ -129,29 +129,29 @@ async def test_heartbeats_keep_both_directions_of_an_idle_session_busy(
             at = agent.next_at()
             assert at is not None, "a runner that is connected has something to do in time"
             clock.now = max(clock.now, min(at, clock.now + 5))
-            between.look()
+            proxy.check_idle()
             tick(replica)
             runner._on_timer()
             if agent._beats:
                 beats += 1
                 await until(lambda: not agent._beats and not link.beats)
         assert beats >= 40
-        assert (between.connections, between.cuts, agent.phase) == (1, 0, Phase.OPEN)
-        assert 14 < between.longest_s[UP] < 20 and 14 < between.longest_s[DOWN] < 20
-        # Its lease was renewed all along, and it works.
+        assert (proxy.connections, proxy.cuts, agent.phase) == (1, 0, Phase.OPEN)
+        assert 14 < proxy.longest_s[UP] < 20 and 14 < proxy.longest_s[DOWN] < 20
+        # The lease was renewed throughout, and the session still works.
         assert (await engine.op(session, "stat", {"path": "a"}))[0] == 200
         assert (await engine.job(job))["leaseEpoch"] == 1
 
 
-async def test_s50_pings_that_are_swallowed_change_nothing(replica: Replica, clock: Clock) -> None:
-    async with Engine(replica) as engine, line(replica.server.serving.port, clock, deaf=True) as deaf:
+async def test_dropped_pings_do_not_affect_the_connection(replica: Replica, clock: Clock) -> None:
+    async with Engine(replica) as engine, proxy_to(replica.server.serving.port, clock, drop_pings=True) as proxy:
         device = await pair(replica, engine)
-        async with connected(replica, device.auth(), port=deaf.port) as runner:
+        async with connected(replica, device.auth(), port=proxy.port) as runner:
             pong = await runner.socket.ping()
             for _ in range(3):
                 clock.now += 40
                 await runner.say("heartbeat", {"freeSlots": 0, "running": []})
                 await runner.hear("heartbeat")  # a pong would have come before it
                 tick(replica)
-            assert not pong.done() and deaf.swallowed >= 1
+            assert not pong.done() and proxy.swallowed >= 1
             assert len(replica.exchange.gateway.registry.links) == 1

@@ -1,4 +1,4 @@
-"""The HTTP of pipes: bodies come whole or not at all, however they are cut; what is malformed is refused by name."""
+"""The HTTP subset of pipes: bodies are parsed however they are split, and malformed input is rejected."""
 
 from collections.abc import Sequence
 from http import HTTPStatus
@@ -14,20 +14,20 @@ from rota.slots.pipe_http import (
     LAST_CHUNK,
     LINE_BYTES_MAX,
     TRAILER_BYTES_MAX,
-    AnswerReader,
     BadMessage,
     Body,
     RequestReader,
-    answer_head,
+    ResponseReader,
+    response_head,
     size_line,
 )
 
 CHUNKS = st.lists(st.binary(min_size=1, max_size=40), max_size=6)
-CUTS = st.lists(st.integers(1, 30), max_size=40)
+SPLITS = st.lists(st.integers(1, 30), max_size=40)
 
 
-def cut(data: bytes, sizes: Sequence[int]) -> list[bytes]:
-    """The data in pieces of these sizes, and the rest."""
+def split(data: bytes, sizes: Sequence[int]) -> list[bytes]:
+    """Splits the data into pieces of the given sizes, plus the remainder."""
     pieces, at = [], 0
     for size in sizes:
         pieces.append(data[at : at + size])
@@ -44,7 +44,7 @@ def ours(chunks: Sequence[bytes]) -> bytes:
 
 
 def theirs(chunks: Sequence[bytes]) -> bytes:
-    """The same as h11 writes it."""
+    """Encodes the chunks with h11, as a reference."""
     connection = h11.Connection(h11.CLIENT)
     headers = [("Host", "x"), ("Transfer-Encoding", "chunked")]
     connection.send(h11.Request(method="PUT", target="/", headers=headers))
@@ -52,16 +52,16 @@ def theirs(chunks: Sequence[bytes]) -> bytes:
     return sent + (connection.send(h11.EndOfMessage()) or b"")
 
 
-@given(CHUNKS, CUTS)
-def test_chunks_come_whole_however_they_are_cut(chunks: list[bytes], sizes: list[int]) -> None:
+@given(CHUNKS, SPLITS)
+def test_chunks_are_parsed_however_they_are_split(chunks: list[bytes], sizes: list[int]) -> None:
     assert ours(chunks) == theirs(chunks)
     body = Body(None)
-    assert read(body, cut(theirs(chunks) + b"what follows", sizes)) == b"".join(chunks)
+    assert read(body, split(theirs(chunks) + b"what follows", sizes)) == b"".join(chunks)
     assert (body.ended, body.count) == (True, len(b"".join(chunks)))
 
 
 @given(CHUNKS, st.data())
-def test_a_part_of_a_body_never_looks_whole_i9(chunks: list[bytes], data: st.DataObject) -> None:
+def test_a_truncated_body_never_looks_complete(chunks: list[bytes], data: st.DataObject) -> None:
     whole = ours(chunks)
     part = whole[: data.draw(st.integers(0, len(whole) - 1))]
     body = Body(None)
@@ -69,13 +69,13 @@ def test_a_part_of_a_body_never_looks_whole_i9(chunks: list[bytes], data: st.Dat
     assert not body.ended
 
 
-@given(st.binary(max_size=60), CUTS)
-def test_a_length_is_kept_to_the_byte(data: bytes, sizes: list[int]) -> None:
+@given(st.binary(max_size=60), SPLITS)
+def test_content_length_is_respected_exactly(data: bytes, sizes: list[int]) -> None:
     body = Body(len(data))
-    assert read(body, cut(data + b"what follows", sizes)) == data
+    assert read(body, split(data + b"what follows", sizes)) == data
     assert body.ended
     short = Body(len(data) + 1)
-    assert read(short, cut(data, sizes)) == data
+    assert read(short, split(data, sizes)) == data
     assert not short.ended
 
 
@@ -87,42 +87,42 @@ def test_pieces_are_not_copied() -> None:
 
 
 @pytest.mark.parametrize(
-    "said",
+    "raw",
     [b"3\r\nabc\r\n0\r\n\r\n", b"3;name=value\r\nabc\r\n0\r\n\r\n", b"0003 \r\nabc\r\n00\r\nSum: 1\r\nMore: 2\r\n\r\n"],
 )
-def test_what_the_rules_allow_is_read(said: bytes) -> None:
-    for pieces in ([said], [said[at : at + 1] for at in range(len(said))]):
+def test_extensions_padding_and_trailers_are_accepted(raw: bytes) -> None:
+    for pieces in ([raw], [raw[at : at + 1] for at in range(len(raw))]):
         body = Body(None)
         assert read(body, pieces) == b"abc"
         assert body.ended
 
 
 @pytest.mark.parametrize(
-    ("said", "why"),
+    ("raw", "why"),
     [
-        (b"\r\nabc", "does not say its size"),
-        (b"3\nabc\r\n", "does not say its size"),
-        (b"-3\r\nabc", "does not say its size"),
-        (b"0x3\r\nabc", "does not say its size"),
-        (b"g\r\nabc", "does not say its size"),
-        (b"f" * 16 + b"\r\nabc", "does not say its size"),
-        (b"3\r\nabcd\r\n", "longer than it says"),
-        (b"3\r\nabc\n0\r\n\r\n", "longer than it says"),
+        (b"\r\nabc", "has no valid size"),
+        (b"3\nabc\r\n", "has no valid size"),
+        (b"-3\r\nabc", "has no valid size"),
+        (b"0x3\r\nabc", "has no valid size"),
+        (b"g\r\nabc", "has no valid size"),
+        (b"f" * 16 + b"\r\nabc", "has no valid size"),
+        (b"3\r\nabcd\r\n", "longer than its declared size"),
+        (b"3\r\nabc\n0\r\n\r\n", "longer than its declared size"),
         (b"3;" + b"x" * LINE_BYTES_MAX, "too long"),
         (b"0\r\n" + b"Name: value\r\n" * (TRAILER_BYTES_MAX // 13 + 1), "trailer is too long"),
     ],
 )
-def test_what_is_malformed_is_refused(said: bytes, why: str) -> None:
-    for pieces in ([said], [said[at : at + 1] for at in range(len(said))]):
+def test_malformed_chunks_are_rejected(raw: bytes, why: str) -> None:
+    for pieces in ([raw], [raw[at : at + 1] for at in range(len(raw))]):
         with pytest.raises(BadMessage, match=why):
             read(Body(None), pieces)
 
 
-@given(CUTS)
-def test_the_head_of_a_request_is_read_however_it_is_cut(sizes: list[int]) -> None:
-    said = AnswerReader().request("PUT", "[::1]:80", "/pipe/abc", chunked=True)
+@given(SPLITS)
+def test_a_request_head_is_parsed_however_it_is_split(sizes: list[int]) -> None:
+    raw = ResponseReader().request("PUT", "[::1]:80", "/pipe/abc", chunked=True)
     reader = RequestReader()
-    heads = [reader.feed(piece) for piece in cut(said, sizes)]
+    heads = [reader.feed(piece) for piece in split(raw, sizes)]
     assert all(head is None for head in heads[:-1])
     assert heads[-1] is not None
     assert (heads[-1].method, heads[-1].target, heads[-1].body.length, heads[-1].rest) == (
@@ -133,11 +133,11 @@ def test_the_head_of_a_request_is_read_however_it_is_cut(sizes: list[int]) -> No
     )
 
 
-def test_what_a_request_says_of_its_body() -> None:
+def test_request_headers_determine_the_body_framing() -> None:
     def head(more: str) -> tuple[int | None, bool, bool, bool, bytes]:
         request = RequestReader().feed(f"PUT /a HTTP/1.1\r\nHost: x\r\n{more}\r\nbody".encode())
         assert request is not None
-        return request.body.length, request.body.ended, request.asks_first, request.ranged, request.rest
+        return request.body.length, request.body.ended, request.expects_continue, request.ranged, request.rest
 
     assert head("") == (0, True, False, False, b"body")
     assert head("Content-Length: 4\r\n") == (4, False, False, False, b"body")
@@ -147,7 +147,7 @@ def test_what_a_request_says_of_its_body() -> None:
 
 
 @pytest.mark.parametrize(
-    "said",
+    "raw",
     [
         b"\0\1\r\n\r\n",
         b"GET /a HTTP/1.0\r\n\r\n",
@@ -159,24 +159,24 @@ def test_what_a_request_says_of_its_body() -> None:
         b"GET /" + b"a" * HEAD_BYTES_MAX,
     ],
 )
-def test_a_head_that_breaks_the_rules_is_refused(said: bytes) -> None:
+def test_a_malformed_head_is_rejected(raw: bytes) -> None:
     with pytest.raises(BadMessage):
-        RequestReader().feed(said)
+        RequestReader().feed(raw)
 
 
-def test_the_head_of_an_answer() -> None:
-    reader = AnswerReader()
+def test_a_response_head_is_parsed_after_100_continue() -> None:
+    reader = ResponseReader()
     reader.request("GET", "x", "/a", chunked=False)
     assert reader.feed(b"HTTP/1.1 100 Continue\r\n\r\n") is None
-    answer = reader.feed(answer_head(HTTPStatus.OK, [("Transfer-Encoding", "chunked")]) + b"1\r\na\r\n")
-    assert answer is not None
-    assert answer.body is not None
-    assert (answer.status, answer.body.length, answer.rest) == (200, None, b"1\r\na\r\n")
+    response = reader.feed(response_head(HTTPStatus.OK, [("Transfer-Encoding", "chunked")]) + b"1\r\na\r\n")
+    assert response is not None
+    assert response.body is not None
+    assert (response.status, response.body.length, response.rest) == (200, None, b"1\r\na\r\n")
 
 
-def test_an_answer_whose_end_is_not_said_has_no_body_to_trust_i9() -> None:
-    reader = AnswerReader()
+def test_a_response_without_framing_has_no_usable_body() -> None:
+    reader = ResponseReader()
     reader.request("GET", "x", "/a", chunked=False)
-    answer = reader.feed(answer_head(HTTPStatus.OK) + b"bytes")
-    assert answer is not None
-    assert answer.body is None
+    response = reader.feed(response_head(HTTPStatus.OK) + b"bytes")
+    assert response is not None
+    assert response.body is None

@@ -1,4 +1,4 @@
-"""Learned run times: what counts, what survives, and which services a slot is closed to."""
+"""Run time statistics: which runs count, how they are saved, and which services the fast reserve excludes."""
 
 from typing import Any
 
@@ -25,14 +25,14 @@ def test_the_mean_follows_the_newest_runs() -> None:
     assert low_s <= load.of("cut").mean_s <= high_s
 
 
-def test_two_runs_may_be_a_fluke() -> None:
+def test_a_service_needs_three_runs_to_count_as_quick() -> None:
     load = learned(cut=[0.1] * 2)
     assert not load.quick("cut")
     load.observe("cut", "exit", 0.1)
     assert load.quick("cut")
 
 
-def test_a_run_that_was_cut_short_from_outside_says_nothing() -> None:
+def test_runs_that_were_interrupted_are_not_counted() -> None:
     load = Load()
     for ended_by in ("cancelled", "stopped", "refused", "broken", "word of a newer version"):
         load.observe("cut", ended_by, 1.0)
@@ -41,7 +41,7 @@ def test_a_run_that_was_cut_short_from_outside_says_nothing() -> None:
     assert load.of("cut").runs == 1
 
 
-def test_what_is_known_survives_as_plain_data() -> None:
+def test_statistics_round_trip_as_plain_data() -> None:
     load = learned(cut=[1, 2, 3], mix=[600, 500, 600])
     again = Load(load.data())
     assert again.data() == load.data()
@@ -58,7 +58,7 @@ def test_what_is_known_survives_as_plain_data() -> None:
         {"runs": 3, "mean_s": float("nan"), "spread_s": 0.0},
     ],
 )
-def test_data_that_is_broken_is_left_out(broken: Any) -> None:
+def test_invalid_saved_entries_are_skipped(broken: Any) -> None:
     good = {"runs": 3, "mean_s": 1.0, "spread_s": 0.0}
     assert list(Load({"cut": broken, "mix": good}).data()) == ["mix"]
 
@@ -73,14 +73,14 @@ def test_learning_can_be_switched_off() -> None:
 RESERVE = Reserve(frozenset({"cut", "mix", "new"}), 8)
 
 
-def test_long_and_unknown_services_are_closed_out_of_the_reserve() -> None:
+def test_slow_and_unmeasured_services_are_excluded_from_the_reserve() -> None:
     load = learned(cut=[600] * 3, mix=[0.1] * 3)
     assert load.closed(RESERVE, {"cut": 5}) == frozenset()
     assert load.closed(RESERVE, {"cut": 5, "new": 1}) == {"cut", "new"}
     assert load.closed(RESERVE, {"cut": 5, "mix": 2}) == frozenset(), "quick ones do not fill the others' slots"
 
 
-def test_without_quick_services_only_unknown_ones_are_held_back() -> None:
+def test_without_quick_services_only_unmeasured_ones_are_excluded() -> None:
     load = learned(cut=[600] * 3, mix=[600] * 3)
     assert load.closed(RESERVE, {"cut": 6}) == {"new"}
 

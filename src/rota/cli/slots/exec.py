@@ -1,4 +1,4 @@
-"""`rota exec`: runs one declared command in a slot of an exec server, with streams in and out, like a local one."""
+"""`rota exec` runs a declared command on an exec server, streaming its input and output like a local command."""
 
 import asyncio
 import contextlib
@@ -29,69 +29,71 @@ from rota.slots.client.io.from_settings import client_of
 from rota.text import visible
 
 if TYPE_CHECKING:
-    from rota.cli.slots.unclaimed import Above
+    from rota.cli.slots.unclaimed import UnclaimedCounter
 
 NO_SLOT_STATUS: Final = 75
-"""Try again later (EX_TEMPFAIL of sysexits.h)."""
-BY_SIGNAL: Final = 128
-"""What shells add to the number of the signal that ended a command."""
-READER_LEFT: Final = BY_SIGNAL + 13
-"""As SIGPIPE ends a filter whose reader has enough (`| head`)."""
-LOOK_S: Final = 1.0
-"""How often the place in line is asked for, and only where somebody sees it."""
-LOOKS_SILENT: Final = 5
-"""After so many looks without anything that could run the command, it is said also where no terminal is."""
+"""The exit status for "try again later" (`EX_TEMPFAIL` in sysexits.h)."""
+SIGNAL_STATUS_BASE: Final = 128
+"""Shells report a command killed by a signal as this number plus the signal number."""
+BROKEN_PIPE_STATUS: Final = SIGNAL_STATUS_BASE + 13
+"""The exit status of a filter killed by SIGPIPE because its reader exited, as in `| head`."""
+POLL_S: Final = 1.0
+"""How often the queue position is refreshed. It is only queried when stderr is a terminal."""
+POLLS_BEFORE_WARNING: Final = 5
+"""Without a terminal, a warning is printed after this many polls in which no server could run the command."""
 READ_BYTES: Final = 256 * 1024
 
 
 def exec_command(  # noqa: PLR0917 - the options of a command
-    service: Annotated[str, typer.Argument(help="The declared command.", metavar="SERVICE")],
+    service: Annotated[str, typer.Argument(help="The service (declared command) to run.", metavar="SERVICE")],
     args: Annotated[
         list[str] | None,
         typer.Argument(
-            help="Its arguments. The last one, if it names a file here and there is no -i, is the input.",
+            help="The service's arguments. Without -i, a last argument that names a local file is the input.",
             metavar="ARGS…",
         ),
     ] = None,
     source: Annotated[
-        str | None, typer.Option("-i", "--input", help="The input: a file; - is standard input.", metavar="FILE")
+        str | None, typer.Option("-i", "--input", help="The input file, or - for standard input.", metavar="FILE")
     ] = None,
     target: Annotated[
-        Path | None, typer.Option("-o", "--output", help="Where its output goes, whole or not at all.", metavar="FILE")
+        Path | None, typer.Option("-o", "--output", help="The output file, written only on success.", metavar="FILE")
     ] = None,
-    priority: Annotated[int, typer.Option("--priority", help="Higher is served first.", metavar="N")] = 0,
+    priority: Annotated[int, typer.Option("--priority", help="Higher priorities get a slot first.", metavar="N")] = 0,
     timeout_s: Annotated[
-        float | None, duration_option("--timeout", help="How long it may run: seconds, or 30s, 5m.")
+        float | None, duration_option("--timeout", help="The command's time limit: seconds, or 30s, 5m.")
     ] = None,
     wait_s: Annotated[
         float | None, duration_option("--wait", help="How long to wait for a slot: seconds, or 30s, 5m.")
     ] = None,
     env: Annotated[
-        list[str] | None, typer.Option("--env", help="A variable that the service declares.", metavar="NAME=VALUE")
+        list[str] | None, typer.Option("--env", help="Set a variable that the service accepts.", metavar="NAME=VALUE")
     ] = None,
     exec_addresses: Annotated[
         str | None,
-        typer.Option("--exec-addresses", help="The exec servers. Else ROTA_EXEC_ADDRESSES.", metavar="HOST:PORT,…"),
+        typer.Option(
+            "--exec-addresses", help="The exec servers; defaults to ROTA_EXEC_ADDRESSES.", metavar="HOST:PORT,…"
+        ),
     ] = None,
 ) -> None:
-    """Run a declared command in a slot of an exec server: `cat in.wav | rota exec transcribe > out.txt`.
+    """Run a declared command on an exec server: `cat in.wav | rota exec transcribe > out.txt`.
 
-    It ends with the command's own status. While it waits for a slot, a terminal shows its place in line. Ctrl-C stops
+    Exits with the command's status. On a terminal, shows the queue position while waiting for a slot. Ctrl-C cancels
     the command.
     """
     settings = read_settings(exec_addresses=exec_addresses)
     log.setup_as(settings.log_format, "error")
-    words = list(args or ())
-    if source is None and words and _names_a_file(words[-1]):
-        source = words.pop()
-    above = _more_urgent(settings)
+    arguments = list(args or ())
+    if source is None and arguments and _names_a_file(arguments[-1]):
+        source = arguments.pop()
+    count_unclaimed = _unclaimed_counter(settings)
     call = Call(
-        service, words, stdin=_input(source), env=_variables(env or []), priority=priority, timeout_s=timeout_s,
-        wait_s=wait_s, check=False, unclaimed=lambda: above(call),
+        service, arguments, stdin=_input(source), env=_variables(env or []), priority=priority, timeout_s=timeout_s,
+        wait_s=wait_s, check=False, unclaimed=lambda: count_unclaimed(call),
     )  # fmt: skip
     status = run_loop(_exec(client_of(settings), call, _target(target)))
     flush.flush()
-    # A thread that reads the input may wait for ever.
+    # A normal exit would wait for the thread that reads the input, which may block forever.
     os._exit(status)
 
 
@@ -99,14 +101,14 @@ def _names_a_file(word: str) -> bool:
     try:
         return Path(word).is_file()
     except OSError:
-        # A text too long for a name, or a path of the exec server's that is closed to us here.
+        # The argument is too long for a file name, or is a path on the exec server that is not accessible here.
         return False
 
 
 def _variables(given: list[str]) -> dict[str, str]:
     for text in given:
         if "=" not in text.lstrip("="):
-            raise SettingsError(f"--env {text!r} is no good: give NAME=VALUE.")
+            raise SettingsError(f"Invalid --env {text!r}: use NAME=VALUE.")
     return dict(text.split("=", 1) for text in given)
 
 
@@ -114,8 +116,8 @@ def _input(source: str | None) -> Stdin | None:
     if source is not None and source != "-":
         path = Path(source)
         if not path.is_file():
-            what = "is no regular file: let a pipe be standard input" if path.exists() else "is not there"
-            raise SettingsError(f"The input {source!r} {what}.")
+            problem = "is not a regular file: pipe it to standard input" if path.exists() else "does not exist"
+            raise SettingsError(f"The input {source!r} {problem}.")
         return path
     if source is None and sys.stdin.isatty():
         return None
@@ -124,24 +126,24 @@ def _input(source: str | None) -> Stdin | None:
 
 
 def _target(path: Path | None) -> Path | None:
-    """The output's file, of which is known before the command runs that it can be one."""
+    """Validates the output path before the command runs, and returns the file to write."""
     if path is None:
         return None
     if path.is_dir():
         raise SettingsError(f"The output {str(path)!r} is a folder: name a file.")
     if not path.parent.is_dir():
-        raise SettingsError(f"There is no folder {str(path.parent)!r} for the output: make it first.")
-    # Through a link, as any program writes; a pipe or a device has no other name.
+        raise SettingsError(f"There is no folder {str(path.parent)!r} for the output: create it first.")
+    # Write through a symlink, as any program would. A pipe or device is used under the given name.
     return path if _is_special(path) else path.resolve()
 
 
 def _is_special(path: Path) -> bool:
-    """Whether it is a pipe or a device, in whose place nothing can be put."""
+    """Returns whether the path is a pipe or device, which cannot be replaced by renaming a file over it."""
     return path.exists() and not path.is_file()
 
 
 async def _piped() -> AsyncIterator[bytes]:
-    """Standard input as it comes, without a thread that would hold up the end."""
+    """Reads standard input on the event loop, because a blocked reader thread would delay the exit."""
     reader = asyncio.StreamReader(limit=READ_BYTES)
     loop = asyncio.get_running_loop()
     transport, _ = await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
@@ -152,73 +154,74 @@ async def _piped() -> AsyncIterator[bytes]:
         transport.close()
 
 
-def _more_urgent(settings: Settings) -> Callable[[Call], Awaitable[int]]:
-    """What counts the jobs of the database that are more urgent than a call and that nobody has claimed."""
+def _unclaimed_counter(settings: Settings) -> Callable[[Call], Awaitable[int]]:
+    """Returns a function that counts the unclaimed jobs with a higher priority than a call."""
 
     @cache
-    def loaded() -> "Above":
-        # Most calls wait for no slot, and need no database.
-        from rota.cli.slots.unclaimed import Above  # noqa: PLC0415
+    def loaded() -> "UnclaimedCounter":
+        # Imported lazily: most calls get a slot immediately and never need the database.
+        from rota.cli.slots.unclaimed import UnclaimedCounter  # noqa: PLC0415
 
-        return Above(settings)
+        return UnclaimedCounter(settings)
 
     return lambda call: loaded().count(call)
 
 
-class _Stop:
-    """Whether something here stopped the command, and the exit status that is for it; the first thing counts."""
+class _Cancellation:
+    """Records that this process cancelled the command, and the exit status to use. The first cause wins."""
 
     def __init__(self, run: Run) -> None:
         self._run = run
         self.status: int | None = None
-        self.unfinished: Path | None = None
-        """The output's file, before it has its name."""
+        self.temp_file: Path | None = None
+        """The temporary output file, which must be removed on a forced exit."""
 
-    def now(self, status: int) -> None:
-        """Stops it."""
+    def cancel(self, status: int) -> None:
+        """Cancels the command and records the exit status."""
         if self.status is None:
             self.status = status
             self._run.cancel()
 
     def on_signal(self, number: int) -> None:
-        """Stops it at the first signal. At a second one, nobody waits for the exec server's word any more."""
+        """Cancels the command on the first signal. A second one exits without waiting for the exec server."""
         if self.status is not None:
-            if self.unfinished is not None:
-                self.unfinished.unlink(missing_ok=True)
+            if self.temp_file is not None:
+                self.temp_file.unlink(missing_ok=True)
             os._exit(self.status)
-        self.now(BY_SIGNAL + number)
+        self.cancel(SIGNAL_STATUS_BASE + number)
 
 
 async def _exec(client: SlotClient, call: Call, target: Path | None) -> int:
-    stop: _Stop | None = None
+    cancellation: _Cancellation | None = None
     loop = asyncio.get_running_loop()
     try:
         async with client.exec(call) as run:
-            stop = _Stop(run)
+            cancellation = _Cancellation(run)
             for number in stop_signals():
-                loop.add_signal_handler(number, stop.on_signal, number)
+                loop.add_signal_handler(number, cancellation.on_signal, number)
             watching = asyncio.create_task(_show_wait(client, call.service, run))
             try:
-                await _copy(run, target, stop)
+                await _copy(run, target, cancellation)
             except BrokenPipeError:
                 terminal.discard()
-                stop.now(READER_LEFT)
+                cancellation.cancel(BROKEN_PIPE_STATUS)
             finally:
                 watching.cancel()
                 await asyncio.wait([watching])
-        return _status(call, run) if stop.status is None else stop.status
+        return _status(call, run) if cancellation.status is None else cancellation.status
     except RotaError as error:
-        if stop is not None and stop.status is not None:
-            return stop.status
-        return _say(str(error), NO_SLOT_STATUS if isinstance(error, NoSlot) else 1)
+        if cancellation is not None and cancellation.status is not None:
+            return cancellation.status
+        return _fail(str(error), NO_SLOT_STATUS if isinstance(error, NoSlot) else 1)
     finally:
         await client.stop()
 
 
-async def _copy(run: Run, target: Path | None, stop: _Stop) -> None:
-    """Output to where it goes. A file appears when the command went well, and not before (I9).
+async def _copy(run: Run, target: Path | None, cancellation: _Cancellation) -> None:
+    """Copies the command's output to its destination. A regular file appears only if the command succeeds.
 
-    Raises: BrokenPipeError if whoever reads it has enough.
+    Raises:
+        BrokenPipeError: The reader of the output has exited.
     """
     if target is None:
         async for chunk in run.stdout:
@@ -229,27 +232,27 @@ async def _copy(run: Run, target: Path | None, stop: _Stop) -> None:
             async for chunk in run.stdout:
                 await asyncio.to_thread(_write, stream, chunk)
         return
-    with _beside(target) as file:
-        stop.unfinished = Path(file.name)
+    with _temp_file_beside(target) as file:
+        cancellation.temp_file = Path(file.name)
         async for chunk in run.stdout:
             await asyncio.to_thread(file.write, chunk)
         if run.receipt.ok:
-            _keep(file, target)
+            _commit(file, target)
 
 
 @contextlib.contextmanager
-def _beside(target: Path) -> Iterator[IO[bytes]]:
-    """A file in the same folder, gone at the end unless it was given its name."""
-    with NamedTemporaryFile(dir=target.parent, prefix=".rota-", delete=False) as made:
+def _temp_file_beside(target: Path) -> Iterator[IO[bytes]]:
+    """Yields a temporary file in the target's directory, and removes it afterwards unless it was renamed."""
+    with NamedTemporaryFile(dir=target.parent, prefix=".rota-", delete=False) as file:
         try:
-            yield made
+            yield file
         finally:
-            Path(made.name).unlink(missing_ok=True)
+            Path(file.name).unlink(missing_ok=True)
 
 
-def _keep(file: IO[bytes], target: Path) -> None:
+def _commit(file: IO[bytes], target: Path) -> None:
     file.flush()
-    # Temporary files are private; this one is now what any program would have made, or kept.
+    # Temporary files are private. Use the mode of the file being replaced, or the default mode for a new file.
     mask = os.umask(0)
     os.umask(mask)
     os.fchmod(file.fileno(), target.stat().st_mode & 0o777 if target.exists() else 0o666 & ~mask)
@@ -262,44 +265,51 @@ def _write(stream: BinaryIO, chunk: bytes) -> None:
 
 
 async def _show_wait(client: SlotClient, service: str, run: Run) -> None:
-    """On a terminal one line that changes until there is a slot. Elsewhere a sentence, once, if nothing is there that
-    could run it: a slip would be told of only when the wait is over."""
-    seen = sys.stderr.isatty()
-    looks = 0
+    """Reports on the wait for a slot.
+
+    On a terminal, this updates one status line. Otherwise it prints one warning if no server can run the command,
+    because a typo would only be reported when the wait times out.
+    """
+    is_terminal = sys.stderr.isatty()
+    polls = 0
     try:
         while True:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(LOOK_S):
+                async with asyncio.timeout(POLL_S):
                     await run.started()
                     return
-            looks += 1
-            hindrance = client.hindrance(service)
-            if seen:
-                place = None if hindrance is not None else await run.position()
-                _line(f"waiting: {hindrance or 'for a slot'}" if place is None else describe_place(place))
-            elif hindrance is not None and looks == LOOKS_SILENT:
-                _tell(f"rota: waiting: {hindrance}.")
+            polls += 1
+            unavailable_reason = client.unavailable_reason(service)
+            if is_terminal:
+                position = None if unavailable_reason is not None else await run.position()
+                _show_status(
+                    f"waiting: {unavailable_reason or 'for a slot'}"
+                    if position is None
+                    else describe_position(position)
+                )
+            elif unavailable_reason is not None and polls == POLLS_BEFORE_WARNING:
+                _print_error(f"rota: waiting: {unavailable_reason}.")
     except RotaError:
         return
     finally:
-        if seen:
-            _line("")
+        if is_terminal:
+            _show_status("")
 
 
-def describe_place(place: Place) -> str:
-    """A place in line, in words: `number 3 in line, 2 run now; its turn comes in 40 s to 3 min`."""
-    words = f"number {place.ahead + 1:,} in line"
-    if place.unclaimed:
-        words += f" ({place.unclaimed:,} unclaimed job{'s' if place.unclaimed > 1 else ''} before it)"
-    if place.running:
-        words += f", {place.running} run{'s' if place.running == 1 else ''} now"
-    if place.eta_low_s is None or place.eta_high_s is None:
-        return f"{words}; nobody knows yet for how long"
-    return f"{words}; its turn comes in {span(place.eta_low_s, place.eta_high_s)}"
+def describe_position(position: Place) -> str:
+    """Formats a queue position: `number 3 in the queue, 2 running; starts in 40 s to 3 min`."""
+    text = f"number {position.ahead + 1:,} in the queue"
+    if position.unclaimed:
+        text += f" ({position.unclaimed:,} unclaimed job{'s' if position.unclaimed > 1 else ''} before it)"
+    if position.running:
+        text += f", {position.running} running"
+    if position.eta_low_s is None or position.eta_high_s is None:
+        return f"{text}; no estimate yet"
+    return f"{text}; starts in {span(position.eta_low_s, position.eta_high_s)}"
 
 
-def _line(text: str) -> None:
-    """In place of the line before; cut where the terminal ends, or its rest would stay."""
+def _show_status(text: str) -> None:
+    """Overwrites the status line. The text is truncated, because a wrapped line could not be overwritten."""
     width = os.get_terminal_size(sys.stderr.fileno()).columns or 80
     sys.stderr.write(f"\r\x1b[K{visible(text)[: width - 1]}")
     sys.stderr.flush()
@@ -310,28 +320,29 @@ def _status(call: Call, run: Run) -> int:
     if receipt.ok:
         return 0
     if receipt.stdout_prefix and receipt.bytes_out:
-        # What it wrote before it failed, as a local command would have. If nobody takes it, it has failed yet.
+        # Print what the command wrote before it failed, as a local command would have. A write error is ignored,
+        # because the command's failure is what gets reported.
         with contextlib.suppress(OSError):
             _write(sys.stdout.buffer, receipt.stdout_prefix.encode())
     if receipt.stderr_line:
-        _tell(receipt.stderr_line)
+        _print_error(receipt.stderr_line)
     if receipt.ended_by == "exit" and receipt.signal is None:
         return receipt.exit or 1
     number = getattr(signal, receipt.signal or "", None)
     if receipt.ended_by == "exit" and isinstance(number, signal.Signals):
-        return BY_SIGNAL + number
-    handed_back = receipt.retryable and receipt.ended_by in ("stopped", "refused")
-    return _say(
-        f"{call.service}: {receipt.error or f'it ended by {receipt.ended_by}'}", NO_SLOT_STATUS if handed_back else 1
+        return SIGNAL_STATUS_BASE + number
+    try_again = receipt.retryable and receipt.ended_by in ("stopped", "refused")
+    return _fail(
+        f"{call.service}: {receipt.error or f'it ended by {receipt.ended_by}'}", NO_SLOT_STATUS if try_again else 1
     )
 
 
-def _say(message: str, status: int) -> int:
-    _tell(f"rota: {message}")
+def _fail(message: str, status: int) -> int:
+    _print_error(f"rota: {message}")
     return status
 
 
-def _tell(line: str) -> None:
-    with contextlib.suppress(OSError):  # where it cannot be told, the status is told still
-        # The line may be a command's own, and what that says must not drive this terminal.
+def _print_error(line: str) -> None:
+    with contextlib.suppress(OSError):  # Even if stderr is closed, the exit status must be returned.
+        # The line may come from the command, which must not be able to send control sequences to this terminal.
         sys.stderr.write(visible(line) + "\n")

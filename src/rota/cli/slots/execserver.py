@@ -1,4 +1,4 @@
-"""`rota execserver` runs an exec server; `rota config check` says whether configuration files are right."""
+"""`rota execserver` runs an exec server, and `rota config check` validates the configuration files."""
 
 import os
 from dataclasses import replace
@@ -15,16 +15,16 @@ from rota.io.host import cpu_count
 from rota.io.logs import log
 from rota.io.process.prctl import keep_private
 from rota.slots.server.config import ExecConfig, read_exec_config
-from rota.slots.server.io.main import run_exec_server, without_program
+from rota.slots.server.io.main import missing_programs, run_exec_server
 from rota.slots.server.io.server import ExecServer
 from rota.textfiles import TextFileError, read_text
 
 FILE_NAME: Final = "exec.toml"
 
-config_app = typer.Typer(help="Configuration files.", no_args_is_help=True)
+config_app = typer.Typer(help="Validate configuration files.", no_args_is_help=True)
 
 Config = Annotated[
-    Path, typer.Option("--config", help="The file with its services, waitgroups and limits.", metavar="FILE")
+    Path, typer.Option("--config", help="The file that declares services, waitgroups and limits.", metavar="FILE")
 ]
 
 
@@ -33,40 +33,45 @@ def execserver(
     port: Annotated[
         int | None,
         typer.Option(
-            "--port", min=0, max=65_535, help="Another port than the file's; 0: any free one.", metavar="PORT"
+            "--port", min=0, max=65_535, help="Override the configured port; 0 picks a free one.", metavar="PORT"
         ),
     ] = None,
-    tells: Annotated[
-        Path | None, typer.Option("--address-file", help="Where to write its address once it listens.", metavar="FILE")
+    address_file: Annotated[
+        Path | None,
+        typer.Option("--address-file", help="Write the server's URL to this file at startup.", metavar="FILE"),
     ] = None,
 ) -> None:
-    """Run declared commands for others, in slots: SIGTERM lets what runs end, a second one hands it back at once.
+    """Run an exec server, which runs declared commands for its clients in a limited number of slots.
 
-    SIGHUP reads the file again: other services, waitgroups and limits, and what runs goes on."""
+    SIGTERM drains the server: running commands may finish. A second SIGTERM stops them immediately so that they can be
+    retried elsewhere. SIGHUP reloads services, waitgroups and limits without interrupting running commands.
+    """
     settings = read_settings()
 
-    def told_by_file() -> ExecConfig:
-        read = _read(config)
-        section = read.server
+    def load_config() -> ExecConfig:
+        parsed = _read(config)
+        section = parsed.server
         # A token in the environment keeps it out of a file that others may read.
         token, own_port = section.token or settings.exec_token, section.port if port is None else port
-        return replace(read, server=replace(section, token=token, port=own_port))
+        return replace(parsed, server=replace(section, token=token, port=own_port))
 
-    keep_private()  # commands are of the same user, and are not to read the token
-    told = told_by_file()
+    keep_private()  # Commands run as the same user and must not be able to read the token from this process.
+    exec_config = load_config()
     log.setup(settings)
 
     def started(server: ExecServer) -> None:
-        terminal.write(f"exec server at {server.address}: {_summary(told)}\n")
-        if tells is not None:
-            tells.write_text(server.address + "\n", encoding="utf-8")
+        terminal.write(f"exec server at {server.address}: {_summary(exec_config)}\n")
+        if address_file is not None:
+            address_file.write_text(server.address + "\n", encoding="utf-8")
 
-    raise typer.Exit(run(run_exec_server(told, started=started, on_signals=on_signals, read_again=told_by_file)))
+    raise typer.Exit(
+        run(run_exec_server(exec_config, started=started, on_signals=on_signals, reload_config=load_config))
+    )
 
 
-@config_app.command("check", short_help="Say whether settings and an exec server's file are good.")
+@config_app.command("check", short_help="Validate the settings and an exec server's configuration.")
 def check(config: Config = Path(FILE_NAME), as_json: Json = False) -> None:
-    """Say whether rota.toml, the environment and an exec server's file are right, without starting anything."""
+    """Validate rota.toml, the environment and an exec server's configuration file without starting anything."""
     settings = read_settings()
     if not as_json:
         terminal.write("settings (rota.toml, ROTA_*): fine\n")
@@ -74,33 +79,38 @@ def check(config: Config = Path(FILE_NAME), as_json: Json = False) -> None:
         if as_json:
             terminal.print_json({"settings": "fine", "config": None})
         else:
-            terminal.write(f"{config}: there is none here; --config FILE names one\n")
+            terminal.write(f"{config}: not found; use --config FILE to check another file\n")
         return
-    told = _read(config)
+    exec_config = _read(config)
     for setting in ("tls_cert", "tls_key"):
-        value = getattr(told.server, setting)
+        value = getattr(exec_config.server, setting)
         if value is not None and not os.path.isfile(os.path.expanduser(value)):
             raise SettingsError(f"{config}: server.{setting} names {value}, and there is no such file.")
     for setting in ("scratch", "state"):
-        value = getattr(told.server, setting)
-        if value is not None and not _could_be_made(Path(value)):
-            raise SettingsError(f"{config}: server.{setting} names {value}, which cannot be a folder to write to.")
-    ExecServer.check_listen(told.server.host, told.server.token or settings.exec_token)
-    missing = [{"service": service, "program": program} for service, program in without_program(told).items()]
+        value = getattr(exec_config.server, setting)
+        if value is not None and not _is_writable_folder(Path(value)):
+            raise SettingsError(f"{config}: server.{setting} names {value}, which cannot be used as a writable folder.")
+    ExecServer.check_listen(exec_config.server.host, exec_config.server.token or settings.exec_token)
+    missing = [{"service": service, "program": program} for service, program in missing_programs(exec_config).items()]
     if as_json:
-        waitgroups = {group.name: group.processes for group in told.waitgroups.values()}
-        found = {"file": str(config), "services": sorted(told.services), "waitgroups": waitgroups, "missing": missing}
-        terminal.print_json({"settings": "fine", "config": found})
+        waitgroups = {group.name: group.processes for group in exec_config.waitgroups.values()}
+        summary = {
+            "file": str(config),
+            "services": sorted(exec_config.services),
+            "waitgroups": waitgroups,
+            "missing": missing,
+        }
+        terminal.print_json({"settings": "fine", "config": summary})
         return
-    for each in missing:
+    for entry in missing:
         terminal.write(
-            f"{config}: services.{each['service']}.command: there is no program {each['program']!r} on this machine\n"
+            f"{config}: services.{entry['service']}.command: there is no program {entry['program']!r} on this machine\n"
         )
-    terminal.write(f"{config}: fine, {_summary(told)}\n")
+    terminal.write(f"{config}: fine, {_summary(exec_config)}\n")
 
 
-def _could_be_made(folder: Path) -> bool:
-    """Whether a folder is there and can be written to, or could be made."""
+def _is_writable_folder(folder: Path) -> bool:
+    """Returns whether the folder is writable, or could be created."""
     while not folder.exists():
         folder = folder.parent
     return folder.is_dir() and os.access(folder, os.W_OK)

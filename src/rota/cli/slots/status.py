@@ -1,6 +1,7 @@
-"""`rota slots`: every exec server that can be reached, its slots, who waits for them and what runs in them.
+"""`rota slots` shows every reachable exec server with its slots, waiting calls and running commands.
 
-With a database also how many jobs need such slots that no worker has claimed: they stand in no line yet.
+If a database is configured, it also counts the unclaimed jobs that need those slots. The exec servers do not know about
+these jobs yet.
 """
 
 import asyncio
@@ -11,11 +12,11 @@ from msgspec import structs
 from rich.text import Text
 
 from rota.cli.options import Json, read_settings
-from rota.cli.slots.unclaimed import Unclaimed, of_services
+from rota.cli.slots.unclaimed import Unclaimed, count_by_service
 from rota.durations import measured, span
 from rota.io import terminal
 from rota.slots.client.io.from_settings import options_of
-from rota.slots.client.io.status import Seen, look_at
+from rota.slots.client.io.status import ServerStatus, look_at
 from rota.slots.messages import JobView, Overview
 from rota.text import visible
 
@@ -24,69 +25,73 @@ INSTANCE_SHOWN = 12
 
 def slots(
     job: Annotated[
-        str | None, typer.Option("--job", help="Only the calls of this job (the beginning of its id).", metavar="ID")
+        str | None, typer.Option("--job", help="Show only the calls of the job with this id prefix.", metavar="ID")
     ] = None,
     exec_addresses: Annotated[
         str | None,
-        typer.Option("--exec-addresses", help="The exec servers. Else ROTA_EXEC_ADDRESSES.", metavar="HOST:PORT,…"),
+        typer.Option(
+            "--exec-addresses", help="The exec servers; defaults to ROTA_EXEC_ADDRESSES.", metavar="HOST:PORT,…"
+        ),
     ] = None,
     as_json: Json = False,
 ) -> None:
-    """Show exec servers: their slots, who waits for them, and what runs in them."""
+    """Show exec servers with their slots, waiting calls and running commands."""
     settings = read_settings(exec_addresses=exec_addresses)
     options = options_of(settings)
 
-    async def look() -> tuple[list[Seen], Unclaimed | None]:
-        seen, unclaimed = await asyncio.gather(
-            look_at(options.addresses, token=options.token, tls=options.tls), of_services(settings)
+    async def query() -> tuple[list[ServerStatus], Unclaimed | None]:
+        statuses, unclaimed = await asyncio.gather(
+            look_at(options.addresses, token=options.token, tls=options.tls), count_by_service(settings)
         )
-        return seen, unclaimed
+        return statuses, unclaimed
 
-    found, unclaimed = asyncio.run(look())
+    servers, unclaimed = asyncio.run(query())
     if as_json:
-        terminal.print_json([_plain(seen, job, unclaimed) for seen in found])
+        terminal.print_json([_as_json(server, job, unclaimed) for server in servers])
     else:
-        _show(found, job, unclaimed)
-    if not any(seen.overview for seen in found):
+        _show(servers, job, unclaimed)
+    if not any(server.overview for server in servers):
         raise typer.Exit(1)
 
 
-def _plain(seen: Seen, job: str | None, unclaimed: Unclaimed | None) -> dict[str, object]:
-    told: dict[str, object] = {"address": seen.address.shown}
-    if seen.error is not None:
-        told["error"] = seen.error
-    if seen.overview is not None:
-        # Whole, also what the wire leaves out.
-        told |= structs.asdict(seen.overview)
-        told["waitgroups"] = {name: structs.asdict(view) for name, view in seen.overview.waitgroups.items()}
-        told["services"] = {name: structs.asdict(view) for name, view in seen.overview.services.items()}
-        told["jobs"] = [structs.asdict(view) for view in _of(seen.overview, job)]
+def _as_json(server: ServerStatus, job: str | None, unclaimed: Unclaimed | None) -> dict[str, object]:
+    fields: dict[str, object] = {"address": server.address.shown}
+    if server.error is not None:
+        fields["error"] = server.error
+    if server.overview is not None:
+        # Include the fields with default values, which the wire format omits.
+        fields |= structs.asdict(server.overview)
+        fields["waitgroups"] = {name: structs.asdict(view) for name, view in server.overview.waitgroups.items()}
+        fields["services"] = {name: structs.asdict(view) for name, view in server.overview.services.items()}
+        fields["jobs"] = [structs.asdict(view) for view in _calls(server.overview, job)]
         if unclaimed is not None:
-            told["unclaimed"] = {name: unclaimed(_services(seen.overview, name)) for name in seen.overview.waitgroups}
-    return told
+            fields["unclaimed"] = {
+                name: unclaimed(_services(server.overview, name)) for name in server.overview.waitgroups
+            }
+    return fields
 
 
 def _services(overview: Overview, waitgroup: str) -> list[str]:
-    return sorted(service for service, told in overview.services.items() if told.waitgroup == waitgroup)
+    return sorted(service for service, view in overview.services.items() if view.waitgroup == waitgroup)
 
 
-def _of(overview: Overview, job: str | None) -> list[JobView]:
+def _calls(overview: Overview, job: str | None) -> list[JobView]:
     return [view for view in overview.jobs if job is None or view.job_id.startswith(job)]
 
 
-def _show(found: list[Seen], job: str | None, unclaimed: Unclaimed | None) -> None:
+def _show(servers: list[ServerStatus], job: str | None, unclaimed: Unclaimed | None) -> None:
     rows: list[tuple[str | Text, ...]] = []
-    for seen in found:
-        if seen.overview is None:
+    for server in servers:
+        if server.overview is None:
             continue
-        name = seen.overview.instance_id[:INSTANCE_SHOWN] + (" (drains)" if seen.overview.draining else "")
-        for waitgroup, view in sorted(seen.overview.waitgroups.items()):
-            services = _services(seen.overview, waitgroup)
+        name = server.overview.instance_id[:INSTANCE_SHOWN] + (" (draining)" if server.overview.draining else "")
+        for waitgroup, view in sorted(server.overview.waitgroups.items()):
+            services = _services(server.overview, waitgroup)
             rows.append(
                 (
-                    seen.address.shown, name, waitgroup, f"{view.running + view.offered} of {view.processes}",
+                    server.address.shown, name, waitgroup, f"{view.running + view.offered} of {view.processes}",
                     str(view.waiting), *([] if unclaimed is None else [str(unclaimed(services))]),
-                    str(seen.overview.clients), ", ".join(services),
+                    str(server.overview.clients), ", ".join(services),
                 )
             )  # fmt: skip
     if rows:
@@ -94,10 +99,10 @@ def _show(found: list[Seen], job: str | None, unclaimed: Unclaimed | None) -> No
             ("address", "instance", "waitgroup", "taken", "waiting", *(() if unclaimed is None else ("unclaimed",)),
              "clients", "services"), rows, right=("taken", "waiting", "unclaimed", "clients"),
         )  # fmt: skip
-    for seen in found:
-        if seen.overview is None:
-            terminal.out.print(Text(visible(f"{seen.address.shown}: {seen.error}"), style="red"), soft_wrap=True)
-    calls = [(seen.overview, view) for seen in found if seen.overview for view in _of(seen.overview, job)]
+    for server in servers:
+        if server.overview is None:
+            terminal.out.print(Text(visible(f"{server.address.shown}: {server.error}"), style="red"), soft_wrap=True)
+    calls = [(server.overview, view) for server in servers if server.overview for view in _calls(server.overview, job)]
     if calls:
         terminal.out.print()
         terminal.print_table(
@@ -105,18 +110,18 @@ def _show(found: list[Seen], job: str | None, unclaimed: Unclaimed | None) -> No
             [
                 (
                     view.job_id, view.service, Text(view.state, style=_STYLES.get(view.state, '')),
-                    measured(view.for_s), "" if view.ahead is None else str(view.ahead), _turn(view),
+                    measured(view.for_s), "" if view.ahead is None else str(view.ahead), _eta(view),
                     str(view.priority), view.client, overview.instance_id[:INSTANCE_SHOWN],
                 )
                 for overview, view in calls
             ],
             right=("for", "ahead", "turn in", "priority"), whole=("call",),
         )  # fmt: skip
-    if any(seen.overview and seen.overview.truncated for seen in found):
-        terminal.out.print("There are more calls than are shown.", style="dim")
+    if any(server.overview and server.overview.truncated for server in servers):
+        terminal.out.print("Not all calls are shown.", style="dim")
 
 
-def _turn(view: JobView) -> str:
+def _eta(view: JobView) -> str:
     if view.eta_low_s is None or view.eta_high_s is None:
         return "" if view.ahead is None else "?"
     return span(view.eta_low_s, view.eta_high_s)

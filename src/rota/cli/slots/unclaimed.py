@@ -1,6 +1,8 @@
-"""Jobs that need slots of exec servers and that no worker has claimed: they stand in no want-book yet, and only a
-database knows of them. Without one to ask, or where it does not answer, nothing is told; one that is embedded is not
-started for a look."""
+"""Counts the jobs that need exec slots but that no worker has claimed yet. Only the database knows about them.
+
+If no database is configured or it does not answer, there is no count. An embedded database is not started just for
+this.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable
@@ -19,61 +21,62 @@ from rota.queue.job import State
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.settings import Settings
 
-ANSWER_S_MAX: Final = 1.0
-"""How long the database may take; a place in line is not held up by it."""
-ASK_EVERY_S: Final = 5.0
-"""How old a count may be: workers say what their jobs need every few seconds, too."""
+QUERY_TIMEOUT_S: Final = 1.0
+"""The time limit for the query, so that it does not hold up the display of a queue position."""
+CACHE_S: Final = 5.0
+"""How long a count is cached. Workers also report which services their jobs need only every few seconds."""
 
 Unclaimed = Callable[[Iterable[str]], int]
 
 
-async def of_services(settings: Settings) -> Unclaimed | None:
-    """What tells how many due jobs need one of some services; None: nobody can."""
+async def count_by_service(settings: Settings) -> Unclaimed | None:
+    """Returns a function that counts the due jobs that need any of the given services; `None` without a database."""
     try:
         async with _database(settings) as database:
             if database is None:
                 return None
             counts = await MonitorQueries(database).counts(ended=False)
-            everybody = [row.facts for row in await Store(database).servers() if row.live]
+            reports = [row.facts for row in await Store(database).servers() if row.live]
     except (RotaError, OSError):
         return None
-    due = {one.kind: one.due for one in counts if one.state is State.QUEUED}
-    return lambda services: unclaimed_of(services, due, everybody)
+    due = {row.kind: row.due for row in counts if row.state is State.QUEUED}
+    return lambda services: unclaimed_of(services, due, reports)
 
 
-class Above:
-    """How many due jobs that draw from the same slots are more urgent than a call. Somebody may look every second: each
-    question takes a connection, so it is asked now and then.
+class UnclaimedCounter:
+    """Counts the due jobs that compete for the same slots as a call and have a higher priority.
+
+    The caller may ask every second and each query opens a connection, so the count is cached.
 
     Args:
-        settings: where the database is.
-        clock: seconds that never step.
+        settings: Locate the database.
+        clock: A monotonic clock, in seconds.
     """
 
     def __init__(self, settings: Settings, *, clock: Callable[[], float] = lease_clock) -> None:
         self._settings = settings
         self._clock = clock
         self._count = 0
-        self._asks_at = -inf
+        self._expires_at = -inf
 
     async def count(self, call: Call) -> int:
-        """So many, ASK_EVERY_S ago at most; 0 where nobody can tell."""
-        if self._clock() >= self._asks_at:
-            self._count = await _above(self._settings, call)
-            self._asks_at = self._clock() + ASK_EVERY_S
+        """Returns a count that is at most `CACHE_S` old, or 0 if the database is unavailable."""
+        if self._clock() >= self._expires_at:
+            self._count = await _count_higher_priority(self._settings, call)
+            self._expires_at = self._clock() + CACHE_S
         return self._count
 
 
-async def _above(settings: Settings, call: Call) -> int:
+async def _count_higher_priority(settings: Settings, call: Call) -> int:
     try:
-        async with asyncio.timeout(ANSWER_S_MAX), _database(settings) as database:
+        async with asyncio.timeout(QUERY_TIMEOUT_S), _database(settings) as database:
             if database is None:
                 return 0
             store = Store(database)
             kinds = kinds_before(call.service, [row.facts for row in await store.servers() if row.live])
             return await store.unclaimed_above(call.priority, kinds=kinds)
     except (RotaError, OSError, TimeoutError):
-        # The place in the want-books alone is better than none.
+        # A position based on the exec servers' queues alone is better than none.
         return 0
 
 
@@ -82,5 +85,5 @@ async def _database(settings: Settings) -> AsyncIterator[Database | None]:
     if settings.dsn is None or settings.dsn.startswith(EMBEDDED):
         yield None
         return
-    async with App(settings=settings) as program:
-        yield await program.database()
+    async with App(settings=settings) as app:
+        yield await app.database()

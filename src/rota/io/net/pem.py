@@ -12,11 +12,14 @@ from rota.textfiles import TextFileError, decode, read_bytes
 
 @contextlib.contextmanager
 def pem_file(path: str) -> Iterator[str]:
-    """Yields the name of a file with the same PEM blocks that OpenSSL can read.
+    """Yields the name of a file that has the same PEM blocks as `path` and that OpenSSL can read.
 
-    That is the file itself if it is plain, else a temporary copy with mode 0600: `ssl` loads keys only from files.
+    That is `path` itself if it needs no clean-up. Otherwise it is a temporary copy with mode 0600, because `ssl` loads
+    keys only from files.
 
-    Raises: TextFileError; OSError if the copy cannot be written.
+    Raises:
+        TextFileError: The file cannot be read.
+        OSError: The copy cannot be written.
     """
     path = os.path.expanduser(path)
     data = read_bytes(path)
@@ -37,9 +40,10 @@ def pem_file(path: str) -> Iterator[str]:
 
 @contextlib.contextmanager
 def ca_file(path: str, *, setting: str) -> Iterator[str]:
-    """As `pem_file`, for a block that loads the certificates or revocation lists which a setting names.
+    """Like `pem_file`, for a block that loads the certificates or revocation lists named by a setting.
 
-    Raises: SettingsError that names the setting, also if the block cannot load the file.
+    Raises:
+        SettingsError: The file cannot be read, or the block fails to load it. The message names the setting.
     """
     try:
         with pem_file(path) as name:

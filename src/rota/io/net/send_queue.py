@@ -1,7 +1,7 @@
-"""What is still to be written to one websocket, so that nobody waits for a slow reader.
+"""The outgoing frames of one WebSocket, queued so that the sender never waits for a slow reader.
 
-Frames go out in the order in which they were put. An outbox has a bound: a client that reads so slowly that it is
-reached loses its connection instead of filling the memory.
+Frames are sent in order. The queue is bounded: a client that reads so slowly that it overflows loses its connection
+instead of exhausting the server's memory.
 """
 
 import asyncio
@@ -10,21 +10,21 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 OUTBOX_BYTES_MAX: Final = 8 * 1024 * 1024
-"""Unsent bytes of one client; some tens of thousands of frames, what a burst of grants and receipts may take."""
+"""The limit on one client's unsent bytes: tens of thousands of frames, enough for a burst of offers and receipts."""
 FRAME_COST_BYTES: Final = 64
-"""What a frame takes beside its bytes, so that many empty ones are bounded too."""
+"""The overhead counted for each frame, so that the number of empty frames is bounded too."""
 WRITE_TIMEOUT_S: Final = 20.0
-"""A frame that cannot be written for so long, while there are more, means that nobody reads."""
+"""If one write blocks for this long while more frames arrive, the peer is considered to have stopped reading."""
 
 
 class SendQueue:
-    """The frames to one client.
+    """The frames waiting to be sent to one client.
 
     Args:
-        send: writes one frame; waits while the connection takes no more.
-        clock: seconds of a clock that never steps.
-        bytes_max: what may be unsent.
-        at_once: writes one frame if that can be done without waiting; says whether it did. None: it never can.
+        send: Writes one frame, waiting while the connection's buffer is full.
+        clock: A monotonic clock, in seconds.
+        bytes_max: The limit on unsent bytes.
+        try_write: Writes one frame if that is possible without waiting, and returns whether it did.
     """
 
     def __init__(
@@ -33,9 +33,9 @@ class SendQueue:
         clock: Callable[[], float],
         *,
         bytes_max: int = OUTBOX_BYTES_MAX,
-        at_once: Callable[[str], bool] | None = None,
+        try_write: Callable[[str], bool] | None = None,
     ) -> None:
-        self._at_once = at_once
+        self._try_write = try_write
         self._bytes_max = bytes_max
         self._send = send
         self._clock = clock
@@ -43,30 +43,30 @@ class SendQueue:
         self._bytes = 0
         self._wake = asyncio.Event()
         self._writer: asyncio.Task[None] | None = None
-        self._began_at: float | None = None  # when the frame that is being written began to be
+        self._write_started_at: float | None = None  # When the write in progress started.
         self._closed = False
         self.overflowed = False
 
     def put(self, frame: str) -> None:
-        """Adds a frame; after `overflowed`, or `close`, it is thrown away."""
+        """Queues a frame. After an overflow or `close`, the frame is dropped."""
         if self._closed or self.overflowed:
             return
-        if self._write_at_once(frame):
+        if self._write_now(frame):
             return
         self._frames.append(frame)
         self._bytes += len(frame) + FRAME_COST_BYTES
-        began_at = self._began_at
-        if self._bytes > self._bytes_max or (began_at is not None and self._clock() - began_at > WRITE_TIMEOUT_S):
+        started_at = self._write_started_at
+        if self._bytes > self._bytes_max or (started_at is not None and self._clock() - started_at > WRITE_TIMEOUT_S):
             self.overflowed = True
             self._frames.clear()
             if self._writer is not None:
-                self._writer.cancel()  # it waits for the one who does not read
+                self._writer.cancel()  # It is blocked on the peer that does not read.
         self._wake.set()
 
-    def _write_at_once(self, frame: str) -> bool:
-        """Writes a frame after all that are there; False: nobody can, now. What is there may be fewer then."""
-        write = self._at_once
-        if write is None or self._began_at is not None:
+    def _write_now(self, frame: str) -> bool:
+        """Writes the queued frames and then this one without waiting. Returns `False` if it could not write all."""
+        write = self._try_write
+        if write is None or self._write_started_at is not None:
             return False
         while self._frames:
             if not write(self._frames[0]):
@@ -75,12 +75,12 @@ class SendQueue:
         return write(frame)
 
     def close(self) -> None:
-        """No frame comes any more; what is there is still written."""
+        """Stops accepting frames. Those already queued are still sent."""
         self._closed = True
         self._wake.set()
 
     async def run(self) -> None:
-        """Writes until the outbox is closed and empty, or overflowed."""
+        """Sends frames until the queue is closed and empty, or has overflowed."""
         self._writer = asyncio.current_task()
         try:
             await self._write()
@@ -99,7 +99,7 @@ class SendQueue:
                 await self._wake.wait()
                 continue
             frame = self._frames.popleft()
-            self._began_at = self._clock()
+            self._write_started_at = self._clock()
             await self._send(frame)
-            self._began_at = None
+            self._write_started_at = None
             self._bytes -= len(frame) + FRAME_COST_BYTES

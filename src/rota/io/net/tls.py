@@ -1,9 +1,8 @@
-"""How a runner reaches the world: which certificates it trusts, and through which proxy it goes; and whom those trust
-who reach a gateway's internal API.
+"""TLS trust and proxy settings for outgoing connections: those of runners, and those to a gateway's internal API.
 
-A runner's certificates are the system's, and those of one more file, as a company's proxy needs. Proxies are the
-system's settings and HTTPS_PROXY, HTTP_PROXY and NO_PROXY, as Python's own library reads them. Whatever leaves a runner
-asks here, so that all of it takes the same way.
+A runner trusts the system's certificates plus one optional file, as a corporate proxy requires. Proxies come from the
+system settings and from `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`, as the standard library reads them. All of a
+runner's outgoing connections use this module, so that they all take the same route.
 """
 
 import ssl
@@ -16,12 +15,13 @@ from rota.io.net.pem import ca_file
 
 
 def trusted(ca: str | None) -> ssl.SSLContext:
-    """A context for connections to gateways and object stores; names are checked, always.
+    """Returns the TLS context for a runner's connections to gateways and object stores. It always verifies names.
 
     Args:
-        ca: a file of PEM certificates to trust beside the system's.
+        ca: A file of PEM certificates to trust in addition to the system's.
 
-    Raises: SettingsError if the file cannot be used.
+    Raises:
+        SettingsError: The file cannot be used.
     """
     context = ssl.create_default_context()
     context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -32,14 +32,16 @@ def trusted(ca: str | None) -> ssl.SSLContext:
 
 
 def trusted_gateways(ca: str | None) -> ssl.SSLContext | None:
-    """For connections of engines, of an operator and of other replicas to a gateway's internal API.
+    """Returns the TLS context with which engines, operators and other replicas call a gateway's internal API.
 
     Args:
-        ca: `gateway_ca`, a file of PEM certificates that are trusted in place of the system's.
+        ca: The `gateway_ca` setting: a file of PEM certificates to trust instead of the system's.
 
-    Returns: None to trust whom the system trusts.
+    Returns:
+        The context, or `None` to use the system's certificates.
 
-    Raises: SettingsError if the file cannot be used.
+    Raises:
+        SettingsError: The file cannot be used.
     """
     if ca is None:
         return None
@@ -48,50 +50,52 @@ def trusted_gateways(ca: str | None) -> ssl.SSLContext | None:
 
 
 def proxy_to(host: str, port: int, *, tls: bool) -> str | None:
-    """The address of the proxy on the way to a host; None: none. There is none to this machine itself.
+    """Returns the URL of the proxy for a host, or `None` for a direct connection. Loopback is always direct.
 
-    It may hold an account, percent-encoded, which is a secret.
+    The URL may contain percent-encoded credentials, so treat it as a secret.
 
-    Raises: SettingsError if the proxy that is set cannot be used; its words tell no account.
+    Raises:
+        SettingsError: The configured proxy is invalid. The message does not include the credentials.
     """
     if is_here(host) or proxy_bypass(f"{host}:{port}"):
         return None
-    found = getproxies().get("https" if tls else "http", "").strip()
-    if not found:
+    configured = getproxies().get("https" if tls else "http", "").strip()
+    if not configured:
         return None
-    address = found if "://" in found else f"http://{found}"
+    address = configured if "://" in configured else f"http://{configured}"
     try:
         parts = urlsplit(address)
-        good = bool(parts.hostname) and parts.path in ("", "/") and not parts.query and not parts.fragment
+        valid = bool(parts.hostname) and parts.path in ("", "/") and not parts.query and not parts.fragment
         _ = parts.port
     except ValueError:
-        good = False
-    if not good:
-        raise _no_proxy("its address is not like http://host:port")
+        valid = False
+    if not valid:
+        raise _proxy_error("its address is not like http://host:port")
     if parts.scheme not in ("http", "https"):
-        raise _no_proxy("it is neither http nor https")
+        raise _proxy_error("it is neither http nor https")
     return address
 
 
 def with_plain_account(proxy: str) -> str:
-    """The address of a proxy with its account as it is sent, for a library that decodes nothing.
+    """Returns the proxy URL with its credentials percent-decoded, for a library that sends them verbatim.
 
-    Raises: SettingsError if it cannot be written so.
+    Raises:
+        SettingsError: The decoded credentials cannot be represented in a URL.
     """
     parts = urlsplit(proxy)
     if parts.username is None:
         return proxy
     account = unquote(parts.username), unquote(parts.password or "")
-    made = f"{parts.scheme}://{':'.join(account)}@{parts.netloc.rpartition('@')[2]}"
+    decoded = f"{parts.scheme}://{':'.join(account)}@{parts.netloc.rpartition('@')[2]}"
     try:
-        again = urlsplit(made)
-        same = (again.username, again.password, again.hostname) == (*account, parts.hostname)
+        reparsed = urlsplit(decoded)
+        same = (reparsed.username, reparsed.password, reparsed.hostname) == (*account, parts.hostname)
     except ValueError:
         same = False
-    if not same or not made.isascii():
-        raise _no_proxy("its account has characters that cannot be sent, such as / ? # [ or a colon in the name")
-    return made
+    if not same or not decoded.isascii():
+        raise _proxy_error("its account has characters that cannot be sent, such as / ? # [ or a colon in the name")
+    return decoded
 
 
-def _no_proxy(why: str) -> SettingsError:
-    return SettingsError(f"The proxy that HTTPS_PROXY or the system names cannot be used: {why}.")
+def _proxy_error(reason: str) -> SettingsError:
+    return SettingsError(f"The proxy that HTTPS_PROXY or the system names cannot be used: {reason}.")

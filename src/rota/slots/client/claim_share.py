@@ -1,10 +1,8 @@
-"""How many jobs a worker may take of kinds that need slots of exec servers. Pure.
+"""Decides how many jobs a worker may claim of the kinds that need exec slots. This module is pure.
 
-It is the worker's share of what the exec servers have, `ceil(slots / clients)` for each instance and a small
-headroom, so that one worker never claims the whole queue while its siblings idle. No exec server connected, nothing
-claimed. The numbers come from HELLO alone; there is nothing to configure.
-
-Spec: slot broker, "Claim fairness" and "No more worker-pool configuration".
+A worker's claim share is `ceil(slots / clients)`, summed over the connected exec servers, plus a small headroom. That
+stops one worker from claiming the whole queue while the others are idle. Without a connected exec server, it claims
+nothing. All numbers come from HELLO messages, so there is nothing to configure.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -12,21 +10,21 @@ from dataclasses import dataclass
 from typing import Final
 
 HEADROOM: Final = 2
-"""Jobs that a worker claims beyond its share, so that a freed slot finds a parked want and not a round trip."""
+"""Jobs claimed beyond the share, so that a freed slot finds a want waiting instead of waiting for the next claim."""
 LEGACY_SHARE: Final = 2
-"""Jobs for an address that is polled: it tells nobody how many slots it has."""
+"""The share assumed for a legacy address, which does not report its number of slots."""
 
 
 @dataclass(frozen=True, slots=True)
 class Instance:
-    """One exec server as its HELLO tells of it.
+    """One exec server, as described by its HELLO.
 
     Attributes:
-        instance_id: made when it started.
-        services: the waitgroup of each service.
-        waitgroups: the slots of each waitgroup.
-        clients: how many are connected, this process among them.
-        draining: it takes no new work.
+        instance_id: Generated when the server starts.
+        services: The waitgroup of each service.
+        waitgroups: The number of slots in each waitgroup.
+        clients: The number of connected clients, including this process.
+        draining: Whether the server has stopped accepting work.
     """
 
     instance_id: str
@@ -36,7 +34,7 @@ class Instance:
     draining: bool = False
 
     def share(self, service: str) -> int:
-        """This client's share of the slots that the service draws from; 0 where it is not offered."""
+        """Returns this client's share of the service's waitgroup, or 0 if the service is not offered."""
         waitgroup = self.services.get(service)
         if waitgroup is None or self.draining:
             return 0
@@ -44,25 +42,26 @@ class Instance:
 
 
 def share(service: str, instances: Iterable[Instance], *, legacy: int = 0) -> int:
-    """How many jobs that need this service one worker process may hold at once.
+    """Returns how many jobs that need a service one worker process may hold at once.
 
     Args:
-        service: a service's name.
-        instances: those that are connected, each once.
-        legacy: addresses that are polled, and may offer it.
+        service: The name of the service.
+        instances: The connected exec servers, without duplicates.
+        legacy: The number of legacy addresses, which may offer any service.
 
-    Returns: 0 where nothing that is connected offers it.
+    Returns:
+        The share, or 0 if no connected server offers the service.
     """
     slots = sum(instance.share(service) for instance in instances) + LEGACY_SHARE * legacy
     return slots + HEADROOM if slots else 0
 
 
 def slots_of(services: Iterable[str], instances: Sequence[Instance]) -> int:
-    """How many slots all clients together have for the one of these services that has the fewest."""
-    here = [instance for instance in instances if not instance.draining]
+    """Returns the total number of slots, for all clients, of whichever service has the fewest."""
+    active = [instance for instance in instances if not instance.draining]
     return min(
         (
-            sum(instance.waitgroups.get(instance.services.get(service, ""), 0) for instance in here)
+            sum(instance.waitgroups.get(instance.services.get(service, ""), 0) for instance in active)
             for service in services
         ),
         default=0,
@@ -77,18 +76,19 @@ def room(
     instances: Sequence[Instance],
     legacy: int = 0,
 ) -> int:
-    """How many more jobs of an exec-bound kind may be claimed now.
+    """Returns how many more jobs of a kind that needs slots may be claimed.
 
-    Kinds whose services draw from the same slots share them: what one has claimed, another may not.
+    Kinds whose services use the same waitgroup count against the same share.
 
     Args:
-        kind: the kind that is asked about.
-        services: the services of each exec-bound kind.
-        running: the jobs of each kind that run here.
-        instances: the exec servers that are connected, each once.
-        legacy: addresses that are polled.
+        kind: The kind to claim.
+        services: The services of each kind that needs slots.
+        running: The number of jobs of each kind that run in this process.
+        instances: The connected exec servers, without duplicates.
+        legacy: The number of legacy addresses.
 
-    Returns: 0 or more; the least of its services' answers.
+    Returns:
+        The smallest remaining share among the kind's services; never negative.
     """
     return min(
         (
@@ -100,18 +100,18 @@ def room(
 
 
 def pool_of(services: Sequence[str], instances: Sequence[Instance]) -> tuple[str, ...]:
-    """These services, and all that draw from slots from which one of them draws, somewhere."""
+    """Returns these services, plus all that share a waitgroup with one of them on any exec server."""
     pools = set[tuple[str, str]]().union(*(_pools(service, instances) for service in services))
-    found = set(services)
+    pool = set(services)
     for instance in instances:
-        found |= {name for name, group in instance.services.items() if (instance.instance_id, group) in pools}
-    return tuple(sorted(found))
+        pool |= {name for name, group in instance.services.items() if (instance.instance_id, group) in pools}
+    return tuple(sorted(pool))
 
 
 def _held(
     service: str, services: Mapping[str, Sequence[str]], running: Mapping[str, int], instances: Sequence[Instance]
 ) -> int:
-    """The jobs here that draw, or will, from the slots of this service."""
+    """Counts the jobs in this process that use, or will use, the same slots as this service."""
     pools = _pools(service, instances)
     return sum(
         running.get(kind, 0)

@@ -1,12 +1,10 @@
-"""What this process wants of exec servers: each want parked wherever it can be served, one slot taken. Pure.
+"""The client's state machine for wants (slot requests): events in, commands out. This module is pure.
 
-A want is parked on every connection whose exec server announced its service. The first offer is taken, an offer too
-many is declined at once, and the want is withdrawn elsewhere. A connection that drops takes nothing along but what ran
-on it: the other wants go on waiting, and are parked again when it is back.
+A want is parked (queued) on every connection whose exec server offers its service. The first offer is accepted, any
+further offer is declined immediately, and the want is withdrawn from the other servers. When a connection drops, only
+the commands running on it are lost: the other wants keep waiting, and are parked again after a reconnect.
 
-An address that is polled in the older way looks like a connection that may offer any service.
-
-Spec: slot broker, "The slot broker", "Heterogeneous fleets" and "Failure matrix".
+A legacy address appears here as a connection that may offer any service.
 """
 
 from collections import Counter
@@ -28,19 +26,19 @@ from rota.slots.messages import (
 )  # fmt: skip
 
 NOT_RUN: Final = frozenset({ErrorCode.NO_OFFER, ErrorCode.OFFER_EXPIRED})
-"""Refusals of a JOB after which the want may simply be parked again: the slot went to somebody else."""
-ASIDE: Final = frozenset({ErrorCode.RUNNING, ErrorCode.UNKNOWN_JOB, ErrorCode.DUPLICATE_WANT})
-"""Refusals that are no answer to a JOB."""
-PASSING: Final = NOT_RUN | {ErrorCode.UNKNOWN_JOB, ErrorCode.DUPLICATE_WANT}
-"""Refusals that crossed with something else and say nothing new of a want that waits."""
+"""Errors in reply to a JOB that mean the slot went to another want. The want can simply be parked again."""
+UNRELATED_TO_JOB: Final = frozenset({ErrorCode.RUNNING, ErrorCode.UNKNOWN_JOB, ErrorCode.DUPLICATE_WANT})
+"""Errors that are not a reply to a JOB."""
+STALE_ERRORS: Final = NOT_RUN | {ErrorCode.UNKNOWN_JOB, ErrorCode.DUPLICATE_WANT}
+"""Errors caused by messages crossing in flight. They do not affect a want that is still waiting."""
 
 
-class Wanted(Struct, frozen=True):
-    """Somebody here needs a slot.
+class SlotRequested(Struct, frozen=True):
+    """Event: a caller needs a slot.
 
     Attributes:
-        want: what to park.
-        give_up_at: when to stop waiting; None: never.
+        want: The message to park.
+        give_up_at: When to stop waiting; `None` waits forever.
     """
 
     want: Want
@@ -48,26 +46,26 @@ class Wanted(Struct, frozen=True):
 
 
 class Withdrawn(Struct, frozen=True):
-    """Who wanted the slot does not any more, whether it waits or runs."""
+    """Event: the caller has abandoned the call, whether it is waiting or running."""
 
     job_id: str
 
 
-class Stopped(Struct, frozen=True):
-    """Who wanted the slot wants the command to stop, and to know how it ended."""
+class CancelRequested(Struct, frozen=True):
+    """Event: the caller wants the command cancelled, and still wants its receipt."""
 
     job_id: str
 
 
 class Announced(Struct, frozen=True):
-    """An exec server said on a connection what it offers, first or again.
+    """Event: an exec server announced or updated its services.
 
     Attributes:
-        connection: its number, unique in this process.
-        address: which of the addresses it belongs to.
-        services: what it offers; None: it does not tell, and may offer anything.
-        draining: it takes no new work.
-        only: the one service that this address is for; None: all.
+        connection: The connection's number, unique in this process.
+        address: The index of the address that the connection belongs to.
+        services: The services offered; `None` for a legacy server, which may offer any.
+        draining: Whether the server has stopped accepting work.
+        only: The only service to request at this address; `None` for all.
     """
 
     connection: int
@@ -77,27 +75,27 @@ class Announced(Struct, frozen=True):
     only: str | None = None
 
     def offers(self, service: str) -> bool:
-        """Whether a want for this service may be parked here."""
+        """Returns whether a want for this service may be parked on this connection."""
         if self.draining or (self.only is not None and service != self.only):
             return False
         return self.services is None or service in self.services
 
 
 class Dropped(Struct, frozen=True):
-    """A connection is gone."""
+    """Event: a connection was lost."""
 
     connection: int
 
 
 class Offered(Struct, frozen=True):
-    """A slot is reserved for a want."""
+    """Event: an exec server reserved a slot for a want."""
 
     connection: int
     job_id: str
 
 
 class CallEnded(Struct, frozen=True):
-    """A command is over."""
+    """Event: a command ended."""
 
     connection: int
     job_id: str
@@ -105,7 +103,7 @@ class CallEnded(Struct, frozen=True):
 
 
 class Refused(Struct, frozen=True):
-    """The exec server refused what was said about a job."""
+    """Event: an exec server answered a message about this call with an error."""
 
     connection: int
     job_id: str
@@ -114,57 +112,57 @@ class Refused(Struct, frozen=True):
 
 
 class Unsendable(Struct, frozen=True):
-    """An offer was taken, but the job could not be sent; it never can be."""
+    """Event: an offer was accepted, but the JOB cannot be sent and retrying would not help."""
 
     job_id: str
     message: str
 
 
-class Asked(Struct, frozen=True):
-    """Somebody wants to know where this want stands in line."""
+class PositionRequested(Struct, frozen=True):
+    """Event: the caller wants this call's queue position."""
 
     job_id: str
 
 
 class Ticked(Struct, frozen=True):
-    """Time went by."""
+    """Event: time has passed."""
 
 
 class Send(Struct, frozen=True):
-    """Say this on a connection."""
+    """Command: send a message on a connection."""
 
     connection: int
     message: ClientMessage
 
 
-class Place(Struct, frozen=True):
-    """Take the offer: send the job on this connection."""
+class Accept(Struct, frozen=True):
+    """Command: accept the offer by sending the JOB on this connection."""
 
     connection: int
     job_id: str
 
 
-class Return(Struct, frozen=True):
-    """The job that was sent did not start; it waits again, and what was made for sending it is to be thrown away."""
+class Requeue(Struct, frozen=True):
+    """Command: discard the call's pipes, because its JOB did not start and it is waiting again."""
 
     job_id: str
 
 
 class Settle(Struct, frozen=True):
-    """The command is over."""
+    """Command: deliver the receipt to the caller."""
 
     job_id: str
     receipt: Receipt
 
 
 class Lose(Struct, frozen=True):
-    """The connection on which the command ran is gone: it is killed there, and nobody will say how it ended."""
+    """Command: fail the call, because its connection was lost. The server kills the command and sends no receipt."""
 
     job_id: str
 
 
 class Refuse(Struct, frozen=True):
-    """The command will not run."""
+    """Command: fail the call, because the command will not run."""
 
     job_id: str
     code: str
@@ -172,26 +170,38 @@ class Refuse(Struct, frozen=True):
 
 
 class GiveUp(Struct, frozen=True):
-    """No slot came in time. `offered`: whether anything that is connected offers the service."""
+    """Command: fail the call, because no slot came in time. `offered` is whether any server offers the service."""
 
     job_id: str
     offered: bool
 
 
-Event = Wanted | Withdrawn | Stopped | Announced | Dropped | Offered | CallEnded | Refused | Unsendable | Asked | Ticked
-Command = Send | Place | Return | Settle | Lose | Refuse | GiveUp
+Event = (
+    SlotRequested
+    | Withdrawn
+    | CancelRequested
+    | Announced
+    | Dropped
+    | Offered
+    | CallEnded
+    | Refused
+    | Unsendable
+    | PositionRequested
+    | Ticked
+)
+Command = Send | Accept | Requeue | Settle | Lose | Refuse | GiveUp
 
 
 @dataclass(slots=True)
 class _Entry:
-    """One want. `placed` is the connection that has the job; until then it waits."""
+    """One want. `placed` is the connection that its JOB was sent on, or `None` while it is waiting."""
 
     want: Want
     since: float
     give_up_at: float | None
     parked: set[int] = field(default_factory=set)
-    turned_away: set[int] = field(default_factory=set)
-    """Connections whose exec server did not take it, until they announce something new."""
+    rejected_by: set[int] = field(default_factory=set)
+    """Connections that rejected the want. It is retried there after their next announcement."""
     placed: int | None = None
 
 
@@ -202,25 +212,26 @@ class Demand:
     _entries: dict[str, _Entry] = field(default_factory=dict)
     _connections: dict[int, Announced] = field(default_factory=dict)
     _full: set[int] = field(default_factory=set)
-    """Connections whose exec server holds as many wants as it takes; asked again at the next tick."""
+    """Connections whose exec server has reached its limit of wants. They are retried on the next tick."""
 
     def handle(self, event: Event, now: float) -> list[Command]:  # noqa: PLR0912 - one arm for each event
-        """Takes one event, and says what to do.
+        """Applies one event.
 
         Args:
-            event: what happened.
-            now: seconds of a clock that never steps.
+            event: The event.
+            now: The monotonic time, in seconds.
 
-        Returns: commands, in order. After Settle, Lose, Refuse and GiveUp the want is forgotten.
+        Returns:
+            The commands to execute, in order. After `Settle`, `Lose`, `Refuse` or `GiveUp`, the want is forgotten.
         """
         match event:
-            case Wanted(want, give_up_at):
-                assert want.job_id not in self._entries, "the id of an exec call is used once"
+            case SlotRequested(want, give_up_at):
+                assert want.job_id not in self._entries, "exec call ids must be unique"
                 entry = self._entries[want.job_id] = _Entry(want, now, give_up_at)
                 return self._park(entry)
             case Withdrawn(job_id):
                 return self._withdrawn(job_id)
-            case Stopped(job_id):
+            case CancelRequested(job_id):
                 if (placed := self.placed_on(job_id)) is not None:
                     return [Send(placed, Cancel(job_id))]
                 return self._withdrawn(job_id)
@@ -244,7 +255,7 @@ class Demand:
                     Send(entry.placed, Decline(job_id)),
                     Refuse(job_id, ErrorCode.FRAME_TOO_LARGE, message),
                 ]
-            case Asked(job_id):
+            case PositionRequested(job_id):
                 parked = self._entries[job_id].parked if job_id in self._entries else ()
                 return [Send(connection, Query(job_id)) for connection in sorted(parked)]
             case Ticked():
@@ -253,47 +264,47 @@ class Demand:
                 assert_never(event)
 
     def __len__(self) -> int:
-        """How many wants there are, those that have a slot among them."""
+        """Returns the number of wants, including those that hold a slot."""
         return len(self._entries)
 
     def waiting_since(self, address: int) -> float | None:
-        """Since when the oldest want has waited that another connection to this address might serve.
+        """Returns the start time of the oldest waiting want that another connection to this address might serve.
 
-        It is one that is parked there already or, where nothing that is connected offers its service, any.
+        That is a want that is already parked at this address, or one that is not parked anywhere.
         """
         return min(
-            (entry.since for entry in self._entries.values() if self._presses(entry, address)),
+            (entry.since for entry in self._entries.values() if self._could_serve(entry, address)),
             default=None,
         )
 
     def offers(self, service: str) -> bool:
-        """Whether a want for this service would be parked anywhere now."""
+        """Returns whether any connection would accept a want for this service."""
         return any(connection.offers(service) for connection in self._connections.values())
 
     def waiting(self) -> list[str]:
-        """The wants that have no slot yet, oldest first."""
+        """Returns the ids of the wants without a slot, oldest first."""
         return [job_id for job_id, entry in self._entries.items() if entry.placed is None]
 
     def parked(self) -> dict[tuple[str, int], int]:
-        """How many wants have no slot yet, by service and priority."""
+        """Counts the wants without a slot by service and priority."""
         return Counter(
             (entry.want.service, entry.want.priority) for entry in self._entries.values() if entry.placed is None
         )
 
     @property
     def due_at(self) -> float | None:
-        """When the next want is given up; None: none is."""
+        """The earliest time at which a waiting want times out, or `None`."""
         return min(
             (e.give_up_at for e in self._entries.values() if e.placed is None and e.give_up_at is not None),
             default=None,
         )
 
     def placed_on(self, job_id: str) -> int | None:
-        """The connection that has this job; None: it waits, or is not known."""
+        """Returns the connection that runs this call, or `None` if it is waiting or unknown."""
         entry = self._entries.get(job_id)
         return None if entry is None else entry.placed
 
-    def _presses(self, entry: _Entry, address: int) -> bool:
+    def _could_serve(self, entry: _Entry, address: int) -> bool:
         if entry.placed is not None:
             return False
         if not entry.parked:
@@ -309,7 +320,7 @@ class Demand:
 
     def _park_on(self, connection: Announced, entry: _Entry) -> list[Command]:
         number = connection.connection
-        if entry.placed is not None or number in entry.parked or number in entry.turned_away:
+        if entry.placed is not None or number in entry.parked or number in entry.rejected_by:
             return []
         if number in self._full or not connection.offers(entry.want.service):
             return []
@@ -333,7 +344,7 @@ class Demand:
         self._connections[event.connection] = event
         commands: list[Command] = []
         for entry in self._in_order():
-            entry.turned_away.discard(event.connection)
+            entry.rejected_by.discard(event.connection)
             if event.connection in entry.parked and not event.offers(entry.want.service):
                 commands += self._unpark(entry, {event.connection})
             commands += self._park_on(event, entry)
@@ -345,7 +356,7 @@ class Demand:
         lost: list[Command] = []
         for job_id, entry in list(self._entries.items()):
             entry.parked.discard(connection)
-            entry.turned_away.discard(connection)
+            entry.rejected_by.discard(connection)
             if entry.placed == connection:
                 del self._entries[job_id]
                 lost.append(Lose(job_id))
@@ -354,11 +365,11 @@ class Demand:
     def _offered(self, connection: int, job_id: str) -> list[Command]:
         entry = self._entries.get(job_id)
         if entry is None or entry.placed is not None:
-            # Another exec server was faster, or nobody wants it any more.
+            # Another exec server was faster, or the want was withdrawn.
             return [Send(connection, Decline(job_id))]
         entry.parked.discard(connection)
         entry.placed = connection
-        return [Place(connection, job_id), *self._unpark(entry, set(entry.parked))]
+        return [Accept(connection, job_id), *self._unpark(entry, set(entry.parked))]
 
     def _refused(self, event: Refused) -> list[Command]:
         entry = self._entries.get(event.job_id)
@@ -367,25 +378,25 @@ class Demand:
         if entry.placed == event.connection:
             if event.code in NOT_RUN:
                 entry.placed = None
-                return [Return(event.job_id), *self._park(entry)]
-            if event.code in ASIDE:
-                # Something else that was said or asked of it came too late; it goes on.
+                return [Requeue(event.job_id), *self._park(entry)]
+            if event.code in UNRELATED_TO_JOB:
+                # A late reply to some other message about this call. The command keeps running.
                 return []
             del self._entries[event.job_id]
             return [Refuse(event.job_id, event.code, event.message)]
         if event.code == ErrorCode.BAD_FRAME and event.connection in entry.parked:
-            # It cannot be said to this exec server, and waiting makes it no better.
+            # The exec server cannot parse this want, and waiting will not change that.
             entry.parked.discard(event.connection)
             del self._entries[event.job_id]
             return [*self._unpark(entry, set(entry.parked)), Refuse(event.job_id, event.code, event.message)]
-        if event.connection not in entry.parked or event.code in PASSING:
+        if event.connection not in entry.parked or event.code in STALE_ERRORS:
             return []
-        # It is not parked there, and goes on waiting elsewhere; if there is nowhere, its time runs out.
+        # The want is not parked on this connection. It keeps waiting on the others, or times out if there are none.
         entry.parked.discard(event.connection)
         if event.code == ErrorCode.TOO_MANY_WANTS:
             self._full.add(event.connection)
         else:
-            entry.turned_away.add(event.connection)
+            entry.rejected_by.add(event.connection)
         return []
 
     def _ticked(self, now: float) -> list[Command]:
@@ -402,7 +413,7 @@ class Demand:
         return commands
 
     def _in_order(self) -> list[_Entry]:
-        """The wants as they are parked again: higher priority first, then the older."""
+        """Returns the wants in the order for parking them again: highest priority first, then oldest first."""
         return sorted(self._entries.values(), key=lambda entry: (-entry.want.priority, entry.since))
 
     def _placed_on(self, connection: int, job_id: str) -> _Entry | None:
@@ -410,9 +421,9 @@ class Demand:
         return entry if entry is not None and entry.placed == connection else None
 
     def check(self) -> None:
-        """Asserts what always holds; for tests and the simulation."""
+        """Asserts the invariants. Used by the tests and the simulation."""
         for entry in self._entries.values():
-            assert entry.placed is None or not entry.parked, "what has a slot is parked nowhere"
-            assert entry.parked <= set(self._connections), "a want is parked on connections that are there"
+            assert entry.placed is None or not entry.parked, "a want that has a slot must not be parked"
+            assert entry.parked <= set(self._connections), "wants are parked only on open connections"
             for number in entry.parked:
-                assert self._connections[number].offers(entry.want.service), "parked only where it is offered"
+                assert self._connections[number].offers(entry.want.service), "the service must be offered"

@@ -1,14 +1,14 @@
-"""The connections to one address: when to dial, when to grow, which to close. Pure.
+"""The connection policy for one address: when to connect, when to add a connection and which to close. Pure.
 
-Behind one address there may be one exec server or a balancer with many, and only the address is ever dialled. The pool
-starts with one connection. It grows by one when a want has found no slot for a whole tick, at most every GROW_EVERY_S
-and up to CONNECTIONS_MAX. A connection that lands on an instance which is here already is closed, and the address is
-covered: no more growth until the mark is cleared, soon at first and then ever more seldom, so that instances which the
-balancer did not show yet, or which are added later, are found.
+An address may lead to one exec server or to a load balancer with many, and the client only connects to the address. The
+pool starts with one connection. It adds one when a want has waited for a whole tick, at most every `GROW_EVERY_S` and
+up to `CONNECTIONS_MAX`.
 
-The shell reports what happened and does what `handle` returns.
+A connection that reaches an already connected instance is closed, and the address is marked as *covered*. The pool does
+not grow until that mark expires, which takes longer each time. That way it still finds instances that the load balancer
+had not picked yet, or that are added later.
 
-Spec: slot broker, "Replicas behind one address" and "Knowing when to stop".
+The caller reports events to `Pool.handle` and executes the commands that it returns.
 """
 
 from dataclasses import dataclass, field
@@ -16,29 +16,32 @@ from random import Random
 from typing import Final, assert_never
 
 TICK_S: Final = 1.0
-"""A want that finds no slot for so long is backpressure. The seed's retry tick."""
+"""A want that has waited this long indicates that more capacity is needed."""
 GROW_EVERY_S: Final = 2.0
-"""The seed: at most one new connection every couple of seconds, however many jobs wait."""
+"""The minimum interval between new connections, however many calls are waiting."""
 CONNECTIONS_MAX: Final = 16
-"""Connections to one address. Sixteen exec servers behind one balancer are a large fleet; each costs one socket."""
+"""The limit on connections to one address. Sixteen exec servers behind one load balancer are a large fleet."""
 REPROBE_FIRST_S: Final = 5.0
-"""How long an address stays covered after the first connection that circled back; twice as long after each further
-one. A balancer that deals at random, or to many clients in turn, circles back long before it has shown all it has."""
+"""How long an address stays covered after the first duplicate connection. Each further duplicate doubles it.
+
+A load balancer that picks at random, or round-robin across many clients, repeats an instance long before it has shown
+all of them.
+"""
 REPROBE_S: Final = 60.0
-"""How long an address stays covered at the most, and how often one without a broker is asked again."""
+"""The longest that an address stays covered, and the interval at which a legacy address is checked for a broker."""
 REDIAL_FIRST_S: Final = 0.5
 REDIAL_MAX_S: Final = 30.0
-"""Bounds of the wait before a dropped connection is dialled again; each wait is drawn from 0 to its bound."""
+"""The first and the largest upper bound of the reconnect backoff. Each delay is random between 0 and its bound."""
 
 
 @dataclass(frozen=True, slots=True)
 class Started:
-    """The address is to be used."""
+    """Event: start using the address."""
 
 
 @dataclass(frozen=True, slots=True)
 class Greeted:
-    """A connection's HELLO came, the first or a later one."""
+    """Event: a connection received a HELLO, the first or a later one."""
 
     connection: int
     instance_id: str
@@ -47,35 +50,35 @@ class Greeted:
 
 @dataclass(frozen=True, slots=True)
 class Dropped:
-    """A connection ended, or could not be made."""
+    """Event: a connection was lost or could not be established."""
 
     connection: int
 
 
 @dataclass(frozen=True, slots=True)
 class FoundNoBroker:
-    """The address answered, but it has no broker: an older exec server."""
+    """Event: the address answered but has no broker, so it is a legacy exec server."""
 
     connection: int
 
 
 @dataclass(frozen=True, slots=True)
 class Ticked:
-    """Time went by. `waiting_since`: since when the oldest want that this address could serve has had no slot."""
+    """Event: time has passed. `waiting_since` is the start of the oldest waiting want that this address could serve."""
 
     waiting_since: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Dial:
-    """Open a connection to the address under this number."""
+    """Command: open a connection to the address, identified by this number."""
 
     connection: int
 
 
 @dataclass(frozen=True, slots=True)
 class Close:
-    """Close a connection that is not needed; no Dropped follows."""
+    """Command: close a connection that is not needed. No `Dropped` event follows."""
 
     connection: int
     reason: str
@@ -83,7 +86,7 @@ class Close:
 
 @dataclass(frozen=True, slots=True)
 class Poll:
-    """Start or stop to use the address in the older way."""
+    """Command: start or stop polling the address with the legacy protocol."""
 
     on: bool
 
@@ -94,14 +97,14 @@ Command = Dial | Close | Poll
 
 @dataclass(slots=True)
 class Pool:
-    """The policy of one address.
+    """The state machine for one address.
 
     Attributes:
-        random: for the jitter of waits.
-        connections_max: how far it may grow.
-        instances: the instance behind each connection that has been greeted.
-        covered_until: growth has found all instances; until this time it does not try again.
-        polled: the address has no broker.
+        random: The source of jitter for reconnect delays.
+        connections_max: The limit on connections.
+        instances: The instance id of each connection that has received a HELLO.
+        covered_until: The pool assumes that it has found all instances, and does not grow until this time.
+        polled: Whether the address has no broker.
     """
 
     random: Random
@@ -111,27 +114,28 @@ class Pool:
     polled: bool = False
     _draining: set[int] = field(default_factory=set)
     _dialling: int | None = None
-    _numbers: int = 0
-    _wanted: int = 0
-    """How many connections there should be, draining ones not counted."""
+    _last_number: int = 0
+    _target: int = 0
+    """The target number of connections, not counting those to draining servers."""
     _failures: int = 0
     _dial_at: float | None = None
     _grown_at: float | None = None
-    _doubles: int = 0
-    """Connections that landed on a known instance since the last that found a new one."""
+    _duplicates: int = 0
+    """The number of duplicate connections since the last one that found a new instance."""
 
     def handle(self, event: Event, now: float) -> list[Command]:
-        """Takes one event, and says what to do.
+        """Applies one event.
 
         Args:
-            event: what happened.
-            now: seconds of a clock that never steps.
+            event: The event.
+            now: The monotonic time, in seconds.
 
-        Returns: commands, in order.
+        Returns:
+            The commands to execute, in order.
         """
         match event:
             case Started():
-                self._wanted, self._dial_at = max(1, self._wanted), now
+                self._target, self._dial_at = max(1, self._target), now
                 return self._dial_if_due(now)
             case Greeted(connection, instance_id, draining):
                 return self._greeted(connection, instance_id, draining, now)
@@ -146,12 +150,12 @@ class Pool:
 
     @property
     def due_at(self) -> float | None:
-        """When to send the next Ticked at the latest although nothing waits; None: not by itself."""
-        return self._dial_at if self._dialling is None and self._short() else None
+        """When a `Ticked` event is needed even if no want is waiting, or `None`."""
+        return self._dial_at if self._dialling is None and self._below_target() else None
 
     @property
     def live(self) -> int:
-        """Connections that could serve a want."""
+        """The number of connections that could serve a want."""
         return len(self.instances) - len(self._draining)
 
     def _greeted(self, connection: int, instance_id: str, draining: bool, now: float) -> list[Command]:
@@ -163,21 +167,21 @@ class Pool:
         if any(known == instance_id for other, known in self.instances.items() if other != connection):
             self.instances.pop(connection, None)
             self._draining.discard(connection)
-            # It circled back to an instance that is known: there are no others for now.
+            # This instance is already connected, so assume for now that there are no others.
             self._cover(now)
             if self.live == 0:
-                # The one that is known drains; a balancer soon has another.
-                self._wait(now)
+                # The known instance is draining, and a load balancer will soon have a replacement.
+                self._back_off(now)
             return [Close(connection, "duplicate")]
         self.instances[connection] = instance_id
         if draining:
             if connection not in self._draining:
                 self._draining.add(connection)
-                self._wait(now)
+                self._back_off(now)
         else:
             self._draining.discard(connection)
             if first:
-                self._failures, self._doubles, self._dial_at = 0, 0, now
+                self._failures, self._duplicates, self._dial_at = 0, 0, now
         return [*self._stop_polling(), *self._dial_if_due(now)]
 
     def _dropped(self, connection: int, now: float) -> list[Command]:
@@ -187,7 +191,7 @@ class Pool:
             return []
         self.instances.pop(connection, None)
         self._draining.discard(connection)
-        self._wait(now)
+        self._back_off(now)
         return []
 
     def _no_broker(self, connection: int, now: float) -> list[Command]:
@@ -195,9 +199,9 @@ class Pool:
             return self._dropped(connection, now)
         self._dialling = None
         if self.instances:
-            # A fleet that is being renewed: what has a broker serves, and the rest is found again later.
+            # A fleet in the middle of an upgrade: use the servers that have a broker, and probe again later.
             self._cover(now)
-            self._wait(now)
+            self._back_off(now)
             return []
         self._dial_at = now + REPROBE_S
         if self.polled:
@@ -208,37 +212,37 @@ class Pool:
     def _ticked(self, waiting_since: float | None, now: float) -> list[Command]:
         if self.covered_until is not None and now >= self.covered_until:
             self.covered_until = None
-        pressed = waiting_since is not None and now - waiting_since >= TICK_S
-        rested = self._grown_at is None or now - self._grown_at >= GROW_EVERY_S
+        backlogged = waiting_since is not None and now - waiting_since >= TICK_S
+        may_grow = self._grown_at is None or now - self._grown_at >= GROW_EVERY_S
         if (
-            pressed
-            and rested
+            backlogged
+            and may_grow
             and self.covered_until is None
             and self._dialling is None
-            and not self._short()
+            and not self._below_target()
             and len(self.instances) < self.connections_max
         ):
-            self._wanted, self._grown_at, self._dial_at = self.live + 1, now, now
+            self._target, self._grown_at, self._dial_at = self.live + 1, now, now
         return self._dial_if_due(now)
 
-    def _short(self) -> bool:
-        return self.live < self._wanted and len(self.instances) < self.connections_max
+    def _below_target(self) -> bool:
+        return self.live < self._target and len(self.instances) < self.connections_max
 
     def _dial_if_due(self, now: float) -> list[Command]:
-        if self._dialling is not None or self._dial_at is None or now < self._dial_at or not self._short():
+        if self._dialling is not None or self._dial_at is None or now < self._dial_at or not self._below_target():
             return []
-        self._numbers += 1
-        self._dialling = self._numbers
-        return [Dial(self._numbers)]
+        self._last_number += 1
+        self._dialling = self._last_number
+        return [Dial(self._last_number)]
 
     def _cover(self, now: float) -> None:
-        """No more growth for a while: all that could be found is here."""
-        self.covered_until = now + min(REPROBE_S, REPROBE_FIRST_S * 2.0 ** min(self._doubles, 30))
-        self._doubles += 1
-        self._wanted = max(1, self.live)
+        """Suspends growth, because all reachable instances appear to be connected."""
+        self.covered_until = now + min(REPROBE_S, REPROBE_FIRST_S * 2.0 ** min(self._duplicates, 30))
+        self._duplicates += 1
+        self._target = max(1, self.live)
 
-    def _wait(self, now: float) -> None:
-        """The next dial comes after a wait with full jitter, so that many clients do not come back together."""
+    def _back_off(self, now: float) -> None:
+        """Schedules the next attempt with exponential backoff and full jitter, so that clients do not stampede."""
         bound = min(REDIAL_MAX_S, REDIAL_FIRST_S * 2.0 ** min(self._failures, 30))
         self._failures += 1
         self._dial_at = now + bound * self.random.random()

@@ -1,1 +1,1 @@
-"""The effects of the slot broker: sockets, processes, pipes."""
+"""The socket code that exec servers and clients share: one-time HTTP pipes for a command's stdin and stdout."""

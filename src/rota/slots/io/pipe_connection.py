@@ -1,8 +1,7 @@
-"""One TCP connection of a pipe, with one request on it: bytes go by without being copied.
+"""One TCP connection of a pipe. It carries a single request and passes the body through without copying it.
 
-What is read lies in one buffer that is used again; what is sent is sent from where it lies. Whoever is slow is waited
-for. Whoever is fast is not: a socket that is always ready never makes its caller wait, so each piece gives the rest of
-the event loop a turn.
+Reads go into one reused buffer, and writes are sent from the caller's buffer. A slow peer applies backpressure. A
+socket that is always ready would never suspend its caller, so every piece explicitly yields to the event loop.
 """
 
 import asyncio
@@ -15,30 +14,30 @@ from typing import Final
 from rota.slots.pipe_http import (
     CHUNK_END,
     LAST_CHUNK,
-    Answer,
-    AnswerReader,
     Body,
     Request,
     RequestReader,
+    Response,
+    ResponseReader,
     size_line,
 )
 
 READ_BYTES: Final = 512 * 1024
 HEAD_READ_BYTES: Final = 4 * 1024
 _RESET: Final = struct.pack("ii", 1, 0)
-"""SO_LINGER: what was not sent yet is dropped, and the other side is told that this is no end."""
+"""The `SO_LINGER` value that drops unsent data and resets the connection, so the peer cannot take it for EOF."""
 
 
 class PipeClosed(Exception):
-    """The other side closed the connection before the end of what it was sending."""
+    """The peer closed the connection in the middle of a message."""
 
 
 class PipeConnection:
-    """A connected socket. All methods that wait raise OSError when the connection breaks."""
+    """A connected socket. Every coroutine method raises `OSError` if the connection fails."""
 
     def __init__(self, connected: socket.socket) -> None:
         connected.setblocking(False)
-        with contextlib.suppress(OSError):  # it is broken already, which the first read tells
+        with contextlib.suppress(OSError):  # The connection has already failed, which the first read will report.
             connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._loop = asyncio.get_running_loop()
@@ -46,56 +45,64 @@ class PipeConnection:
 
     @classmethod
     async def dial(cls, host: str, port: int) -> "PipeConnection":
-        """Connects to the first of the host's addresses that answers.
+        """Connects to the first of the host's addresses that accepts.
 
-        Raises: OSError of the last one tried, also for a name that nobody knows.
+        Raises:
+            OSError: The name cannot be resolved, or the last address tried failed.
         """
         loop = asyncio.get_running_loop()
-        failed = OSError(f"{host} has no address")
+        last_error = OSError(f"{host} has no address")
         for family, kind, protocol, _, address in await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM):
             try:
-                dialing = socket.socket(family, kind, protocol)
+                sock = socket.socket(family, kind, protocol)
             except OSError as error:
-                failed = error
+                last_error = error
                 continue
             try:
-                dialing.setblocking(False)
-                await loop.sock_connect(dialing, address)
-                return cls(dialing)
+                sock.setblocking(False)
+                await loop.sock_connect(sock, address)
+                return cls(sock)
             except OSError as error:
-                dialing.close()
-                failed = error
+                sock.close()
+                last_error = error
             except BaseException:
-                dialing.close()
+                sock.close()
                 raise
-        raise failed
+        raise last_error
 
-    async def request(self) -> Request:
-        """The head of a request.
+    async def read_request(self) -> Request:
+        """Reads the head of a request.
 
-        Raises: BadMessage; Ended.
+        Raises:
+            BadMessage: The request is malformed.
+            PipeClosed: The peer closed the connection first.
         """
         reader = RequestReader()
-        while (head := reader.feed(await self._some())) is None:
+        while (head := reader.feed(await self._receive())) is None:
             pass
         return head
 
-    async def answer(self, reader: AnswerReader) -> Answer:
-        """The head of the answer to a request.
+    async def read_response(self, reader: ResponseReader) -> Response:
+        """Reads the head of a response.
 
-        Raises: BadMessage; Ended.
+        Raises:
+            BadMessage: The response is malformed.
+            PipeClosed: The peer closed the connection first.
         """
-        while (head := reader.feed(await self._some())) is None:
+        while (head := reader.feed(await self._receive())) is None:
             pass
         return head
 
     async def pieces(self, body: Body, rest: bytes) -> AsyncIterator[memoryview]:
-        """The body of a message to its end; each piece is good until the next is asked for.
+        """Yields a message's body. Each piece is valid only until the next one is requested.
 
         Args:
-            rest: what came with the head.
+            body: The parser for the body.
+            rest: The bytes that arrived together with the head.
 
-        Raises: BadMessage; Ended.
+        Raises:
+            BadMessage: The chunked encoding is malformed.
+            PipeClosed: The peer closed the connection before the end of the body.
         """
         for piece in body.feed(memoryview(rest)):
             yield piece
@@ -108,53 +115,53 @@ class PipeConnection:
             for piece in body.feed(buffer[:count]):
                 yield piece
 
-    async def gone(self) -> None:
-        """Waits until the other side has closed, or broken its silence, which it has no reason to."""
+    async def wait_disconnected(self) -> None:
+        """Waits until the peer closes the connection or sends data, which it has no reason to do."""
         with contextlib.suppress(OSError):
             await self._loop.sock_recv(self._socket, 1)
 
     async def send(self, data: bytes) -> None:
-        """Sends all of it."""
+        """Sends all of `data`."""
         await self._loop.sock_sendall(self._socket, data)
 
     async def send_chunk(self, data: bytes | bytearray | memoryview) -> None:
-        """Sends it as one chunk; nothing, if it is empty, because that would be the end."""
-        left = [memoryview(size_line(len(data))), memoryview(data), memoryview(CHUNK_END)] if data else []
+        """Sends `data` as one HTTP chunk. Empty data is skipped, because an empty chunk ends the body."""
+        parts = [memoryview(size_line(len(data))), memoryview(data), memoryview(CHUNK_END)] if data else []
         sent = 0
-        if left and hasattr(self._socket, "sendmsg"):
+        if parts and hasattr(self._socket, "sendmsg"):
             with contextlib.suppress(BlockingIOError, InterruptedError):
-                sent = self._socket.sendmsg(left)
-        for part in left:
+                sent = self._socket.sendmsg(parts)
+        for part in parts:
             if sent < len(part):
                 await self._loop.sock_sendall(self._socket, part[sent:])
             sent = max(0, sent - len(part))
         await asyncio.sleep(0)
 
     async def send_end(self) -> None:
-        """Says that this was the last chunk."""
+        """Sends the final chunk."""
         await self.send(LAST_CHUNK)
 
     async def finish(self, linger_s: float) -> None:
-        """Closes when the other side has, so that what was sent is not lost under what comes in yet."""
+        """Waits for the peer to close before closing, because unread input would reset the connection and lose data."""
         self._socket.shutdown(socket.SHUT_WR)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(linger_s):
-                while await self._loop.sock_recv(self._socket, READ_BYTES):  # noqa: ASYNC110 - no wait: a turn
+                while await self._loop.sock_recv(self._socket, READ_BYTES):  # noqa: ASYNC110 - yields, not a poll
                     await asyncio.sleep(0)
         self._socket.close()
 
     def close(self) -> None:
-        """Ends the connection; safe to repeat."""
+        """Closes the connection. Idempotent."""
         self._socket.close()
 
-    def cut(self) -> None:
-        """Breaks the connection off; safe to repeat, and after `close`."""
+    def abort(self) -> None:
+        """Resets the connection. Idempotent, and does nothing after `close`."""
         if self._socket.fileno() >= 0:
             with contextlib.suppress(OSError):
                 self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
             self._socket.close()
 
-    async def _some(self) -> bytes:
+    async def _receive(self) -> bytes:
         data = await self._loop.sock_recv(self._socket, HEAD_READ_BYTES)
         if not data:
             raise PipeClosed

@@ -1,8 +1,8 @@
-"""One-time streams between this process and a command on an exec server: each has an URL that works once.
+"""One-time pipes: HTTP streams between this process and a command on an exec server, each with a single-use URL.
 
-The exec server dials: it GETs a source and PUTs to a sink. The id in the URL is the only credential, 128 random bits.
-Whatever is wrong with a request (unknown, used, guessed, other method, a slash too many), the answer is the same 404.
-Memory is bounded: who is slow is waited for, on both sides. A stream that breaks off ends in an error (I9).
+The exec server connects: it GETs a source (stdin) and PUTs to a sink (stdout). The 128 random bits in the URL are the
+only credential. An unknown or used id, a GET of a sink or a PUT to a source, and a malformed path all get the same 404.
+Backpressure in both directions bounds memory use. A stream that breaks off always ends in an error.
 """
 
 import asyncio
@@ -16,51 +16,51 @@ from typing import Final
 
 from rota.errors import PipeError
 from rota.slots.io.pipe_connection import PipeClosed, PipeConnection
-from rota.slots.pipe_http import GO_ON, BadMessage, Request, answer_head
+from rota.slots.pipe_http import CONTINUE, BadMessage, Request, response_head
 
 __all__ = ["Pipe", "PipeError", "Pipes"]
 
 PREFIX: Final = "/pipe/"
 ID_BYTES: Final = 16
 EXPIRES_S: Final = 60.0
-"""A source that nobody has begun to fetch by then is gone: an exec server fetches as soon as it has the job."""
+"""A source expires if it is not fetched within this time. An exec server fetches it as soon as it has the job."""
 PIPES_MAX: Final = 10_000
-"""Pipes that wait or run at once in one process."""
-HELD_BYTES_MAX: Final = 1024 * 1024
-"""What a sink holds for a reader that is slow; then the exec server waits, and then the command."""
+"""The limit on open pipes in one process."""
+BUFFER_BYTES_MAX: Final = 1024 * 1024
+"""How much a sink buffers for a slow reader. Beyond that the exec server blocks, and then the command."""
 HEAD_S_MAX: Final = 10.0
-"""How long a request may take to name its pipe: until then it may be anybody's, and holds a descriptor."""
+"""The time limit for a request's head. Until then the peer is unauthenticated and holds a file descriptor."""
 LINGER_S: Final = 2.0
-"""How long the other side may take to read its answer and close."""
+"""How long the peer may take to read the response and close."""
 BACKLOG: Final = 1024
-"""Connections that wait to be let in; the system may allow fewer."""
-FULL_S: Final = 1.0
-"""How long nobody is let in when this process can open nothing more."""
+"""The listen backlog. The system may cap it."""
+ACCEPT_PAUSE_S: Final = 1.0
+"""How long to stop accepting connections when this process has run out of descriptors or memory."""
 
-_FULL: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+_OUT_OF_RESOURCES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 _EMPTY: Final = ("Content-Length", "0")
 _CHUNKED: Final = (("Content-Type", "application/octet-stream"), ("Transfer-Encoding", "chunked"))
 
 
 class Pipe:
-    """One stream. A sink is iterated for its bytes; it raises PipeError unless they came to their end.
+    """One stream. Iterating over a sink yields its bytes, and raises `PipeError` if the stream is incomplete.
 
     Attributes:
-        path: its path on the server; the last part is secret.
-        begun: whether the exec server has come for it.
-        cause: what went wrong with what a source is made of; None: nothing did.
+        path: The URL path. Its last segment is secret.
+        started: Whether the exec server has requested the pipe.
+        cause: The exception raised by a source's iterator, if any.
     """
 
     def __init__(self, pipes: "Pipes", chunks: AsyncIterator[bytes] | None) -> None:
         self.path = PREFIX + secrets.token_urlsafe(ID_BYTES)
-        self.begun = False
+        self.started = False
         self.cause: Exception | None = None
         self._pipes = pipes
         self._source = chunks
-        self._held: deque[bytes] = deque()
-        self._held_bytes = 0
-        self._news = asyncio.Event()
-        self._room = asyncio.Event()
+        self._buffer: deque[bytes] = deque()
+        self._buffered_bytes = 0
+        self._readable = asyncio.Event()
+        self._writable = asyncio.Event()
         self._ended = False
         self._error: str | None = None
         self._serving: asyncio.Task[None] | None = None
@@ -71,94 +71,95 @@ class Pipe:
 
     @property
     def is_sink(self) -> bool:
-        """Whether the exec server writes it."""
+        """Whether the exec server writes to this pipe."""
         return self._source is None
 
     @property
     def error(self) -> str | None:
-        """Why it broke; None: it has not."""
+        """Why the stream failed, or `None`."""
         return self._error
 
     def url(self, address: str) -> str:
-        """Its URL for an exec server that sees this process at an address."""
+        """Returns the pipe's URL for an exec server that reaches this process at `address`."""
         host = f"[{address}]" if ":" in address else address
         return f"http://{host}:{self._pipes.port}{self.path}"
 
     def discard(self) -> None:
-        """Nobody wants it any more: its URL is gone, a transfer under way is broken off. Safe to repeat."""
+        """Invalidates the URL and aborts any transfer in progress. Idempotent."""
         self._end("it was discarded")
-        self._held.clear()
+        self._buffer.clear()
         if self._serving is not None:
             self._serving.cancel()
 
     async def __aiter__(self) -> AsyncIterator[bytes]:
-        """The bytes of a sink as they come.
+        """Yields the bytes of a sink as they arrive.
 
-        Raises: PipeError after the last of them, if there should have been more.
+        Raises:
+            PipeError: After the last bytes, if the stream is incomplete.
         """
         assert self.is_sink, "a source is read by the exec server"
         while True:
-            while self._held:
-                chunk = self._held.popleft()
-                self._held_bytes -= len(chunk)
-                if self._held_bytes < HELD_BYTES_MAX:
-                    self._room.set()
+            while self._buffer:
+                chunk = self._buffer.popleft()
+                self._buffered_bytes -= len(chunk)
+                if self._buffered_bytes < BUFFER_BYTES_MAX:
+                    self._writable.set()
                 yield chunk
             if self._ended:
                 if self._error is not None:
-                    raise PipeError(f"The stream did not come whole: {self._error}.")
+                    raise PipeError(f"The stream is incomplete: {self._error}.")
                 return
-            self._news.clear()
-            await self._news.wait()
+            self._readable.clear()
+            await self._readable.wait()
 
     def _end(self, error: str | None) -> None:
-        """The first end counts."""
+        """Ends the stream. Only the first call sets the error."""
         self._pipes.forget(self)
         if self._expiry is not None:
             self._expiry.cancel()
         if not self._ended:
             self._ended = True
             self._error = error
-        self._news.set()
-        self._room.set()
+        self._readable.set()
+        self._writable.set()
 
     def _expire_in(self, seconds: float) -> None:
         loop = asyncio.get_running_loop()
-        self._expiry = loop.call_later(seconds, self._end, f"nobody came for it within {seconds:g} s")
+        self._expiry = loop.call_later(seconds, self._end, f"it was not requested within {seconds:g} s")
 
     def _begin(self, serving: asyncio.Task[None] | None) -> None:
-        self.begun = True
+        self.started = True
         self._serving = serving
         if self._expiry is not None:
             self._expiry.cancel()
 
-    async def _take(self, request: Request, line: PipeConnection) -> None:
-        """Takes what the exec server sends, no faster than it is read, and tells it whether that was all."""
+    async def _serve_sink(self, request: Request, connection: PipeConnection) -> None:
+        """Receives a sink's body no faster than it is read, and responds with whether all of it was accepted."""
         body = request.body
         try:
-            if request.asks_first:
-                await line.send(GO_ON)
-            async for piece in line.pieces(body, request.rest):
-                self._held.append(bytes(piece))
-                self._held_bytes += len(piece)
-                self._news.set()
-                if self._held_bytes >= HELD_BYTES_MAX:
-                    self._room.clear()
-                    await self._room.wait()
+            if request.expects_continue:
+                await connection.send(CONTINUE)
+            async for piece in connection.pieces(body, request.rest):
+                self._buffer.append(bytes(piece))
+                self._buffered_bytes += len(piece)
+                self._readable.set()
+                if self._buffered_bytes >= BUFFER_BYTES_MAX:
+                    self._writable.clear()
+                    await self._writable.wait()
         except PipeClosed:
             of_all = "" if body.length is None else f" of {body.length:,}"
-            self._end(f"it ended after {body.count:,}{of_all} bytes, before its end")
+            self._end(f"the connection closed after {body.count:,}{of_all} bytes")
             raise
         except (OSError, BadMessage) as error:
-            self._end(f"the exec server broke it off ({error})")
+            self._end(f"the exec server aborted it ({error})")
             raise
         self._end(None)
-        await line.send(answer_head(HTTPStatus.NO_CONTENT if self._error is None else HTTPStatus.GONE))
+        await connection.send(response_head(HTTPStatus.NO_CONTENT if self._error is None else HTTPStatus.GONE))
 
-    async def _give(self, line: PipeConnection) -> None:
-        """Sends what this process has, no faster than it is taken, as long as somebody is there."""
-        gone = asyncio.ensure_future(line.gone())
-        sending = asyncio.ensure_future(self._send(line))
+    async def _serve_source(self, connection: PipeConnection) -> None:
+        """Sends a source no faster than the peer reads it, and stops if the peer disconnects."""
+        gone = asyncio.ensure_future(connection.wait_disconnected())
+        sending = asyncio.ensure_future(self._send(connection))
         try:
             await asyncio.wait({sending, gone}, return_when=asyncio.FIRST_COMPLETED)
             if not sending.done():
@@ -172,37 +173,37 @@ class Pipe:
             gone.cancel()
             await asyncio.wait({sending, gone})
 
-    async def _send(self, line: PipeConnection) -> None:
-        await line.send(answer_head(HTTPStatus.OK, _CHUNKED))
-        async for chunk in self._made():
-            await line.send_chunk(chunk)
-        await line.send_end()
+    async def _send(self, connection: PipeConnection) -> None:
+        await connection.send(response_head(HTTPStatus.OK, _CHUNKED))
+        async for chunk in self._source_chunks():
+            await connection.send_chunk(chunk)
+        await connection.send_end()
         self._end(None)
 
-    async def _made(self) -> AsyncIterator[memoryview]:
-        """What the source is made of; what goes wrong here is its maker's, and not the network's."""
+    async def _source_chunks(self) -> AsyncIterator[memoryview]:
+        """Yields the source's chunks, and distinguishes its errors from network errors."""
         assert self._source is not None, "a sink has nothing to send"
         try:
             async for chunk in self._source:
                 if not isinstance(chunk, bytes | bytearray | memoryview):
-                    raise TypeError(f"a chunk is {type(chunk).__name__}, and a command is fed bytes")
+                    raise TypeError(f"a chunk is {type(chunk).__name__}, but a command's input must be bytes")
                 yield memoryview(chunk).cast("B")
         except Exception as error:
             self.cause = error
-            self._end(f"what it came from failed: {error!r}")
+            self._end(f"its source failed: {error!r}")
             raise _SourceFailed from error
 
 
 class _SourceFailed(Exception):
-    """What a source is made of cannot be read; its cause says why."""
+    """A source's iterator raised. The original exception is the cause."""
 
 
 class Pipes:
-    """The server of all pipes of this process.
+    """The HTTP server for all pipes of this process.
 
     Args:
-        host: where it listens: the address at which exec servers see this process.
-        port: 0 takes a free one.
+        host: The address to listen on, which is the one at which exec servers reach this process.
+        port: The port to listen on; 0 picks a free one.
     """
 
     def __init__(self, host: str = "127.0.0.1", port: int = 0, *, pipes_max: int = PIPES_MAX) -> None:
@@ -213,16 +214,17 @@ class Pipes:
         self._all: set[Pipe] = set()
         self._listening: list[socket.socket] = []
         self._tasks: set[asyncio.Task[None]] = set()
-        """One for each listening socket, and one for each connection."""
+        """One task for each listening socket and one for each connection."""
         self._starting = asyncio.Lock()
 
     def __len__(self) -> int:
         return len(self._all)
 
     async def start(self) -> None:
-        """Listens; safe to repeat, also at the same time.
+        """Starts listening. Idempotent, even when called concurrently.
 
-        Raises: OSError if it cannot.
+        Raises:
+            OSError: The address cannot be bound.
         """
         async with self._starting:
             if self._listening:
@@ -230,10 +232,10 @@ class Pipes:
             self._listening = await _listen(self._host, self.port)
             self.port = self._listening[0].getsockname()[1]
             for listening in self._listening:
-                self._do(self._let_in(listening))
+                self._spawn(self._accept(listening))
 
     async def stop(self) -> None:
-        """Breaks off what runs and listens no more; safe to repeat."""
+        """Aborts all transfers and stops listening. Idempotent."""
         for pipe in list(self._all):
             pipe.discard()
         tasks = list(self._tasks)
@@ -242,32 +244,35 @@ class Pipes:
         if tasks:
             await asyncio.wait(tasks)
         listening, self._listening = self._listening, []
-        for each in listening:
-            each.close()
+        for sock in listening:
+            sock.close()
 
     def source(self, chunks: AsyncIterator[bytes], *, expires_s: float = EXPIRES_S) -> Pipe:
-        """A stream that the exec server fetches.
+        """Creates a pipe that the exec server reads from.
 
         Args:
-            chunks: what it gets; not begun before the exec server comes, and never if it does not.
-            expires_s: how long it may take to come.
+            chunks: The data. Iteration starts only when the exec server requests the pipe.
+            expires_s: How long the exec server has to request it.
 
-        Raises: PipeError if there are too many.
+        Raises:
+            PipeError: Too many pipes are open.
         """
         return self._add(Pipe(self, chunks), expires_s)
 
     def sink(self, *, expires_s: float | None = None) -> Pipe:
-        """A stream that the exec server writes: iterate over it.
+        """Creates a pipe that the exec server writes to. Iterate over it to read the data.
 
         Args:
-            expires_s: how long it may take to begin; None: until it is discarded, because a command may think long.
+            expires_s: How long the exec server has to request it. By default there is no limit, because a command may
+                run for a long time before it writes.
 
-        Raises: PipeError if there are too many.
+        Raises:
+            PipeError: Too many pipes are open.
         """
         return self._add(Pipe(self, None), expires_s)
 
     def forget(self, pipe: Pipe) -> None:
-        """The pipe is over."""
+        """Unregisters a pipe that has ended."""
         self._waiting.pop(pipe.path, None)
         self._all.discard(pipe)
 
@@ -280,76 +285,77 @@ class Pipes:
             pipe._expire_in(expires_s)
         return pipe
 
-    def _do(self, work: Coroutine[None, None, None]) -> None:
+    def _spawn(self, work: Coroutine[None, None, None]) -> None:
         task = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _let_in(self, listening: socket.socket) -> None:
+    async def _accept(self, listening: socket.socket) -> None:
         loop = asyncio.get_running_loop()
         while True:
             try:
                 connected, _ = await loop.sock_accept(listening)
             except OSError as error:
-                # Whoever broke off before it was let in is no news.
-                await asyncio.sleep(FULL_S if error.errno in _FULL else 0)
+                # A peer that disconnected before it was accepted is not worth reporting.
+                await asyncio.sleep(ACCEPT_PAUSE_S if error.errno in _OUT_OF_RESOURCES else 0)
             else:
-                self._do(self._serve(PipeConnection(connected)))
+                self._spawn(self._serve(PipeConnection(connected)))
 
-    async def _serve(self, line: PipeConnection) -> None:
-        """One connection. What strangers send is refused, and no news; what breaks is told by the pipe."""
+    async def _serve(self, connection: PipeConnection) -> None:
+        """Serves one connection. Invalid requests are rejected silently; the pipe reports a failed transfer."""
         try:
             try:
                 async with asyncio.timeout(HEAD_S_MAX):
-                    request = await line.request()
+                    request = await connection.read_request()
             except TimeoutError:
-                line.close()
+                connection.close()
                 return
             except BadMessage:
-                await line.send(answer_head(HTTPStatus.BAD_REQUEST, [_EMPTY]))
+                await connection.send(response_head(HTTPStatus.BAD_REQUEST, [_EMPTY]))
             else:
-                await self._answer(request, line)
-            await line.finish(LINGER_S)
+                await self._respond(request, connection)
+            await connection.finish(LINGER_S)
         except (OSError, PipeClosed, BadMessage, _SourceFailed):
-            # Nothing that looks like an end may follow what was sent: the connection is cut.
+            # Reset the connection, so that the peer cannot mistake the partial stream for a complete one.
             pass
         finally:
-            line.cut()
+            connection.abort()
 
-    async def _answer(self, request: Request, line: PipeConnection) -> None:
+    async def _respond(self, request: Request, connection: PipeConnection) -> None:
         if request.method not in ("GET", "PUT"):
-            await line.send(answer_head(HTTPStatus.METHOD_NOT_ALLOWED, [_EMPTY, ("Allow", "GET, PUT")]))
+            await connection.send(response_head(HTTPStatus.METHOD_NOT_ALLOWED, [_EMPTY, ("Allow", "GET, PUT")]))
             return
         if request.ranged:
-            await line.send(answer_head(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, [_EMPTY]))
+            await connection.send(response_head(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, [_EMPTY]))
             return
         pipe = self._waiting.get(request.target)
         if pipe is None or pipe.is_sink != (request.method == "PUT"):
-            await line.send(answer_head(HTTPStatus.NOT_FOUND, [_EMPTY]))
+            await connection.send(response_head(HTTPStatus.NOT_FOUND, [_EMPTY]))
             return
         del self._waiting[pipe.path]
         pipe._begin(asyncio.current_task())
         try:
-            await (pipe._take(request, line) if pipe.is_sink else pipe._give(line))
+            await (pipe._serve_sink(request, connection) if pipe.is_sink else pipe._serve_source(connection))
         finally:
-            pipe._end("the exec server went away")
+            pipe._end("the exec server disconnected")
 
 
 async def _listen(host: str, port: int) -> list[socket.socket]:
-    """A socket for each address of the host, all on one port.
+    """Opens a listening socket for each of the host's addresses, all on the same port.
 
-    Raises: OSError if one cannot be had.
+    Raises:
+        OSError: An address cannot be bound.
     """
     loop = asyncio.get_running_loop()
-    found = await loop.getaddrinfo(host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+    addresses = await loop.getaddrinfo(host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
     opened: list[socket.socket] = []
     try:
-        for family, address in dict.fromkeys((each[0], each[4]) for each in found):
-            at = (address[0], opened[0].getsockname()[1] if opened else port, *address[2:])
-            opened.append(socket.create_server(at, family=family, backlog=BACKLOG))
+        for family, address in dict.fromkeys((info[0], info[4]) for info in addresses):
+            bind_address = (address[0], opened[0].getsockname()[1] if opened else port, *address[2:])
+            opened.append(socket.create_server(bind_address, family=family, backlog=BACKLOG))
             opened[-1].setblocking(False)
     except BaseException:
-        for each in opened:
-            each.close()
+        for sock in opened:
+            sock.close()
         raise
     return opened

@@ -1,9 +1,10 @@
-"""An exec server without its sockets and processes: events in, commands out. Pure.
+"""The exec server's state machine: events in, commands out. It is pure, with no sockets or processes.
 
-`handle(event, now)` takes what happened and says what to do. One exec call is waiting, then offered (a slot is reserved
-for it), then running; each slot is with exactly one call (I7), from its offer until the offer is over or the shell says
-that the processes are dead. A connection is its client: with it go its wants, its offers at once, and its commands as
-soon as they are dead. Nothing is said while nothing happens (I8).
+An exec call is first waiting, then offered (a slot is reserved for it), then running. A slot belongs to exactly one
+call, from the offer until the offer ends or the command's processes are reported dead.
+
+A client exists only as long as its connection. On a disconnect, its wants and offers are dropped immediately and its
+commands are killed; their slots are freed once the processes are dead. An idle broker sends nothing.
 """
 
 from collections import deque
@@ -41,19 +42,20 @@ from rota.slots.server.state import Call, Client, Group
 from rota.slots.server.wantbook import WantBook
 
 BAD_FRAMES_MAX: Final = 16
-"""After so many frames that are no good a connection is closed: it is a broken client, or a hostile one."""
+"""A connection is closed after this many invalid frames, because its client is broken or hostile."""
 HELLO_EVERY_S: Final = 0.5
-"""A HELLO that only tells the number of clients waits so long for others: a thousand clients that come at once would
-else make a million frames."""
-POLICY_VIOLATION: Final = 1008  # the code that websockets have for it
+"""A HELLO that only updates the client count is delayed by this long, to batch changes. Otherwise a thousand clients
+connecting at once would cause a million frames.
+"""
+POLICY_VIOLATION: Final = 1008  # The WebSocket close code.
 
 
 class Broker:
-    """The whole exec server's state.
+    """The complete state of an exec server.
 
     Args:
-        rules: what it is told.
-        load: what was learned before.
+        rules: The configuration.
+        load: The run times measured before this start.
     """
 
     def __init__(self, rules: Rules, load: Load | None = None) -> None:
@@ -63,22 +65,22 @@ class Broker:
         self.clients: dict[int, Client] = {}
         self.groups: dict[str, Group] = {}
         self._group_of: dict[str, Group] = {}
-        self._edition = 0  # of what HELLO says of services and waitgroups
-        self._declare()
+        self._config_version = 0  # Incremented when the services or waitgroups in HELLO change.
+        self._configure()
         self._running: dict[str, Call] = {}
-        self._offers: deque[tuple[float, Call]] = deque()  # by the time at which they are over
+        self._offers: deque[tuple[float, Call]] = deque()  # In order of expiry.
         self._hello_at: float | None = None
-        self.due_by = inf  # no `Tick` is needed before; it is asked after each event, so it must cost nothing
+        self.due_by = inf  # No `Tick` is needed before this time. It is read after every event, so it is cached.
         self._clients_count = 0
-        self._out: list[Command] = []
+        self._commands: list[Command] = []
         self._handlers: Mapping[type, Callable[[Any, float], None]] = MappingProxyType(
             {
-                Connected: self._connected, MessageReceived: self._said, Garbled: self._garbled, Dropped: self._dropped,
-                CommandEnded: self._ended, CommandProgressed: self._moved, Tick: self._tick, Drain: self._drain,
-                ConfigReloaded: self._redeclared,
+                Connected: self._connected, MessageReceived: self._message_received, Garbled: self._garbled,
+                Dropped: self._dropped, CommandEnded: self._ended, CommandProgressed: self._progressed,
+                Tick: self._tick, Drain: self._drain, ConfigReloaded: self._config_reloaded,
             }
         )  # fmt: skip
-        self._answers: Mapping[type, Callable[[Client, Any, float], None]] = MappingProxyType(
+        self._message_handlers: Mapping[type, Callable[[Client, Any, float], None]] = MappingProxyType(
             {
                 messages.Want: self._want, messages.Unwant: self._unwant, messages.Job: self._job,
                 messages.Decline: self._decline, messages.Cancel: self._cancel, messages.Query: self._query,
@@ -86,20 +88,21 @@ class Broker:
         )  # fmt: skip
 
     def handle(self, event: Event, now: float) -> list[Command]:
-        """Takes what happened.
+        """Applies one event.
 
         Args:
-            event: in the order in which it happened.
-            now: seconds of a clock that never steps, not less than before.
+            event: The event. Events must be passed in the order in which they happened.
+            now: The monotonic time, in seconds. It must not decrease.
 
-        Returns: what to do, in this order.
+        Returns:
+            The commands to execute, in order.
         """
         self._handlers[type(event)](event, now)
-        out, self._out = self._out, []
-        return out
+        commands, self._commands = self._commands, []
+        return commands
 
     def next_at(self) -> float | None:
-        """When to say `Tick` next; None: not before something happens."""
+        """Returns when the next `Tick` is needed, or `None` if none is needed until another event."""
         self._forget_answered()
         times = [at for at in (self._hello_at, self._offers[0][0] if self._offers else None) if at is not None]
         self.due_by = min(times, default=inf)
@@ -107,31 +110,31 @@ class Broker:
 
     @property
     def waiting(self) -> int:
-        """How many wants stand in the books."""
+        """The number of waiting wants in all waitgroups."""
         return sum(len(group.book) for group in self.groups.values())
 
     @property
     def in_use(self) -> int:
-        """How many slots are with somebody."""
+        """The number of slots that are offered or running a command."""
         return sum(group.ledger.in_use for group in self.groups.values())
 
     def busy(self, group: Group) -> list[Call]:
-        """The calls that have a slot of this waitgroup."""
+        """Returns the calls that hold a slot of this waitgroup."""
         running = [call for call in self._running.values() if call.group is group]
         return running + [call for _, call in self._offers if call.group is group and call.state == "offered"]
 
     def hello(self) -> messages.Hello:
-        """What this exec server is, now."""
+        """Returns a HELLO with the current state."""
         return messages.Hello(
             self.rules.instance_id, dict(self.rules.services), dict(self.rules.waitgroups), self._clients_count,
             self.draining, self.rules.frame_bytes_max,
         )  # fmt: skip
 
-    # What it is told
+    # Configuration
 
-    def _declare(self) -> None:
-        """Makes the waitgroups as the rules say. Those that are there keep what is in use; their books begin anew."""
-        rules, gone = self.rules, self.groups.keys() - self.rules.waitgroups.keys()
+    def _configure(self) -> None:
+        """Creates or updates the waitgroups from the rules. Slots in use are kept, but every want book is reset."""
+        rules, removed = self.rules, self.groups.keys() - self.rules.waitgroups.keys()
         for name, processes in rules.waitgroups.items():
             services = frozenset(service for service, group in rules.services.items() if group == name)
             reserve = Reserve(services, processes, None if rules.fast_reserve else 0)
@@ -140,33 +143,33 @@ class Broker:
                 group = self.groups[name] = Group(name, WantBook(), Ledger(processes), reserve)
             group.book, group.ledger.processes, group.reserve = WantBook(floor=rules.floor), processes, reserve
             for tenant, weight in rules.weights.items():
-                group.book.weigh(tenant, weight)
+                group.book.set_weight(tenant, weight)
             for client in self.clients.values():
-                self._weigh(client, group)
-        for name in sorted(gone):
+                self._set_weight(client, group)
+        for name in sorted(removed):
             self.groups[name].book, self.groups[name].ledger.processes = WantBook(), 0
             self._forget_empty(self.groups[name])
         self._group_of = {service: self.groups[group] for service, group in rules.services.items()}
 
-    def _redeclared(self, event: ConfigReloaded, now: float) -> None:
-        """Wants are parked again in the order in which they would have been dealt slots; nobody else loses a thing."""
+    def _config_reloaded(self, event: ConfigReloaded, now: float) -> None:
+        """Applies new rules. Waiting wants are parked again in grant order, and offers and commands are unaffected."""
         waiting = [want for group in self.groups.values() for want in replay(group.book)]
-        before, self.rules = self.rules, event.rules
-        self._declare()
-        lost = []
+        previous, self.rules = self.rules, event.rules
+        self._configure()
+        orphaned = []
         for call in waiting:
-            assert isinstance(call, Call), "what waits is a call"
+            assert isinstance(call, Call), "the broker parks only calls"
             group = self._group_of.get(call.service)
             if group is None:
-                lost.append(call)
+                orphaned.append(call)
                 continue
             call.turn, call.group, call.party = None, group, self._party(call.client, call.tenant)
             group.book.park(call)
-        if (before.services, before.waitgroups) != (self.rules.services, self.rules.waitgroups):
-            self._edition += 1
+        if (previous.services, previous.waitgroups) != (self.rules.services, self.rules.waitgroups):
+            self._config_version += 1
             self._hello_at = now
-            self._tick(Tick(), now)  # first: who knows what is offered asks elsewhere at once
-        for call in lost:
+            self._tick(Tick(), now)  # Send HELLO before the errors, so that clients go straight to another server.
+        for call in orphaned:
             del call.client.calls[call.job_id]
             call.state = "over"
             self._refuse_service(call.client, call.service, call.job_id)
@@ -176,29 +179,29 @@ class Broker:
     def _party(self, client: Client, tenant: str | None) -> Hashable:
         return tenant if tenant is not None and self.rules.fair_by == "tenant" else client.number
 
-    def _weigh(self, client: Client, group: Group) -> None:
+    def _set_weight(self, client: Client, group: Group) -> None:
         weight = min(client.weight, self.rules.weight_max)
         if weight > 1:
-            group.book.weigh(client.number, weight)
+            group.book.set_weight(client.number, weight)
 
     def _forget_empty(self, group: Group) -> None:
         if not group.ledger.processes and not group.ledger.in_use:
             self.groups.pop(group.name, None)
 
-    # What happens
+    # Events
 
     def _connected(self, event: Connected, now: float) -> None:
         client = self.clients[event.client] = Client(event.client, event.counts, weight=event.weight)
         for group in self.groups.values():
-            self._weigh(client, group)
+            self._set_weight(client, group)
         self._clients_count += client.counts
-        self._greet(client, self.hello())
+        self._send_hello(client, self.hello())
         self._hello_later(client, now)
 
-    def _said(self, event: MessageReceived, now: float) -> None:
+    def _message_received(self, event: MessageReceived, now: float) -> None:
         client = self.clients.get(event.client)
         if client is not None:
-            self._answers[type(event.message)](client, event.message, now)
+            self._message_handlers[type(event.message)](client, event.message, now)
 
     def _garbled(self, event: Garbled, now: float) -> None:
         client = self.clients.get(event.client)
@@ -207,19 +210,20 @@ class Broker:
         self._send(client, event.error)
         call = client.calls.get(event.error.job_id or "")
         if call is not None and call.state == "offered":
-            # Most likely its JOB, which will not come any better: the slot need not wait for the offer to time out.
+            # The invalid frame was most likely the JOB, and a retry would be invalid too. Free the slot without waiting
+            # for the offer to expire.
             del client.calls[call.job_id]
             self._end_offer(call)
             self._grant(call.group, now)
         client.bad_frames += 1
         if client.bad_frames == BAD_FRAMES_MAX:
-            self._out.append(Close(client.number, POLICY_VIOLATION, f"{BAD_FRAMES_MAX} frames that are no good"))
+            self._commands.append(Close(client.number, POLICY_VIOLATION, f"{BAD_FRAMES_MAX} invalid frames"))
 
     def _dropped(self, event: Dropped, now: float) -> None:
         client = self.clients.pop(event.client, None)
         if client is None:
             return
-        client.gone = True
+        client.disconnected = True
         freed: dict[int, Group] = {}
         for call in client.calls.values():
             if call.state == "waiting":
@@ -228,10 +232,10 @@ class Broker:
                 self._end_offer(call)
                 freed[id(call.group)] = call.group
             else:
-                self._out.append(Kill(call.job_id))
+                self._commands.append(Kill(call.job_id))
         client.calls.clear()
         for group in self.groups.values():
-            group.book.weigh(client.number, 1)
+            group.book.set_weight(client.number, 1)
         for group in freed.values():
             self._grant(group, now)
         self._clients_count -= client.counts
@@ -245,14 +249,14 @@ class Broker:
         self.load.observe(call.service, receipt.ended_by, receipt.duration_s)
         call.group.ledger.give_back(call.service)
         self._forget_empty(call.group)
-        if not call.client.gone:
+        if not call.client.disconnected:
             del call.client.calls[call.job_id]
             self._send(call.client, messages.Done(call.job_id, receipt))
         self._grant(call.group, now)
 
-    def _moved(self, event: CommandProgressed, _now: float) -> None:
+    def _progressed(self, event: CommandProgressed, _now: float) -> None:
         call = self._running.get(event.progress.job_id)
-        if call is not None and not call.client.gone:
+        if call is not None and not call.client.disconnected:
             self._send(call.client, event.progress)
 
     def _tick(self, _event: Tick, now: float) -> None:
@@ -260,8 +264,8 @@ class Broker:
             self._hello_at = None
             hello = self.hello()
             for client in self.clients.values():
-                if client.told != (hello.clients, hello.draining, self._edition):
-                    self._greet(client, hello)
+                if client.last_hello != (hello.clients, hello.draining, self._config_version):
+                    self._send_hello(client, hello)
         while self._offers and self._offers[0][0] <= now:
             _, call = self._offers.popleft()
             if call.state == "offered":
@@ -269,7 +273,7 @@ class Broker:
                 del call.client.calls[call.job_id]
                 self._refuse(
                     call.client, ErrorCode.OFFER_EXPIRED, call.job_id,
-                    f"The offer was not answered within {self.rules.offer_timeout_s:g} s: the slot goes to another. "
+                    f"The offer was not answered within {self.rules.offer_timeout_s:g} s: the slot was released. "
                     "Send WANT again if it is still wanted.",
                 )  # fmt: skip
                 self._grant(call.group, now)
@@ -281,7 +285,7 @@ class Broker:
         self._hello_at = now
         self._tick(Tick(), now)
 
-    # What a client says
+    # Client messages
 
     def _want(self, client: Client, want: messages.Want, now: float) -> None:
         job_id = want.job_id
@@ -302,11 +306,11 @@ class Broker:
             )  # fmt: skip
             return
         if self.draining:
-            self._refuse(client, ErrorCode.DRAINING, job_id, "This exec server is draining: it deals no more slots.")
+            self._refuse(client, ErrorCode.DRAINING, job_id, "This exec server is draining: it grants no more slots.")
             return
         call = client.calls[job_id] = Call(client, want, group, self._party(client, want.tenant), now)
         if not group.book and group.ledger.free and want.service not in self._closed(group):
-            self._offer(call, now)  # the only want there is: the book would give it back at once
+            self._offer(call, now)  # No other want is waiting, so skip the want book.
             return
         group.book.park(call)
         self._grant(group, now)
@@ -314,18 +318,21 @@ class Broker:
             self._send(client, messages.Queued(job_id))
 
     def _unwant(self, client: Client, message: messages.Unwant, now: float) -> None:
-        self._give_up(client, message.job_id, now, "UNWANT")
+        self._withdraw(client, message.job_id, now, "UNWANT")
 
     def _decline(self, client: Client, message: messages.Decline, now: float) -> None:
-        self._give_up(client, message.job_id, now, "DECLINE")
+        self._withdraw(client, message.job_id, now, "DECLINE")
 
-    def _give_up(self, client: Client, job_id: str, now: float, what: str) -> None:
+    def _withdraw(self, client: Client, job_id: str, now: float, message_type: str) -> None:
         call = client.calls.get(job_id)
         if call is None:
-            return  # it crossed an offer's end on its way
+            return  # The message crossed with the offer's expiry.
         if call.state == "running":
             self._refuse(
-                client, ErrorCode.RUNNING, job_id, f"{what} comes too late: its command runs. CANCEL would stop it."
+                client,
+                ErrorCode.RUNNING,
+                job_id,
+                f"{message_type} is too late: the command is running. Use CANCEL.",
             )
             return
         del client.calls[job_id]
@@ -338,9 +345,9 @@ class Broker:
     def _cancel(self, client: Client, message: messages.Cancel, now: float) -> None:
         call = client.calls.get(message.job_id)
         if call is not None and call.state == "running":
-            self._out.append(Kill(call.job_id))
+            self._commands.append(Kill(call.job_id))
         else:
-            self._give_up(client, message.job_id, now, "CANCEL")
+            self._withdraw(client, message.job_id, now, "CANCEL")
 
     def _job(self, client: Client, message: messages.Job, now: float) -> None:
         job_id = message.job_id
@@ -348,20 +355,20 @@ class Broker:
         if call is None or call.state == "waiting":
             self._refuse(
                 client, ErrorCode.NO_OFFER, job_id,
-                "No slot is reserved for this job, or it is no longer: nothing runs. Send WANT, and JOB after OFFER.",
+                "This job has no offer, or it expired: nothing was started. Send WANT, and JOB after OFFER.",
             )  # fmt: skip
         elif call.state == "running":
-            self._refuse(client, ErrorCode.RUNNING, job_id, "This job runs already; it is not run twice.")
+            self._refuse(client, ErrorCode.RUNNING, job_id, "This job is already running; it is not run twice.")
         elif job_id in self._running:
             self._end_offer(call)
             del client.calls[job_id]
-            error = "This job still runs here for another connection; it is not run twice at once. Try again later."
+            error = "This job is still running for another connection and cannot run twice at once. Try again later."
             self._send(client, messages.Done(job_id, Receipt(ended_by=EndedBy.REFUSED, error=error, retryable=True)))
             self._grant(call.group, now)
         else:
             call.state, call.since = "running", now
             self._running[job_id] = call
-            self._out.append(Begin(job_id, call.service, message.job))
+            self._commands.append(Begin(job_id, call.service, message.job))
 
     def _query(self, client: Client, message: messages.Query, now: float) -> None:
         if message.job_id is None:
@@ -369,7 +376,7 @@ class Broker:
             return
         call = client.calls.get(message.job_id)
         if call is None:
-            self._refuse(client, ErrorCode.UNKNOWN_JOB, message.job_id, "No want of this job id stands here.")
+            self._refuse(client, ErrorCode.UNKNOWN_JOB, message.job_id, "There is no want with this job id.")
         else:
             self._send(client, overview.position(self, call, now))
 
@@ -394,24 +401,24 @@ class Broker:
         self._forget_answered()
         self._offers.append((ends_at, call))
         self.due_by = min(self.due_by, ends_at)
-        self._out.append(Deal(call.client.number, messages.Offer(call.job_id), call.service, now - call.parked_at))
+        self._commands.append(Deal(call.client.number, messages.Offer(call.job_id), call.service, now - call.parked_at))
 
     def _forget_answered(self) -> None:
-        """Drops the offers in front that were answered: at 20,000 a second they would be 80 MB until they time out."""
+        """Drops answered offers from the front. At 20,000 a second, keeping them until expiry would take 80 MB."""
         offers = self._offers
         while offers and offers[0][1].state != "offered":
             offers.popleft()
 
     def _end_offer(self, call: Call) -> None:
-        call.state = "over"  # whoever ends an offer forgets the call
+        call.state = "over"  # The caller removes the call from its client.
         call.group.ledger.give_back(call.service)
         self._forget_empty(call.group)
 
     def _send(self, client: Client, message: ServerMessage) -> None:
-        self._out.append(Send(client.number, message))
+        self._commands.append(Send(client.number, message))
 
-    def _greet(self, client: Client, hello: messages.Hello) -> None:
-        client.told = (hello.clients, hello.draining, self._edition)
+    def _send_hello(self, client: Client, hello: messages.Hello) -> None:
+        client.last_hello = (hello.clients, hello.draining, self._config_version)
         self._send(client, hello)
 
     def _refuse(self, client: Client, code: ErrorCode, job_id: str, message: str) -> None:

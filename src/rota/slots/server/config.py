@@ -1,7 +1,7 @@
-"""exec.toml: what an exec server offers, read once and checked whole. Pure: the caller reads the file.
+"""Parses and validates exec.toml, the exec server's configuration. This module is pure: the caller reads the file.
 
-Each mistake is refused with its place, such as `services.transcode.args.height`, and with what would be right. Words
-that Rota does not know are refused too, because a limit with a typing error is no limit.
+Each error names its location, such as `services.transcode.args.height`, and what is expected there. Unknown keys are
+errors too, because a misspelled limit would silently not apply.
 """
 
 import difflib
@@ -27,23 +27,25 @@ TIB: Final = 1024**4
 
 @dataclass(frozen=True, slots=True)
 class ServerSection:
-    """How the exec server itself behaves.
+    """The `[server]` table.
 
     Attributes:
-        host, port: where it listens. Off loopback it needs a token.
-        token: what clients have to show.
-        tls_cert, tls_key: files of a certificate and its key.
-        scratch: the folder under which each command gets its own; None: one in the system's temp folder.
-        state: the folder where run times and the record of running commands outlive a restart; None: nothing does.
-        drain_s: how long running commands may go on after SIGTERM.
-        offer_timeout_s: how long a client may take to answer an offer.
-        frame_bytes_max: the longest frame that is read.
-        fast_reserve: whether short services keep slots that long ones may not take.
-        fair_by: who takes turns within a priority: connections, or tenants.
-        weights: how many grants in a round a tenant gets; 1 for who is not listed. Only where tenants take turns.
-        weight_max: the most that a connection may ask for where connections take turns; 1: all are alike.
-        floor: one grant in this many goes to the priority that has waited longest; None: priority is strict.
-        pipe_hosts: the hosts that streams may come from and go to; empty: whatever a client names.
+        host: The address to listen on. A non-loopback address requires a token.
+        port: The port to listen on.
+        token: The bearer token that clients must send.
+        tls_cert: The certificate file.
+        tls_key: The file with the certificate's private key.
+        scratch: The parent of the commands' working directories; `None` uses the system's temporary directory.
+        state: The directory that keeps run times and the log of running commands across restarts; `None` keeps nothing.
+        drain_s: How long running commands may continue after SIGTERM.
+        offer_timeout_s: How long a client has to answer an offer.
+        frame_bytes_max: The largest frame accepted.
+        fast_reserve: Whether some slots are reserved for quick services.
+        fair_by: Whether connections or tenants take turns within a priority.
+        weights: The grants per round for each tenant, 1 by default. Only valid if tenants take turns.
+        weight_max: The highest weight that a connection may request if connections take turns; 1 makes all equal.
+        floor: One grant in this many goes to the priority that has waited longest; `None` makes priority strict.
+        pipe_hosts: The hosts allowed in stream URLs; empty allows any.
     """
 
     host: str = "127.0.0.1"
@@ -66,7 +68,7 @@ class ServerSection:
 
 @dataclass(frozen=True, slots=True)
 class ExecConfig:
-    """All of exec.toml. Without declared waitgroups there is one, `default`, with a slot for each CPU."""
+    """The contents of exec.toml. If it declares no waitgroups, there is one named `default` with a slot per CPU."""
 
     server: ServerSection
     waitgroups: Mapping[str, Waitgroup]
@@ -74,43 +76,44 @@ class ExecConfig:
 
 
 def read_exec_config(text: str, *, source: str = "exec.toml", cpus: int = 1) -> ExecConfig:
-    """Reads the text of an exec.toml.
+    """Parses the text of an exec.toml.
 
     Args:
-        text: the file.
-        source: its name, for messages.
-        cpus: slots of the default waitgroup where none is declared.
+        text: The file's contents.
+        source: The file's name, for error messages.
+        cpus: The number of slots in the default waitgroup, if none is declared.
 
-    Raises: SettingsError that names the place and what would be right.
+    Raises:
+        SettingsError: The configuration is invalid. The message names the location and what is expected.
     """
     try:
         root = parse_toml(text)
     except TextFileError as error:
-        raise SettingsError(f"{source} is no TOML: {error}.") from None
+        raise SettingsError(f"{source} is not valid TOML: {error}.") from None
     try:
         return _config(_Table(root, ""), cpus)
-    except _Wrong as error:
+    except _ConfigError as error:
         raise SettingsError(f"{source}: {error}.") from None
 
 
-class _Wrong(Exception):
-    def __init__(self, place: str, message: str) -> None:
-        super().__init__(f"{place}: {message}" if place else message)
+class _ConfigError(Exception):
+    def __init__(self, location: str, message: str) -> None:
+        super().__init__(f"{location}: {message}" if location else message)
 
 
 class _Table:
-    """One table of the file; `done` refuses what nobody took."""
+    """One TOML table. `done` rejects the keys that were never read."""
 
-    def __init__(self, values: Any, place: str) -> None:
+    def __init__(self, values: Any, location: str) -> None:
         if not isinstance(values, dict):
-            raise _Wrong(place, "give a table")
+            raise _ConfigError(location, "expected a table")
         self.values: dict[str, Any] = values
-        self.place = place
+        self.location = location
         self._known: list[str] = []
 
-    def at(self, key: str) -> str:
+    def location_of(self, key: str) -> str:
         key = settings.shortened(key)
-        return f"{self.place}.{key}" if self.place else key
+        return f"{self.location}.{key}" if self.location else key
 
     def take(self, key: str, check: Callable[[Any], T], default: T) -> T:
         self._known.append(key)
@@ -119,18 +122,18 @@ class _Table:
         try:
             return check(self.values[key])
         except ValueError as error:
-            raise _Wrong(self.at(key), str(error)) from None
+            raise _ConfigError(self.location_of(key), str(error)) from None
 
     def table(self, key: str) -> "_Table":
         self._known.append(key)
-        return _Table(self.values.get(key, {}), self.at(key))
+        return _Table(self.values.get(key, {}), self.location_of(key))
 
     def done(self) -> None:
         for key in self.values:
             if key not in self._known:
-                near = difflib.get_close_matches(key, self._known, 1)
-                hint = f"did you mean {near[0]}" if near else f"known here are {', '.join(self._known)}"
-                raise _Wrong(self.at(key), f"this is no setting; {hint}")
+                similar = difflib.get_close_matches(key, self._known, 1)
+                hint = f"did you mean {similar[0]}" if similar else f"valid keys are {', '.join(self._known)}"
+                raise _ConfigError(self.location_of(key), f"unknown setting; {hint}")
 
 
 def _config(root: _Table, cpus: int) -> ExecConfig:
@@ -141,9 +144,9 @@ def _config(root: _Table, cpus: int) -> ExecConfig:
     if not waitgroups:
         waitgroups = {DEFAULT_WAITGROUP: Waitgroup(DEFAULT_WAITGROUP, max(1, cpus))}
     if not services.values:
-        raise _Wrong("services", "no service is declared: an exec server without any has nothing to run")
+        raise _ConfigError("services", "no service is declared: an exec server without any has nothing to run")
     if len(services.values) > SERVICES_MAX:
-        raise _Wrong("services", f"declare at most {SERVICES_MAX:,}")
+        raise _ConfigError("services", f"declare at most {SERVICES_MAX:,}")
     return ExecConfig(server, waitgroups, {name: _service(name, services, waitgroups) for name in services.values})
 
 
@@ -170,9 +173,11 @@ def _server(table: _Table) -> ServerSection:
     )
     table.done()
     if (section.tls_cert is None) != (section.tls_key is None):
-        raise _Wrong(table.place, "tls_cert and tls_key belong together: give both or none")
+        raise _ConfigError(table.location, "tls_cert and tls_key belong together: set both or neither")
     if section.weights and section.fair_by != "tenant":
-        raise _Wrong(table.at("weights"), 'tenants have weights only where they take turns: add fair_by = "tenant"')
+        raise _ConfigError(
+            table.location_of("weights"), 'tenants have weights only where they take turns: add fair_by = "tenant"'
+        )
     return section
 
 
@@ -183,18 +188,22 @@ def _weights(table: _Table) -> dict[str, int]:
 def _waitgroup(name: str, groups: _Table) -> Waitgroup:
     table = groups.table(name)
     if not NAME.fullmatch(name.replace("-", "_")):
-        raise _Wrong(table.place, "a name is of letters, digits, _ and -, at most 64, and does not begin with a digit")
+        raise _ConfigError(
+            table.location, "a name is up to 64 letters, digits, _ and -, and must not start with a digit"
+        )
     processes = table.take("processes", settings.whole(1, SLOTS_MAX), 0)
     table.done()
     if not processes:
-        raise _Wrong(table.at("processes"), "say how many commands may run at once, from 1")
+        raise _ConfigError(table.location_of("processes"), "set how many commands may run at once (at least 1)")
     return Waitgroup(name, processes)
 
 
 def _service(name: str, services: _Table, waitgroups: Mapping[str, Waitgroup]) -> Service:
     table = services.table(name)
     if not NAME.fullmatch(name.replace("-", "_")):
-        raise _Wrong(table.place, "a name is of letters, digits, _ and -, at most 64, and does not begin with a digit")
+        raise _ConfigError(
+            table.location, "a name is up to 64 letters, digits, _ and -, and must not start with a digit"
+        )
     default = Limits()
     service = Service(
         name=name,
@@ -213,64 +222,72 @@ def _service(name: str, services: _Table, waitgroups: Mapping[str, Waitgroup]) -
     table.done()
     if service.waitgroup not in waitgroups:
         known = ", ".join(waitgroups)
-        raise _Wrong(table.at("waitgroup"), f"there is no waitgroup '{service.waitgroup}': use one of {known}")
+        raise _ConfigError(
+            table.location_of("waitgroup"), f"there is no waitgroup '{service.waitgroup}': use one of {known}"
+        )
     if REST in service.env_types:
-        raise _Wrong(table.at("accepts_env"), "a variable cannot be called *")
+        raise _ConfigError(table.location_of("accepts_env"), "a variable cannot be called *")
     return service
 
 
 def _template(table: _Table) -> Template:
-    nothing: tuple[Word, ...] = ()
-    words = table.take("command", _command, nothing)
+    empty: tuple[Word, ...] = ()
+    words = table.take("command", _command, empty)
     types = _types(table.table("args"))
-    place = table.at("command")
+    location = table.location_of("command")
     if not words:
-        raise _Wrong(place, 'name the program and its arguments, as ["program", "--option", "{name}"]')
-    if any(piece.hole is not None for piece in words[0]):
-        raise _Wrong(place, "the program itself cannot be a hole: a caller must not choose what runs")
-    used = {piece.hole for word in words for piece in word if piece.hole is not None} - {SCRATCH}
+        raise _ConfigError(location, 'name the program and its arguments, as ["program", "--option", "{name}"]')
+    if any(piece.placeholder is not None for piece in words[0]):
+        raise _ConfigError(location, "the program itself cannot be a placeholder: a caller must not choose what runs")
+    used = {piece.placeholder for word in words for piece in word if piece.placeholder is not None} - {SCRATCH}
     if SCRATCH in types:
-        raise _Wrong(table.at("args.scratch"), "{scratch} is the command's folder; call the argument by another name")
-    for hole in sorted(used - set(types)):
-        raise _Wrong(place, f'{{{hole}}} has no type: declare it, as args = {{ {_quoted(hole)} = "word" }}')
+        raise _ConfigError(table.location_of("args.scratch"), "{scratch} is the command's folder; rename the argument")
+    for placeholder in sorted(used - set(types)):
+        raise _ConfigError(
+            location, f'{{{placeholder}}} has no type: declare it, as args = {{ {_quoted(placeholder)} = "word" }}'
+        )
     for name in types:
         if name not in used:
-            raise _Wrong(table.at(f"args.{name}"), f"the command does not use {{{name}}}")
-    whole = [word for word in words if any(piece.hole == REST for piece in word)]
-    if whole and (len(whole) > 1 or len(whole[0]) > 1 or whole[0][0].literal or len(types) > 1):
-        raise _Wrong(place, "{*} stands once, as a word of its own, and alone among the arguments")
+            raise _ConfigError(table.location_of(f"args.{name}"), f"the command does not use {{{name}}}")
+    rest_words = [word for word in words if any(piece.placeholder == REST for piece in word)]
+    if rest_words and (len(rest_words) > 1 or len(rest_words[0]) > 1 or rest_words[0][0].literal or len(types) > 1):
+        raise _ConfigError(location, "{*} must appear once, as a word of its own, and be the only placeholder")
     return Template(words, types)
 
 
-def _quoted(hole: str) -> str:
-    return f'"{hole}"' if hole == REST else hole
+def _quoted(placeholder: str) -> str:
+    return f'"{placeholder}"' if placeholder == REST else placeholder
 
 
 def _types(table: _Table) -> dict[str, ArgumentType]:
-    found = {}
+    parsed = {}
     for name in table.values:
         if name != REST and not NAME.fullmatch(name):
-            raise _Wrong(table.at(name), "a name is of letters, digits and _, and does not begin with a digit")
-        found[name] = table.take(name, argument_type, ArgumentType("word"))
-    return found
+            raise _ConfigError(
+                table.location_of(name), "a name is letters, digits and _, and must not start with a digit"
+            )
+        parsed[name] = table.take(name, argument_type, ArgumentType("word"))
+    return parsed
 
 
 def _env(table: _Table) -> dict[str, Word]:
-    found: dict[str, Word] = {}
-    nothing: Word = ()
+    parsed: dict[str, Word] = {}
+    empty: Word = ()
     for name in table.values:
         if not NAME.fullmatch(name):
-            raise _Wrong(table.at(name), "a variable's name is of letters, digits and _")
-        word = table.take(name, parse_word, nothing)
-        if any(piece.hole not in (None, SCRATCH) for piece in word):
-            raise _Wrong(table.at(name), "only {scratch} can stand in a variable; let callers set it by accepts_env")
-        found[name] = word
-    return found
+            raise _ConfigError(table.location_of(name), "a variable's name must consist of letters, digits and _")
+        word = table.take(name, parse_word, empty)
+        if any(piece.placeholder not in (None, SCRATCH) for piece in word):
+            raise _ConfigError(
+                table.location_of(name), "only {scratch} is allowed in a variable; use accepts_env for callers"
+            )
+        parsed[name] = word
+    return parsed
 
 
 def _command(value: Any) -> tuple[Word, ...]:
     if not isinstance(value, list) or not value:
-        raise ValueError("give a list of words; there is no shell that would split a text")
+        raise ValueError("expected a list of words, because no shell splits a string")
     words = tuple(parse_word(word) for word in value)
     if not value[0]:
         raise ValueError("the program has no name")
@@ -279,13 +296,13 @@ def _command(value: Any) -> tuple[Word, ...]:
 
 def _text(value: Any) -> str:
     if not isinstance(value, str) or not value.strip():
-        raise ValueError("give text")
+        raise ValueError("expected a non-empty string")
     return value.strip()
 
 
 def _texts(value: Any) -> tuple[str, ...]:
     if not isinstance(value, list):
-        raise ValueError("give a list of texts")
+        raise ValueError("expected a list of strings")
     return tuple(_text(item) for item in value)
 
 
@@ -295,7 +312,7 @@ def _fair_by(value: Any) -> Literal["connection", "tenant"]:
         return "connection"
     if word == "tenant":
         return "tenant"
-    raise ValueError("give connection or tenant")
+    raise ValueError("use connection or tenant")
 
 
 def _flag(value: Any) -> bool:
@@ -303,7 +320,7 @@ def _flag(value: Any) -> bool:
 
 
 def _seconds_or_none(low: float, high: float) -> Callable[[Any], float | None]:
-    """False, `"off"` or `"no"` switches the limit off."""
+    """Returns a check for a duration that can be turned off with `false`, `"off"` or `"no"`."""
 
     def check(value: Any) -> float | None:
         if value is False or (isinstance(value, str) and value.strip().lower() in ("false", "off", "no")):
@@ -319,7 +336,7 @@ def _bytes(low: int) -> Callable[[Any], int]:
             return settings.whole(low, TIB)(parse_size(value) if isinstance(value, str) else value)
         except ValueError:
             raise ValueError(
-                f"give bytes from {low:,} to 1 TiB, as a number or as '512 MiB', '512Mi' or '2GB'"
+                f"use a size in bytes from {low:,} to 1 TiB, as a number or as '512 MiB', '512Mi' or '2GB'"
             ) from None
 
     return check
@@ -328,5 +345,5 @@ def _bytes(low: int) -> Callable[[Any], int]:
 def _address(value: Any) -> tuple[str, int]:
     host, colon, port = value.strip().rpartition(":") if isinstance(value, str) else ("", "", "")
     if not colon or not host or not re.fullmatch("[0-9]{1,5}", port) or int(port) > 65_535:
-        raise ValueError("give an address and a port, as '127.0.0.1:8750'")
+        raise ValueError("use an address and a port, such as '127.0.0.1:8750'")
     return host.strip("[]"), int(port)

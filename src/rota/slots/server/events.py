@@ -1,7 +1,7 @@
-"""What happens to an exec server's broker, and what it says to do. Pure data.
+"""The inputs (events) and outputs (commands) of the exec server's broker. Pure data.
 
-Events come from sockets, commands and clocks; `Broker.handle` takes one and gives commands, which the shell carries out
-in their order.
+Events come from sockets, processes and timers. `Broker.handle` takes one and returns commands, which the driver
+executes in order.
 """
 
 from msgspec import Struct
@@ -12,8 +12,13 @@ from rota.slots.server.policy import Rules
 
 
 class Connected(Struct, frozen=True):
-    """A client came. Its number is never used again; it may ask for a weight. One that only stands for callers of the
-    old routes does not count as a client: it takes no share of what is claimed."""
+    """Event: a client connected.
+
+    Attributes:
+        client: The client's number, which is never reused.
+        weight: The scheduling weight that it requests.
+        counts: Whether it counts as a client in HELLO. A legacy request does not, because it takes no claim share.
+    """
 
     client: int
     weight: int = 1
@@ -21,48 +26,48 @@ class Connected(Struct, frozen=True):
 
 
 class MessageReceived(Struct, frozen=True):
-    """A client said something that could be read."""
+    """Event: a client sent a valid message."""
 
     client: int
     message: messages.ClientMessage
 
 
 class Garbled(Struct, frozen=True):
-    """A client sent a frame that is no good."""
+    """Event: a client sent an invalid frame."""
 
     client: int
     error: messages.Error
 
 
 class Dropped(Struct, frozen=True):
-    """A client's connection is gone."""
+    """Event: a client disconnected."""
 
     client: int
 
 
 class CommandEnded(Struct, frozen=True):
-    """A command is over and none of its processes lives."""
+    """Event: a command has ended and all of its processes are dead."""
 
     job_id: str
     receipt: Receipt
 
 
 class CommandProgressed(Struct, frozen=True):
-    """A command moved."""
+    """Event: a command made progress."""
 
     progress: messages.Progress
 
 
 class Tick(Struct, frozen=True):
-    """The time of `next_at` has come."""
+    """Event: the time returned by `Broker.next_at` has come."""
 
 
 class Drain(Struct, frozen=True):
-    """Deal no more slots; what runs may end."""
+    """Event: stop granting slots, but let running commands finish."""
 
 
 class ConfigReloaded(Struct, frozen=True):
-    """The exec server is told something else. What runs goes on, also where it has no slot any more."""
+    """Event: the configuration changed. Running commands continue even if their slot was removed."""
 
     rules: Rules
 
@@ -73,14 +78,14 @@ Event = (
 
 
 class Send(Struct, frozen=True):
-    """To this client."""
+    """Command: send a message to a client."""
 
     client: int
     message: ServerMessage
 
 
 class Deal(Struct, frozen=True):
-    """OFFER to this client; and, for the figures, how long it waited."""
+    """Command: send an OFFER to a client, and record how long its want waited."""
 
     client: int
     message: messages.Offer
@@ -89,7 +94,7 @@ class Deal(Struct, frozen=True):
 
 
 class Begin(Struct, frozen=True):
-    """Start this command; its end is told by `CommandEnded`, also if it cannot start."""
+    """Command: start a command. `CommandEnded` follows, even if it cannot start."""
 
     job_id: str
     service: str
@@ -97,13 +102,13 @@ class Begin(Struct, frozen=True):
 
 
 class Kill(Struct, frozen=True):
-    """End this command and all its processes: its client wants so, or is gone. `CommandEnded` follows."""
+    """Command: kill a command's processes because its client cancelled or disconnected. `CommandEnded` follows."""
 
     job_id: str
 
 
 class Close(Struct, frozen=True):
-    """Close this connection. `Dropped` follows."""
+    """Command: close a connection. `Dropped` follows."""
 
     client: int
     code: int

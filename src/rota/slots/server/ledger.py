@@ -1,13 +1,13 @@
-"""The slots of one waitgroup: how many are in use, and by which services. Pure.
+"""Counts the slots of one waitgroup that are in use, in total and by service. This module is pure.
 
-A slot is in use from the moment it is reserved for an offer until the offer is over or the command's processes are
-dead. It never counts more slots than there are, and never gives back one that was not taken. Where the waitgroup is
-made smaller while commands run, more may be in use than there are, until enough of them have ended.
+A slot is in use from its offer until the offer ends or the command's processes are dead. The ledger never hands out
+more slots than exist, and never releases one that was not taken. If a reload shrinks the waitgroup, more slots than
+exist may be in use until enough commands have ended.
 """
 
 
 class Ledger:
-    """Counts the slots of a waitgroup with this many processes (1 or more)."""
+    """The slot counts of a waitgroup with `processes` slots (at least 1)."""
 
     __slots__ = ("by_service", "in_use", "processes")
 
@@ -15,21 +15,21 @@ class Ledger:
         assert processes >= 1, processes
         self.processes = processes
         self.in_use = 0
-        self.by_service: dict[str, int] = {}  # only those with slots in use
+        self.by_service: dict[str, int] = {}  # Only services that hold a slot.
 
     @property
     def free(self) -> int:
-        """Slots that nobody has."""
+        """The number of free slots."""
         return max(0, self.processes - self.in_use)
 
     def take(self, service: str) -> None:
-        """One slot is reserved."""
-        assert self.in_use < self.processes, "a slot that is not there"
+        """Reserves one slot."""
+        assert self.in_use < self.processes, "no slot is free"
         self.in_use += 1
         self.by_service[service] = self.by_service.get(service, 0) + 1
 
     def give_back(self, service: str) -> None:
-        """One slot is free again."""
+        """Releases one slot."""
         left = self.by_service[service] - 1
         if left:
             self.by_service[service] = left

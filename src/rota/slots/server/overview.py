@@ -1,4 +1,4 @@
-"""What an exec server tells people who ask: where a call stands, and all at a glance. Pure; it changes nothing."""
+"""Builds the answers to QUERY: a call's POSITION and the server's OVERVIEW. Pure and read-only."""
 
 from collections.abc import Iterator
 from itertools import islice, repeat
@@ -6,15 +6,15 @@ from typing import Protocol
 
 from rota.slots import messages
 from rota.slots.runtimes import Load
-from rota.slots.server import position as place
 from rota.slots.server.policy import Rules
+from rota.slots.server.position import ahead, eta, etas, replay
 from rota.slots.server.state import Call, Group
 
 Eta = tuple[float, float] | tuple[None, None]
 
 
-class Dealer(Protocol):
-    """What is looked at: the broker, which imports this."""
+class BrokerView(Protocol):
+    """The part of `Broker` that is read here. The broker imports this module, so it cannot be imported in turn."""
 
     rules: Rules
     load: Load
@@ -23,33 +23,33 @@ class Dealer(Protocol):
 
     @property
     def waiting(self) -> int:
-        """How many wants stand in the books."""
+        """The number of waiting wants in all waitgroups."""
 
     @property
     def in_use(self) -> int:
-        """How many slots are with somebody."""
+        """The number of slots that are offered or running a command."""
 
     def busy(self, group: Group) -> list[Call]:
-        """The calls that have a slot of this waitgroup."""
+        """Returns the calls that hold a slot of this waitgroup."""
 
     def hello(self) -> messages.Hello:
-        """What the exec server is, now."""
+        """Returns a HELLO with the current state."""
 
 
-def position(broker: Dealer, call: Call, now: float) -> messages.Position:
-    """Where a call stands in its waitgroup, and about when its turn comes."""
+def position(broker: BrokerView, call: Call, now: float) -> messages.Position:
+    """Returns a call's queue position in its waitgroup, with an estimate of the remaining wait."""
     group = call.group
     slots = group.ledger.processes
     if call.state != "waiting":
         return messages.Position(call.job_id, 0, group.ledger.in_use, slots, 0.0, 0.0)
-    before = place.ahead(group.book, call)
+    before = ahead(group.book, call)
     times = _times(group, broker.busy(group), broker.load, now)
-    low_s, high_s = (None, None) if times is None else place.eta(before, slots, *times)
+    low_s, high_s = (None, None) if times is None else eta(before, slots, *times)
     return messages.Position(call.job_id, before, group.ledger.in_use, slots, low_s, high_s)
 
 
-def overview(broker: Dealer, now: float) -> messages.Overview:
-    """All at a glance, the first wants in the order in which they are dealt slots."""
+def overview(broker: BrokerView, now: float) -> messages.Overview:
+    """Returns a summary of the server. It lists the calls that hold a slot and the first wants in grant order."""
     rows: list[messages.JobView] = []
     groups = {}
     for name, group in broker.groups.items():
@@ -60,11 +60,11 @@ def overview(broker: Dealer, now: float) -> messages.Overview:
         )
         rows += [_row(call, now) for call in busy]
         times = _times(group, busy, broker.load, now) if group.book else None
-        turns: Iterator[Eta] = repeat((None, None)) if times is None else place.etas(group.ledger.processes, *times)
-        waiting = islice(place.replay(group.book), messages.OVERVIEW_ROWS_MAX)
+        estimates: Iterator[Eta] = repeat((None, None)) if times is None else etas(group.ledger.processes, *times)
+        waiting = islice(replay(group.book), messages.OVERVIEW_ROWS_MAX)
         rows += [
-            _row(call, now, before, eta)
-            for (before, call), eta in zip(enumerate(waiting), turns, strict=False)
+            _row(call, now, before, estimate)
+            for (before, call), estimate in zip(enumerate(waiting), estimates, strict=False)
             if isinstance(call, Call)
         ]
     services = {}
@@ -73,17 +73,20 @@ def overview(broker: Dealer, now: float) -> messages.Overview:
         services[service] = messages.ServiceView(
             waitgroup, known.runs if known else 0, known.mean_s if known else None, broker.load.quick(service)
         )
-    shown = rows[: messages.OVERVIEW_ROWS_MAX]
+    listed = rows[: messages.OVERVIEW_ROWS_MAX]
     return messages.Overview(
-        broker.rules.instance_id, broker.hello().clients, groups, services, shown, broker.draining,
-        broker.waiting + broker.in_use > len(shown),
+        broker.rules.instance_id, broker.hello().clients, groups, services, listed, broker.draining,
+        broker.waiting + broker.in_use > len(listed),
     )  # fmt: skip
 
 
 def _times(
     group: Group, busy: list[Call], load: Load, now: float
 ) -> tuple[list[tuple[float, float, float]], float, float] | None:
-    """What a guess needs: the slots in use, and how long a want takes on average; None if a service is unknown."""
+    """Returns the inputs for an estimate: the running commands, and the low and high mean run time of the wants.
+
+    Returns `None` if one of the services has never run.
+    """
     running = []
     for call in busy:
         known = load.range_s(call.service)
@@ -102,8 +105,8 @@ def _times(
     return running, low_s / waiting, high_s / waiting
 
 
-def _row(call: Call, now: float, before: int | None = None, eta: Eta = (None, None)) -> messages.JobView:
+def _row(call: Call, now: float, before: int | None = None, estimate: Eta = (None, None)) -> messages.JobView:
     return messages.JobView(
         call.job_id, f"c{call.client.number}", call.service, call.state, call.priority, call.tenant, before,
-        max(0.0, now - call.since), *eta,
+        max(0.0, now - call.since), *estimate,
     )  # fmt: skip

@@ -1,7 +1,8 @@
-"""Which work takes the exec server down with it, and is not begun again for a while. Pure; the caller keeps the files.
+"""Detects poison work, which crashes the exec server, and refuses it for a while. Pure: the caller keeps the files.
 
-A record names what runs. What a record still names when an exec server starts was running when the one before it ended
-without saying so. Others ran beside the culprit, so it takes several such ends in a short time to be refused.
+The server logs the start and end of every command. A command without an end at startup was running when the previous
+server crashed. Innocent commands run alongside the culprit, so work is refused only after several crashes in a short
+time.
 """
 
 import hashlib
@@ -14,24 +15,24 @@ import msgspec
 from rota.slots.messages import Work
 
 CRASHES_MAX: Final = 3
-"""So many ends of the exec server under the same work, and it is refused."""
+"""Work is refused after it was running during this many crashes."""
 FORGET_S: Final = 3600.0
-"""Since the last of them; then it may try again."""
+"""The work may run again this long after the last crash."""
 SUSPECTS_MAX: Final = 1000
-"""Suspects that are remembered, the last ones: each ran when an exec server ended."""
+"""How many suspects are remembered. The most recent ones are kept."""
 
 BEGAN: Final = "+"
 ENDED: Final = "-"
 
 
 def subject_of(service: str, work: Work) -> str:
-    """What stands for this work in the record: what the client says, else what it would run."""
-    said = msgspec.json.encode([service, work.subject] if work.subject else [service, work.args, work.env])
-    return hashlib.sha256(said).hexdigest()[:32]
+    """Returns the hash that identifies work in the log: of the client's subject, or else of the arguments."""
+    identity = msgspec.json.encode([service, work.subject] if work.subject else [service, work.args, work.env])
+    return hashlib.sha256(identity).hexdigest()[:32]
 
 
 def left_running(lines: Iterable[str]) -> set[str]:
-    """The subjects that a record names as begun and not as ended; lines that were cut are passed over."""
+    """Returns the subjects that the log shows as started but not ended. Truncated lines are skipped."""
     running: dict[str, int] = {}
     for line in lines:
         sign, _, subject = line.partition(" ")
@@ -46,15 +47,14 @@ def left_running(lines: Iterable[str]) -> set[str]:
 
 @dataclass(frozen=True, slots=True)
 class Suspect:
-    """How often the exec server ended under this work, and when last, in seconds since the epoch."""
+    """How many crashes happened while this work was running, and the Unix time of the last one."""
 
     crashes: int
     last_at: float
 
 
 def _recent(suspect: Suspect, now: float) -> bool:
-    """Whether its last crash counts yet. One in the future was told by a clock that was wrong, and counts no longer
-    than one in the past."""
+    """Returns whether the last crash still counts. A future time, from a wrong clock, expires like a past one."""
     return abs(now - suspect.last_at) < FORGET_S
 
 
@@ -62,14 +62,14 @@ class PoisonGuard:
     """Counts crashes by subject.
 
     Args:
-        suspects: what was known when the exec server ended last.
+        suspects: The suspects saved by the previous exec server.
     """
 
     def __init__(self, suspects: Mapping[str, Suspect] | None = None) -> None:
         self._suspects = dict(suspects or {})
 
     def crashed(self, subjects: Iterable[str], now: float) -> None:
-        """An exec server ended while these ran."""
+        """Records that the exec server crashed while these subjects were running."""
         for subject in sorted(subjects):
             known = self._suspects.get(subject)
             fresh = known is not None and _recent(known, now)
@@ -77,18 +77,18 @@ class PoisonGuard:
         kept = sorted(self._suspects.items(), key=lambda item: -item[1].last_at)[:SUSPECTS_MAX]
         self._suspects = {subject: suspect for subject, suspect in kept if _recent(suspect, now)}
 
-    def refuses(self, subject: str, now: float) -> str | None:
-        """Why this work is not begun; None: it may."""
+    def refusal(self, subject: str, now: float) -> str | None:
+        """Returns why this work is refused, or `None` if it may run."""
         suspect = self._suspects.get(subject)
         if suspect is None or suspect.crashes < CRASHES_MAX or not _recent(suspect, now):
             return None
         wait_min = (FORGET_S - abs(now - suspect.last_at)) / 60
         return (
-            f"The exec server ended {suspect.crashes} times while this ran, so it is not begun for another "
-            f"{wait_min:.0f} min. Look at what it does to the machine (memory, disk), then remove suspects.json "
-            "from the state folder."
+            f"The exec server crashed {suspect.crashes} times while this work was running, so it is refused for "
+            f"another {wait_min:.0f} min. Check its memory and disk use, then remove suspects.json from the state "
+            "folder."
         )
 
     def suspects(self) -> Mapping[str, Suspect]:
-        """What has to outlive a restart."""
+        """Returns the state to save across a restart."""
         return dict(self._suspects)

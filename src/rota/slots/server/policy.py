@@ -1,4 +1,4 @@
-"""What an exec server is told: its services, its waitgroups, and who is dealt a slot before whom. Pure data."""
+"""The broker's configuration: services, waitgroups and the scheduling policy. Pure data."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -7,27 +7,27 @@ from typing import Final, Literal
 from rota.slots import messages
 
 OFFER_TIMEOUT_S: Final = 5.0
-"""How long an offer waits for its answer: many round trips of a slow link, and short beside most commands."""
+"""How long a client has to answer an offer: many round trips on a slow link, yet short compared to most commands."""
 WANTS_MAX: Final = 50_000
-"""Calls of one connection at once, so that no client can fill the memory."""
+"""The limit on calls per connection, so that one client cannot exhaust the server's memory."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """What an exec server is told.
+    """The broker's configuration.
 
     Attributes:
-        instance_id: of this start of this exec server.
-        services: each service's waitgroup.
-        waitgroups: each waitgroup's processes, 1 or more.
-        offer_timeout_s: how long an offer waits for its answer.
-        wants_max: calls of one connection at once.
-        fair_by: who takes turns: connections, or tenants (a want without a tenant counts to its connection).
-        weights: of tenants, 1 to 1,000, where tenants take turns.
-        weight_max: the most that a connection may ask for, where connections take turns; 1: all are alike.
-        floor: one grant in this many goes to the priority that has waited longest; None: priority is strict.
-        fast_reserve: whether slots are kept for quick services.
-        frame_bytes_max: what this exec server takes in one frame.
+        instance_id: Identifies this start of this exec server.
+        services: The waitgroup of each service.
+        waitgroups: The number of slots in each waitgroup, at least 1.
+        offer_timeout_s: How long a client has to answer an offer.
+        wants_max: The limit on calls per connection.
+        fair_by: Whether connections or tenants take turns. A want without a tenant counts for its connection.
+        weights: The weight of each tenant, from 1 to 1,000, if tenants take turns.
+        weight_max: The highest weight that a connection may request if connections take turns; 1 makes all equal.
+        floor: One grant in this many goes to the priority that has waited longest; `None` makes priority strict.
+        fast_reserve: Whether some slots are reserved for quick services.
+        frame_bytes_max: The largest frame that this exec server accepts.
     """
 
     instance_id: str

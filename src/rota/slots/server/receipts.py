@@ -1,4 +1,4 @@
-"""How a command ended, in one receipt: from what was seen to what the caller is told. Pure."""
+"""Builds a command's receipt from the facts of its run. This module is pure."""
 
 import os
 import signal
@@ -9,26 +9,26 @@ from msgspec import Struct
 from rota.slots.messages import EndedBy, Receipt
 from rota.slots.server.output import Stderr, Stdout
 
-OUTSIDE: Final = frozenset({"SIGKILL", "SIGTERM", "SIGHUP", "SIGINT", "SIGPWR"})
-"""Signals that come from the system or a person rather than from the command's own fault: another try may go well."""
+EXTERNAL_SIGNALS: Final = frozenset({"SIGKILL", "SIGTERM", "SIGHUP", "SIGINT", "SIGPWR"})
+"""Signals that come from the system or a person rather than from a fault in the command, so a retry may succeed."""
 RETRYABLE: Final = frozenset({EndedBy.STOPPED, EndedBy.BROKEN})
 
 
 class Reason(Struct, frozen=True):
-    """Why a command was ended by the exec server; the first one counts."""
+    """Why the exec server terminated a command."""
 
     ended_by: EndedBy
     error: str
 
 
-class Facts(Struct, frozen=True):
-    """What was seen of one command.
+class RunFacts(Struct, frozen=True):
+    """The facts of one command's run.
 
     Attributes:
-        reason: why it was ended; None: it ended by itself.
-        status: its wait status; None: it has none, because what ran it is gone.
-        streamed: whether stdout was to go to a stream.
-        delivered: whether the stream took all of it.
+        reason: Why the exec server terminated it; `None` if it ended on its own.
+        status: Its wait status; `None` if its subreaper died.
+        streamed: Whether stdout was to be sent to a pipe.
+        delivered: Whether the pipe accepted all of stdout.
     """
 
     reason: Reason | None
@@ -42,17 +42,17 @@ class Facts(Struct, frozen=True):
     delivered: bool
 
 
-def receipt(facts: Facts) -> Receipt:
-    """The receipt of a command that began."""
-    exit_status, signal_name = _how(facts.status)
+def receipt(facts: RunFacts) -> Receipt:
+    """Returns the receipt of a command that was started."""
+    exit_status, signal_name = _decode_status(facts.status)
     ended_by = EndedBy.EXIT if facts.reason is None else facts.reason.ended_by
-    well = facts.reason is None and exit_status == 0
-    retryable = ended_by in RETRYABLE or (facts.reason is None and signal_name in OUTSIDE)
+    ok = facts.reason is None and exit_status == 0
+    retryable = ended_by in RETRYABLE or (facts.reason is None and signal_name in EXTERNAL_SIGNALS)
     return Receipt(
         ended_by=ended_by,
         exit=exit_status,
         signal=signal_name,
-        stderr_line=None if well else facts.stderr.decisive_line,
+        stderr_line=None if ok else facts.stderr.decisive_line,
         stdout_prefix=facts.stdout.prefix.decode("utf-8", "replace") or None,
         duration_s=round(facts.duration_s, 6),
         peak_memory_bytes=facts.peak_memory_bytes,
@@ -66,16 +66,16 @@ def receipt(facts: Facts) -> Receipt:
 
 
 def refused(error: str, *, retryable: bool = False) -> Receipt:
-    """The receipt of a command that never began."""
+    """Returns the receipt of a command that was never started."""
     return Receipt(ended_by=EndedBy.REFUSED, error=error, retryable=retryable)
 
 
-def went_well(status: int | None, reason: Reason | None) -> bool:
-    """Whether a command's output may be committed: it ended by itself, with exit status 0."""
+def succeeded(status: int | None, reason: Reason | None) -> bool:
+    """Returns whether a command exited on its own with status 0, so that its output may be committed."""
     return reason is None and status == 0
 
 
-def _how(status: int | None) -> tuple[int | None, str | None]:
+def _decode_status(status: int | None) -> tuple[int | None, str | None]:
     if status is None:
         return None, None
     code = os.waitstatus_to_exitcode(status)

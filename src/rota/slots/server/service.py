@@ -1,6 +1,6 @@
-"""A declared command: what it runs, what a caller may say to it, and the limits that end it. Pure.
+"""A service is a declared command: its template, the input that callers may supply, and its limits. Pure.
 
-A service turns a caller's job into a `Plan`, or refuses it. Nothing that a caller says can raise a limit.
+A service turns a caller's job into a `Plan`, or refuses it. A caller can never raise a limit.
 """
 
 from collections.abc import Mapping
@@ -20,20 +20,23 @@ from rota.slots.server.template import (
 )
 
 DEFAULT_WAITGROUP: Final = "default"
-"""The group of services that name none."""
+"""The waitgroup of services that do not name one."""
 TIMEOUT_S: Final = 3600.0
 STALL_S: Final = 600.0
 STDOUT_BYTES_MAX: Final = 64 * 1024**3
 GRACE_S: Final = 5.0
-"""What holds for a service that says nothing else; docs/guide/exec-servers.md has the table."""
-DATA_ROOM_BYTES: Final = 512 * 1024**2
-"""How far above the ceiling the system's own limit on each process is, at least: memory that is set aside and never
-touched counts there, such as the stacks of 64 threads, and no command should fail for that."""
+"""The default limits of a service; see docs/guide/exec-servers.md."""
+DATA_MARGIN_BYTES: Final = 512 * 1024**2
+"""The minimum margin between a service's memory limit and the kernel's limit for each process.
+
+The kernel also counts memory that is reserved but never touched, such as the stacks of 64 threads, and that should not
+make a command fail.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Waitgroup:
-    """Slots that services share: so many commands run at once."""
+    """A named pool of slots that services share. `processes` commands can run at once."""
 
     name: str
     processes: int
@@ -41,14 +44,14 @@ class Waitgroup:
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """What ends a command that does not end by itself.
+    """The limits at which a command is terminated.
 
     Attributes:
-        timeout_s: how long it may run.
-        stall_s: how long it may show no progress: no byte in or out, no output on stderr, no CPU time; None: for ever.
-        memory_bytes_max: of all its processes together; None: no ceiling.
-        stdout_bytes_max: what it may write to stdout.
-        grace_s: between SIGTERM and SIGKILL.
+        timeout_s: The wall-clock limit.
+        stall_s: How long it may go without input, output or CPU time; `None` for no limit.
+        memory_bytes_max: The limit for all of its processes together; `None` for no limit.
+        stdout_bytes_max: The limit on its output.
+        grace_s: The time between SIGTERM and SIGKILL.
     """
 
     timeout_s: float = TIMEOUT_S
@@ -59,15 +62,14 @@ class Limits:
 
     @property
     def data_bytes_max(self) -> int:
-        """What the system itself lets each process of a command have, so that none gets far beyond the ceiling before
-        anybody looks; 0: no such limit."""
-        ceiling = self.memory_bytes_max
-        return 0 if ceiling is None else ceiling + max(ceiling, DATA_ROOM_BYTES)
+        """The kernel's memory limit for each process, or 0 for none. It caps growth between two usage samples."""
+        limit = self.memory_bytes_max
+        return 0 if limit is None else limit + max(limit, DATA_MARGIN_BYTES)
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What will run: the argv and the whole environment. `paths` are files with the folder that each has to be in."""
+    """A command that is ready to run. `paths` pairs each path argument with the folder that must contain it."""
 
     argv: tuple[str, ...]
     env: Mapping[str, str]
@@ -80,12 +82,12 @@ class Service:
     """One declared command.
 
     Attributes:
-        name: what callers ask for.
-        template: its command.
-        waitgroup: the slots that it draws from.
-        limits: what ends it.
-        env: its variables; there are no others.
-        env_types: variables that a caller may set, with what each may be.
+        name: The name that callers request.
+        template: The command line.
+        waitgroup: The waitgroup whose slots it uses.
+        limits: The limits at which it is terminated.
+        env: The command's environment. Nothing is inherited from the exec server.
+        env_types: The variables that a caller may set, with their types.
     """
 
     name: str
@@ -98,27 +100,32 @@ class Service:
 
     def __post_init__(self) -> None:
         words = (*self.template.words, *self.env.values())
-        if not self.template.types and not self.env_types and all(p.hole is None for word in words for p in word):
-            # Whatever it runs is known beforehand.
+        if (
+            not self.template.types
+            and not self.env_types
+            and all(p.placeholder is None for word in words for p in word)
+        ):
+            # Without placeholders, the plan can be computed once.
             object.__setattr__(self, "_fixed", self._plan((), "", {}, None))
 
     @property
     def program(self) -> str:
-        """What it runs: an absolute path, or a name that is looked for along the exec server's PATH."""
+        """The program: an absolute path, or a name that is looked up on the exec server's PATH."""
         return "".join(piece.literal for piece in self.template.words[0])
 
     def plan(
         self, args: Arguments, *, scratch: str, env: Mapping[str, Value] | None = None, timeout_s: float | None = None
     ) -> Plan:
-        """What to run for one job.
+        """Returns the plan for one job.
 
         Args:
-            args: by name or as a list, see `Template.fill`.
-            scratch: the folder of the command.
-            env: variables that the caller sets.
-            timeout_s: the caller's own limit; it can only be shorter.
+            args: The arguments, by name or as a list; see `Template.fill`.
+            scratch: The command's working directory.
+            env: The variables that the caller sets.
+            timeout_s: The caller's own time limit. It can only shorten the service's.
 
-        Raises: ArgumentsError that names what does not fit.
+        Raises:
+            ArgumentsError: An argument, a variable or the timeout is invalid.
         """
         if self._fixed is not None and not args and not env and timeout_s is None:
             return self._fixed
@@ -126,7 +133,7 @@ class Service:
 
     def _plan(self, args: Arguments, scratch: str, env: Mapping[str, Value], timeout_s: float | None) -> Plan:
         if timeout_s is not None and not timeout_s > 0:
-            raise ArgumentsError(f"timeout_s is {timeout_s:g}: give more than 0 seconds, or leave it out.")
+            raise ArgumentsError(f"timeout_s is {timeout_s:g}: use more than 0 seconds, or leave it out.")
         limits = self.limits
         if timeout_s is not None and timeout_s < limits.timeout_s:
             limits = Limits(timeout_s, limits.stall_s, limits.memory_bytes_max, limits.stdout_bytes_max, limits.grace_s)
@@ -147,7 +154,7 @@ class Service:
             try:
                 env[name] = self.env_types[name].text(value)
             except ArgumentsError as error:
-                raise ArgumentsError(f"The variable '{name}' does not fit: {error}.") from None
+                raise ArgumentsError(f"The variable '{name}' is invalid: {error}.") from None
         if sum(len(name) + len(value.encode()) + 2 for name, value in env.items()) > ARGUMENTS_BYTES_MAX:
             raise ArgumentsError(f"The environment is over {ARGUMENTS_BYTES_MAX:,} bytes.")
         return env

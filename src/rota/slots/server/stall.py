@@ -1,16 +1,22 @@
-"""Whether a command still moves: bytes, output and CPU time count, being alive does not. Pure."""
+"""Detects stalled commands. I/O and CPU time count as progress; merely being alive does not. This module is pure."""
 
 from dataclasses import dataclass
 from typing import Final
 
 CPU_STEP_S: Final = 0.02
-"""CPU time that counts as a move; less is a process that only wakes up to look."""
+"""The CPU time that counts as progress. A process that uses less is only waking up to poll."""
 
 
 @dataclass(frozen=True, slots=True)
 class ProgressSample:
-    """How far a command is: bytes read from its caller and written by it so far, the newest line of stderr, and how
-    often it was seen to move, so that one that only computes is seen to go on too."""
+    """A command's progress so far.
+
+    Attributes:
+        bytes_in: The bytes written to its stdin.
+        bytes_out: The bytes that it wrote to stdout.
+        line: The latest line of stderr.
+        moves: How often progress was observed. It also increases for a command that only computes.
+    """
 
     bytes_in: int
     bytes_out: int
@@ -19,27 +25,27 @@ class ProgressSample:
 
 
 class StallDetector:
-    """When a command moved last.
+    """Tracks when a command last made progress.
 
     Args:
-        now: seconds of a clock that never steps.
+        now: The monotonic time, in seconds.
     """
 
     def __init__(self, now: float) -> None:
-        self._moved_at = now
+        self._progress_at = now
         self._bytes = 0
         self._cpu_s = 0.0
         self.moves = 0
 
-    def saw(self, *, bytes_count: int, cpu_s: float, now: float) -> None:
-        """Takes what is known now: all bytes in any direction, and the CPU time of all processes that are there."""
+    def observe(self, *, bytes_count: int, cpu_s: float, now: float) -> None:
+        """Records a sample: the total bytes on all streams, and the total CPU time of the live processes."""
         if bytes_count != self._bytes or cpu_s >= self._cpu_s + CPU_STEP_S:
-            self._moved_at = now
+            self._progress_at = now
             self.moves += 1
             self._bytes, self._cpu_s = bytes_count, cpu_s
-        # A process that ended takes its CPU time out of the sum.
+        # The total drops when a process exits.
         self._cpu_s = min(self._cpu_s, cpu_s)
 
-    def still_s(self, now: float) -> float:
-        """For how long nothing moved."""
-        return now - self._moved_at
+    def idle_s(self, now: float) -> float:
+        """Returns the time since the last progress."""
+        return now - self._progress_at

@@ -1,4 +1,4 @@
-"""An exec call, its connection and its waitgroup, as a broker keeps them. Pure data, changed in place by the broker."""
+"""The broker's records of calls, clients and waitgroups. Plain data, which the broker mutates in place."""
 
 from collections.abc import Hashable
 from dataclasses import dataclass, field
@@ -13,7 +13,7 @@ State = Literal["waiting", "offered", "running", "over"]
 
 
 class Call(Parked):
-    """One exec call as it stands here."""
+    """One exec call, as the broker tracks it."""
 
     __slots__ = ("client", "group", "job_id", "parked_at", "since", "state", "tenant")
 
@@ -25,7 +25,7 @@ class Call(Parked):
         self.group = group
         self.state: State = "waiting"
         self.parked_at = now
-        self.since = now  # in this state
+        self.since = now  # When it entered its current state.
 
 
 @dataclass(eq=False, slots=True)
@@ -36,15 +36,17 @@ class Client:
     counts: bool = True
     calls: dict[str, Call] = field(default_factory=dict)
     bad_frames: int = 0
-    weight: int = 1  # that it asks for
-    told: tuple[int, bool, int] = (0, False, 0)  # clients, draining and edition, as its newest HELLO says
-    gone: bool = False
+    weight: int = 1  # As requested; the rules may cap it.
+    last_hello: tuple[int, bool, int] = (0, False, 0)  # Clients, draining and configuration version.
+    disconnected: bool = False
 
 
 @dataclass(eq=False, slots=True)
 class Group:
-    """One waitgroup: who waits, and what is in use. One that is declared no more has no slots, and goes with the last
-    of its commands."""
+    """One waitgroup: its waiting wants and its slots in use.
+
+    A waitgroup that a reload has removed has no slots, and is deleted when its last command ends.
+    """
 
     name: str
     book: WantBook

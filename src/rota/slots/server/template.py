@@ -1,8 +1,8 @@
-"""Command lines with typed holes: what a caller may say to a service, and the argv that becomes of it.
+"""Command templates with typed placeholders: they validate a caller's arguments and build the argv. Pure.
 
-A command is a list of words; `{name}` in a word is a hole, `{scratch}` the command's own folder, `{*}` as a whole word
-the list that the caller gave. Nothing is ever given to a shell. A value that does not fit its declared type is refused,
-so that a caller can name no option and no file that the service did not declare. Pure.
+A command is a list of words. `{name}` in a word is a placeholder, `{scratch}` is the command's working directory, and
+`{*}` as a whole word expands to the caller's list. No shell is involved. A value that does not match its declared type
+is refused, so a caller cannot pass an option or name a file that the service did not declare.
 """
 
 import posixpath
@@ -15,17 +15,17 @@ from typing import Final, Literal
 from rota.errors import ArgumentsError
 
 REST: Final = "*"
-"""The name of the arguments that are handed on as a list."""
+"""The name of the placeholder that passes a list of arguments through."""
 SCRATCH: Final = "scratch"
-"""The hole that stands for the folder of the command."""
+"""The name of the placeholder for the command's working directory."""
 ARGUMENT_BYTES_MAX: Final = 32 * 1024
-"""One argument or variable; Linux takes 128 KiB."""
+"""The size limit for one argument or variable. Linux allows 128 KiB."""
 ARGUMENTS_BYTES_MAX: Final = 96 * 1024
-"""All arguments, or all variables, of one command; well under what the smallest systems take."""
+"""The size limit for all arguments, or all variables, of one command. It is well below any system's limit."""
 ARGUMENTS_MAX: Final = 1000
-"""Arguments of one command."""
+"""The limit on the number of arguments of one command."""
 TEXT_LENGTH_MAX: Final = 1000
-"""Characters of a `text` or `path` whose declaration names no other bound."""
+"""The default length limit of a `text` or `path`, in characters."""
 NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,63}")
 _WORD: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.+-]{0,199}")
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
@@ -40,16 +40,17 @@ Arguments = Mapping[str, Value] | Sequence[Value]
 
 @dataclass(frozen=True, slots=True)
 class ArgumentType:
-    """What one argument may be.
+    """The declared type of one argument.
 
     Attributes:
-        kind: `int` and `number` with bounds; `word`, letters, digits and `_.+-`, not beginning with a dash or a dot;
-            `choice` of listed words; `text` without slashes and control characters; `path`, a relative path below
-            `folder`; `argument`, anything, also options and paths.
-        low, high: bounds of a number; `high` also bounds the characters of a text.
-        choices: what a `choice` may be.
-        folder: where a `path` lies.
-        default: used where the caller gives none; None: the caller has to give one.
+        kind: One of `int` or `number`, with optional bounds; `word` (letters, digits and `_.+-`, not starting with a
+            dash or dot); `choice` (one of the listed words); `text` (no slashes or control characters); `path` (a
+            relative path below `folder`); or `argument` (anything, including options and paths).
+        low: The lower bound of a number.
+        high: The upper bound of a number, or the length limit of a text.
+        choices: The values allowed for a `choice`.
+        folder: The base directory of a `path`.
+        default: The value if the caller gives none; `None` makes the argument required.
     """
 
     kind: Kind
@@ -60,24 +61,25 @@ class ArgumentType:
     default: str | None = None
 
     def text(self, value: Value) -> str:
-        """The value as it stands in the command line.
+        """Validates a value and returns its text for the command line.
 
-        Raises: ArgumentsError that says what is allowed.
+        Raises:
+            ArgumentsError: The value is invalid. The message states what is allowed.
         """
         text = _as_text(value)
         if "\0" in text or len(text.encode("utf-8", "replace")) > ARGUMENT_BYTES_MAX:
-            raise ArgumentsError(f"give text without NUL of at most {ARGUMENT_BYTES_MAX:,} bytes")
+            raise ArgumentsError(f"expected text without NUL of at most {ARGUMENT_BYTES_MAX:,} bytes")
         match self.kind:
             case "int" | "number":
                 return self._number(text)
             case "word":
-                return _matching(
-                    text, _WORD.fullmatch(text), "give letters, digits and _.+-, not beginning with a dash"
+                return _require(
+                    text, _WORD.fullmatch(text), "expected letters, digits and _.+-, not beginning with a dash"
                 )
             case "choice":
-                return _matching(text, text in self.choices, f"give one of {', '.join(self.choices)}")
+                return _require(text, text in self.choices, f"expected one of {', '.join(self.choices)}")
             case "text":
-                return self._free(text)
+                return self._free_text(text)
             case "path":
                 return self._path(text)
             case "argument":
@@ -85,39 +87,42 @@ class ArgumentType:
 
     def _number(self, text: str) -> str:
         pattern = r"[+-]?\d{1,18}" if self.kind == "int" else r"[+-]?(\d{1,18}(\.\d{0,18})?|\.\d{1,18})"
-        fits = re.fullmatch(pattern, text, re.ASCII) is not None
-        if fits and self.low is not None:
-            fits = float(text) >= self.low
-        if fits and self.high is not None:
-            fits = float(text) <= self.high
-        what = "a whole number" if self.kind == "int" else "a number"
+        valid = re.fullmatch(pattern, text, re.ASCII) is not None
+        if valid and self.low is not None:
+            valid = float(text) >= self.low
+        if valid and self.high is not None:
+            valid = float(text) <= self.high
+        noun = "a whole number" if self.kind == "int" else "a number"
         low, high = ("" if bound is None else f"{bound:.15g}" for bound in (self.low, self.high))
-        return _matching(text, fits, f"give {what}" + (f" in {low}..{high}" if low or high else ""))
+        return _require(text, valid, f"expected {noun}" + (f" in {low}..{high}" if low or high else ""))
 
-    def _free(self, text: str) -> str:
+    def _free_text(self, text: str) -> str:
         length_max = int(self.high) if self.high is not None else TEXT_LENGTH_MAX
-        fits = len(text) <= length_max and "/" not in text and not _CONTROL.search(text)
-        return _matching(text, fits, f"give at most {length_max:,} characters without slashes and control characters")
+        valid = len(text) <= length_max and "/" not in text and not _CONTROL.search(text)
+        return _require(
+            text, valid, f"expected at most {length_max:,} characters without slashes and control characters"
+        )
 
     def _path(self, text: str) -> str:
-        assert self.folder is not None, "a path type has its folder"
-        fits = (
+        assert self.folder is not None, "a path type always has a folder"
+        valid = (
             0 < len(text) <= TEXT_LENGTH_MAX
             and not text.startswith("/")
             and ".." not in text.split("/")
             and not _CONTROL.search(text)
         )
-        _matching(text, fits, f"give a relative path below {self.folder}, without ..")
+        _require(text, valid, f"expected a relative path below {self.folder}, without ..")
         return posixpath.normpath(posixpath.join(self.folder, text))
 
 
 def argument_type(declared: object) -> ArgumentType:
-    """Reads a declaration such as `int 144..2160 = 720`, `choice fast|slow`, `text ..200` or `path /srv/media`.
+    """Parses a declaration such as `int 144..2160 = 720`, `choice fast|slow`, `text ..200` or `path /srv/media`.
 
-    Raises: ValueError with what is wrong, for a person.
+    Raises:
+        ValueError: The declaration is invalid.
     """
     if not isinstance(declared, str):
-        raise ValueError("give a text such as 'int 1..10'")
+        raise ValueError("expected a string such as 'int 1..10'")
     kind, _, rest = declared.strip().partition(" ")
     rest, equals, default = rest.partition("=") if kind != "path" else (rest, "", "")
     detail = rest.strip()
@@ -127,7 +132,7 @@ def argument_type(declared: object) -> ArgumentType:
     try:
         checked = found.text(default.strip())
     except ArgumentsError as error:
-        raise ValueError(f"its default does not fit: {error}") from None
+        raise ValueError(f"its default is invalid: {error}") from None
     return ArgumentType(found.kind, found.low, found.high, found.choices, found.folder, checked)
 
 
@@ -136,7 +141,7 @@ def _of_kind(kind: str, detail: str) -> ArgumentType:
         case "int" | "number" | "text":
             bounds = _BOUNDS.fullmatch(detail or "..")
             if bounds is None:
-                raise ValueError(f"'{detail}' is no range: write it as '{kind} 1..10', '{kind} ..10' or '{kind}'")
+                raise ValueError(f"'{detail}' is not a range: write it as '{kind} 1..10', '{kind} ..10' or '{kind}'")
             low, high = (float(bound) if bound else None for bound in bounds.groups())
             if low is not None and high is not None and low > high:
                 raise ValueError(f"the range '{detail}' is empty")
@@ -155,40 +160,43 @@ def _of_kind(kind: str, detail: str) -> ArgumentType:
                 raise ValueError(f"'{kind}' takes nothing after it, so '{detail}' is wrong")
             return ArgumentType("word" if kind == "word" else "argument")
         case _:
-            raise ValueError(f"'{kind}' is no type of argument: use one of {KINDS}")
+            raise ValueError(f"'{kind}' is not an argument type: use one of {KINDS}")
 
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """A part of a word: text as it stands, then perhaps a hole."""
+    """A part of a word: literal text, optionally followed by a placeholder."""
 
     literal: str
-    hole: str | None = None
+    placeholder: str | None = None
 
 
 Word = tuple[Piece, ...]
 
 
 def parse_word(text: object) -> Word:
-    """Reads one word of a command; `{{` and `}}` stand for braces.
+    """Parses one word of a command. `{{` and `}}` are literal braces.
 
-    Raises: ValueError with what is wrong, for a person.
+    Raises:
+        ValueError: The word is not a string, or its placeholders are malformed.
     """
     if not isinstance(text, str) or "\0" in text:
-        raise ValueError("give text without NUL")
+        raise ValueError("expected text without NUL")
     try:
         parts = list(string.Formatter().parse(text))
     except ValueError as error:
         raise ValueError(f"'{text}' cannot be read ({error}): write {{{{ and }}}} for braces") from None
-    for _, hole, detail, conversion in parts:
-        if hole is not None and (detail or conversion or not (hole == REST or NAME.fullmatch(hole))):
-            raise ValueError(f"'{text}' has a hole that is no name: write {{name}}, or {{{{ and }}}} for braces")
-    return tuple(Piece(literal, hole) for literal, hole, _, _ in parts) or (Piece(""),)
+    for _, placeholder, detail, conversion in parts:
+        if placeholder is not None and (
+            detail or conversion or not (placeholder == REST or NAME.fullmatch(placeholder))
+        ):
+            raise ValueError(f"'{text}' has an invalid placeholder: write {{name}}, or {{{{ and }}}} for braces")
+    return tuple(Piece(literal, placeholder) for literal, placeholder, _, _ in parts) or (Piece(""),)
 
 
 @dataclass(frozen=True, slots=True)
 class Filled:
-    """A command line. `paths` are the files that the caller named, each with the folder that it has to be in."""
+    """A command line. `paths` pairs each path argument with the folder that must contain it."""
 
     argv: tuple[str, ...]
     paths: tuple[tuple[str, str], ...]
@@ -196,27 +204,28 @@ class Filled:
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """The command of a service and the types of its holes.
+    """A service's command and the types of its placeholders.
 
     Attributes:
-        words: the program and its arguments.
-        types: what the caller may give, by name, in the order in which a list of arguments fills them.
+        words: The program and its arguments.
+        types: The type of each placeholder, in the order in which positional arguments fill them.
     """
 
     words: tuple[Word, ...]
     types: Mapping[str, ArgumentType]
 
     def fill(self, given: Arguments, *, scratch: str) -> Filled:
-        """The command line for these arguments.
+        """Returns the command line for the given arguments.
 
         Args:
-            given: by name, or a list: handed on as it is where the command has `{*}`, else read as `--name value`,
-                `--name=value` and, for the rest, in the order in which the service declares them.
-            scratch: the folder of the command.
+            given: The arguments, by name or as a list. If the command has `{*}`, a list is passed through. Otherwise it
+                is parsed as `--name value`, `--name=value`, and positional arguments in declaration order.
+            scratch: The command's working directory.
 
-        Raises: ArgumentsError that names the argument.
+        Raises:
+            ArgumentsError: An argument is missing, unknown or invalid.
         """
-        named, rest = self._sort(given)
+        named, rest = self._split(given)
         values = self._values(named)
         values[SCRATCH] = scratch
         argv: list[str] = []
@@ -227,12 +236,14 @@ class Template:
                 continue
             text = fill_word(word, values)
             first = word[0]
-            if not options_ended and first.literal == "" and first.hole in self.types and text.startswith("-"):
-                self._refuse_option(first.hole, text)
+            if not options_ended and first.literal == "" and first.placeholder in self.types and text.startswith("-"):
+                self._refuse_option(first.placeholder, text)
             options_ended = options_ended or text == "--"
             argv.append(text)
         if sum(len(text.encode()) + 1 for text in argv) > ARGUMENTS_BYTES_MAX:
-            raise ArgumentsError(f"The arguments are over {ARGUMENTS_BYTES_MAX:,} bytes: send what is long by stdin.")
+            raise ArgumentsError(
+                f"The arguments are over {ARGUMENTS_BYTES_MAX:,} bytes: send large data through stdin."
+            )
         return Filled(tuple(argv), self._paths(values, argv if REST in self.types else ()))
 
     def _paths(self, values: Mapping[str, str], rest: Sequence[str]) -> tuple[tuple[str, str], ...]:
@@ -244,14 +255,14 @@ class Template:
                 found += [(text, declared.folder) for text in named]
         return tuple(found)
 
-    def _sort(self, given: Arguments) -> tuple[dict[str, Value], list[Value]]:
+    def _split(self, given: Arguments) -> tuple[dict[str, Value], list[Value]]:
         if isinstance(given, Mapping):
             return dict(given), []
         if len(given) > ARGUMENTS_MAX:
-            raise ArgumentsError(f"There are {len(given):,} arguments: at most {ARGUMENTS_MAX:,} are taken.")
+            raise ArgumentsError(f"There are {len(given):,} arguments: at most {ARGUMENTS_MAX:,} are allowed.")
         if REST in self.types:
             return {}, list(given)
-        return _named(list(given), list(self.types)), []
+        return _parse_list(list(given), list(self.types)), []
 
     def _values(self, named: Mapping[str, Value]) -> dict[str, str]:
         for name in named:
@@ -268,33 +279,35 @@ class Template:
                 raise ArgumentsError(f"The argument '{name}' is missing: the service has no default for it.")
         return values
 
-    def _checked(self, place: str, name: str, value: Value) -> str:
+    def _checked(self, label: str, name: str, value: Value) -> str:
         try:
             return self.types[name].text(value)
         except ArgumentsError as error:
-            raise ArgumentsError(f"The {place} does not fit: {error}.") from None
+            raise ArgumentsError(f"The {label} is invalid: {error}.") from None
 
     def _refuse_option(self, name: str | None, text: str) -> None:
-        # A text that begins with a dash would be read as an option that the service did not offer.
+        # The program would parse text that starts with a dash as an option, which the service did not declare.
         if name is not None and self.types[name].kind == "text":
-            raise ArgumentsError(f"The argument '{name}' does not fit: '{text[:20]}' begins with a dash.")
+            raise ArgumentsError(f"The argument '{name}' is invalid: '{text[:20]}' begins with a dash.")
 
 
 def fill_word(word: Word, values: Mapping[str, str]) -> str:
-    """One word with its holes filled."""
-    return "".join(piece.literal + (values[piece.hole] if piece.hole is not None else "") for piece in word)
+    """Returns a word with its placeholders filled in."""
+    return "".join(
+        piece.literal + (values[piece.placeholder] if piece.placeholder is not None else "") for piece in word
+    )
 
 
-def _named(given: list[Value], names: list[str]) -> dict[str, Value]:
+def _parse_list(given: list[Value], names: list[str]) -> dict[str, Value]:
     named: dict[str, Value] = {}
-    loose: list[Value] = []
+    positional: list[Value] = []
     words = iter(given)
     for word in words:
         option = (
             re.fullmatch(r"--([A-Za-z_][A-Za-z0-9_-]*)(?:=(.*))?", word, re.DOTALL) if isinstance(word, str) else None
         )
         if option is None:
-            loose.append(word)
+            positional.append(word)
             continue
         name = option[1].replace("-", "_")
         value = option[2] if option[2] is not None else next(words, None)
@@ -302,10 +315,10 @@ def _named(given: list[Value], names: list[str]) -> dict[str, Value]:
             raise ArgumentsError(f"The argument --{option[1][:80]} has no value.")
         named[name] = value
     free = [name for name in names if name not in named]
-    if len(loose) > len(free):
+    if len(positional) > len(free):
         takes = ", ".join(names) or "none"
         raise ArgumentsError(f"There are {len(given)} arguments, more than the service takes ({takes}).")
-    return named | dict(zip(free, loose, strict=False))
+    return named | dict(zip(free, positional, strict=False))
 
 
 def _as_text(value: object) -> str:
@@ -313,10 +326,10 @@ def _as_text(value: object) -> str:
         return "true" if value else "false"
     if isinstance(value, str | int | float):
         return str(value)
-    raise ArgumentsError("give text or a number")
+    raise ArgumentsError("expected text or a number")
 
 
-def _matching(text: str, fits: object, allowed: str) -> str:
-    if not fits:
+def _require(text: str, valid: object, allowed: str) -> str:
+    if not valid:
         raise ArgumentsError(f"{allowed}, not {text[:40]!r}")
     return text

@@ -1,17 +1,16 @@
-"""The want-book of one waitgroup: who is dealt the next free slot (I7). Pure.
+"""The want book: the wait queue of one waitgroup, which decides who is granted the next free slot. Pure.
 
-The grant rule: the highest priority first; within a priority in turn across parties, each dealing as many wants as its
-weight; within a party first in, first out. A party is a connection, or a tenant where slots are shared by tenants. A
-party whose turn is over goes to the end of the line, and so does one that comes with its first want; one that has no
-want left is out of the line.
+The grant rule is: highest priority first; within a priority, weighted round-robin across parties; within a party, first
+in, first out. A *party* is a connection, or a tenant if slots are shared by tenant. A party moves to the back when its
+turn is over, joins at the back with its first want, and leaves when it has no wants left.
 
-A slot may be closed to some services (`take(closed)`): then the first want in this order that may have it is dealt it,
-and those before it keep their places. That is why a party has one queue for each service, and each service a heap of
-the parties that want it, by their place in the line (`stamp`). What a heap holds of places that are given up is skipped
-when it is met, and cleared away when it is most of the heap.
+A slot may be closed to some services (`take(closed)`). It then goes to the first want in this order that may use it,
+and the wants before that one keep their positions. To make this fast, each party has one queue per service, and each
+service has a heap of the parties that want it, ordered by their round-robin position (`stamp`). Stale heap entries are
+skipped when they reach the top, and purged when they make up most of the heap.
 
-With a floor, one grant in so many goes to the priority that has waited longest, so that a busy high one cannot starve
-the others for ever. Position is told by the same rule: see `place`.
+With a *floor*, one grant in every `floor` goes to the priority that has waited longest, so that a busy high priority
+cannot starve the others. `rota.slots.server.position` computes queue positions by the same rule.
 """
 
 from bisect import insort
@@ -21,14 +20,14 @@ from heapq import heappop, heappush, heapreplace
 from typing import Final
 
 WEIGHT_MAX: Final = 1000
-"""More would let one party take the whole waitgroup for minutes before the next is asked."""
+"""A higher weight would let one party occupy the whole waitgroup for minutes before the next gets a turn."""
 STALE_MIN: Final = 64
-"""A heap with fewer places than this is never worth clearing away."""
+"""A heap or queue with fewer entries than this is not worth purging."""
 _NONE: Final[frozenset[str]] = frozenset()
 
 
 class Parked:
-    """One want in the book. `owner` is whatever the caller keeps with it."""
+    """One want in the book. `owner` is an arbitrary value for the caller's use."""
 
     __slots__ = ("number", "owner", "party", "priority", "service", "turn")
 
@@ -37,35 +36,35 @@ class Parked:
         self.service = service
         self.priority = priority
         self.owner = owner
-        self.number = 0  # the order of arrival
-        self.turn: Turn | None = None  # None: it stands in no book
+        self.number = 0  # The arrival order.
+        self.turn: Turn | None = None  # None while the want is not parked.
 
 
 Queue = deque[Parked]
 
 
 class Turn:
-    """The place of one party in the line of one priority, and its wants there.
+    """One party's round-robin position at one priority, and its wants there.
 
-    A want that is taken out of the middle of a queue stays there without a turn until it comes to an end of the queue,
-    so that a queue is never without a live want.
+    A want that is removed from the middle of a queue stays as a tombstone (its `turn` is `None`) until it reaches
+    either end. A queue therefore always holds at least one live want.
     """
 
     __slots__ = ("credit", "queues", "removed", "stamp")
 
     def __init__(self, stamp: int, credit: int) -> None:
-        self.stamp = stamp  # places are dealt in the order of stamps
-        self.credit = credit  # grants left before the turn is over
-        self.queues: dict[str, Queue] = {}  # by service
-        self.removed = 0  # wants without a turn that are still in a queue
+        self.stamp = stamp  # Parties are served in the order of their stamps.
+        self.credit = credit  # Grants left in this turn.
+        self.queues: dict[str, Queue] = {}  # By service.
+        self.removed = 0  # Tombstones in the queues.
 
     @property
     def count(self) -> int:
-        """How many wants the party has here."""
+        """The number of live wants."""
         return sum(map(len, self.queues.values())) - self.removed
 
     def in_order(self) -> list[Parked]:
-        """All wants of the party here, first in first."""
+        """Returns the live wants in arrival order."""
         wants = [want for queue in self.queues.values() for want in queue if want.turn is not None]
         if len(self.queues) > 1:
             wants.sort(key=lambda want: want.number)
@@ -75,8 +74,8 @@ class Turn:
 Heap = list[tuple[int, Turn]]
 
 
-class WantQueue:
-    """The line of one priority: its parties, and for each service who wants it."""
+class PriorityLevel:
+    """The wants of one priority: its parties, and for each service a heap of the parties that want it."""
 
     __slots__ = ("heaps", "priority", "turns")
 
@@ -86,18 +85,18 @@ class WantQueue:
         self.heaps: dict[str, Heap] = {}
 
     def head(self, closed: Collection[str]) -> tuple[str, Turn] | None:
-        """Who is next for a slot that is closed to these services, and for which service; None: nobody may have it."""
+        """Returns the service and party that are next for a slot closed to the given services, or `None`."""
         best: tuple[int, Turn] | None = None
         best_service = ""
         for service, heap in self.heaps.items():
             if closed and service in closed:
                 continue
             while heap:
-                place = heap[0]
-                stamp, turn = place
+                entry = heap[0]
+                stamp, turn = entry
                 if turn.stamp == stamp and service in turn.queues:
-                    if best is None or place < best:
-                        best_service, best = service, place
+                    if best is None or entry < best:
+                        best_service, best = service, entry
                     elif stamp == best[0] and turn.queues[service][0].number < turn.queues[best_service][0].number:
                         best_service = service
                     break
@@ -106,59 +105,59 @@ class WantQueue:
 
 
 class WantBook:
-    """The wants of one waitgroup.
+    """The waiting wants of one waitgroup.
 
     Args:
-        floor: one grant in this many goes to the priority that has waited longest; None: priority is strict.
+        floor: One grant in this many goes to the priority that has waited longest; `None` makes priority strict.
     """
 
     def __init__(self, *, floor: int | None = None) -> None:
         assert floor is None or floor >= 2, "a floor of one grant in one would turn priority off"
         self.floor = floor
-        self.since_floor = 0  # grants by priority while another priority waited, since the last one by the floor
-        self._lines: dict[int, WantQueue] = {}
-        self._order: list[WantQueue] = []  # the lowest priority first
-        self._waited: OrderedDict[int, WantQueue] = OrderedDict()  # the longest without a grant first
+        self.since_floor = 0  # Grants made while a lower priority was waiting, since the last floor grant.
+        self._levels: dict[int, PriorityLevel] = {}
+        self._order: list[PriorityLevel] = []  # Lowest priority first.
+        self._by_wait: OrderedDict[int, PriorityLevel] = OrderedDict()  # Longest without a grant first.
         self._weights: dict[Hashable, int] = {}
-        self._numbers = 0
-        self._stamps = 0
+        self._last_number = 0
+        self._last_stamp = 0
         self._count = 0
 
     def __len__(self) -> int:
         return self._count
 
     def __iter__(self) -> Iterator[Parked]:
-        """All wants, the highest priority first; within one in no order that means anything."""
-        for line in self.lines:
-            for turn in line.turns.values():
+        """Yields all wants, highest priority first. The order within a priority is arbitrary."""
+        for level in self.levels:
+            for turn in level.turns.values():
                 yield from turn.in_order()
 
     @property
-    def lines(self) -> list[WantQueue]:
-        """The lines with wants, the highest priority first."""
+    def levels(self) -> list[PriorityLevel]:
+        """The priority levels that have wants, highest first."""
         return self._order[::-1]
 
     @property
-    def waited(self) -> list[WantQueue]:
-        """The lines with wants, the longest without a grant first."""
-        return list(self._waited.values())
+    def by_wait(self) -> list[PriorityLevel]:
+        """The priority levels that have wants, starting with the one that has gone longest without a grant."""
+        return list(self._by_wait.values())
 
     def waiting(self) -> dict[str, int]:
-        """How many wants of each service stand here."""
+        """Counts the waiting wants by service."""
         counts: dict[str, int] = {}
-        for line in self._order:
-            for turn in line.turns.values():
+        for level in self._order:
+            for turn in level.turns.values():
                 for service, queue in turn.queues.items():
                     live = sum(want.turn is not None for want in queue) if turn.removed else len(queue)
                     counts[service] = counts.get(service, 0) + live
         return counts
 
     def weight(self, party: Hashable) -> int:
-        """How many wants in a row this party is dealt."""
+        """Returns how many consecutive grants a party gets per turn."""
         return self._weights.get(party, 1)
 
-    def weigh(self, party: Hashable, weight: int) -> None:
-        """From its next turn on this party is dealt `weight` (1 to 1,000) wants in a row; all have 1 unless told."""
+    def set_weight(self, party: Hashable, weight: int) -> None:
+        """Sets a party's weight (1 to 1,000), starting with its next turn. The default is 1."""
         assert 1 <= weight <= WEIGHT_MAX, weight
         if weight == 1:
             self._weights.pop(party, None)
@@ -166,26 +165,26 @@ class WantBook:
             self._weights[party] = weight
 
     def park(self, want: Parked) -> None:
-        """Puts a want at the end of its party's queue."""
-        assert want.turn is None, "it stands in a book already"
-        line = self._lines.get(want.priority) or self._new_line(want.priority)
-        turn = line.turns.get(want.party)
+        """Appends a want to its party's queue."""
+        assert want.turn is None, "the want is already parked"
+        level = self._levels.get(want.priority) or self._new_level(want.priority)
+        turn = level.turns.get(want.party)
         if turn is None:
-            self._stamps += 1
-            turn = line.turns[want.party] = Turn(self._stamps, self._weights.get(want.party, 1))
+            self._last_stamp += 1
+            turn = level.turns[want.party] = Turn(self._last_stamp, self._weights.get(want.party, 1))
         queue = turn.queues.get(want.service)
         if queue is None:
             queue = turn.queues[want.service] = deque()
-            self._line_up(line, turn, want.service)
-        self._numbers = want.number = self._numbers + 1
+            self._push(level, turn, want.service)
+        self._last_number = want.number = self._last_number + 1
         want.turn = turn
         queue.append(want)
         self._count += 1
 
     def remove(self, want: Parked) -> None:
-        """Takes a want out that is not dealt a slot: given up, or its connection is gone. Others keep their places."""
-        turn, line = want.turn, self._lines[want.priority]
-        assert turn is not None, "it stands in no book"
+        """Removes a want that was withdrawn or whose client disconnected. Other wants keep their positions."""
+        turn, level = want.turn, self._levels[want.priority]
+        assert turn is not None, "the want is not parked"
         want.turn = None
         self._count -= 1
         turn.removed += 1
@@ -199,9 +198,9 @@ class WantBook:
         if not queue:
             del turn.queues[want.service]
             if not turn.queues:
-                self._leave(line, want.party)
+                self._leave(level, want.party)
         elif turn.removed > STALE_MIN and turn.removed > sum(map(len, turn.queues.values())) // 2:
-            # What was taken out in the middle is cleared away when it is half of all.
+            # Purge the tombstones once they make up half of the party's entries.
             turn.removed = 0
             turn.queues = {
                 service: deque(want for want in queue if want.turn is not None)
@@ -209,32 +208,33 @@ class WantBook:
             }
 
     def take(self, closed: Collection[str] = _NONE) -> Parked | None:
-        """Deals the next slot.
+        """Grants the next slot.
 
         Args:
-            closed: services that may not have it.
+            closed: The services that may not use the slot.
 
-        Returns: the want, which is out of the book now; None if no want may have it.
+        Returns:
+            The want, which is removed from the book, or `None` if no want may use the slot.
         """
         if self.floor is not None:
             return self._take_with_floor(self.floor, closed)
-        for line in reversed(self._order):
-            head = line.head(closed)
+        for level in reversed(self._order):
+            head = level.head(closed)
             if head is not None:
-                return self._deal(line, *head)
+                return self._grant(level, *head)
         return None
 
     def _take_with_floor(self, floor: int, closed: Collection[str]) -> Parked | None:
         by_floor = len(self._order) > 1 and self.since_floor >= floor - 1
-        for line in self.waited if by_floor else self.lines:
-            head = line.head(closed)
+        for level in self.by_wait if by_floor else self.levels:
+            head = level.head(closed)
             if head is not None:
                 self.since_floor = 0 if by_floor or len(self._order) == 1 else self.since_floor + 1
-                self._waited.move_to_end(line.priority)
-                return self._deal(line, *head)
+                self._by_wait.move_to_end(level.priority)
+                return self._grant(level, *head)
         return None
 
-    def _deal(self, line: WantQueue, service: str, turn: Turn) -> Parked:
+    def _grant(self, level: PriorityLevel, service: str, turn: Turn) -> Parked:
         queues = turn.queues
         queue = queues[service]
         want = queue.popleft()
@@ -246,38 +246,38 @@ class WantBook:
         if not queue:
             del queues[service]
             if not queues:
-                self._leave(line, want.party)
+                self._leave(level, want.party)
                 return want
         if turn.credit > 1:
             turn.credit -= 1
             return want
-        self._stamps = turn.stamp = self._stamps + 1
+        self._last_stamp = turn.stamp = self._last_stamp + 1
         if self._weights:
             turn.credit = self._weights.get(want.party, 1)
         if queue:
-            heapreplace(line.heaps[service], (turn.stamp, turn))
+            heapreplace(level.heaps[service], (turn.stamp, turn))
         if len(queues) > 1 or not queue:
             for name in queues:
                 if name != service:
-                    self._line_up(line, turn, name)
+                    self._push(level, turn, name)
         return want
 
-    def _new_line(self, priority: int) -> WantQueue:
-        line = self._lines[priority] = self._waited[priority] = WantQueue(priority)
-        insort(self._order, line, key=lambda other: other.priority)
-        return line
+    def _new_level(self, priority: int) -> PriorityLevel:
+        level = self._levels[priority] = self._by_wait[priority] = PriorityLevel(priority)
+        insort(self._order, level, key=lambda other: other.priority)
+        return level
 
-    def _line_up(self, line: WantQueue, turn: Turn, service: str) -> None:
-        heap = line.heaps.get(service)
+    def _push(self, level: PriorityLevel, turn: Turn, service: str) -> None:
+        heap = level.heaps.get(service)
         if heap is None:
-            heap = line.heaps[service] = []
-        elif len(heap) > STALE_MIN and len(heap) > 2 * len(line.turns):
-            places = {stamp: (stamp, turn) for stamp, turn in heap if turn.stamp == stamp and service in turn.queues}
-            heap[:] = sorted(places.values(), key=lambda place: place[0])
+            heap = level.heaps[service] = []
+        elif len(heap) > STALE_MIN and len(heap) > 2 * len(level.turns):
+            entries = {stamp: (stamp, turn) for stamp, turn in heap if turn.stamp == stamp and service in turn.queues}
+            heap[:] = sorted(entries.values(), key=lambda entry: entry[0])
         heappush(heap, (turn.stamp, turn))
 
-    def _leave(self, line: WantQueue, party: Hashable) -> None:
-        del line.turns[party]
-        if not line.turns:
-            del self._lines[line.priority], self._waited[line.priority]
-            self._order.remove(line)
+    def _leave(self, level: PriorityLevel, party: Hashable) -> None:
+        del level.turns[party]
+        if not level.turns:
+            del self._levels[level.priority], self._by_wait[level.priority]
+            self._order.remove(level)

@@ -1,69 +1,69 @@
-"""One write for all that is said in one turn of the event loop; reading stops only when that outlasts the turn."""
+"""Writes are batched per loop iteration, and reading pauses only if the pause outlasts the iteration."""
 
 import asyncio
 from typing import cast
 
-from rota.io.net.batched_transport import AT_ONCE_BYTES, BatchedTransport
+from rota.io.net.batched_transport import FLUSH_BYTES, BatchedTransport
 
 
-class Wire:
-    """A transport that notes what is done to it."""
+class FakeTransport:
+    """A fake transport that records the calls made to it."""
 
     def __init__(self) -> None:
-        self.done: list[object] = []
+        self.calls: list[object] = []
 
     def write(self, data: bytes) -> None:
-        self.done.append(data)
+        self.calls.append(data)
 
     def get_write_buffer_size(self) -> int:
         return 7
 
     def is_closing(self) -> bool:
-        return "close" in self.done
+        return "close" in self.calls
 
     def pause_reading(self) -> None:
-        self.done.append("pause")
+        self.calls.append("pause")
 
     def resume_reading(self) -> None:
-        self.done.append("resume")
+        self.calls.append("resume")
 
     def write_eof(self) -> None:
-        self.done.append("eof")
+        self.calls.append("eof")
 
     def close(self) -> None:
-        self.done.append("close")
+        self.calls.append("close")
 
     def get_extra_info(self, name: str) -> str:
         return f"its {name}"
 
 
-def batched() -> tuple[BatchedTransport, Wire]:
-    wire = Wire()
+def batched() -> tuple[BatchedTransport, FakeTransport]:
+    wire = FakeTransport()
     return BatchedTransport(cast(asyncio.Transport, wire)), wire
 
 
-async def test_what_is_said_in_one_turn_goes_out_at_once_and_in_order() -> None:
+async def test_the_writes_of_one_iteration_are_sent_together_and_in_order() -> None:
     transport, wire = batched()
     transport.write(b"a")
     transport.writelines([b"b", b"c"])
-    assert (wire.done, transport.get_write_buffer_size()) == ([], 10)
+    assert (wire.calls, transport.get_write_buffer_size()) == ([], 10)
     await asyncio.sleep(0)
-    assert (wire.done, transport.get_write_buffer_size()) == ([b"abc"], 7)
+    assert (wire.calls, transport.get_write_buffer_size()) == ([b"abc"], 7)
     transport.write(b"d")
     await asyncio.sleep(0)
-    assert wire.done == [b"abc", b"d"]
+    assert wire.calls == [b"abc", b"d"]
 
 
-async def test_much_does_not_wait_so_that_the_transport_can_say_stop() -> None:
+async def test_a_large_batch_is_written_immediately() -> None:
     transport, wire = batched()
     transport.write(b"a")
-    transport.write(bytes(AT_ONCE_BYTES))
-    assert wire.done == [b"a" + bytes(AT_ONCE_BYTES)]
+    transport.write(bytes(FLUSH_BYTES))
+    assert wire.calls == [b"a" + bytes(FLUSH_BYTES)]
     await asyncio.sleep(0)
-    assert len(wire.done) == 1
+    assert len(wire.calls) == 1
 
 
-async def test_nothing_is_lost_before_an_end() -> None:
+async def test_buffered_data_is_flushed_before_eof_and_close() -> None:
     transport, wire = batched()
     transport.write(b"a")
     transport.write_eof()
@@ -71,21 +71,21 @@ async def test_nothing_is_lost_before_an_end() -> None:
     transport.pause_reading()
     transport.close()
     await asyncio.sleep(0)
-    assert wire.done == [b"a", "eof", b"b", "close"]
+    assert wire.calls == [b"a", "eof", b"b", "close"]
 
 
-async def test_a_pause_that_is_over_in_the_same_turn_is_none() -> None:
+async def test_a_pause_undone_in_the_same_iteration_has_no_effect() -> None:
     transport, wire = batched()
     transport.pause_reading()
     transport.resume_reading()
     await asyncio.sleep(0)
-    assert wire.done == []
+    assert wire.calls == []
     transport.pause_reading()
     await asyncio.sleep(0)
     transport.pause_reading()
     await asyncio.sleep(0)
-    assert wire.done == ["pause"]
+    assert wire.calls == ["pause"]
     transport.resume_reading()
     await asyncio.sleep(0)
-    assert wire.done == ["pause", "resume"]
+    assert wire.calls == ["pause", "resume"]
     assert transport.get_extra_info("peername") == "its peername"

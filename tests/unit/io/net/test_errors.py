@@ -1,4 +1,4 @@
-"""Why somebody was not reached, in words."""
+"""Readable descriptions of connection errors."""
 
 import socket
 import ssl
@@ -18,7 +18,7 @@ untrusted.verify_message = "self-signed"
 
 
 @pytest.mark.parametrize(
-    ("error", "words"),
+    ("error", "expected"),
     [
         (
             aiohttp.ClientConnectorError(KEY, ConnectionRefusedError(111, "Connection refused")),
@@ -38,6 +38,6 @@ untrusted.verify_message = "self-signed"
         (TimeoutError(), "TimeoutError"),
     ],
 )
-def test_it_names_what_to_look_at(error: Exception, words: str) -> None:
-    assert words in why_not_reached(error)
+def test_the_description_names_the_host_and_the_cause(error: Exception, expected: str) -> None:
+    assert expected in why_not_reached(error)
     assert "object at" not in why_not_reached(error)

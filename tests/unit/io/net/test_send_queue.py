@@ -1,4 +1,4 @@
-"""Frames to a slow reader: in order, never more than the bound, never waited for."""
+"""Frames to a slow reader are sent in order, stay within the limit and never block the sender."""
 
 import asyncio
 
@@ -7,17 +7,17 @@ from rota.io.net.send_queue import WRITE_TIMEOUT_S, SendQueue
 
 class Peer:
     def __init__(self) -> None:
-        self.got: list[str] = []
+        self.received: list[str] = []
         self.reads = asyncio.Event()
         self.reads.set()
         self.now = 0.0
 
     async def send(self, frame: str) -> None:
         await self.reads.wait()
-        self.got.append(frame)
+        self.received.append(frame)
 
 
-async def test_frames_go_out_in_order_and_what_is_there_at_the_end_too() -> None:
+async def test_frames_are_sent_in_order_and_flushed_on_close() -> None:
     peer = Peer()
     outbox = SendQueue(peer.send, lambda: peer.now)
     writing = asyncio.create_task(outbox.run())
@@ -28,10 +28,10 @@ async def test_frames_go_out_in_order_and_what_is_there_at_the_end_too() -> None
     outbox.close()
     outbox.put("too late")
     await asyncio.wait_for(writing, 30)
-    assert peer.got == ["a", "b", "c"]
+    assert peer.received == ["a", "b", "c"]
 
 
-async def test_a_reader_that_is_too_slow_ends_it() -> None:
+async def test_a_slow_reader_overflows_the_queue() -> None:
     peer = Peer()
     peer.reads.clear()
     outbox = SendQueue(peer.send, lambda: peer.now, bytes_max=10_000)
@@ -44,10 +44,10 @@ async def test_a_reader_that_is_too_slow_ends_it() -> None:
     outbox.put("x" * 1000)
     assert outbox.overflowed
     await asyncio.wait_for(writing, 30)  # it does not wait for the reader
-    assert peer.got == []
+    assert peer.received == []
 
 
-async def test_a_frame_that_cannot_be_written_for_long_ends_it() -> None:
+async def test_a_write_that_blocks_too_long_overflows_the_queue() -> None:
     peer = Peer()
     peer.reads.clear()
     outbox = SendQueue(peer.send, lambda: peer.now)
@@ -61,7 +61,7 @@ async def test_a_frame_that_cannot_be_written_for_long_ends_it() -> None:
     await asyncio.wait_for(writing, 30)
 
 
-async def test_what_was_written_makes_room() -> None:
+async def test_sent_frames_no_longer_count_towards_the_limit() -> None:
     peer = Peer()
     outbox = SendQueue(peer.send, lambda: peer.now, bytes_max=10_000)
     writing = asyncio.create_task(outbox.run())
@@ -72,36 +72,36 @@ async def test_what_was_written_makes_room() -> None:
     outbox.close()
     await asyncio.wait_for(writing, 30)
     assert not outbox.overflowed
-    assert len(peer.got) == 100
+    assert len(peer.received) == 100
 
 
-async def test_what_can_be_written_at_once_is_and_never_before_what_waits() -> None:
-    peer, able = Peer(), True
+async def test_immediate_writes_never_overtake_queued_frames() -> None:
+    peer, writable = Peer(), True
 
-    def at_once(frame: str) -> bool:
-        if able:
-            peer.got.append(frame)
-        return able
+    def try_write(frame: str) -> bool:
+        if writable:
+            peer.received.append(frame)
+        return writable
 
-    outbox = SendQueue(peer.send, lambda: peer.now, at_once=at_once)
+    outbox = SendQueue(peer.send, lambda: peer.now, try_write=try_write)
     writing = asyncio.create_task(outbox.run())
     for frame in ("a", "b", "c"):
         outbox.put(frame)
-    assert peer.got == ["a", "b", "c"]
-    able = False
+    assert peer.received == ["a", "b", "c"]
+    writable = False
     outbox.put("d")
-    assert peer.got == ["a", "b", "c"]
-    able = True
+    assert peer.received == ["a", "b", "c"]
+    writable = True
     outbox.put("e")
-    assert peer.got == ["a", "b", "c", "d", "e"]
+    assert peer.received == ["a", "b", "c", "d", "e"]
     peer.reads.clear()
-    able = False
+    writable = False
     outbox.put("f")
     await asyncio.sleep(0)
     await asyncio.sleep(0)
-    able = True  # the writer has it in hand: what comes after it waits
+    writable = True  # The writer task is sending "f", so later frames must wait.
     outbox.put("g")
     peer.reads.set()
     outbox.close()
     await asyncio.wait_for(writing, 30)
-    assert peer.got == ["a", "b", "c", "d", "e", "f", "g"]
+    assert peer.received == ["a", "b", "c", "d", "e", "f", "g"]

@@ -1,4 +1,4 @@
-"""Claim shares (S40)."""
+"""How many jobs that need exec slots a worker may claim."""
 
 import pytest
 
@@ -12,11 +12,11 @@ def pod(name: str = "a", *, clients: int = 1, slots: int = 4, draining: bool = F
 
 
 @pytest.mark.parametrize(("clients", "least"), [(5, 8), (4, 10), (1, 40)])
-def test_a_share_of_forty_slots_follows_the_clients_s40(clients: int, least: int) -> None:
+def test_slots_are_divided_among_the_clients(clients: int, least: int) -> None:
     assert share("transcode", [pod(slots=40, clients=clients)]) == least + HEADROOM
 
 
-def test_without_an_exec_server_nothing_is_claimed_s40() -> None:
+def test_without_an_exec_server_nothing_is_claimed() -> None:
     assert share("transcode", []) == 0
     assert room("video", services={"video": ["transcode"]}, running={}, instances=[]) == 0
 
@@ -25,32 +25,32 @@ def test_shares_are_rounded_up_for_each_instance_and_the_headroom_counts_once() 
     assert share("transcode", [pod("a", slots=4, clients=3), pod("b", slots=1, clients=3)]) == 2 + 1 + HEADROOM
 
 
-def test_what_drains_or_does_not_offer_the_service_has_no_share() -> None:
+def test_a_server_that_drains_or_lacks_the_service_gives_no_share() -> None:
     assert share("transcode", [pod(draining=True)]) == 0
     assert share("speech", [pod()]) == 0
 
 
-def test_an_address_that_is_polled_gives_a_little() -> None:
+def test_a_legacy_address_gives_a_small_fixed_share() -> None:
     assert share("anything", [], legacy=2) == 2 * LEGACY_SHARE + HEADROOM
 
 
-def test_kinds_that_draw_from_the_same_slots_share_them() -> None:
+def test_kinds_that_use_the_same_waitgroup_share_it() -> None:
     services = {"big": ["transcode"], "small": ["probe"], "text": ["ocr"]}
     running = {"big": 3, "small": 1, "text": 1}
     assert room("small", services=services, running=running, instances=[pod(slots=4)]) == 4 + HEADROOM - 4
     assert room("text", services=services, running=running, instances=[pod(slots=4)]) == 1 + HEADROOM - 1
 
 
-def test_a_kind_of_two_services_has_the_room_of_the_scarcer() -> None:
+def test_a_kind_with_two_services_is_limited_by_the_scarcer() -> None:
     services = {"both": ["transcode", "ocr"]}
     assert room("both", services=services, running={}, instances=[pod(slots=40)]) == 1 + HEADROOM
 
 
-def test_room_is_never_below_none() -> None:
+def test_room_is_never_negative() -> None:
     assert room("big", services={"big": ["transcode"]}, running={"big": 50}, instances=[pod()]) == 0
 
 
-def test_a_pool_is_all_that_draws_from_the_same_slots_anywhere() -> None:
+def test_a_pool_includes_every_service_that_shares_a_waitgroup_on_any_server() -> None:
     other = Instance("b", {"probe": "any", "speech": "any"}, {"any": 2})
     assert pool_of(["transcode"], [pod()]) == ("probe", "transcode")
     assert pool_of(["probe"], [pod(), other]) == ("probe", "speech", "transcode")

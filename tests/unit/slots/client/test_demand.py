@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from rota.slots.client.demand import (  # fmt: skip
+    Accept,
     Announced,
-    Asked,
     CallEnded,
     Command,
     Demand,
@@ -15,15 +15,15 @@ from rota.slots.client.demand import (  # fmt: skip
     GiveUp,
     Lose,
     Offered,
-    Place,
+    PositionRequested,
     Refuse,
     Refused,
-    Return,
+    Requeue,
     Send,
     Settle,
+    SlotRequested,
     Ticked,
     Unsendable,
-    Wanted,
     Withdrawn,
 )
 from rota.slots.messages import Cancel, Decline, ErrorCode, Query, Receipt, Unwant, Want
@@ -31,8 +31,8 @@ from rota.slots.messages import Cancel, Decline, ErrorCode, Query, Receipt, Unwa
 RECEIPT = Receipt(ended_by="exit", exit=0)
 
 
-class Desk:
-    """A Demand, with its clock, checked after each event."""
+class Harness:
+    """Drives a `Demand` with a manual clock, and checks its invariants after each event."""
 
     def __init__(self) -> None:
         self.demand = Demand()
@@ -43,233 +43,233 @@ class Desk:
         self.demand.check()
         return commands
 
-    def wants(self, job_id: str, service: str = "ocr", **facts: Any) -> list[Command]:
-        give_up_at = facts.pop("give_up_at", None)
-        return self(Wanted(Want(job_id, service, **facts), give_up_at))
+    def wants(self, job_id: str, service: str = "ocr", **options: Any) -> list[Command]:
+        give_up_at = options.pop("give_up_at", None)
+        return self(SlotRequested(Want(job_id, service, **options), give_up_at))
 
-    def hello(self, connection: int, *services: str, address: int = 0, **facts: Any) -> list[Command]:
-        return self(Announced(connection, address, frozenset(services or ("ocr",)), **facts))
+    def hello(self, connection: int, *services: str, address: int = 0, **options: Any) -> list[Command]:
+        return self(Announced(connection, address, frozenset(services or ("ocr",)), **options))
 
 
 @pytest.fixture
-def desk() -> Desk:
-    return Desk()
+def harness() -> Harness:
+    return Harness()
 
 
 @pytest.mark.parametrize("code", [ErrorCode.RUNNING, ErrorCode.UNKNOWN_JOB, ErrorCode.DUPLICATE_WANT])
-def test_a_question_that_crossed_an_offer_does_no_harm_to_what_runs(desk: Desk, code: ErrorCode) -> None:
-    desk.hello(1)
-    desk.wants("j")
-    desk(Asked("j"))
-    assert desk(Offered(1, "j")) == [Place(1, "j")]
-    assert desk(Refused(1, "j", code, "it waits no more")) == []
-    assert desk(CallEnded(1, "j", RECEIPT)) == [Settle("j", RECEIPT)]
+def test_a_stale_error_does_not_affect_a_running_command(harness: Harness, code: ErrorCode) -> None:
+    harness.hello(1)
+    harness.wants("j")
+    harness(PositionRequested("j"))
+    assert harness(Offered(1, "j")) == [Accept(1, "j")]
+    assert harness(Refused(1, "j", code, "it waits no more")) == []
+    assert harness(CallEnded(1, "j", RECEIPT)) == [Settle("j", RECEIPT)]
 
 
-def test_a_want_that_cannot_be_said_does_not_wait_for_its_time_to_run_out(desk: Desk) -> None:
-    desk.hello(1)
-    desk.hello(2)
-    desk.wants("j")
-    said = desk(Refused(2, "j", ErrorCode.BAD_FRAME, "no such thing"))
-    assert said == [Send(1, Unwant("j")), Refuse("j", ErrorCode.BAD_FRAME, "no such thing")]
-    assert desk(Refused(1, "j", ErrorCode.BAD_FRAME, "no such thing")) == []
+def test_a_want_rejected_as_a_bad_frame_fails_immediately(harness: Harness) -> None:
+    harness.hello(1)
+    harness.hello(2)
+    harness.wants("j")
+    commands = harness(Refused(2, "j", ErrorCode.BAD_FRAME, "no such thing"))
+    assert commands == [Send(1, Unwant("j")), Refuse("j", ErrorCode.BAD_FRAME, "no such thing")]
+    assert harness(Refused(1, "j", ErrorCode.BAD_FRAME, "no such thing")) == []
 
 
-def test_a_want_is_parked_wherever_its_service_was_announced(desk: Desk) -> None:
-    desk.hello(1)
-    desk.hello(2, "transcode")
-    desk.hello(3, "ocr", "transcode")
-    assert desk.wants("j") == [Send(1, Want("j", "ocr")), Send(3, Want("j", "ocr"))]
+def test_a_want_is_parked_wherever_its_service_was_announced(harness: Harness) -> None:
+    harness.hello(1)
+    harness.hello(2, "transcode")
+    harness.hello(3, "ocr", "transcode")
+    assert harness.wants("j") == [Send(1, Want("j", "ocr")), Send(3, Want("j", "ocr"))]
 
 
-def test_a_connection_that_comes_gets_the_wants_that_wait_in_their_order(desk: Desk) -> None:
-    desk.wants("old")
-    desk.now += 1
-    desk.wants("new")
-    desk.now += 1
-    desk.wants("urgent", priority=9)
-    assert desk.hello(1) == [
+def test_a_new_connection_gets_the_waiting_wants_by_priority_and_age(harness: Harness) -> None:
+    harness.wants("old")
+    harness.now += 1
+    harness.wants("new")
+    harness.now += 1
+    harness.wants("urgent", priority=9)
+    assert harness.hello(1) == [
         Send(1, Want("urgent", "ocr", priority=9)), Send(1, Want("old", "ocr")), Send(1, Want("new", "ocr"))
     ]  # fmt: skip
 
 
-def test_the_first_offer_is_taken_and_the_others_are_spared_or_declined(desk: Desk) -> None:
+def test_the_first_offer_is_accepted_and_the_others_are_withdrawn_or_declined(harness: Harness) -> None:
     for number in (1, 2, 3):
-        desk.hello(number)
-    desk.wants("j")
-    assert desk(Offered(2, "j")) == [Place(2, "j"), Send(1, Unwant("j")), Send(3, Unwant("j"))]
-    assert desk(Offered(3, "j")) == [Send(3, Decline("j"))], "it crossed with our UNWANT"
-    assert desk(CallEnded(2, "j", RECEIPT)) == [Settle("j", RECEIPT)]
-    assert desk(Offered(1, "j")) == [Send(1, Decline("j"))], "nobody wants it any more"
+        harness.hello(number)
+    harness.wants("j")
+    assert harness(Offered(2, "j")) == [Accept(2, "j"), Send(1, Unwant("j")), Send(3, Unwant("j"))]
+    assert harness(Offered(3, "j")) == [Send(3, Decline("j"))], "it crossed with our UNWANT"
+    assert harness(CallEnded(2, "j", RECEIPT)) == [Settle("j", RECEIPT)]
+    assert harness(Offered(1, "j")) == [Send(1, Decline("j"))], "nobody wants it any more"
 
 
-def test_an_offer_for_nothing_is_declined(desk: Desk) -> None:
-    desk.hello(1)
-    assert desk(Offered(1, "unknown")) == [Send(1, Decline("unknown"))]
+def test_an_offer_for_an_unknown_want_is_declined(harness: Harness) -> None:
+    harness.hello(1)
+    assert harness(Offered(1, "unknown")) == [Send(1, Decline("unknown"))]
 
 
-def test_a_want_that_is_withdrawn_is_withdrawn_everywhere(desk: Desk) -> None:
-    desk.hello(1)
-    desk.hello(2)
-    desk.wants("j")
-    assert desk(Withdrawn("j")) == [Send(1, Unwant("j")), Send(2, Unwant("j"))]
-    assert desk(Withdrawn("j")) == []
+def test_a_want_that_is_withdrawn_is_withdrawn_everywhere(harness: Harness) -> None:
+    harness.hello(1)
+    harness.hello(2)
+    harness.wants("j")
+    assert harness(Withdrawn("j")) == [Send(1, Unwant("j")), Send(2, Unwant("j"))]
+    assert harness(Withdrawn("j")) == []
 
 
-def test_what_runs_is_cancelled_where_it_runs(desk: Desk) -> None:
-    desk.hello(1)
-    desk.wants("j")
-    desk(Offered(1, "j"))
-    assert desk(Withdrawn("j")) == [Send(1, Cancel("j"))]
-    assert desk(CallEnded(1, "j", RECEIPT)) == [], "its end is nobody's concern"
+def test_withdrawing_a_running_call_cancels_it_on_its_connection(harness: Harness) -> None:
+    harness.hello(1)
+    harness.wants("j")
+    harness(Offered(1, "j"))
+    assert harness(Withdrawn("j")) == [Send(1, Cancel("j"))]
+    assert harness(CallEnded(1, "j", RECEIPT)) == [], "its receipt is ignored"
 
 
-def test_a_crash_loses_what_ran_there_and_the_rest_waits_on_the_others(desk: Desk) -> None:
-    desk.hello(1)
-    desk.hello(2)
-    desk.wants("runs")
-    desk.wants("waits")
-    desk(Offered(1, "runs"))
-    assert desk(Dropped(1)) == [Lose("runs")]
-    assert desk(Offered(2, "waits")) == [Place(2, "waits")], "not withdrawn where nobody listens"
+def test_a_disconnect_loses_only_the_commands_on_that_connection(harness: Harness) -> None:
+    harness.hello(1)
+    harness.hello(2)
+    harness.wants("runs")
+    harness.wants("waits")
+    harness(Offered(1, "runs"))
+    assert harness(Dropped(1)) == [Lose("runs")]
+    assert harness(Offered(2, "waits")) == [Accept(2, "waits")], "no UNWANT on the lost connection"
 
 
-def test_a_reconnect_registers_the_current_wants_again(desk: Desk) -> None:
-    desk.hello(1)
-    desk.wants("a")
-    desk.wants("b")
-    desk(Dropped(1))
-    assert desk.hello(2) == [Send(2, Want("a", "ocr")), Send(2, Want("b", "ocr"))]
+def test_a_reconnect_registers_the_current_wants_again(harness: Harness) -> None:
+    harness.hello(1)
+    harness.wants("a")
+    harness.wants("b")
+    harness(Dropped(1))
+    assert harness.hello(2) == [Send(2, Want("a", "ocr")), Send(2, Want("b", "ocr"))]
 
 
-def test_an_end_from_elsewhere_or_of_nothing_changes_nothing(desk: Desk) -> None:
-    desk.hello(1)
-    desk.hello(2)
-    desk.wants("j")
-    assert desk(CallEnded(1, "j", RECEIPT)) == [], "a DONE without a JOB"
-    desk(Offered(1, "j"))
-    assert desk(CallEnded(2, "j", RECEIPT)) == []
-    assert desk(CallEnded(1, "unknown", RECEIPT)) == []
+def test_an_unexpected_done_is_ignored(harness: Harness) -> None:
+    harness.hello(1)
+    harness.hello(2)
+    harness.wants("j")
+    assert harness(CallEnded(1, "j", RECEIPT)) == [], "a DONE without a JOB"
+    harness(Offered(1, "j"))
+    assert harness(CallEnded(2, "j", RECEIPT)) == []
+    assert harness(CallEnded(1, "unknown", RECEIPT)) == []
 
 
-def test_a_want_is_given_up_in_time_and_says_whether_it_could_be_served(desk: Desk) -> None:
-    desk.hello(1)
-    desk.wants("j", give_up_at=130.0)
-    desk.wants("k", "speech", give_up_at=130.0)
-    desk.wants("patient")
-    assert desk.demand.due_at == 130.0
-    desk.now = 129.9
-    assert desk(Ticked()) == []
-    desk.now = 130.0
-    assert desk(Ticked()) == [Send(1, Unwant("j")), GiveUp("j", True), GiveUp("k", False)]
-    assert desk.demand.waiting() == ["patient"]
-    assert desk.demand.due_at is None
+def test_a_want_times_out_and_reports_whether_its_service_was_offered(harness: Harness) -> None:
+    harness.hello(1)
+    harness.wants("j", give_up_at=130.0)
+    harness.wants("k", "speech", give_up_at=130.0)
+    harness.wants("patient")
+    assert harness.demand.due_at == 130.0
+    harness.now = 129.9
+    assert harness(Ticked()) == []
+    harness.now = 130.0
+    assert harness(Ticked()) == [Send(1, Unwant("j")), GiveUp("j", True), GiveUp("k", False)]
+    assert harness.demand.waiting() == ["patient"]
+    assert harness.demand.due_at is None
 
 
-def test_what_has_a_slot_is_not_given_up(desk: Desk) -> None:
-    desk.hello(1)
-    desk.wants("j", give_up_at=130.0)
-    desk(Offered(1, "j"))
-    desk.now = 200.0
-    assert desk(Ticked()) == []
+def test_a_call_with_a_slot_does_not_time_out(harness: Harness) -> None:
+    harness.hello(1)
+    harness.wants("j", give_up_at=130.0)
+    harness(Offered(1, "j"))
+    harness.now = 200.0
+    assert harness(Ticked()) == []
 
 
-def test_services_that_change_move_the_wants(desk: Desk) -> None:
-    desk.hello(1, "ocr")
-    desk.wants("j")
-    desk.wants("k", "speech")
-    assert desk.hello(1, "speech") == [Send(1, Unwant("j")), Send(1, Want("k", "speech"))]
+def test_wants_follow_a_change_of_services(harness: Harness) -> None:
+    harness.hello(1, "ocr")
+    harness.wants("j")
+    harness.wants("k", "speech")
+    assert harness.hello(1, "speech") == [Send(1, Unwant("j")), Send(1, Want("k", "speech"))]
 
 
-def test_nothing_is_parked_where_no_new_work_is_taken(desk: Desk) -> None:
-    desk.hello(1)
-    desk.wants("j")
-    assert desk.hello(1, draining=True) == [Send(1, Unwant("j"))]
-    assert desk.wants("k") == []
+def test_nothing_is_parked_on_a_draining_server(harness: Harness) -> None:
+    harness.hello(1)
+    harness.wants("j")
+    assert harness.hello(1, draining=True) == [Send(1, Unwant("j"))]
+    assert harness.wants("k") == []
 
 
-def test_an_address_for_one_service_gets_only_its_wants(desk: Desk) -> None:
-    desk.hello(1, "ocr", "speech", only="speech")
-    assert desk.wants("j") == []
-    assert desk.wants("k", "speech") == [Send(1, Want("k", "speech"))]
+def test_an_address_for_one_service_gets_only_its_wants(harness: Harness) -> None:
+    harness.hello(1, "ocr", "speech", only="speech")
+    assert harness.wants("j") == []
+    assert harness.wants("k", "speech") == [Send(1, Want("k", "speech"))]
 
 
-def test_an_address_that_is_polled_may_offer_anything(desk: Desk) -> None:
-    desk(Announced(-1, 0, None))
-    assert desk.wants("j", "anything") == [Send(-1, Want("j", "anything"))]
+def test_a_legacy_address_may_offer_any_service(harness: Harness) -> None:
+    harness(Announced(-1, 0, None))
+    assert harness.wants("j", "anything") == [Send(-1, Want("j", "anything"))]
 
 
 @pytest.mark.parametrize("code", [ErrorCode.NO_OFFER, ErrorCode.OFFER_EXPIRED])
-def test_a_job_that_came_too_late_waits_again(desk: Desk, code: ErrorCode) -> None:
-    desk.hello(1)
-    desk.hello(2)
-    desk.wants("j")
-    desk(Offered(1, "j"))
-    assert desk(Refused(1, "j", code, "")) == [Return("j"), Send(1, Want("j", "ocr")), Send(2, Want("j", "ocr"))]
-    assert desk(Refused(1, "j", ErrorCode.NO_OFFER, "")) == [], "both words may come for one offer"
-    assert desk(Offered(1, "j")) == [Place(1, "j"), Send(2, Unwant("j"))]
+def test_a_job_that_came_too_late_waits_again(harness: Harness, code: ErrorCode) -> None:
+    harness.hello(1)
+    harness.hello(2)
+    harness.wants("j")
+    harness(Offered(1, "j"))
+    assert harness(Refused(1, "j", code, "")) == [Requeue("j"), Send(1, Want("j", "ocr")), Send(2, Want("j", "ocr"))]
+    assert harness(Refused(1, "j", ErrorCode.NO_OFFER, "")) == [], "both errors may arrive for one offer"
+    assert harness(Offered(1, "j")) == [Accept(1, "j"), Send(2, Unwant("j"))]
 
 
-def test_a_job_that_is_refused_will_not_run(desk: Desk) -> None:
-    desk.hello(1)
-    desk.wants("j")
-    desk(Offered(1, "j"))
-    assert desk(Refused(1, "j", ErrorCode.BAD_FRAME, "no")) == [Refuse("j", ErrorCode.BAD_FRAME, "no")]
+def test_a_job_that_is_refused_will_not_run(harness: Harness) -> None:
+    harness.hello(1)
+    harness.wants("j")
+    harness(Offered(1, "j"))
+    assert harness(Refused(1, "j", ErrorCode.BAD_FRAME, "no")) == [Refuse("j", ErrorCode.BAD_FRAME, "no")]
 
 
-def test_a_job_that_is_too_large_frees_its_slot_at_once(desk: Desk) -> None:
-    desk.hello(1)
-    desk.wants("j")
-    desk(Offered(1, "j"))
-    assert desk(Unsendable("j", "large")) == [Send(1, Decline("j")), Refuse("j", ErrorCode.FRAME_TOO_LARGE, "large")]
+def test_a_job_that_is_too_large_frees_its_slot_at_once(harness: Harness) -> None:
+    harness.hello(1)
+    harness.wants("j")
+    harness(Offered(1, "j"))
+    assert harness(Unsendable("j", "large")) == [Send(1, Decline("j")), Refuse("j", ErrorCode.FRAME_TOO_LARGE, "large")]
 
 
-def test_a_want_that_is_turned_away_waits_elsewhere_and_is_not_repeated(desk: Desk) -> None:
-    desk.hello(1)
-    desk.hello(2)
-    desk.wants("j")
-    assert desk(Refused(1, "j", ErrorCode.UNKNOWN_SERVICE, "")) == []
-    assert desk(Ticked()) == []
-    assert desk(Offered(2, "j")) == [Place(2, "j")]
+def test_a_rejected_want_waits_elsewhere_and_is_not_resent(harness: Harness) -> None:
+    harness.hello(1)
+    harness.hello(2)
+    harness.wants("j")
+    assert harness(Refused(1, "j", ErrorCode.UNKNOWN_SERVICE, "")) == []
+    assert harness(Ticked()) == []
+    assert harness(Offered(2, "j")) == [Accept(2, "j")]
 
 
-def test_a_full_want_book_is_asked_again_at_the_next_tick(desk: Desk) -> None:
-    desk.hello(1)
-    desk.wants("j")
-    desk(Refused(1, "j", ErrorCode.TOO_MANY_WANTS, ""))
-    assert desk.wants("k") == [], "it would be refused like the one before"
-    assert desk(Ticked()) == [Send(1, Want("j", "ocr")), Send(1, Want("k", "ocr"))]
+def test_a_full_server_is_retried_on_the_next_tick(harness: Harness) -> None:
+    harness.hello(1)
+    harness.wants("j")
+    harness(Refused(1, "j", ErrorCode.TOO_MANY_WANTS, ""))
+    assert harness.wants("k") == [], "it would be refused like the one before"
+    assert harness(Ticked()) == [Send(1, Want("j", "ocr")), Send(1, Want("k", "ocr"))]
 
 
-def test_refusals_that_crossed_with_something_change_nothing(desk: Desk) -> None:
-    desk.hello(1)
-    desk.wants("j")
+def test_stale_errors_do_not_affect_a_waiting_want(harness: Harness) -> None:
+    harness.hello(1)
+    harness.wants("j")
     for code in (ErrorCode.UNKNOWN_JOB, ErrorCode.DUPLICATE_WANT, ErrorCode.NO_OFFER):
-        assert desk(Refused(1, "j", code, "")) == []
-    assert desk(Refused(1, "unknown", ErrorCode.UNKNOWN_JOB, "")) == []
-    assert desk(Offered(1, "j")) == [Place(1, "j")]
+        assert harness(Refused(1, "j", code, "")) == []
+    assert harness(Refused(1, "unknown", ErrorCode.UNKNOWN_JOB, "")) == []
+    assert harness(Offered(1, "j")) == [Accept(1, "j")]
 
 
-def test_the_place_in_line_is_asked_wherever_the_want_is_parked(desk: Desk) -> None:
-    desk.hello(1)
-    desk.hello(2)
-    desk.wants("j")
-    assert desk(Asked("j")) == [Send(1, Query("j")), Send(2, Query("j"))]
-    desk(Offered(1, "j"))
-    assert desk(Asked("j")) == []
-    assert desk(Asked("unknown")) == []
+def test_the_position_is_queried_wherever_the_want_is_parked(harness: Harness) -> None:
+    harness.hello(1)
+    harness.hello(2)
+    harness.wants("j")
+    assert harness(PositionRequested("j")) == [Send(1, Query("j")), Send(2, Query("j"))]
+    harness(Offered(1, "j"))
+    assert harness(PositionRequested("j")) == []
+    assert harness(PositionRequested("unknown")) == []
 
 
-def test_pressure_is_on_the_addresses_that_could_help(desk: Desk) -> None:
-    desk.hello(1, "ocr", address=0)
-    desk.hello(2, "speech", address=1)
-    assert desk.demand.waiting_since(0) is None
-    desk.wants("j", "ocr")
-    assert desk.demand.waiting_since(0) == 100.0
-    assert desk.demand.waiting_since(1) is None
-    desk.now = 105.0
-    desk.wants("k", "unheard")
-    assert desk.demand.waiting_since(1) == 105.0, "nothing offers it: any address may have an instance that does"
-    desk(Offered(1, "j"))
-    assert desk.demand.waiting_since(0) == 105.0
-    assert desk.demand.placed_on("j") == 1
+def test_a_backlog_counts_only_for_the_addresses_that_could_serve_it(harness: Harness) -> None:
+    harness.hello(1, "ocr", address=0)
+    harness.hello(2, "speech", address=1)
+    assert harness.demand.waiting_since(0) is None
+    harness.wants("j", "ocr")
+    assert harness.demand.waiting_since(0) == 100.0
+    assert harness.demand.waiting_since(1) is None
+    harness.now = 105.0
+    harness.wants("k", "unheard")
+    assert harness.demand.waiting_since(1) == 105.0, "nothing offers it: any address may have an instance that does"
+    harness(Offered(1, "j"))
+    assert harness.demand.waiting_since(0) == 105.0
+    assert harness.demand.placed_on("j") == 1

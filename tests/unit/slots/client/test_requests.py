@@ -1,4 +1,4 @@
-"""What no exec server could take is refused before it is parked, by name."""
+"""An invalid call is refused before it is parked, with the name of the invalid field."""
 
 from math import inf, nan
 from typing import Any
@@ -7,22 +7,22 @@ import pytest
 
 from rota.errors import ExecRefused
 from rota.interfaces.commands import Call
-from rota.slots.client.requests import TENANT_LENGTH_MAX, asks_of, tenant_of
+from rota.slots.client.requests import TENANT_LENGTH_MAX, build_request, tenant_of
 from rota.slots.messages import PRIORITY_MAX, Want, Work
 
 
-def test_a_call_is_said_as_it_was_made() -> None:
+def test_a_call_is_converted_to_a_want_and_its_work() -> None:
     call = Call(
         "ocr", {"page": 3, "share": 0.5, "fast": True, "name": "\u00fc"}, env={"TZ": "UTC"}, priority=-7,
         tenant="acme", timeout_s=2.5, wait_s=inf, name="job",
     )  # fmt: skip
-    want, work = asks_of(call, "job.1")
+    want, work = build_request(call, "job.1")
     assert want == Want("job.1", "ocr", -7, "acme")
     assert work == Work(
         {"page": 3, "share": 0.5, "fast": True, "name": "\u00fc"}, timeout_s=2.5, env={"TZ": "UTC"}, subject="job"
     )
-    assert asks_of(Call("ocr", ("a", 1)), "job.1")[1].args == ["a", 1]
-    assert asks_of(Call("ocr"), "job.1") == (Want("job.1", "ocr"), Work([]))
+    assert build_request(Call("ocr", ("a", 1)), "job.1")[1].args == ["a", 1]
+    assert build_request(Call("ocr"), "job.1") == (Want("job.1", "ocr"), Work([]))
 
 
 @pytest.mark.parametrize(
@@ -62,18 +62,20 @@ def test_a_call_is_said_as_it_was_made() -> None:
         ({"name": ""}, "subject"),
     ],
 )
-def test_what_no_exec_server_could_take_is_refused(wrong: dict[str, Any], named: str) -> None:
+def test_an_invalid_call_is_refused(wrong: dict[str, Any], named: str) -> None:
     with pytest.raises(ExecRefused) as refused:
-        asks_of(Call(**{"service": "ocr", **wrong}), "job.1")
-    words = str(refused.value)
-    assert named in words and "was not run: " in words, words
-    words.encode()
+        build_request(Call(**{"service": "ocr", **wrong}), "job.1")
+    message = str(refused.value)
+    assert named in message and "was not run: " in message, message
+    message.encode()
 
 
-def test_any_tenant_of_the_queue_takes_its_turns() -> None:
+def test_any_queue_tenant_maps_to_a_valid_stable_name() -> None:
     long = "t" * TENANT_LENGTH_MAX
     assert (tenant_of(""), tenant_of(None), tenant_of(long)) == (None, None, long)
     short = [tenant_of(long + end) for end in ("a", "b", "a")]
     assert short[0] == short[2] != short[1]
     assert all(len(tenant) <= TENANT_LENGTH_MAX for tenant in short)
-    assert asks_of(Call("ocr", tenant=long + "\u00fc" * 500), "job.1")[0].tenant == tenant_of(long + "\u00fc" * 500)
+    assert build_request(Call("ocr", tenant=long + "\u00fc" * 500), "job.1")[0].tenant == tenant_of(
+        long + "\u00fc" * 500
+    )

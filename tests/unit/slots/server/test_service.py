@@ -1,3 +1,5 @@
+"""Turning a caller's job into a plan."""
+
 import pytest
 
 from rota.errors import ArgumentsError
@@ -18,7 +20,7 @@ def service() -> Service:
     return read_exec_config(CONFIG).services["s"]
 
 
-def test_the_environment_is_what_is_declared() -> None:
+def test_the_environment_has_only_declared_variables() -> None:
     plan = service().plan({}, scratch="/s", env={"LANG": "C.UTF-8"})
     assert plan.argv == ("prog", "1")
     assert plan.env == {"HOME": "/s", "TZ": "UTC", "LANG": "C.UTF-8"}
@@ -33,14 +35,14 @@ def test_a_caller_can_only_shorten_the_limit() -> None:
 
 @pytest.mark.parametrize(
     ("env", "message"),
-    [({"LD_PRELOAD": "x.so"}, "'LD_PRELOAD' cannot be set"), ({"TZ": "../x"}, "'TZ' does not fit")],
+    [({"LD_PRELOAD": "x.so"}, "'LD_PRELOAD' cannot be set"), ({"TZ": "../x"}, "'TZ' is invalid")],
 )
 def test_other_variables_are_refused(env: dict[str, str], message: str) -> None:
     with pytest.raises(ArgumentsError, match=message):
         service().plan({}, scratch="", env=env)
 
 
-def test_a_command_without_holes_is_known_beforehand_and_still_refuses_what_does_not_fit() -> None:
+def test_a_plan_without_placeholders_is_cached_and_still_validates() -> None:
     plain = read_exec_config('[services.s]\ncommand = ["prog", "-x"]\nenv = { A = "b" }\ntimeout_s = 9').services["s"]
     plan = plain.plan([], scratch="/one")
     assert plain.plan({}, scratch="/two") is plan
@@ -50,6 +52,6 @@ def test_a_command_without_holes_is_known_beforehand_and_still_refuses_what_does
         plain.plan(["y"], scratch="")
     with pytest.raises(ArgumentsError, match="'B' cannot be set"):
         plain.plan([], scratch="", env={"B": "c"})
-    # One whose folder is a part of it is not.
+    # A plan that depends on the scratch folder is not cached.
     assert service().plan([], scratch="/one").env["HOME"] == "/one"
     assert service().plan([], scratch="/two").env["HOME"] == "/two"

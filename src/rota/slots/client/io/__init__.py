@@ -1,0 +1,1 @@
+"""The exec client's sockets, timers and streams. Start with `client`."""

@@ -1,7 +1,7 @@
-"""One exec call while it waits, runs and after: what `async with app.exec(…) as run` gives.
+"""The state of one exec call: the object that `async with app.exec(…) as run` yields.
 
-Its output ends only where it is whole and the command went well; everything else is an error at the end of it (I9).
-What the receipt says of the output, its length and digest, is compared with what came.
+Its output ends normally only if it is complete and the command succeeded; otherwise iterating it raises at the end. The
+received bytes are checked against the length and digest in the receipt.
 """
 
 import asyncio
@@ -19,22 +19,22 @@ from rota.slots.io.pipe_server import Pipe, PipeError
 from rota.slots.messages import EndedBy, Receipt, Work
 
 CHUNK_BYTES: Final = 256 * 1024
-"""How much of a file or of bytes is fed at a time."""
-END_PATIENCE_S: Final = 30.0
-"""How long after its output broke a command's receipt may take: longer than a half-open link takes to be noticed."""
+"""The chunk size for reading input from a file or from bytes."""
+RECEIPT_TIMEOUT_S: Final = 30.0
+"""How long to wait for a receipt after the output broke off. It exceeds the time to detect a half-open connection."""
 STOPPED_WAIT_S: Final = 5.0
-"""How long a job waits whose command an exec server handed back: a server that ends is gone by then."""
+"""The retry delay of a job whose command was handed back. A server that is shutting down is gone by then."""
 
 
 class ExecRun:
-    """A call's state. The client fills it in; the caller reads it.
+    """Implements `rota.interfaces.commands.Run`. The client updates the state, and the caller reads it.
 
     Args:
-        call: what to run.
-        job_id: its id on the wire.
-        work: what exec servers are told to run, but for its streams.
-        stop: asks for the command to be stopped.
-        locate: asks where it stands in line.
+        call: The command to run.
+        job_id: The call's id on the wire.
+        work: The JOB payload, without its stream URLs.
+        stop: Requests the cancellation of a call.
+        locate: Requests the queue position of a call.
     """
 
     def __init__(
@@ -50,8 +50,8 @@ class ExecRun:
         self.job_id = job_id
         self.work = work
         self.wanted_at = lease_clock()
-        self.place_told: Place | None = None
-        """Where it stood in line when that was last asked; the want-book's number alone."""
+        self.last_position: Place | None = None
+        """The last known position in the exec server's queue, not counting unclaimed jobs."""
         self.cancelled = False
         self.reading = False
         self._stop = stop
@@ -64,46 +64,46 @@ class ExecRun:
         self._receipt: Receipt | None = None
         self._error: ExecError | None = None
         self._closed = False
-        self._told = False
-        """The caller has seen the error."""
+        self._error_raised = False
+        """Whether the error has been raised to the caller."""
         self._stdout = self._read()
 
     # For the caller
 
     @property
     def stdout(self) -> AsyncIterator[bytes]:
-        """The output as it comes; see `rota.interfaces.commands.Run`."""
+        """The output as it arrives; see `rota.interfaces.commands.Run`."""
         if self._closed:
-            raise RuntimeError("The output of a command is read inside its `async with` block.")
+            raise RuntimeError("A command's output must be read inside its `async with` block.")
         return self._stdout
 
     @property
     def receipt(self) -> Receipt:
-        """How it ended."""
+        """The command's result."""
         if self._receipt is None:
             raise RuntimeError("The command has no receipt (yet): read this after the `async with` block.")
         return self._receipt
 
     async def started(self) -> None:
-        """Returns when it has a slot."""
+        """Waits until the call has a slot."""
         while not self._has_slot.is_set():
-            # Between the news and this task's turn the slot may have gone to somebody else.
+            # The slot may be lost again before this task resumes.
             await self._has_slot.wait()
         if self._error is not None and not self._placed:
-            self._told = True
+            self._error_raised = True
             raise self._error
 
     async def position(self) -> Place | None:
-        """Where it stands in line."""
+        """Returns the queue position, or `None` if the call has a slot or the position is unknown."""
         if self._has_slot.is_set():
             return None
         unclaimed = 0 if self.call.unclaimed is None else await self.call.unclaimed()
-        # Others may wait for the same answer: who waits no longer must not end it for them.
+        # Other tasks may await the same future, so cancelling this one must not cancel it.
         place = await asyncio.shield(self._locate(self.job_id))
         return None if place is None or self._has_slot.is_set() else place.behind(unclaimed)
 
     def cancel(self) -> None:
-        """Stops the command, or its wait."""
+        """Cancels the command or its wait for a slot."""
         if not (self._ended.is_set() or self.cancelled or self._closed):
             self.cancelled = True
             self._stop(self.job_id)
@@ -112,35 +112,36 @@ class ExecRun:
 
     @property
     def has_ended(self) -> bool:
-        """Whether nothing more will come."""
+        """Whether the call has a receipt or has failed."""
         return self._ended.is_set()
 
-    def place(self, source: Pipe | None, sink: Pipe | None) -> None:
-        """It has a slot, and these are its streams."""
+    def attach(self, source: Pipe | None, sink: Pipe | None) -> None:
+        """Records that the call has a slot, and attaches its pipes."""
         self._source, self._sink, self._placed = source, sink, True
         self._has_slot.set()
 
-    def take_back(self) -> None:
-        """It does not have the slot after all."""
+    def requeue(self) -> None:
+        """Returns the call to the waiting state, because its offer had expired."""
         self._has_slot.clear()
         self._discard()
         self._source, self._sink, self._placed = None, None, False
 
     def settle(self, receipt: Receipt) -> None:
-        """It ended."""
+        """Ends the call with a receipt."""
         self._receipt = receipt
         self._end()
 
     def fail(self, error: ExecError) -> None:
-        """It will have no receipt. What ended it first counts."""
+        """Ends the call without a receipt, unless it has already ended."""
         if not self._ended.is_set():
             self._error = error
             self._end()
 
     async def finish(self) -> None:
-        """Waits for the end; output that nobody began to read is thrown away, and a rest that nobody reads cancels.
+        """Waits for the call to end. Unread output is discarded; half-read output cancels the command.
 
-        Raises: as `stdout`, if the call is checked and nobody cancelled it.
+        Raises:
+            ExecError: As for `stdout`, if `check` is set and the call was not cancelled.
         """
         if self.reading:
             self.cancel()
@@ -152,14 +153,14 @@ class ExecRun:
             except ExecError:
                 if self.call.check and not self.cancelled:
                     raise
-        if self._error is not None and not self._told:
+        if self._error is not None and not self._error_raised:
             raise self._error
 
     async def close(self) -> None:
-        """Nobody is interested any more."""
+        """Releases the call's pipes."""
         self._closed = True
         self._discard()
-        with contextlib.suppress(RuntimeError):  # another task of the caller reads it yet, and finds it broken
+        with contextlib.suppress(RuntimeError):  # Another task is still reading the output, and will find it broken.
             await self._stdout.aclose()
 
     def _end(self) -> None:
@@ -168,10 +169,10 @@ class ExecRun:
         self._discard_unused()
 
     def _discard_unused(self) -> None:
-        """The command is over: what it did not fetch or write, it never will."""
+        """Discards the pipes that the ended command will never use."""
         if self._source is not None:
             self._source.discard()
-        if self._sink is not None and (self._error is not None or not self._sink.begun):
+        if self._sink is not None and (self._error is not None or not self._sink.started):
             self._sink.discard()
 
     def _discard(self) -> None:
@@ -182,7 +183,7 @@ class ExecRun:
     async def _read(self) -> AsyncGenerator[bytes, None]:
         count, digest = 0, Digest()
         self.reading = True
-        broke: PipeError | None = None
+        pipe_error: PipeError | None = None
         while True:
             await self.started()
             sink = self._sink
@@ -195,68 +196,68 @@ class ExecRun:
                         yield chunk
             except PipeError as error:
                 if self._sink is not sink:
-                    # Its job had not begun, and the slot went to somebody else: it waits again.
+                    # The offer had expired before the command started, so the call is waiting again.
                     continue
-                broke = error
+                pipe_error = error
             break
-        await self._wait_for_end(broke)
+        await self._wait_for_end(pipe_error)
         self.reading = False
-        self._verify(count, digest, broke)
+        self._verify(count, digest, pipe_error)
 
-    async def _wait_for_end(self, broke: PipeError | None) -> None:
+    async def _wait_for_end(self, pipe_error: PipeError | None) -> None:
         try:
-            async with asyncio.timeout(None if broke is None else END_PATIENCE_S):
+            async with asyncio.timeout(None if pipe_error is None else RECEIPT_TIMEOUT_S):
                 await self._ended.wait()
         except TimeoutError:
-            self.fail(ExecLost(f"The output of {self.call.service} broke off ({broke}), and no receipt came."))
+            self.fail(ExecLost(f"The output of {self.call.service} broke off ({pipe_error}), and no receipt arrived."))
 
-    def _verify(self, count: int, digest: Digest, broke: PipeError | None) -> None:
+    def _verify(self, count: int, digest: Digest, pipe_error: PipeError | None) -> None:
         if self._error is not None:
-            self._told = True
+            self._error_raised = True
             raise self._error
         receipt = self.receipt
         if not receipt.ok:
             if self.call.check or self.cancelled:
                 cause = None if self._source is None else self._source.cause
                 if cause is not None and receipt.ended_by == EndedBy.BROKEN:
-                    # The exec server saw a stream that broke off. Why, is known here alone.
-                    why = f"its input could not be read here ({type(cause).__name__}: {cause})."
-                    raise ExecFailed(f"{self.call.service} did not go well: {why}", receipt=receipt) from cause
+                    # The exec server only saw a broken stream. The cause is known only on this side.
+                    reason = f"its input could not be read here ({type(cause).__name__}: {cause})."
+                    raise ExecFailed(f"{self.call.service} failed: {reason}", receipt=receipt) from cause
                 raise error_of(self.call.service, receipt)
             return
         if not self.call.output:
             return
-        whole = count == receipt.bytes_out and receipt.dropped_bytes == 0 and not digest.denies(receipt.digest)
-        if not whole:
+        complete = count == receipt.bytes_out and receipt.dropped_bytes == 0 and not digest.contradicts(receipt.digest)
+        if not complete:
             raise ExecFailed(
-                f"The output of {self.call.service} did not arrive whole: {count:,} of {receipt.bytes_out:,} bytes "
-                f"came, {receipt.dropped_bytes:,} were over its limit{f' ({broke})' if broke else ''}. "
-                "Do not use what came.",
+                f"The output of {self.call.service} is incomplete: {count:,} of {receipt.bytes_out:,} bytes "
+                f"arrived, {receipt.dropped_bytes:,} were over its limit{f' ({pipe_error})' if pipe_error else ''}. "
+                "Do not use the partial output.",
                 receipt=receipt,
             )
 
 
 def error_of(service: str, receipt: Receipt) -> ExecError:
-    """The error that a bad receipt is: in words, with the line of its stderr that tells most."""
-    how = receipt.error or _how(receipt)
-    line = f" It said: {receipt.stderr_line}" if receipt.stderr_line else ""
+    """Returns the exception for an unsuccessful receipt. Its message includes the most relevant line of stderr."""
+    reason = receipt.error or _describe_end(receipt)
+    line = f" stderr: {receipt.stderr_line}" if receipt.stderr_line else ""
     if receipt.retryable and receipt.ended_by in (EndedBy.STOPPED, EndedBy.REFUSED):
-        return ExecStopped(f"{service} was handed back by its exec server: {how}", after_s=STOPPED_WAIT_S)
+        return ExecStopped(f"{service} was handed back by its exec server: {reason}", after_s=STOPPED_WAIT_S)
     if receipt.ended_by == EndedBy.REFUSED:
-        return ExecRefused(f"{service} was not run: {how}")
-    return ExecFailed(f"{service} did not go well: {how}{line}", receipt=receipt)
+        return ExecRefused(f"{service} was not run: {reason}")
+    return ExecFailed(f"{service} failed: {reason}{line}", receipt=receipt)
 
 
-def _how(receipt: Receipt) -> str:
+def _describe_end(receipt: Receipt) -> str:
     if receipt.ended_by != EndedBy.EXIT:
         return f"it ended by {receipt.ended_by} after {receipt.duration_s:.1f} s."
     if receipt.signal is not None:
-        return f"it was ended by {receipt.signal}."
-    return f"it ended with status {receipt.exit}."
+        return f"it was killed by {receipt.signal}."
+    return f"it exited with status {receipt.exit}."
 
 
 async def chunks_of(stdin: Stdin, *, moved: Callable[[], None]) -> AsyncIterator[bytes]:
-    """What a command reads, piece by piece; files and blocking iterables are read in a thread."""
+    """Yields a command's input in chunks. Files and blocking iterables are read in a thread."""
     async for chunk in _chunks(stdin):
         moved()
         yield chunk
@@ -264,9 +265,9 @@ async def chunks_of(stdin: Stdin, *, moved: Callable[[], None]) -> AsyncIterator
 
 async def _chunks(stdin: Any) -> AsyncIterator[bytes]:
     if isinstance(stdin, bytes | bytearray | memoryview):
-        whole = memoryview(stdin)
-        for start in range(0, len(whole), CHUNK_BYTES):
-            yield bytes(whole[start : start + CHUNK_BYTES])
+        view = memoryview(stdin)
+        for start in range(0, len(view), CHUNK_BYTES):
+            yield bytes(view[start : start + CHUNK_BYTES])
     elif isinstance(stdin, Path):
         with await asyncio.to_thread(stdin.open, "rb") as file:
             async for chunk in _file(file):
@@ -284,10 +285,10 @@ async def _chunks(stdin: Any) -> AsyncIterator[bytes]:
 
 
 async def _file(file: Any) -> AsyncIterator[bytes]:
-    # What is there is handed on, where a file can tell: its writer may be slow.
+    # Prefer `read1`, which returns the available bytes without waiting for a slow writer to fill a chunk.
     read = getattr(file, "read1", file.read)
     if inspect.iscoroutinefunction(read):
-        # A stream of asyncio's kind. It would iterate by lines, of which data may have none.
+        # An asyncio stream. Iterating it would split on newlines, which binary data may not contain.
         while chunk := await read(CHUNK_BYTES):
             yield chunk
         return
@@ -296,9 +297,10 @@ async def _file(file: Any) -> AsyncIterator[bytes]:
 
 
 def check_stdin(stdin: object) -> None:
-    """Refuses early what cannot be fed.
+    """Validates the type of a command's input before a slot is requested.
 
-    Raises: ExecRefused.
+    Raises:
+        ExecRefused: The type is not supported.
     """
     if isinstance(stdin, str) or not (
         stdin is None
@@ -306,6 +308,6 @@ def check_stdin(stdin: object) -> None:
         or hasattr(stdin, "read")
     ):
         raise ExecRefused(
-            f"stdin={type(stdin).__name__} cannot be fed to a command: give bytes, a Path, an open binary file, or "
+            f"stdin={type(stdin).__name__} is not valid input: pass bytes, a Path, an open binary file, or "
             "chunks of bytes."
         )

@@ -1,11 +1,10 @@
-"""The exec servers as one process sees them: their connections, its wants, and the calls that wait or run.
+"""A process's client for all of its exec servers: the connections, the wants, and the waiting and running calls.
 
-The rules are the cores': `Demand` says where wants are parked and which offer is taken, `Pool` what is dialled for each
-address, `admission` how much may be claimed. This shell moves messages between them and the sockets.
+The decisions are made in pure modules. `demand` decides where wants are parked and which offer is accepted, `pool` when
+to connect to each address, and `claim_share` how many jobs may be claimed. This module moves messages between them and
+the sockets.
 
-While nothing waits, nothing is sent but pings (I8).
-
-Spec: slot broker, "The slot broker", "Job data and streams", "Replicas behind one address".
+While no call is waiting, only pings are sent. See docs/protocol/slots.md.
 """
 
 import asyncio
@@ -21,13 +20,11 @@ from uuid import uuid4
 from msgspec import structs
 
 from rota.errors import ExecLost, ExecRefused, NoSlot, ProtocolError
-from rota.interfaces.commands import CALLS_TOLD, Call, ExecCapacity, KindShare, Place, QueuedCall
+from rota.interfaces.commands import REPORTED_CALLS_MAX, Call, ExecCapacity, KindShare, Place, QueuedCall
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.metrics import ExecStats
-from rota.slots.client import claim_share
-from rota.slots.client import demand as demands
-from rota.slots.client import pool as pools
+from rota.slots.client import claim_share, demand, pool
 from rota.slots.client.address import Address
 from rota.slots.client.claim_share import Instance
 from rota.slots.client.demand import Demand
@@ -35,7 +32,7 @@ from rota.slots.client.io.call import ExecRun, check_stdin, chunks_of
 from rota.slots.client.io.connection import Connection, NoBroker, SocketConnection
 from rota.slots.client.io.legacy import LegacyConnection
 from rota.slots.client.pool import Pool
-from rota.slots.client.requests import asks_of
+from rota.slots.client.requests import build_request
 from rota.slots.io.pipe_server import PipeError, Pipes
 from rota.slots.messages import (
     Decline,
@@ -56,20 +53,20 @@ from rota.slots.messages import (
 from rota.slots.runtimes import Load
 
 POSITION_WAIT_S: Final = 2.0
-"""How long exec servers may take to tell a place in line."""
+"""How long to wait for the exec servers to report a queue position."""
 NO_SLOT_WAIT_S: Final = 60.0
-"""The seed: a job that found no slot starts again a minute later at the earliest."""
-CROWDED_WAIT_S: Final = 5.0
-"""How long a job waits that found a slot, but too many streams open in its own process."""
+"""The minimum retry delay of a job that got no slot in time."""
+TOO_MANY_PIPES_WAIT_S: Final = 5.0
+"""The retry delay of a job that got a slot while its own process had too many pipes open."""
 LOG_EVERY: Final = 10
-"""Of dials that fail in a row, one in so many is logged."""
+"""Of consecutive failed connection attempts, one in this many is logged."""
 
 log = get_logger("rota.exec")
 
 
 @dataclass(frozen=True, slots=True)
 class ClientOptions:
-    """What a client can be told; see `rota.settings.Settings` for each."""
+    """The client's options. Most come from the settings of the same name; see `rota.settings.Settings`."""
 
     addresses: tuple[Address, ...]
     token: str | None = None
@@ -77,68 +74,68 @@ class ClientOptions:
     wait_s: float = 120.0
     pipe_host: str | None = None
     pipe_port: int = 0
-    connections_max: int = pools.CONNECTIONS_MAX
+    connections_max: int = pool.CONNECTIONS_MAX
 
 
 @dataclass(slots=True)
-class _Site:
-    """One address: its policy and its connections."""
+class _Endpoint:
+    """One configured address, with its connection policy and its connections."""
 
     number: int
     address: Address
     pool: Pool
-    links: dict[int, SocketConnection] = field(default_factory=dict)
+    connections: dict[int, SocketConnection] = field(default_factory=dict)
     legacy: LegacyConnection | None = None
     error: str | None = None
-    """Why it could not be reached when that was last tried."""
+    """The error of the last connection attempt."""
     failures: int = 0
     broken: int = 0
-    """Connections that broke after their greeting and have not been made again."""
+    """The number of established connections that were lost and have not been replaced yet."""
 
 
 class SlotClient:
     """Implements `rota.interfaces.commands.ExecServers`.
 
-    `start` and `stop` may be called twice and in any order; all is done in the loop that `start` is called in.
+    `start` and `stop` may be called twice and in any order. Everything runs on the event loop that calls `start`.
 
     Args:
-        options: where the exec servers are, and how to speak to them.
-        random: for the jitter of waits.
+        options: The addresses of the exec servers and how to connect to them.
+        random: The source of jitter for reconnect delays.
     """
 
     def __init__(self, options: ClientOptions, *, random: Random | None = None) -> None:
         self._options = options
         self._random = random or Random()  # noqa: S311 - jitter
         self._demand = Demand()
-        self._load = Load()
-        self._sites = [
-            _Site(number, address, Pool(self._random, connections_max=options.connections_max))
+        self._run_times = Load()
+        self._endpoints = [
+            _Endpoint(number, address, Pool(self._random, connections_max=options.connections_max))
             for number, address in enumerate(options.addresses)
         ]
-        self._links: dict[int, Connection] = {}
+        self._connections: dict[int, Connection] = {}
         self._hellos: dict[int, Hello] = {}
         self._runs: dict[str, ExecRun] = {}
-        self._places: dict[str, _Poll] = {}
+        self._position_queries: dict[str, _PositionQuery] = {}
         self._pipes: dict[str, Pipes] = {}
         self._watchers: dict[Callable[[], None], None] = {}
-        self._tally = ExecStats()
+        self._stats = ExecStats()
         self._wake = asyncio.Event()
         self._tick_at: float | None = None
-        self._ended_links: list[LegacyConnection] = []
+        self._closing_legacy: list[LegacyConnection] = []
         self._opening: set[asyncio.Task[None]] = set()
-        """Pipes for exec servers of the older protocol, which are being opened."""
-        self._numbers = 0
+        """Tasks that are opening pipe servers for legacy addresses."""
+        self._last_number = 0
         self._ticking: asyncio.Task[None] | None = None
 
-    # Life
+    # Lifecycle
 
     def start(self) -> None:
-        """Connects to every address, and goes on doing so; safe to repeat."""
+        """Connects to every address and keeps reconnecting. Idempotent."""
         if self._ticking is not None:
             return
         self._ticking = asyncio.get_running_loop().create_task(self._tick())
-        for site in self._sites:
-            self._tell_pool(site, pools.Started())
+        for endpoint in self._endpoints:
+            self._apply_to_pool(endpoint, pool.Started())
 
     async def stop(self) -> None:
         """Ends all calls and closes all connections."""
@@ -147,17 +144,19 @@ class SlotClient:
             return
         ticking.cancel()
         for run in list(self._runs.values()):
-            self._tell(demands.Withdrawn(run.job_id))
-            run.fail(ExecLost(f"{run.call.service} was given up: this program stops."))
-        # What was said last goes out before the sockets close.
+            self._apply(demand.Withdrawn(run.job_id))
+            run.fail(ExecLost(f"{run.call.service} was abandoned: this program is shutting down."))
+        # Let the last messages be written before the sockets close.
         await asyncio.sleep(0)
-        links: list[SocketConnection | LegacyConnection] = [
-            link for site in self._sites for link in site.links.values()
+        connections: list[SocketConnection | LegacyConnection] = [
+            conn for endpoint in self._endpoints for conn in endpoint.connections.values()
         ]
-        links += [site.legacy for site in self._sites if site.legacy is not None] + self._ended_links
-        for link in links:
-            link.close()
-        await asyncio.gather(*(link.closed() for link in links))
+        connections += [
+            endpoint.legacy for endpoint in self._endpoints if endpoint.legacy is not None
+        ] + self._closing_legacy
+        for conn in connections:
+            conn.close()
+        await asyncio.gather(*(conn.closed() for conn in connections))
         for opening in self._opening:
             opening.cancel()
         if self._opening:
@@ -165,95 +164,96 @@ class SlotClient:
         for pipes in self._pipes.values():
             await pipes.stop()
         self._pipes.clear()
-        self._links.clear()
+        self._connections.clear()
         self._hellos.clear()
-        for site in self._sites:
-            site.links.clear()
-            site.legacy = None
-            site.pool = Pool(self._random, connections_max=self._options.connections_max)
+        for endpoint in self._endpoints:
+            endpoint.connections.clear()
+            endpoint.legacy = None
+            endpoint.pool = Pool(self._random, connections_max=self._options.connections_max)
         self._demand = Demand()
-        # It may be started again in another event loop.
+        # The client may be restarted on another event loop.
         self._wake, self._tick_at = asyncio.Event(), None
 
     # Calls
 
     @asynccontextmanager
     async def exec(self, call: Call) -> AsyncIterator[ExecRun]:
-        """Asks for a slot for the call; see `rota.interfaces.commands.Commands`.
+        """Requests a slot for the call; see `rota.interfaces.commands.Commands`.
 
-        Raises: ExecRefused for a call that no exec server could take.
+        Raises:
+            ExecRefused: The call is invalid, so no exec server could run it.
         """
         check_stdin(call.stdin)
-        want, work = asks_of(call, self._new_id(call.name))
+        want, work = build_request(call, self._new_id(call.name))
         self.start()
         run = ExecRun(call, want.job_id, work, stop=self._stop_run, locate=self._locate)
         wait_s = self._options.wait_s if call.wait_s is None else call.wait_s
         self._runs[run.job_id] = run
         try:
             now = lease_clock()
-            self._tell(demands.Wanted(want, now + wait_s))
-            self._tick_by(now + min(wait_s, pools.TICK_S))
+            self._apply(demand.SlotRequested(want, now + wait_s))
+            self._tick_by(now + min(wait_s, pool.TICK_S))
             yield run
             await run.finish()
         finally:
             if not run.has_ended:
-                self._tell(demands.Withdrawn(run.job_id))
+                self._apply(demand.Withdrawn(run.job_id))
             del self._runs[run.job_id]
             await run.close()
 
     def _new_id(self, name: str | None) -> str:
         if name is None:
             return uuid4().hex
-        # One job makes several calls; the id says whose it is, and nobody else can guess it.
+        # A job may make several calls. The id identifies the job, and its random suffix makes it unguessable.
         return f"{name}.{uuid4().hex[:16]}"
 
     def _stop_run(self, job_id: str) -> None:
-        self._tell(demands.Stopped(job_id))
+        self._apply(demand.CancelRequested(job_id))
         run = self._runs[job_id]
         if self._demand.placed_on(job_id) is None and not run.has_ended:
             run.settle(Receipt(ended_by=EndedBy.CANCELLED, error="It was cancelled before it had a slot."))
 
     def _locate(self, job_id: str) -> "asyncio.Future[Place | None]":
-        poll = self._places.get(job_id)
-        if poll is None:
-            poll = self._places[job_id] = _Poll(asyncio.get_running_loop().create_future())
-            poll.missing = self._tell(demands.Asked(job_id))
-            poll.future.add_done_callback(lambda _: self._places.pop(job_id, None))
-            if poll.missing == 0:
-                poll.future.set_result(None)
+        query = self._position_queries.get(job_id)
+        if query is None:
+            query = self._position_queries[job_id] = _PositionQuery(asyncio.get_running_loop().create_future())
+            query.missing = self._apply(demand.PositionRequested(job_id))
+            query.future.add_done_callback(lambda _: self._position_queries.pop(job_id, None))
+            if query.missing == 0:
+                query.future.set_result(None)
             else:
-                asyncio.get_running_loop().call_later(POSITION_WAIT_S, poll.close)
-        return poll.future
+                asyncio.get_running_loop().call_later(POSITION_WAIT_S, query.close)
+        return query.future
 
-    # What a worker asks
+    # Queries from the worker
 
     def instances(self) -> list[Instance]:
-        """The exec servers that are connected, each once."""
-        found = {
+        """Returns the connected exec servers, without duplicates."""
+        by_id = {
             hello.instance_id: Instance(
                 hello.instance_id, hello.services, hello.waitgroups, hello.clients, hello.draining
             )
             for hello in self._hellos.values()
         }
-        return [found[name] for name in sorted(found)]
+        return [by_id[name] for name in sorted(by_id)]
 
     def room(self, kind: str, *, services: Mapping[str, Sequence[str]], running: Mapping[str, int]) -> int:
-        """How many more jobs of an exec-bound kind may be claimed now; see `rota.slots.client.claim_share`.
+        """Returns how many more jobs of a kind may be claimed; see `rota.slots.client.claim_share`.
 
-        Who asks wants to be connected, so it connects.
+        This starts the client, because the result is 0 without a connection.
         """
         self.start()
-        polled = sum(site.pool.polled for site in self._sites)
+        polled = sum(endpoint.pool.polled for endpoint in self._endpoints)
         return claim_share.room(kind, services=services, running=running, instances=self.instances(), legacy=polled)
 
     def watch(self, changed: Callable[[], None]) -> None:
-        """Calls `changed` when `room` may answer otherwise; safe to repeat."""
+        """Registers a callback for whenever the result of `room` may have changed. Idempotent."""
         self._watchers[changed] = None
 
     def standing(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
-        """How things stand, for people; see `rota.interfaces.commands.ExecServers`."""
+        """Returns the current state, for monitoring; see `rota.interfaces.commands.ExecServers`."""
         instances = self.instances()
-        polled = sum(site.pool.polled for site in self._sites)
+        polled = sum(endpoint.pool.polled for endpoint in self._endpoints)
         kinds = {
             kind: KindShare(
                 tuple(needed), claim_share.pool_of(needed, instances),
@@ -262,223 +262,238 @@ class SlotClient:
             )
             for kind, needed in services.items()
         }  # fmt: skip
-        ours = [run for run in self._runs.values() if run.call.name is not None and not run.has_ended][:CALLS_TOLD]
+        job_calls = [run for run in self._runs.values() if run.call.name is not None and not run.has_ended][
+            :REPORTED_CALLS_MAX
+        ]
         parked = sorted(self._demand.parked().items())
         wanted = sorted({service for share in kinds.values() for service in share.pool})
-        times = {service: known for service in wanted if (known := self._load.range_s(service)) is not None}
+        times = {service: known for service in wanted if (known := self._run_times.range_s(service)) is not None}
         return ExecCapacity(
-            len(instances) + polled, kinds, tuple(self._in_line(run) for run in ours),
+            len(instances) + polled, kinds, tuple(self._describe_call(run) for run in job_calls),
             tuple((service, priority, count) for (service, priority), count in parked), times,
         )  # fmt: skip
 
-    def _in_line(self, run: ExecRun) -> QueuedCall:
+    def _describe_call(self, run: ExecRun) -> QueuedCall:
         runs = self._demand.placed_on(run.job_id) is not None
-        if not runs and run.job_id not in self._places:
-            # What is heard of it is told the next time.
-            self._locate(run.job_id).add_done_callback(lambda told: _note_place(run, told))
+        if not runs and run.job_id not in self._position_queries:
+            # The answer arrives later and is used in the next report.
+            self._locate(run.job_id).add_done_callback(lambda future: _store_position(run, future))
         call = run.call
         return QueuedCall(
             call.name or "", call.service, call.priority, lease_clock() - run.wanted_at,
-            None if runs else run.place_told, runs,
+            None if runs else run.last_position, runs,
         )  # fmt: skip
 
     def tally(self) -> ExecStats:
-        """What was counted so far, and how things stand."""
-        told, waiting = ExecStats(), len(self._demand.waiting())
-        told.add(self._tally)
-        told.connections = {
-            site.address.shown: sum(link.number in self._hellos for link in site.links.values()) for site in self._sites
+        """Returns a copy of the counters, with the current values of the gauges."""
+        stats, waiting = ExecStats(), len(self._demand.waiting())
+        stats.add(self._stats)
+        stats.connections = {
+            endpoint.address.shown: sum(conn.number in self._hellos for conn in endpoint.connections.values())
+            for endpoint in self._endpoints
         }
-        told.parked, told.running = waiting, len(self._demand) - waiting
-        return told
+        stats.parked, stats.running = waiting, len(self._demand) - waiting
+        return stats
 
-    # The cores
+    # Driving the state machines
 
-    def _tell(self, event: demands.Event) -> int:
-        """Hands an event to the demand and does what it says. Returns: how many commands there were."""
+    def _apply(self, event: demand.Event) -> int:
+        """Passes an event to the demand state machine and executes its commands. Returns their number."""
         commands = self._demand.handle(event, lease_clock())
         for command in commands:
             match command:
-                case demands.Send(connection, message):
-                    if isinstance(event, demands.Offered) and isinstance(message, Decline):
+                case demand.Send(connection, message):
+                    if isinstance(event, demand.Offered) and isinstance(message, Decline):
                         self._count_offer("surplus")
-                    if (link := self._links.get(connection)) is not None:
-                        link.send(encode(message))
-                case demands.Place(connection, job_id):
+                    if (conn := self._connections.get(connection)) is not None:
+                        conn.send(encode(message))
+                case demand.Accept(connection, job_id):
                     self._count_offer("taken")
-                    self._tally.grant.observe((lease_clock() - self._runs[job_id].wanted_at,))
-                    self._place(self._links[connection], self._runs[job_id])
-                case demands.Return(job_id):
-                    self._runs[job_id].take_back()
-                case demands.Settle(job_id, receipt):
+                    self._stats.grant.observe((lease_clock() - self._runs[job_id].wanted_at,))
+                    self._send_job(self._connections[connection], self._runs[job_id])
+                case demand.Requeue(job_id):
+                    self._runs[job_id].requeue()
+                case demand.Settle(job_id, receipt):
                     run = self._runs[job_id]
-                    self._load.observe(run.call.service, receipt.ended_by, receipt.duration_s)
+                    self._run_times.observe(run.call.service, receipt.ended_by, receipt.duration_s)
                     run.settle(receipt)
-                case demands.Lose(job_id):
+                case demand.Lose(job_id):
                     run = self._runs[job_id]
-                    run.fail(ExecLost(f"The connection to the exec server broke while {run.call.service} ran."))
-                case demands.Refuse(job_id, _, words):
+                    run.fail(ExecLost(f"The connection to the exec server was lost while {run.call.service} ran."))
+                case demand.Refuse(job_id, _, text):
                     run = self._runs[job_id]
-                    run.fail(ExecRefused(f"{run.call.service} was not run: {words}"))
-                case demands.GiveUp(job_id, offered):
-                    self._tally.no_slot += 1
+                    run.fail(ExecRefused(f"{run.call.service} was not run: {text}"))
+                case demand.GiveUp(job_id, offered):
+                    self._stats.no_slot += 1
                     self._runs[job_id].fail(self._no_slot(self._runs[job_id].call, offered=offered))
                 case _:
                     assert_never(command)
         return len(commands)
 
     def _count_offer(self, answer: str) -> None:
-        self._tally.offers[answer] = self._tally.offers.get(answer, 0) + 1
+        self._stats.offers[answer] = self._stats.offers.get(answer, 0) + 1
 
     def _no_slot(self, call: Call, *, offered: bool) -> NoSlot:
         wait_s = self._options.wait_s if call.wait_s is None else call.wait_s
         taken = f"every slot for {call.service} was taken for {wait_s:g} s"
-        why = taken if offered else self.hindrance(call.service) or taken
-        return NoSlot(f"No slot came in time: {why}.", after_s=NO_SLOT_WAIT_S)
+        reason = taken if offered else self.unavailable_reason(call.service) or taken
+        return NoSlot(f"No slot came in time: {reason}.", after_s=NO_SLOT_WAIT_S)
 
-    def hindrance(self, service: str) -> str | None:
-        """Why nothing that is connected now could run a service, in words; None: something offers it."""
+    def unavailable_reason(self, service: str) -> str | None:
+        """Explains why no connected exec server can run a service. Returns `None` if one can."""
         if self._demand.offers(service):
             return None
         if self._hellos:
             known = sorted({name for hello in self._hellos.values() for name in hello.services})
-            return f"no exec server that is connected offers {service} (they offer {', '.join(known) or 'nothing'})"
+            return f"no connected exec server offers {service} (they offer {', '.join(known) or 'nothing'})"
         shown = "; ".join(
-            site.address.shown + ("" if site.error is None else f": {site.error}") for site in self._sites
+            endpoint.address.shown + ("" if endpoint.error is None else f": {endpoint.error}")
+            for endpoint in self._endpoints
         )
         return f"no exec server is connected ({shown})"
 
-    def _place(self, link: Connection, run: ExecRun) -> None:
-        call, pipes = run.call, self._pipes[self._bind_host(link)]
+    def _send_job(self, conn: Connection, run: ExecRun) -> None:
+        call, pipes = run.call, self._pipes[self._bind_host(conn)]
         try:
             source = None if call.stdin is None else pipes.source(chunks_of(call.stdin, moved=call.moved))
             sink = pipes.sink() if call.output else None
         except PipeError as error:
-            run.fail(NoSlot(str(error), after_s=CROWDED_WAIT_S))
-            self._tell(demands.Unsendable(run.job_id, str(error)))
+            run.fail(NoSlot(str(error), after_s=TOO_MANY_PIPES_WAIT_S))
+            self._apply(demand.Unsendable(run.job_id, str(error)))
             return
-        run.place(source, sink)
-        seen_at = self._options.pipe_host or link.local_host
-        stdin, stdout = (None if pipe is None else pipe.url(seen_at) for pipe in (source, sink))
+        run.attach(source, sink)
+        pipe_host = self._options.pipe_host or conn.local_host
+        stdin, stdout = (None if pipe is None else pipe.url(pipe_host) for pipe in (source, sink))
         work = structs.replace(run.work, stdin=stdin, stdout=stdout)
         try:
-            frame = encode(Job(run.job_id, work), frame_bytes_max=link.frame_bytes_max)
+            frame = encode(Job(run.job_id, work), frame_bytes_max=conn.frame_bytes_max)
         except ProtocolError as error:
-            self._tell(demands.Unsendable(run.job_id, str(error)))
+            self._apply(demand.Unsendable(run.job_id, str(error)))
             return
-        link.send(frame)
+        conn.send(frame)
         call.moved()
 
-    def _bind_host(self, link: Connection) -> str:
-        """Where the pipes listen: on the one address that the exec server sees, or everywhere behind a NAT."""
-        return "0.0.0.0" if self._options.pipe_host else link.local_host  # noqa: S104 - asked for by pipe_host
+    def _bind_host(self, conn: Connection) -> str:
+        """Returns the host for pipes to listen on: the address the exec server sees, or all interfaces behind NAT."""
+        return "0.0.0.0" if self._options.pipe_host else conn.local_host  # noqa: S104 - asked for by pipe_host
 
-    def _tell_pool(self, site: _Site, event: pools.Event) -> None:
-        for command in site.pool.handle(event, lease_clock()):
+    def _apply_to_pool(self, endpoint: _Endpoint, event: pool.Event) -> None:
+        for command in endpoint.pool.handle(event, lease_clock()):
             match command:
-                case pools.Dial():
-                    self._dial(site, command.connection)
-                case pools.Close(connection, _):
-                    self._forget(site, connection).close()
-                case pools.Poll(on):
-                    self._poll(site, on=on)
+                case pool.Dial():
+                    self._dial(endpoint, command.connection)
+                case pool.Close(connection, _):
+                    self._forget(endpoint, connection).close()
+                case pool.Poll(on):
+                    self._set_polling(endpoint, on=on)
                 case _:
                     assert_never(command)
-        if site.pool.due_at is not None:
-            self._tick_by(site.pool.due_at)
+        if endpoint.pool.due_at is not None:
+            self._tick_by(endpoint.pool.due_at)
 
     # Connections
 
-    def _dial(self, site: _Site, pool_number: int) -> None:
-        self._numbers += 1
-        number = self._numbers
+    def _dial(self, endpoint: _Endpoint, pool_number: int) -> None:
+        self._last_number += 1
+        number = self._last_number
 
-        async def heard(link: SocketConnection, message: ServerMessage) -> None:
-            await self._on_message(site, pool_number, link, message)
+        async def on_message(conn: SocketConnection, message: ServerMessage) -> None:
+            await self._on_message(endpoint, pool_number, conn, message)
 
-        def ended(link: SocketConnection, how: str | NoBroker) -> None:
-            self._on_ended(site, pool_number, link, how)
+        def on_close(conn: SocketConnection, reason: str | NoBroker) -> None:
+            self._on_ended(endpoint, pool_number, conn, reason)
 
-        site.links[pool_number] = SocketConnection(
-            number, site.address, token=self._options.token, tls=self._options.tls, heard=heard, ended=ended
+        endpoint.connections[pool_number] = SocketConnection(
+            number,
+            endpoint.address,
+            token=self._options.token,
+            tls=self._options.tls,
+            on_message=on_message,
+            on_close=on_close,
         )
 
-    def _forget(self, site: _Site, pool_number: int) -> SocketConnection:
-        link = site.links.pop(pool_number)
-        self._links.pop(link.number, None)
-        if self._hellos.pop(link.number, None) is not None:
-            self._tell(demands.Dropped(link.number))
-            self._changed()
-        return link
+    def _forget(self, endpoint: _Endpoint, pool_number: int) -> SocketConnection:
+        conn = endpoint.connections.pop(pool_number)
+        self._connections.pop(conn.number, None)
+        if self._hellos.pop(conn.number, None) is not None:
+            self._apply(demand.Dropped(conn.number))
+            self._notify_watchers()
+        return conn
 
-    def _on_ended(self, site: _Site, pool_number: int, link: SocketConnection, how: str | NoBroker) -> None:
-        was = self._hellos.get(link.number)
-        self._forget(site, pool_number)
-        if isinstance(how, NoBroker):
-            self._tell_pool(site, pools.FoundNoBroker(pool_number))
+    def _on_ended(self, endpoint: _Endpoint, pool_number: int, conn: SocketConnection, reason: str | NoBroker) -> None:
+        hello = self._hellos.get(conn.number)
+        self._forget(endpoint, pool_number)
+        if isinstance(reason, NoBroker):
+            self._apply_to_pool(endpoint, pool.FoundNoBroker(pool_number))
             return
-        if was is not None:
+        if hello is not None:
             log.warning(
-                "exec server gone", address=site.address.shown, instance=was.instance_id, error=how
+                "exec server gone", address=endpoint.address.shown, instance=hello.instance_id, error=reason
             )  # fmt: skip
-        elif site.failures % LOG_EVERY == 0:
-            log.warning("exec server cannot be reached; trying again", address=site.address.shown, error=how)
-        site.failures += 1
-        site.error = how
-        site.broken += was is not None
-        self._tell_pool(site, pools.Dropped(pool_number))
+        elif endpoint.failures % LOG_EVERY == 0:
+            log.warning("exec server cannot be reached; trying again", address=endpoint.address.shown, error=reason)
+        endpoint.failures += 1
+        endpoint.error = reason
+        endpoint.broken += hello is not None
+        self._apply_to_pool(endpoint, pool.Dropped(pool_number))
 
-    async def _on_message(self, site: _Site, pool_number: int, link: SocketConnection, message: ServerMessage) -> None:
+    async def _on_message(
+        self, endpoint: _Endpoint, pool_number: int, conn: SocketConnection, message: ServerMessage
+    ) -> None:
         if isinstance(message, Hello):
-            await self._on_hello(site, pool_number, link, message)
+            await self._on_hello(endpoint, pool_number, conn, message)
         else:
-            self._hear(link.number, message)
+            self._dispatch(conn.number, message)
 
-    def _hear(self, connection: int, message: ServerMessage) -> None:
+    def _dispatch(self, connection: int, message: ServerMessage) -> None:
         match message:
             case Offer(job_id):
-                self._tell(demands.Offered(connection, job_id))
+                self._apply(demand.Offered(connection, job_id))
             case Done(job_id, receipt):
-                self._tell(demands.CallEnded(connection, job_id, receipt))
+                self._apply(demand.CallEnded(connection, job_id, receipt))
             case Progress(job_id):
                 if (run := self._runs.get(job_id)) is not None:
                     run.call.moved()
             case Position(job_id):
-                if (poll := self._places.get(job_id)) is not None:
-                    poll.take(Place(message.ahead, message.running, message.eta_low_s, message.eta_high_s))
-            case Error(code, words, job_id):
+                if (query := self._position_queries.get(job_id)) is not None:
+                    query.add(Place(message.ahead, message.running, message.eta_low_s, message.eta_high_s))
+            case Error(code, text, job_id):
                 if job_id is None:
-                    log.warning("exec server refused a frame", code=code, error=words)
+                    log.warning("exec server refused a frame", code=code, error=text)
                 else:
-                    self._tell(demands.Refused(connection, job_id, code, words))
+                    self._apply(demand.Refused(connection, job_id, code, text))
             case Hello() | Queued() | Overview():
                 pass
             case _:
                 assert_never(message)
 
-    async def _on_hello(self, site: _Site, pool_number: int, link: SocketConnection, hello: Hello) -> None:
-        if link.number not in self._hellos:
-            await self._open_pipes(self._bind_host(link))
-        if site.links.get(pool_number) is not link:
+    async def _on_hello(self, endpoint: _Endpoint, pool_number: int, conn: SocketConnection, hello: Hello) -> None:
+        if conn.number not in self._hellos:
+            await self._open_pipes(self._bind_host(conn))
+        if endpoint.connections.get(pool_number) is not conn:
             return
-        self._tell_pool(site, pools.Greeted(pool_number, hello.instance_id, hello.draining))
-        if site.links.get(pool_number) is not link:
+        self._apply_to_pool(endpoint, pool.Greeted(pool_number, hello.instance_id, hello.draining))
+        if endpoint.connections.get(pool_number) is not conn:
             return
-        first = link.number not in self._hellos
-        self._hellos[link.number], self._links[link.number] = hello, link
+        first = conn.number not in self._hellos
+        self._hellos[conn.number], self._connections[conn.number] = hello, conn
         if first:
-            site.failures, site.error = 0, None
-            if site.broken:
-                site.broken -= 1
-                shown = site.address.shown
-                self._tally.reconnects[shown] = self._tally.reconnects.get(shown, 0) + 1
-            log.info("exec server connected", address=site.address.shown, instance=hello.instance_id)
-        self._tell(
-            demands.Announced(
-                link.number, site.number, frozenset(hello.services), draining=hello.draining, only=site.address.service
+            endpoint.failures, endpoint.error = 0, None
+            if endpoint.broken:
+                endpoint.broken -= 1
+                shown = endpoint.address.shown
+                self._stats.reconnects[shown] = self._stats.reconnects.get(shown, 0) + 1
+            log.info("exec server connected", address=endpoint.address.shown, instance=hello.instance_id)
+        self._apply(
+            demand.Announced(
+                conn.number,
+                endpoint.number,
+                frozenset(hello.services),
+                draining=hello.draining,
+                only=endpoint.address.service,
             )
         )
-        self._changed()
+        self._notify_watchers()
 
     async def _open_pipes(self, host: str) -> None:
         if host not in self._pipes:
@@ -489,44 +504,44 @@ class SlotClient:
             else:
                 self._pipes[host] = pipes
 
-    def _poll(self, site: _Site, *, on: bool) -> None:
-        """Uses an address in the older way, or stops to."""
-        log.warning("exec server has no broker", address=site.address.shown, polled=on)
-        legacy, site.legacy = site.legacy, None
+    def _set_polling(self, endpoint: _Endpoint, *, on: bool) -> None:
+        """Starts or stops polling an address with the legacy protocol."""
+        log.warning("exec server has no broker", address=endpoint.address.shown, polled=on)
+        legacy, endpoint.legacy = endpoint.legacy, None
         if legacy is not None:
-            self._links.pop(legacy.number, None)
-            self._tell(demands.Dropped(legacy.number))
+            self._connections.pop(legacy.number, None)
+            self._apply(demand.Dropped(legacy.number))
             legacy.close()
-            self._ended_links = [*(link for link in self._ended_links if not link.over), legacy]
+            self._closing_legacy = [*(conn for conn in self._closing_legacy if not conn.is_closed), legacy]
         if on:
-            self._numbers += 1
-            number = self._numbers
-            site.legacy = LegacyConnection(
+            self._last_number += 1
+            number = self._last_number
+            endpoint.legacy = LegacyConnection(
                 number,
-                site.address,
+                endpoint.address,
                 token=self._options.token,
                 tls=self._options.tls,
-                heard=lambda said: self._hear(number, said),
+                on_message=lambda message: self._dispatch(number, message),
             )
-            opening = asyncio.get_running_loop().create_task(self._announce_legacy(site, site.legacy))
+            opening = asyncio.get_running_loop().create_task(self._announce_legacy(endpoint, endpoint.legacy))
             self._opening.add(opening)
             opening.add_done_callback(self._opening.discard)
-        self._changed()
+        self._notify_watchers()
 
-    async def _announce_legacy(self, site: _Site, link: LegacyConnection) -> None:
-        await self._open_pipes(self._bind_host(link))
-        if site.legacy is link:
-            self._links[link.number] = link
-            self._tell(demands.Announced(link.number, site.number, None, only=site.address.service))
+    async def _announce_legacy(self, endpoint: _Endpoint, conn: LegacyConnection) -> None:
+        await self._open_pipes(self._bind_host(conn))
+        if endpoint.legacy is conn:
+            self._connections[conn.number] = conn
+            self._apply(demand.Announced(conn.number, endpoint.number, None, only=endpoint.address.service))
 
-    def _changed(self) -> None:
+    def _notify_watchers(self) -> None:
         for changed in list(self._watchers):
             changed()
 
     # Time
 
     async def _tick(self) -> None:
-        """Ticks while something waits or is due; otherwise sleeps until something happens."""
+        """Runs ticks while a call is waiting or a timer is due, and otherwise sleeps until woken."""
         while True:
             left_s = None if self._tick_at is None else self._tick_at - lease_clock()
             if left_s is None or left_s > 0:
@@ -540,17 +555,17 @@ class SlotClient:
                 self._tick_now()
             except Exception:
                 log.exception("a tick of the exec calls failed; the next one follows")
-                self._tick_by(lease_clock() + pools.TICK_S)
+                self._tick_by(lease_clock() + pool.TICK_S)
 
     def _tick_now(self) -> None:
         for job_id in self._demand.waiting():
-            # The wait is limited, so it counts as going on: a lease does not run out in line.
+            # The wait for a slot is bounded, so it counts as progress. A job must not lose its lease while queued.
             self._runs[job_id].call.moved()
-        self._tell(demands.Ticked())
-        for site in self._sites:
-            self._tell_pool(site, pools.Ticked(self._demand.waiting_since(site.number)))
+        self._apply(demand.Ticked())
+        for endpoint in self._endpoints:
+            self._apply_to_pool(endpoint, pool.Ticked(self._demand.waiting_since(endpoint.number)))
         if self._demand.waiting():
-            next_at = lease_clock() + pools.TICK_S
+            next_at = lease_clock() + pool.TICK_S
             self._tick_by(next_at if self._demand.due_at is None else min(self._demand.due_at, next_at))
 
     def _tick_by(self, at: float) -> None:
@@ -559,21 +574,21 @@ class SlotClient:
             self._wake.set()
 
 
-def _note_place(run: ExecRun, told: "asyncio.Future[Place | None]") -> None:
-    if not told.cancelled():
-        run.place_told = told.result()
+def _store_position(run: ExecRun, future: "asyncio.Future[Place | None]") -> None:
+    if not future.cancelled():
+        run.last_position = future.result()
 
 
 @dataclass(slots=True)
-class _Poll:
-    """One question for a place in line, to several exec servers."""
+class _PositionQuery:
+    """Collects the answers of several exec servers to one position query."""
 
     future: "asyncio.Future[Place | None]"
     missing: int = 0
     best: Place | None = None
 
-    def take(self, place: Place) -> None:
-        """One answer; the least counts."""
+    def add(self, place: Place) -> None:
+        """Records one answer. The best position wins."""
         if self.best is None or place.ahead < self.best.ahead:
             self.best = place
         self.missing -= 1
@@ -581,6 +596,6 @@ class _Poll:
             self.close()
 
     def close(self) -> None:
-        """No more answers."""
+        """Resolves the future with the best answer so far."""
         if not self.future.done():
             self.future.set_result(self.best)

@@ -1,9 +1,7 @@
-"""One connection to an exec server, or to a balancer in front of several: a websocket that carries the messages.
+"""One WebSocket connection to an exec server, or to a load balancer in front of several.
 
-It decides nothing: it hands on what comes and sends what it is given. A link that is half open is noticed by
-websocket pings within PING_EVERY_S + PING_TIMEOUT_S, on this side as on the other.
-
-Spec: slot broker, "Protocol".
+It makes no decisions: it passes received messages on and sends the frames that it is given. Both sides detect a
+half-open connection with WebSocket pings within `PING_EVERY_S + PING_TIMEOUT_S`. See docs/protocol/slots.md.
 """
 
 import asyncio
@@ -21,54 +19,54 @@ from rota.slots.client.address import Address
 from rota.slots.messages import FRAME_BYTES_MAX, ClientMessage, Hello, ServerMessage, encode, from_server
 
 OPEN_TIMEOUT_S: Final = 10.0
-"""How long a connection may take until its HELLO."""
+"""The time limit for connecting, and again for receiving the HELLO."""
 PING_EVERY_S: Final = 10.0
 CLOSE_TIMEOUT_S: Final = 1.0
-"""How long to wait for a peer's goodbye."""
+"""How long to wait for the peer's close frame."""
 PING_TIMEOUT_S: Final = 10.0
-"""Together: how long a peer may be silent before the link counts as broken (S39)."""
-TAKES_BYTES_MAX: Final = 8 * 1024 * 1024
-"""The largest frame that is taken from an exec server; an OVERVIEW of a full want-book stays far below it."""
+"""How long to wait for a pong before the connection counts as lost."""
+RECEIVE_BYTES_MAX: Final = 8 * 1024 * 1024
+"""The largest frame accepted from an exec server. Even a full OVERVIEW is far smaller."""
 OUTBOX_MAX: Final = 100_000
-"""Frames that may wait to be sent: twice the wants that an exec server keeps. One that takes no more is given up."""
+"""The limit on unsent frames, twice an exec server's limit on wants. Beyond it, the connection is dropped."""
 NO_BROKER: Final = frozenset({403, 404, 405, 426, 501})
-"""What servers without such a route say to a websocket. One with a broker says 401 where the token is wrong."""
+"""The statuses with which a server that has no `/broker` route rejects a WebSocket. A wrong token gets 401."""
 
 
 log = get_logger("rota.exec")
 
 
 class Connection(Protocol):
-    """What carries messages to one exec server."""
+    """A channel for messages to one exec server."""
 
     number: int
     local_host: str
-    """This process's own address as the exec server sees it: pipes are there."""
+    """This process's address as the exec server sees it. The pipes listen there."""
     frame_bytes_max: int
 
     def send(self, frame: bytes) -> None:
-        """Takes a frame to send; never waits."""
+        """Queues a frame without waiting."""
         ...
 
     def close(self) -> None:
-        """Ends it; nothing is reported afterwards."""
+        """Closes the connection. No callback is called afterwards."""
         ...
 
 
 class NoBroker(Exception):
-    """The address answers, and has no `/broker`: an older exec server."""
+    """The address answered but has no `/broker` route: it is a legacy exec server."""
 
 
 class SocketConnection:
-    """A websocket to an address.
+    """A WebSocket connection to an address.
 
     Args:
-        number: names it in this process.
-        address: where to.
-        token: the shared token, or None.
-        tls: for `wss`; None uses the system's certificates.
-        heard: awaited with each message, in order; the first is a HELLO.
-        ended: told once how it ended: the error in words, or a NoBroker.
+        number: Identifies the connection in this process.
+        address: The address to connect to.
+        token: The exec server's token, if any.
+        tls: The context for `wss`; `None` uses the system's certificates.
+        on_message: Awaited with each message, in order. The first is a HELLO.
+        on_close: Called once when the connection ends, with an error text or a `NoBroker`.
     """
 
     def __init__(
@@ -78,8 +76,8 @@ class SocketConnection:
         *,
         token: str | None,
         tls: ssl.SSLContext | None,
-        heard: Callable[["SocketConnection", ServerMessage], Awaitable[None]],
-        ended: Callable[["SocketConnection", str | NoBroker], None],
+        on_message: Callable[["SocketConnection", ServerMessage], Awaitable[None]],
+        on_close: Callable[["SocketConnection", str | NoBroker], None],
     ) -> None:
         self.number = number
         self.address = address
@@ -87,53 +85,53 @@ class SocketConnection:
         self.frame_bytes_max = FRAME_BYTES_MAX
         self._token = token
         self._tls = tls
-        self._heard = heard
-        self._ended = ended
+        self._on_message = on_message
+        self._on_close = on_close
         self._outbox: asyncio.Queue[bytes] = asyncio.Queue()
         self._task = asyncio.get_running_loop().create_task(self._run())
 
     def send(self, frame: bytes) -> None:
-        """Takes a frame to send; never waits."""
+        """Queues a frame without waiting."""
         self._outbox.put_nowait(frame)
         if self._outbox.qsize() > OUTBOX_MAX:
             self._task.cancel()
 
-    def say(self, message: ClientMessage) -> None:
-        """The same with a message that is small by its nature."""
+    def send_message(self, message: ClientMessage) -> None:
+        """Encodes and queues a message that is known to be small."""
         self.send(encode(message))
 
     def close(self) -> None:
-        """Ends it; nothing is reported afterwards."""
-        self._ended = _ignored
+        """Closes the connection. No callback is called afterwards."""
+        self._on_close = _ignored
         self._task.cancel()
 
     async def closed(self) -> None:
-        """Returns when it has ended."""
+        """Waits until the connection has ended."""
         await asyncio.wait([self._task])
 
     async def _run(self) -> None:
-        how: str | NoBroker = "it closed the connection"
+        reason: str | NoBroker = "it closed the connection"
         try:
             await self._serve()
         except InvalidStatus as error:
             status = error.response.status_code
-            how = NoBroker() if status in NO_BROKER else _status_words(status)
+            reason = NoBroker() if status in NO_BROKER else _describe_status(status)
         except ProtocolError as error:
-            how = f"it said what is no message: {error}"
+            reason = f"it sent an invalid message: {error}"
         except TimeoutError:
-            how = f"it did not greet within {OPEN_TIMEOUT_S:g} s"
+            reason = f"it sent no HELLO within {OPEN_TIMEOUT_S:g} s"
         except (OSError, WebSocketException) as error:
-            how = str(error) or type(error).__name__
+            reason = str(error) or type(error).__name__
         except Exception as error:
             log.exception("a connection to an exec server failed", address=self.address.shown)
-            how = repr(error)
+            reason = repr(error)
         except asyncio.CancelledError:
             if self._outbox.qsize() <= OUTBOX_MAX:
-                # It was closed, or its event loop ends: no exec server has gone, and nothing is to be dialled again.
+                # Cancelled by `close` or by the loop shutting down. The server is not gone, so do not reconnect.
                 raise
-            how = f"it took no frame while {OUTBOX_MAX:,} waited"
-        ended, self._ended = self._ended, _ignored
-        ended(self, how)
+            reason = f"it stopped reading while {OUTBOX_MAX:,} frames were waiting"
+        on_close, self._on_close = self._on_close, _ignored
+        on_close(self, reason)
 
     async def _serve(self) -> None:
         headers = {} if self._token is None else {"Authorization": f"Bearer {self._token}"}
@@ -141,7 +139,7 @@ class SocketConnection:
             socket = await connect(
                 self.address.broker_url, additional_headers=headers,
                 ssl=(self._tls or True) if self.address.tls else None,
-                compression=None, proxy=None, max_size=TAKES_BYTES_MAX, user_agent_header=None,
+                compression=None, proxy=None, max_size=RECEIVE_BYTES_MAX, user_agent_header=None,
                 ping_interval=PING_EVERY_S, ping_timeout=PING_TIMEOUT_S,
                 open_timeout=None, close_timeout=CLOSE_TIMEOUT_S, logger=SILENT,
             )  # fmt: skip
@@ -151,20 +149,20 @@ class SocketConnection:
             async with asyncio.timeout(OPEN_TIMEOUT_S):
                 first = from_server(await socket.recv())
             if not isinstance(first, Hello):
-                raise InvalidHandshake("the first frame was no HELLO")
-            await self._take(first)
+                raise InvalidHandshake("the first frame was not a HELLO")
+            await self._receive(first)
             async for frame in socket:
                 message = from_server(frame)
                 if message is not None:
-                    await self._take(message)
+                    await self._receive(message)
         finally:
             writing.cancel()
             await socket.close()
 
-    async def _take(self, message: ServerMessage) -> None:
+    async def _receive(self, message: ServerMessage) -> None:
         if isinstance(message, Hello):
             self.frame_bytes_max = message.frame_bytes_max
-        await self._heard(self, message)
+        await self._on_message(self, message)
 
     async def _write(self, socket: ClientConnection) -> None:
         with contextlib.suppress(OSError, WebSocketException):
@@ -172,11 +170,11 @@ class SocketConnection:
                 await socket.send(await self._outbox.get(), text=True)
 
 
-def _ignored(_link: SocketConnection, _how: str | NoBroker) -> None:
+def _ignored(_connection: SocketConnection, _reason: str | NoBroker) -> None:
     pass
 
 
-def _status_words(status: int) -> str:
+def _describe_status(status: int) -> str:
     if status == 401:
-        return "it wants another token: set exec_token to the exec server's own"
+        return "it rejected the token: set exec_token to the exec server's own"
     return f"it answered with status {status}"

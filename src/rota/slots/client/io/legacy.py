@@ -1,12 +1,10 @@
-"""The older protocol on a client's side: an exec server without `/broker` is asked for a token once a second.
+"""The client side of the legacy protocol: an exec server without `/broker` is polled for a token once a second.
 
-It looks like a connection that may offer any service, so the demand needs to know nothing of it: a token is an offer,
-the answer to the PUT is the end of the command. It is polled only while something waits, and once for each service and
-not for each call.
+It behaves like a connection that may offer any service, so `demand` needs no special case: a token becomes an OFFER,
+and the response to the PUT becomes a DONE. Polling happens only while a call is waiting, and once per service rather
+than once per call.
 
-Nothing else knows of this module but the client that falls back to it; it is deleted with `legacy`.
-
-Spec: slot broker, "Failure matrix" (old execserver) and "Migration".
+Only `client` uses this module. It can be deleted together with `rota.slots.server.io.legacy`.
 """
 
 import asyncio
@@ -38,22 +36,22 @@ from rota.slots.messages import (
 )  # fmt: skip
 
 POLL_S: Final = 1.0
-"""The seed: `GET /token` once a second."""
-ANSWER_S: Final = 10.0
-"""How long the answer to such a question may take."""
+"""The interval between `GET /token` requests."""
+REQUEST_TIMEOUT_S: Final = 10.0
+"""The time limit for such a request."""
 RECEIPT_HEADER: Final = "X-Rota-Receipt"
 READ_BYTES: Final = 256 * 1024
 
 
 class LegacyConnection:
-    """An address that is polled.
+    """Adapts a legacy exec server to the `Connection` protocol.
 
     Args:
-        number: names it in this process.
-        address: where to.
-        token: the shared token, or None.
-        tls: for `https`; None uses the system's certificates.
-        heard: told what an exec server would have said.
+        number: Identifies the connection in this process.
+        address: The address to poll.
+        token: The exec server's token, if any.
+        tls: The context for `https`; `None` uses the system's certificates.
+        on_message: Called with the messages that a server with a broker would have sent.
     """
 
     def __init__(
@@ -63,7 +61,7 @@ class LegacyConnection:
         *,
         token: str | None,
         tls: ssl.SSLContext | None,
-        heard: Callable[[ServerMessage], None],
+        on_message: Callable[[ServerMessage], None],
     ) -> None:
         self.number = number
         self.local_host = "127.0.0.1"
@@ -71,7 +69,7 @@ class LegacyConnection:
         self._address = address
         self._headers = {} if token is None else {"Authorization": f"Bearer {token}"}
         self._tls = tls
-        self._heard = heard
+        self._on_message = on_message
         self._wants: dict[str, Want] = {}
         self._polls: dict[str, asyncio.Task[None]] = {}
         self._tokens: dict[str, str] = {}
@@ -80,14 +78,14 @@ class LegacyConnection:
         self._closing: asyncio.Task[None] | None = None
 
     def send(self, frame: bytes) -> None:
-        """Takes what would be sent to an exec server that has a broker."""
+        """Translates a broker frame into legacy requests."""
         match from_client(frame):
             case Want() as want:
                 self._wants[want.job_id] = want
                 if want.service not in self._polls:
                     self._polls[want.service] = self._task(self._poll(want.service))
             case Unwant(job_id) | Decline(job_id):
-                # A token that is not used ends by itself.
+                # An unused token expires on the server.
                 self._wants.pop(job_id, None)
                 self._tokens.pop(job_id, None)
             case Job(job_id) as job:
@@ -99,18 +97,18 @@ class LegacyConnection:
                 pass
 
     def close(self) -> None:
-        """Ends it; nothing is reported afterwards."""
-        self._heard = _ignored
+        """Closes the connection. No callback is called afterwards."""
+        self._on_message = _ignored
         if self._closing is None:
             self._closing = self._task(self._close())
 
     @property
-    def over(self) -> bool:
-        """Whether it was closed, and all of it has ended."""
+    def is_closed(self) -> bool:
+        """Whether `close` was called and has finished."""
         return self._closing is not None and self._closing.done()
 
     async def closed(self) -> None:
-        """Returns when it has ended; after `close`."""
+        """Waits until `close` has finished."""
         if self._closing is not None:
             await asyncio.wait([self._closing])
 
@@ -129,42 +127,46 @@ class LegacyConnection:
     def _http(self) -> aiohttp.ClientSession:
         if self._session is None:
             self._session = aiohttp.ClientSession(
-                timeout=aiohttp.ClientTimeout(total=None, sock_connect=ANSWER_S),
+                timeout=aiohttp.ClientTimeout(total=None, sock_connect=REQUEST_TIMEOUT_S),
                 auto_decompress=False,
                 connector=aiohttp.TCPConnector(ssl=self._tls or True),
             )
         return self._session
 
     def _next(self, service: str) -> Want | None:
-        """The call that gets the next token."""
+        """Returns the want that gets the next token."""
         waiting = [want for want in self._wants.values() if want.service == service]
         return max(waiting, key=lambda want: want.priority, default=None)
 
     async def _poll(self, service: str) -> None:
         try:
             while self._next(service) is not None:
-                status, token = await self._ask(service)
+                status, token = await self._request_token(service)
                 want = self._next(service)
                 if token is not None and want is not None:
                     del self._wants[want.job_id]
                     self._tokens[want.job_id] = token
-                    self._heard(Offer(want.job_id))
+                    self._on_message(Offer(want.job_id))
                     continue
                 if status == HTTPStatus.NOT_FOUND and want is not None:
                     del self._wants[want.job_id]
-                    self._heard(Error(ErrorCode.UNKNOWN_SERVICE, "It is not offered there.", want.job_id))
+                    self._on_message(
+                        Error(ErrorCode.UNKNOWN_SERVICE, "The exec server does not offer this service.", want.job_id)
+                    )
                     continue
                 await asyncio.sleep(POLL_S)
         finally:
             del self._polls[service]
 
-    async def _ask(self, service: str) -> tuple[int, str | None]:
+    async def _request_token(self, service: str) -> tuple[int, str | None]:
         try:
-            async with asyncio.timeout(ANSWER_S):
-                async with self._http().get(self._address.route(f"/token/{service}"), headers=self._headers) as answer:
-                    if answer.status != HTTPStatus.OK:
-                        return answer.status, None
-                    return answer.status, str((await answer.json())["token"])
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+                async with self._http().get(
+                    self._address.route(f"/token/{service}"), headers=self._headers
+                ) as response:
+                    if response.status != HTTPStatus.OK:
+                        return response.status, None
+                    return response.status, str((await response.json())["token"])
         except (aiohttp.ClientError, OSError, TimeoutError, ValueError, KeyError):
             return 0, None
 
@@ -175,39 +177,41 @@ class LegacyConnection:
         except asyncio.CancelledError:
             message = Done(job.job_id, Receipt(ended_by=EndedBy.CANCELLED, error="It was cancelled by its caller."))
         except (aiohttp.ClientError, OSError) as error:
-            broken = Receipt(ended_by=EndedBy.BROKEN, error=f"The exec server broke off: {why_not_reached(error)}.")
+            broken = Receipt(
+                ended_by=EndedBy.BROKEN, error=f"The request to the exec server failed: {why_not_reached(error)}."
+            )
             message = Done(job.job_id, broken)
         finally:
             self._commands.pop(job.job_id, None)
-        self._heard(message)
+        self._on_message(message)
 
     async def _put(self, job: Job, token: str) -> ServerMessage:
-        told = msgspec.to_builtins(job.job)
-        streams = told.pop("stdin", None), told.pop("stdout", None)
-        query = {"token": token, "job": msgspec.json.encode(told).decode()}
+        fields = msgspec.to_builtins(job.job)
+        streams = fields.pop("stdin", None), fields.pop("stdout", None)
+        query = {"token": token, "job": msgspec.json.encode(fields).decode()}
         body = None if streams[0] is None else self._fetch(streams[0])
         async with self._http().put(
             self._address.route("/job"), params=query, data=body, headers=self._headers
-        ) as answer:
-            if answer.status == HTTPStatus.NOT_FOUND:
+        ) as response:
+            if response.status == HTTPStatus.NOT_FOUND:
                 return Error(ErrorCode.NO_OFFER, "Token not found", job.job_id)
-            if answer.status != HTTPStatus.OK:
-                return Done(job.job_id, _bad(answer.status, await answer.read()))
+            if response.status != HTTPStatus.OK:
+                return Done(job.job_id, _failure_receipt(response.status, await response.read()))
             count = 0
 
             async def output() -> AsyncIterator[bytes]:
                 nonlocal count
-                async for chunk in answer.content.iter_any():
+                async for chunk in response.content.iter_any():
                     count += len(chunk)
                     yield chunk
 
             if streams[1] is None:
                 async for _ in output():
-                    pass  # nobody wants it
+                    pass  # The caller did not ask for the output.
             else:
-                async with self._http().put(streams[1], data=output()) as taken:
-                    taken.raise_for_status()
-            header = answer.headers.get(RECEIPT_HEADER)
+                async with self._http().put(streams[1], data=output()) as upload:
+                    upload.raise_for_status()
+            header = response.headers.get(RECEIPT_HEADER)
             receipt = Receipt(ended_by=EndedBy.EXIT, exit=0, bytes_out=count)
             return Done(job.job_id, receipt if header is None else msgspec.json.decode(header, type=Receipt))
 
@@ -218,7 +222,7 @@ class LegacyConnection:
                 yield chunk
 
 
-def _bad(status: int, body: bytes) -> Receipt:
+def _failure_receipt(status: int, body: bytes) -> Receipt:
     try:
         return msgspec.json.decode(body, type=Receipt)
     except msgspec.DecodeError:

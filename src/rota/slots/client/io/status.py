@@ -1,7 +1,7 @@
-"""A look at all exec servers that can be reached: what each has, what waits and what runs there.
+"""Queries every reachable exec server for its slots, waiting calls and running commands.
 
-It stands beside the client of a worker and parks no wants. Behind a balancer it dials on until it has met an instance
-that it knows, as the pool does, so one look may miss some of a large fleet.
+This is independent of a worker's client and parks no wants. Behind a load balancer it keeps connecting until it meets
+only known instances, so one query may miss some servers of a large fleet.
 """
 
 import asyncio
@@ -16,25 +16,25 @@ from rota.slots.client.io.connection import NoBroker, SocketConnection
 from rota.slots.messages import Hello, Overview, Query, ServerMessage
 
 DIALS_MAX: Final = 32
-"""Connections to one address in one look."""
-DOUBLES_MAX: Final = 3
-"""So many instances that are known already, one after the other, end the look at an address."""
-ANSWER_S: Final = 10.0
+"""The most connections made to one address in one query."""
+DUPLICATES_MAX: Final = 3
+"""The query of an address ends after this many consecutive connections to known instances."""
+TIMEOUT_S: Final = 10.0
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
-    """One exec server. `error` is why there is no overview, in words."""
+class ServerStatus:
+    """The overview of one exec server, or the error that prevented getting it."""
 
     address: Address
     overview: Overview | None = None
     error: str | None = None
 
 
-async def look_at(addresses: Sequence[Address], *, token: str | None, tls: ssl.SSLContext | None) -> list[Seen]:
-    """Asks every exec server behind these addresses how it is; one that does not answer is named too."""
-    found = await asyncio.gather(*(_look_at(address, token=token, tls=tls) for address in addresses))
-    return [seen for group in found for seen in group]
+async def look_at(addresses: Sequence[Address], *, token: str | None, tls: ssl.SSLContext | None) -> list[ServerStatus]:
+    """Queries every exec server behind the addresses. An unreachable address is included with its error."""
+    found = await asyncio.gather(*(_query_address(address, token=token, tls=tls) for address in addresses))
+    return [server for group in found for server in group]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,13 +42,14 @@ class JobCall:
     """One exec call of a job.
 
     Attributes:
-        address: where it runs, or waits with the fewest before it.
-        service: what it wants.
+        address: The server on which it runs, or at which it has the best queue position.
+        service: The service that it needs.
         state: `waiting`, `offered` or `running`.
-        for_s: for how long it has been that.
-        ahead: how many calls get a slot before it there; None once it has one.
-        running: commands that run in those slots.
-        eta_low_s, eta_high_s: when its turn may come there, in seconds from now; a guess, None without one.
+        for_s: How long it has been in that state.
+        ahead: The number of calls that will get a slot first; `None` once it has a slot.
+        running: The number of commands running in those slots.
+        eta_low_s: The low estimate of the remaining wait, in seconds, if there is one.
+        eta_high_s: The high estimate of the remaining wait, in seconds, if there is one.
     """
 
     address: str
@@ -62,31 +63,31 @@ class JobCall:
 
     @property
     def words(self) -> str:
-        """The call in a sentence."""
+        """A sentence that describes the call."""
         if self.state == "running":
-            return f"Its command {self.service} runs at {self.address} since {self.for_s:.0f} s."
+            return f"Its command {self.service} has been running at {self.address} for {self.for_s:.0f} s."
         if self.state == "offered":
             return f"Its call of {self.service} has just been offered a slot of {self.address}."
-        line = "" if self.ahead is None else f"; {self.ahead} get one before it, and {self.running} run"
-        turn = "when its turn comes is not known yet"
+        queue = "" if self.ahead is None else f"; {self.ahead} ahead of it, {self.running} running"
+        eta = "no estimate yet"
         if self.eta_low_s is not None and self.eta_high_s is not None:
-            turn = f"its turn comes in {span(self.eta_low_s, self.eta_high_s)}"
-        return f"Its call of {self.service} waits for a slot of {self.address} since {self.for_s:.0f} s{line}; {turn}."
+            eta = f"starts in {span(self.eta_low_s, self.eta_high_s)}"
+        return f"Its call of {self.service} has waited {self.for_s:.0f} s for a slot of {self.address}{queue}; {eta}."
 
 
-def calls_of(job_id: str, seen: Sequence[Seen]) -> list[JobCall]:
-    """The exec calls of a job, each once: what runs first, then by the calls before them."""
+def calls_of(job_id: str, servers: Sequence[ServerStatus]) -> list[JobCall]:
+    """Returns a job's exec calls without duplicates: running calls first, then by queue position."""
     best: dict[str, JobCall] = {}
-    for one in seen:
-        for view in one.overview.jobs if one.overview is not None else ():
+    for server in servers:
+        for view in server.overview.jobs if server.overview is not None else ():
             if not view.job_id.startswith(f"{job_id}."):
                 continue
-            assert one.overview is not None, "views are of an overview"
-            # A service that is declared no more may yet run.
-            service = one.overview.services.get(view.service)
-            running = 0 if service is None else one.overview.waitgroups[service.waitgroup].running
+            assert server.overview is not None, "the view came from this overview"
+            # A command may still be running for a service that a reload has removed.
+            service = server.overview.services.get(view.service)
+            running = 0 if service is None else server.overview.waitgroups[service.waitgroup].running
             call = JobCall(
-                one.address.shown, view.service, view.state, view.for_s, view.ahead, running, view.eta_low_s,
+                server.address.shown, view.service, view.state, view.for_s, view.ahead, running, view.eta_low_s,
                 view.eta_high_s,
             )  # fmt: skip
             known = best.get(view.job_id)
@@ -99,48 +100,50 @@ def _rank(call: JobCall) -> tuple[bool, int]:
     return call.state != "running", call.ahead or 0
 
 
-async def _look_at(address: Address, *, token: str | None, tls: ssl.SSLContext | None) -> list[Seen]:
-    found: dict[str, Seen] = {}
-    doubles = 0
+async def _query_address(address: Address, *, token: str | None, tls: ssl.SSLContext | None) -> list[ServerStatus]:
+    found: dict[str, ServerStatus] = {}
+    duplicates = 0
     for number in range(DIALS_MAX):
-        answer = await _ask(number, address, token=token, tls=tls)
+        answer = await _query_once(number, address, token=token, tls=tls)
         if isinstance(answer, str):
-            return [*found.values(), Seen(address, error=answer)] if not found else list(found.values())
+            return [*found.values(), ServerStatus(address, error=answer)] if not found else list(found.values())
         if answer.instance_id in found:
-            doubles += 1
-            if doubles >= DOUBLES_MAX:
+            duplicates += 1
+            if duplicates >= DUPLICATES_MAX:
                 break
         else:
-            found[answer.instance_id] = Seen(address, answer)
-            doubles = 0
+            found[answer.instance_id] = ServerStatus(address, answer)
+            duplicates = 0
     return [found[name] for name in sorted(found)]
 
 
-async def _ask(number: int, address: Address, *, token: str | None, tls: ssl.SSLContext | None) -> Overview | str:
+async def _query_once(
+    number: int, address: Address, *, token: str | None, tls: ssl.SSLContext | None
+) -> Overview | str:
     answered: asyncio.Future[Overview | str] = asyncio.get_running_loop().create_future()
 
-    def answer(said: Overview | str) -> None:
+    def answer(result: Overview | str) -> None:
         if not answered.done():
-            answered.set_result(said)
+            answered.set_result(result)
 
-    async def heard(link: SocketConnection, message: ServerMessage) -> None:
+    async def on_message(connection: SocketConnection, message: ServerMessage) -> None:
         match message:
             case Hello():
-                link.say(Query())
+                connection.send_message(Query())
             case Overview():
                 answer(message)
             case _:
                 pass
 
-    def ended(_link: SocketConnection, how: str | NoBroker) -> None:
-        answer("an older exec server, without a broker" if isinstance(how, NoBroker) else how)
+    def on_close(_connection: SocketConnection, reason: str | NoBroker) -> None:
+        answer("an older exec server, without a broker" if isinstance(reason, NoBroker) else reason)
 
-    link = SocketConnection(number, address, token=token, tls=tls, heard=heard, ended=ended)
+    connection = SocketConnection(number, address, token=token, tls=tls, on_message=on_message, on_close=on_close)
     try:
-        async with asyncio.timeout(ANSWER_S):
+        async with asyncio.timeout(TIMEOUT_S):
             return await answered
     except TimeoutError:
-        return f"it did not answer within {ANSWER_S:g} s"
+        return f"it did not answer within {TIMEOUT_S:g} s"
     finally:
-        link.close()
-        await link.closed()
+        connection.close()
+        await connection.closed()

@@ -1,0 +1,1 @@
+"""The exec server's sockets, processes and files. Start with `main`."""

@@ -1,8 +1,10 @@
-"""One command from its start to its receipt: its process by a keeper, its streams, and what ends it.
+"""One command from start to receipt: its subreaper process, its streams and its limits.
 
-Whatever ends it first is what the receipt says. A command that is over within its first moments, and whose streams are
-nowhere else, is a message to its keeper and a message back (`rota.io.process.messages`): no descriptor is opened for
-it, no timer set and no task made. What goes on for longer gets all of that when its keeper hands its outputs over.
+The receipt reports whichever cause ended the command first.
+
+A command that has no pipes and finishes within its first moments costs one message to its subreaper and one back (see
+`rota.io.process.messages`). No descriptor, timer or task is created for it. A longer command gets those when its
+subreaper hands over its output descriptors.
 """
 
 import asyncio
@@ -15,10 +17,10 @@ from rota.io.process.messages import CommandExited, Outputs, RunCommand
 from rota.io.process.subreaper_pool import Subreaper, SubreaperDied
 from rota.io.process.usage import UsageSample
 from rota.slots.messages import EndedBy, Receipt, Work
-from rota.slots.server.io.pipe_client import Streams
+from rota.slots.server.io.pipe_client import PipeClient
 from rota.slots.server.io.stdio import Stdio
 from rota.slots.server.output import Data, Stderr, Stdout
-from rota.slots.server.receipts import Facts, Reason, receipt, refused, went_well
+from rota.slots.server.receipts import Reason, RunFacts, receipt, refused, succeeded
 from rota.slots.server.service import Plan
 from rota.slots.server.stall import ProgressSample, StallDetector
 
@@ -26,20 +28,20 @@ log = get_logger("rota.execserver")
 
 
 class CommandRun:
-    """One command.
+    """The execution of one command.
 
     Attributes:
-        keeper: what runs it, while something does.
-        begun_at: by the monotonic clock.
+        subreaper: The process that runs the command, while it is running.
+        started_at: The monotonic start time.
     """
 
-    def __init__(self, work: Work, plan: Plan, folder: str, streams: Streams) -> None:
+    def __init__(self, work: Work, plan: Plan, folder: str, pipe_client: PipeClient) -> None:
         self._loop = asyncio.get_running_loop()
         self._work = work
         self._plan = plan
         self._folder = folder
-        self._streams = streams
-        self._flows: Stdio | None = None
+        self._pipe_client = pipe_client
+        self._stdio: Stdio | None = None
         self._stdout = Stdout(plan.limits.stdout_bytes_max)
         self._stderr = Stderr()
         self._bytes_in = 0
@@ -51,93 +53,96 @@ class CommandRun:
         self._kill_timer: asyncio.TimerHandle | None = None
         self._to_be_killed = False
         self._closing: asyncio.Task[None] | None = None
-        self._over: Callable[[Receipt], None] | None = None
+        self._on_done: Callable[[Receipt], None] | None = None
         self._peak_bytes = 0
-        self.keeper: Subreaper | None = None
-        self.begun_at = time.monotonic()
-        self._movement = StallDetector(self.begun_at)
+        self.subreaper: Subreaper | None = None
+        self.started_at = time.monotonic()
+        self._stall_detector = StallDetector(self.started_at)
 
-    def begin(self, keeper: Subreaper, over: Callable[[Receipt], None]) -> None:
-        """Starts it.
+    def begin(self, subreaper: Subreaper, on_done: Callable[[Receipt], None]) -> None:
+        """Starts the command.
 
         Args:
-            keeper: one that is free.
-            over: called once, perhaps at once, with its receipt: all its processes are gone and its outputs are read.
+            subreaper: An idle subreaper.
+            on_done: Called once with the receipt, possibly before this method returns. By then all of the command's
+                processes are dead and its output has been read.
 
-        Raises: OSError if there are no descriptors for its streams; then it did not begin.
+        Raises:
+            OSError: There are no file descriptors for its streams. The command was not started.
         """
         if self._reason is not None:
-            over(self._receipt())
+            on_done(self._receipt())
             return
         descriptors: tuple[int, ...] = ()
         if self._work.stdin or self._work.stdout:
-            self._flows, descriptors = Stdio.open(self, self._work, self._streams)
-        self._over = over
-        self.begun_at = time.monotonic()
+            self._stdio, descriptors = Stdio.open(self, self._work, self._pipe_client)
+        self._on_done = on_done
+        self.started_at = time.monotonic()
         try:
             run = RunCommand(
                 self._plan.argv, dict(self._plan.env), self._folder, len(descriptors), self._plan.limits.data_bytes_max
             )  # fmt: skip
-            keeper.begin(run, descriptors, self)
+            subreaper.begin(run, descriptors, self)
         except SubreaperDied as error:
             self.died(error)
             return
         finally:
             for descriptor in descriptors:
                 os.close(descriptor)
-        self.keeper = keeper
-        if self._flows is not None:
-            self._limit_time()
+        self.subreaper = subreaper
+        if self._stdio is not None:
+            self._start_timeout()
 
     def end(self, ended_by: EndedBy, error: str) -> None:
-        """Ends the command for a reason; the first one counts."""
+        """Terminates the command. Only the first reason is kept."""
         if self._reason is not None:
             return
         self._reason = Reason(ended_by, error)
-        if self._flows is not None:
-            self._flows.stop()
-        if self.keeper is not None:
-            self._stop(self.keeper)
+        if self._stdio is not None:
+            self._stdio.stop()
+        if self.subreaper is not None:
+            self._stop(self.subreaper)
 
-    # What is seen of it while it runs
+    # Monitoring
 
-    def moved(self) -> ProgressSample:
-        """How far it is."""
-        return ProgressSample(self._bytes_in, self._stdout.count, self._stderr.last_line, self._movement.moves)
+    def progress(self) -> ProgressSample:
+        """Returns the command's progress so far."""
+        return ProgressSample(self._bytes_in, self._stdout.count, self._stderr.last_line, self._stall_detector.moves)
 
-    def saw(self, look: UsageSample, now: float) -> bool:
-        """Takes a look at its processes, and ends it if it has stalled.
+    def observe(self, usage: UsageSample, now: float) -> bool:
+        """Records a usage sample of the command's processes, and terminates the command if it has stalled.
 
-        Returns: whether they may hold more memory than they may, so that a closer look is due.
+        Returns:
+            Whether the processes may be over their memory limit, so that an exact measurement is needed.
         """
         limits = self._plan.limits
-        if self._over is not None:
-            self._limit_time()  # also if its keeper is kept from handing its outputs over
-        if self._to_be_killed and self.keeper is not None:
-            self.keeper.stop(now=True)  # again: see there
-        self._peak_bytes = max(self._peak_bytes, look.memory_bytes)
-        moved_bytes = self._bytes_in + self._stdout.count + self._stderr.count
-        self._movement.saw(bytes_count=moved_bytes, cpu_s=look.cpu_s, now=now)
-        if limits.stall_s is not None and self._movement.still_s(now) >= limits.stall_s:
-            self.end(EndedBy.STALL, f"Nothing moved for {limits.stall_s:g} s: no bytes, no output, no CPU time")
-        return limits.memory_bytes_max is not None and look.memory_bytes > limits.memory_bytes_max
+        if self._on_done is not None:
+            self._start_timeout()  # Enforce the timeout even if the subreaper could not hand over the outputs.
+        if self._to_be_killed and self.subreaper is not None:
+            self.subreaper.stop(now=True)  # Repeat the kill; see `Subreaper.stop`.
+        self._peak_bytes = max(self._peak_bytes, usage.memory_bytes)
+        total_bytes = self._bytes_in + self._stdout.count + self._stderr.count
+        self._stall_detector.observe(bytes_count=total_bytes, cpu_s=usage.cpu_s, now=now)
+        if limits.stall_s is not None and self._stall_detector.idle_s(now) >= limits.stall_s:
+            self.end(EndedBy.STALL, f"No progress for {limits.stall_s:g} s: no bytes, no output, no CPU time")
+        return limits.memory_bytes_max is not None and usage.memory_bytes > limits.memory_bytes_max
 
-    def holds(self, memory_bytes: int) -> None:
-        """Takes a close look at its memory, and ends it if that is too much."""
+    def check_memory(self, memory_bytes: int) -> None:
+        """Terminates the command if an exact memory measurement exceeds its limit."""
         memory_bytes_max = self._plan.limits.memory_bytes_max
         if memory_bytes_max is not None and memory_bytes > memory_bytes_max:
             self.end(
                 EndedBy.MEMORY, f"Its processes held {memory_bytes:,} bytes; the service allows {memory_bytes_max:,}"
             )
 
-    # What its streams say
+    # Callbacks from `Stdio`
 
-    def fed(self, count: int) -> None:
-        """So many bytes went to its stdin."""
+    def count_stdin(self, count: int) -> None:
+        """Counts bytes written to the command's stdin."""
         self._bytes_in += count
 
     def take_stdout(self, data: Data) -> Data:
-        """It said this; returns what of it may go on."""
+        """Records bytes from stdout, and returns the part that is within the output limit."""
         allowed = self._stdout.take(data)
         if self._stdout.over:
             bytes_max = self._plan.limits.stdout_bytes_max
@@ -145,65 +150,65 @@ class CommandRun:
         return allowed
 
     def take_stderr(self, data: bytes) -> None:
-        """It said this."""
+        """Records bytes from stderr."""
         self._stderr.take(data)
 
-    def broke(self, error: str) -> None:
-        """A stream broke."""
+    def stream_failed(self, error: str) -> None:
+        """Terminates the command because one of its streams failed."""
         self.end(EndedBy.BROKEN, error)
 
-    # What its keeper says
+    # Callbacks from the subreaper
 
     def outputs(self, so_far: Outputs, stdout: int, stderr: int) -> None:
-        """It goes on for longer: its outputs are read here from now on."""
+        """Takes over reading the outputs of a command that is still running."""
         self._take(so_far.stdout, so_far.stderr)
-        self._flows = Stdio(self, stdout, stderr)
+        self._stdio = Stdio(self, stdout, stderr)
         if self._reason is not None:
-            self._flows.stop()
-        self._limit_time()
+            self._stdio.stop()
+        self._start_timeout()
 
     def unheard(self) -> None:
-        """It goes on for longer, and nobody can read its outputs."""
+        """Terminates a command that is still running and whose output descriptors could not be received."""
         self.end(EndedBy.BROKEN, "The exec server has too many files open to read its outputs. Raise that limit.")
 
     def ended(self, ended: CommandExited) -> None:
-        """The command and all its processes are gone."""
+        """Handles the exit of the command and all of its processes."""
         if ended.status is None:
-            self._refusal = f"'{self._plan.argv[0]}' cannot be started: {ended.error}. Look at the service's command."
+            self._refusal = f"'{self._plan.argv[0]}' cannot be started: {ended.error}. Check the service's command."
         self._peak_bytes = max(self._peak_bytes, ended.peak_memory_bytes)
-        self._gone(ended.status)
+        self._record_exit(ended.status)
         if ended.status:
-            # It may have been too quick to be looked at in time, and have met the system's own limit instead.
-            self.holds(ended.peak_memory_bytes)
-        if self._flows is None:
+            # The command may have hit the kernel's memory limit before it was first sampled.
+            self.check_memory(ended.peak_memory_bytes)
+        if self._stdio is None:
             self._take(ended.stdout, ended.stderr)
             self._finish()
         else:
-            self._closing = self._loop.create_task(self._close(self._flows))
+            self._closing = self._loop.create_task(self._close(self._stdio))
 
     def died(self, error: SubreaperDied) -> None:
-        """What ran it is gone, and it with that."""
-        self._gone(None)
+        """Handles the death of the subreaper, which takes the command with it."""
+        self._record_exit(None)
         self.end(EndedBy.BROKEN, str(error))
-        if self._flows is None:
+        if self._stdio is None:
             self._finish()
         else:
-            self._closing = self._loop.create_task(self._close(self._flows))
+            self._closing = self._loop.create_task(self._close(self._stdio))
 
-    def _gone(self, status: int | None) -> None:
-        self.keeper = None
+    def _record_exit(self, status: int | None) -> None:
+        self.subreaper = None
         self._status = status
-        self._duration_s = time.monotonic() - self.begun_at
+        self._duration_s = time.monotonic() - self.started_at
         if self._kill_timer is not None:
             self._kill_timer.cancel()
 
-    async def _close(self, flows: Stdio) -> None:
+    async def _close(self, stdio: Stdio) -> None:
         try:
-            await flows.end_input()
+            await stdio.end_input()
             if self._refusal is not None:
                 self.end(EndedBy.REFUSED, self._refusal)
-            flows.judge(well=self._status is not None and went_well(self._status, self._reason))
-            await flows.close()
+            stdio.set_outcome(succeeded=self._status is not None and succeeded(self._status, self._reason))
+            await stdio.close()
         except Exception as error:
             log.exception("the streams of a command failed in the exec server itself")
             self.end(EndedBy.BROKEN, f"The exec server failed: {error!r}")
@@ -212,8 +217,8 @@ class CommandRun:
     def _finish(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        assert self._over is not None, "it has begun"
-        self._over(self._receipt() if self._refusal is None else refused(self._refusal))
+        assert self._on_done is not None, "the command has been started"
+        self._on_done(self._receipt() if self._refusal is None else refused(self._refusal))
 
     def _take(self, stdout: bytes, stderr: bytes) -> None:
         if stdout:
@@ -221,30 +226,30 @@ class CommandRun:
         if stderr:
             self.take_stderr(stderr)
 
-    def _stop(self, keeper: Subreaper) -> None:
-        assert self._reason is not None, "it is stopped for a reason"
+    def _stop(self, subreaper: Subreaper) -> None:
+        assert self._reason is not None, "the reason is set before stopping"
         grace_s = 0.0 if self._reason.ended_by is EndedBy.MEMORY else self._plan.limits.grace_s
         if grace_s:
-            keeper.stop(now=False)
-            self._kill_timer = self._loop.call_later(grace_s, self._kill, keeper)
+            subreaper.stop(now=False)
+            self._kill_timer = self._loop.call_later(grace_s, self._kill, subreaper)
         else:
-            self._kill(keeper)
+            self._kill(subreaper)
 
-    def _kill(self, keeper: Subreaper) -> None:
+    def _kill(self, subreaper: Subreaper) -> None:
         self._to_be_killed = True
-        keeper.stop(now=True)
+        subreaper.stop(now=True)
 
-    def _limit_time(self) -> None:
+    def _start_timeout(self) -> None:
         if self._timer is None:
-            left_s = self.begun_at + self._plan.limits.timeout_s - time.monotonic()
-            self._timer = self._loop.call_later(max(0.0, left_s), self._time_is_up)
+            left_s = self.started_at + self._plan.limits.timeout_s - time.monotonic()
+            self._timer = self._loop.call_later(max(0.0, left_s), self._on_timeout)
 
-    def _time_is_up(self) -> None:
+    def _on_timeout(self) -> None:
         self.end(EndedBy.TIMEOUT, f"It ran for {self._plan.limits.timeout_s:g} s, which is its limit")
 
     def _receipt(self) -> Receipt:
         return receipt(
-            Facts(
+            RunFacts(
                 reason=self._reason,
                 status=self._status,
                 stdout=self._stdout,
@@ -253,6 +258,6 @@ class CommandRun:
                 duration_s=self._duration_s,
                 peak_memory_bytes=self._peak_bytes,
                 streamed=self._work.stdout is not None,
-                delivered=self._flows is not None and self._flows.delivered,
+                delivered=self._stdio is not None and self._stdio.delivered,
             )
         )

@@ -1,7 +1,7 @@
-"""All commands of one exec server: starts them, watches them, and says of each when it has ended, exactly once.
+"""Runs all commands of one exec server: starts them, monitors them and reports each one's end exactly once.
 
-What limits how many run is the want-book, not this. A job that cannot be begun ends with a receipt too, so that its
-slot is freed in one way only.
+The broker limits how many run at once, not this module. A command that cannot be started also ends with a receipt, so
+that there is only one way for a slot to be freed.
 """
 
 import asyncio
@@ -22,23 +22,23 @@ from rota.io.process.usage import LOOK_S, NOTHING, look_at, shared_once_bytes
 from rota.io.scratch import Scratch
 from rota.slots.messages import EndedBy, Receipt, Work
 from rota.slots.server.io.command_run import CommandRun
-from rota.slots.server.io.pipe_client import Streams
+from rota.slots.server.io.pipe_client import PipeClient
 from rota.slots.server.io.state_files import RunningRecord
 from rota.slots.server.poison import subject_of
 from rota.slots.server.receipts import refused
 from rota.slots.server.service import Plan, Service
 from rota.slots.server.stall import ProgressSample
 
-MOVED_S: Final = 1.0
-"""Between two reports of how far a command is."""
+PROGRESS_INTERVAL_S: Final = 1.0
+"""The minimum interval between two progress reports of a command."""
 
-FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
+DISK_FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 
 log = get_logger("rota.execserver")
 
 
 class _Job(Struct, frozen=True):
-    """A command with what is lent to it; `subject` stands for it in the record of what runs."""
+    """A command and its resources. `subject` identifies it in the log of running commands."""
 
     id: str
     subject: str
@@ -50,12 +50,12 @@ class Commands:
     """Runs the declared services.
 
     Args:
-        services: what may run, by name.
-        ended: called with each command's receipt when all of its processes are gone.
-        moved: called at most once a second for each command that goes on.
-        scratch: under this folder each command gets its own; None: in the system's temp folder.
-        state: where the record of running commands is kept; None: there is none, and so no poison guard.
-        pipe_hosts: the only hosts of streams; empty: whatever a client names.
+        services: The services, by name.
+        ended: Called with each command's receipt once all of its processes are dead.
+        moved: Called at most once a second for each command that makes progress.
+        scratch: The parent of the commands' working directories; `None` uses the system's temporary directory.
+        state: The directory for the log of running commands; `None` disables the log and the poison guard.
+        pipe_hosts: The hosts allowed in stream URLs; empty allows any.
     """
 
     def __init__(
@@ -73,37 +73,39 @@ class Commands:
         self._moved = moved
         self._scratch = Scratch(scratch)
         self._record = RunningRecord(state)
-        self._streams = Streams(pipe_hosts)
-        self._keepers = SubreaperPool()
+        self._pipe_client = PipeClient(pipe_hosts)
+        self._subreapers = SubreaperPool()
         self._running: dict[str, CommandRun] = {}
         self._waiting: set[asyncio.Task[None]] = set()
-        self._quiet = asyncio.Event()
-        self._quiet.set()
-        self._told: dict[str, tuple[float, ProgressSample]] = {}
+        self._idle = asyncio.Event()
+        self._idle.set()
+        self._last_reports: dict[str, tuple[float, ProgressSample]] = {}
         self._watching: asyncio.Task[None] | None = None
         self._stopping = False
 
     def open(self) -> None:
-        """Reads what the exec server before this one left behind, and removes it. Without it, the first start does.
+        """Reads and cleans up what the previous exec server left behind. Otherwise the first `start` does this.
 
-        Raises: SettingsError if the state folder or the scratch folder cannot be used. A full disk may be emptied yet.
+        Raises:
+            SettingsError: The state or scratch folder cannot be used. A full disk is tolerated, because space may be
+                freed later.
         """
         self._record.open()
         try:
             self._scratch.open()
         except OSError as error:
-            if error.errno not in FULL:
+            if error.errno not in DISK_FULL:
                 self._record.close()
                 raise SettingsError(f"The scratch folder {error.filename} cannot be used: {error.strerror}.") from None
 
-    def redeclare(self, services: Mapping[str, Service], *, pipe_hosts: tuple[str, ...] = ()) -> None:
-        """What may run from now on; what runs goes on under the limits that it began with."""
+    def reconfigure(self, services: Mapping[str, Service], *, pipe_hosts: tuple[str, ...] = ()) -> None:
+        """Replaces the services. Running commands keep the limits that they started with."""
         self._services = services
-        self._streams.hosts = pipe_hosts
+        self._pipe_client.hosts = pipe_hosts
 
     def start(self, job_id: str, service: str, job: Work) -> None:
-        """Begins a command; `ended` will be called for it, perhaps at once, also if it is refused. Never raises."""
-        assert job_id not in self._running, "a job id runs once at a time"
+        """Starts a command. Never raises: `ended` is always called, possibly at once, even if it is refused."""
+        assert job_id not in self._running, "this job id is already running"
         try:
             self._start(job_id, service, job)
         except Exception as error:
@@ -111,47 +113,49 @@ class Commands:
             receipt = Receipt(ended_by=EndedBy.BROKEN, error=f"The exec server failed: {error!r}", retryable=True)
             self._ended(job_id, receipt)
 
-    def cancel(self, job_id: str, *, why: str = "It was cancelled by its client, or its client went away") -> None:
-        """Ends a command; `ended` follows. One that is not there is let be."""
+    def cancel(
+        self, job_id: str, *, reason: str = "It was cancelled by its client, or its client disconnected"
+    ) -> None:
+        """Terminates a command; `ended` follows. An unknown id is ignored."""
         if job_id in self._running:
-            self._running[job_id].end(EndedBy.CANCELLED, why)
+            self._running[job_id].end(EndedBy.CANCELLED, reason)
 
     async def stop(self, grace_s: float = 0.0) -> None:
-        """Lets what runs go on for at most `grace_s`, ends the rest and leaves nothing behind; safe to repeat."""
+        """Waits up to `grace_s` for running commands, terminates the rest and cleans up. Idempotent."""
         self._stopping = True
         if grace_s > 0:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(grace_s):
-                    await self._quiet.wait()
+                    await self._idle.wait()
         for running in list(self._running.values()):
             running.end(EndedBy.STOPPED, "The exec server is stopping; another may run it")
-        await self._quiet.wait()
+        await self._idle.wait()
         if self._watching is not None:
             self._watching.cancel()
             await asyncio.wait({self._watching})
             self._watching = None
-        await self._keepers.close()
+        await self._subreapers.close()
         await self._scratch.close()
         self._record.close()
 
     def _start(self, job_id: str, name: str, job: Work) -> None:
         service = self._services.get(name)
         if service is None:
-            here = ", ".join(self._services)
-            self._ended(job_id, refused(f"There is no service '{name[:80]}' here: there are {here}."))
+            available = ", ".join(self._services)
+            self._ended(job_id, refused(f"There is no service '{name[:80]}' here: there are {available}."))
             return
         self._record.open()
-        subject = subject_of(name, job) if self._record.kept else ""
-        poison = self._record.refuses(subject)
+        subject = subject_of(name, job) if self._record.enabled else ""
+        poison = self._record.refusal(subject)
         if poison is not None:
             self._ended(job_id, refused(poison))
             return
         try:
             folder = self._scratch.take()
         except OSError as error:
-            what = "Free some disk" if error.errno in FULL else "Look at server.scratch"
-            words = f"No scratch folder can be made: {error.strerror} ({error.filename}). {what}."
-            self._ended(job_id, refused(words, retryable=True))
+            advice = "Free some disk" if error.errno in DISK_FULL else "Check server.scratch"
+            message = f"No scratch folder can be made: {error.strerror} ({error.filename}). {advice}."
+            self._ended(job_id, refused(message, retryable=True))
             return
         try:
             plan = service.plan(job.args, scratch=folder, env=job.env, timeout_s=job.timeout_s)
@@ -163,19 +167,19 @@ class Commands:
         except BaseException:
             self._scratch.give_back(folder)
             raise
-        self._live(_Job(job_id, subject, folder, CommandRun(job, plan, folder, self._streams)))
+        self._launch(_Job(job_id, subject, folder, CommandRun(job, plan, folder, self._pipe_client)))
 
-    def _live(self, job: "_Job") -> None:
+    def _launch(self, job: "_Job") -> None:
         self._running[job.id] = job.running
-        self._quiet.clear()
+        self._idle.clear()
         if self._watching is None:
             self._watching = asyncio.get_running_loop().create_task(self._watch())
         if self._stopping:
-            self._over(job, refused("The exec server is stopping; another may run it.", retryable=True))
+            self._finish(job, refused("The exec server is stopping; another may run it.", retryable=True))
             return
-        keeper = self._keepers.take_idle()
-        if keeper is not None:
-            self._run(job, keeper)
+        subreaper = self._subreapers.take_idle()
+        if subreaper is not None:
+            self._run(job, subreaper)
         else:
             waiting = asyncio.get_running_loop().create_task(self._run_later(job))
             self._waiting.add(waiting)
@@ -183,72 +187,72 @@ class Commands:
 
     async def _run_later(self, job: "_Job") -> None:
         try:
-            keeper = await self._keepers.take()
+            subreaper = await self._subreapers.take()
         except SubreaperDied as error:
-            self._over(job, Receipt(ended_by=EndedBy.BROKEN, error=str(error), retryable=True))
+            self._finish(job, Receipt(ended_by=EndedBy.BROKEN, error=str(error), retryable=True))
             return
         except OSError as error:
-            self._over(job, _no_descriptors(error))
+            self._finish(job, _no_descriptors(error))
             return
-        self._run(job, keeper)
+        self._run(job, subreaper)
 
-    def _run(self, job: "_Job", keeper: Subreaper) -> None:
+    def _run(self, job: "_Job", subreaper: Subreaper) -> None:
         self._record.began(job.subject)
 
-        def over(receipt: Receipt) -> None:
+        def on_done(receipt: Receipt) -> None:
             self._record.ended(job.subject)
-            self._keepers.give_back(keeper)
-            self._over(job, receipt)
+            self._subreapers.give_back(subreaper)
+            self._finish(job, receipt)
 
         try:
-            job.running.begin(keeper, over)
+            job.running.begin(subreaper, on_done)
         except OSError as error:
-            over(_no_descriptors(error))
+            on_done(_no_descriptors(error))
 
-    def _over(self, job: "_Job", receipt: Receipt) -> None:
+    def _finish(self, job: "_Job", receipt: Receipt) -> None:
         self._scratch.give_back(job.folder)
         del self._running[job.id]
-        self._told.pop(job.id, None)
+        self._last_reports.pop(job.id, None)
         if not self._running:
-            self._quiet.set()
+            self._idle.set()
         self._ended(job.id, receipt)
 
     def _check(self, plan: Plan, job: Work) -> None:
-        self._streams.check("stdin", job.stdin)
-        self._streams.check("stdout", job.stdout)
+        self._pipe_client.check("stdin", job.stdin)
+        self._pipe_client.check("stdout", job.stdout)
         for path, folder in plan.paths:
-            # A link inside the folder may lead out of it.
+            # A symlink inside the folder may point outside it.
             if not Path(os.path.realpath(path)).is_relative_to(os.path.realpath(folder)):
                 raise ArgumentsError(f"The path leads out of {folder}, so it is refused.")
 
     async def _watch(self) -> None:
         while self._running:
             await asyncio.sleep(LOOK_S)
-            old = {
-                job_id: (running, running.keeper.pid if running.keeper is not None else 0)
+            due = {
+                job_id: (running, running.subreaper.pid if running.subreaper is not None else 0)
                 for job_id, running in self._running.items()
-                if time.monotonic() - running.begun_at >= LOOK_S
+                if time.monotonic() - running.started_at >= LOOK_S
             }
-            if not old:
+            if not due:
                 continue
-            looks = await asyncio.to_thread(look_at, {pid for _, pid in old.values()} - {0})
-            for job_id, (running, pid) in old.items():
-                # Without a process its stream is still under way: bytes alone say whether that moves.
-                look = looks.get(pid, NOTHING)
-                if running.saw(look, time.monotonic()):
-                    running.holds(await asyncio.to_thread(shared_once_bytes, look.pids))
-                self._tell(job_id, running, time.monotonic())
+            samples = await asyncio.to_thread(look_at, {pid for _, pid in due.values()} - {0})
+            for job_id, (running, pid) in due.items():
+                # If the process has exited while its stream is still being sent, only bytes count as progress.
+                usage = samples.get(pid, NOTHING)
+                if running.observe(usage, time.monotonic()):
+                    running.check_memory(await asyncio.to_thread(shared_once_bytes, usage.pids))
+                self._report_progress(job_id, running, time.monotonic())
         self._watching = None
 
-    def _tell(self, job_id: str, running: CommandRun, now: float) -> None:
+    def _report_progress(self, job_id: str, running: CommandRun, now: float) -> None:
         if self._moved is None or job_id not in self._running:
             return
-        told_at, told = self._told.get(job_id, (0.0, ProgressSample(0, 0)))
-        moved = running.moved()
-        if moved != told and now - told_at >= MOVED_S:
-            self._told[job_id] = now, moved
+        reported_at, reported = self._last_reports.get(job_id, (0.0, ProgressSample(0, 0)))
+        moved = running.progress()
+        if moved != reported and now - reported_at >= PROGRESS_INTERVAL_S:
+            self._last_reports[job_id] = now, moved
             self._moved(job_id, moved)
 
 
 def _no_descriptors(error: OSError) -> Receipt:
-    return refused(f"The command cannot be begun: {error.strerror}. Raise that limit.", retryable=True)
+    return refused(f"The command cannot be started: {error.strerror}. Raise that limit.", retryable=True)

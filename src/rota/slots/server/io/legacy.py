@@ -1,13 +1,11 @@
-"""The older protocol on an exec server: `GET /token/{service}` reserves a slot, `PUT /job` uses it.
+"""The server side of the legacy protocol: `GET /token/{service}` reserves a slot, and `PUT /job` uses it.
 
-For clients that do not know `/broker` yet. Such a client is a connection of the broker like any other, for the life of
-one token: its want is granted at once or not at all, so it never takes a slot from a call that is parked (503 while
-the want-book is not empty), and a token that is not used is an offer that times out. The body of the PUT is the
-command's input, the response its output; a command that fails with little output is an answer 500 with its receipt.
+It serves clients that do not support `/broker`. Each token is an ordinary broker connection for its lifetime. Its want
+is granted immediately or not at all (503 while other wants are waiting), so it never overtakes a parked call. An unused
+token is an offer that expires. The PUT's body is the command's input and the response is its output. A command that
+fails after little output gets a 500 response with its receipt.
 
-Nothing else knows of this module but the command that adds its routes; it is deleted with `legacy_client`.
-
-Spec: slot broker, "Failure matrix" (old fylr, new execserver) and "Migration".
+Only `main` uses this module. It can be deleted together with `rota.slots.client.io.legacy`.
 """
 
 import asyncio
@@ -28,15 +26,15 @@ from rota.slots.server.io.server import ExecServer
 
 RECEIPT_HEADER: Final = "X-Rota-Receipt"
 JOB_BYTES_MAX: Final = 256 * 1024
-"""What a job may be long, as a query; far more than servers in between let through."""
+"""The size limit for the job in the query string. It is far more than proxies allow."""
 BODY_CHUNKS_MAX: Final = 4
-"""Chunks of a body that are held for a command that reads slowly; then its sender waits."""
+"""How many chunks of the request body are buffered for a slow command before the sender is blocked."""
 HOST: Final = "127.0.0.1"
-"""The command's streams stay on this machine: this module stands between them and the request."""
+"""The command's pipes are on loopback, because this module relays between them and the request."""
 
 
-class Legacy:
-    """The two routes, and the tokens that are out."""
+class LegacyRoutes:
+    """The two legacy routes and the outstanding tokens."""
 
     def __init__(self) -> None:
         self._pipes = Pipes(HOST)
@@ -44,21 +42,21 @@ class Legacy:
         self._server: ExecServer | None = None
 
     def routes(self, server: ExecServer) -> Sequence[BaseRoute]:
-        """The routes for a server; give this to `ExecServer`."""
+        """Returns the routes for a server. Pass this method to `ExecServer`."""
         self._server = server
         return (
             Route("/token/{service}", self._token, methods=["GET"]),
-            Route("/job", _Put(self), methods=["PUT"]),
+            Route("/job", _PutJob(self), methods=["PUT"]),
         )
 
     async def stop(self) -> None:
-        """Closes what the streams of commands went through; safe to repeat."""
+        """Stops the pipe server. Idempotent."""
         await self._pipes.stop()
 
     @property
     def server(self) -> ExecServer:
-        """The exec server that has the routes."""
-        assert self._server is not None, "routes are asked for first"
+        """The exec server that serves the routes."""
+        assert self._server is not None, "routes() must be called first"
         return self._server
 
     async def _token(self, request: Request) -> Response:
@@ -70,37 +68,37 @@ class Legacy:
         if waitgroup is None:
             return PlainTextResponse(f"There is no service {service[:80]} here.\n", 404)
         if len(broker.groups[waitgroup].book):
-            return PlainTextResponse("Others wait for these slots.\n", 503)
+            return PlainTextResponse("Other calls are waiting for these slots.\n", 503)
         session = _Session(self.server, self._tokens)
-        if not session.ask(service):
+        if not session.reserve(service):
             return PlainTextResponse("All slots are taken.\n", 503)
         return JSONResponse({"token": session.job_id})
 
     def take(self, token: str) -> "_Session | None":
-        """The session of a token, which is then used."""
+        """Consumes a token and returns its session, or `None` if the token is unknown."""
         return self._tokens.pop(token, None)
 
     async def pipes(self) -> Pipes:
-        """Where the streams go through."""
+        """Returns the pipe server, starting it if necessary."""
         await self._pipes.start()
         return self._pipes
 
 
 class _Session:
-    """One token, from its request until its command has ended: a connection of the broker."""
+    """A broker connection that lasts from the request for a token until the end of its command."""
 
     def __init__(self, server: ExecServer, tokens: dict[str, "_Session"]) -> None:
         self.job_id = uuid4().hex
         self.ended = asyncio.Event()
         self.receipt: Receipt | None = None
         self._tokens = tokens
-        self._exchange = server.exchange
+        self._driver = server.driver
         self._offered = False
-        self._number = self._exchange.join(self, counts=False)
+        self._number = self._driver.join(self, counts=False)
 
-    def ask(self, service: str) -> bool:
-        """Whether a slot was free at once; it is reserved then."""
-        self._exchange.say(self._number, Want(self.job_id, service))
+    def reserve(self, service: str) -> bool:
+        """Reserves a slot if one is free immediately. Returns whether it did."""
+        self._driver.say(self._number, Want(self.job_id, service))
         if self._offered:
             self._tokens[self.job_id] = self
         else:
@@ -109,12 +107,12 @@ class _Session:
 
     def begin(self, work: Work) -> None:
         """Starts the command."""
-        self._exchange.say(self._number, Job(self.job_id, work))
+        self._driver.say(self._number, Job(self.job_id, work))
 
     def leave(self) -> None:
-        """Ends it: what runs is killed; safe to repeat."""
+        """Disconnects from the broker, which kills a running command. Idempotent."""
         self._tokens.pop(self.job_id, None)
-        self._exchange.leave(self._number)
+        self._driver.leave(self._number)
 
     def deliver(self, message: ServerMessage) -> None:
         match message:
@@ -124,7 +122,7 @@ class _Session:
                 self.receipt = receipt
                 self.ended.set()
             case Error():
-                # The token was not used in time, or came too late.
+                # The token expired before it was used.
                 self.ended.set()
                 asyncio.get_running_loop().call_soon(self.leave)
             case _:
@@ -135,29 +133,29 @@ class _Session:
         asyncio.get_running_loop().call_soon(self.leave)
 
 
-class _Put:
-    """`PUT /job?token=…&job={…}` as an ASGI application: input and output flow at the same time."""
+class _PutJob:
+    """`PUT /job?token=…&job={…}` as a raw ASGI app, so that input and output can stream concurrently."""
 
-    def __init__(self, legacy: Legacy) -> None:
+    def __init__(self, legacy: LegacyRoutes) -> None:
         self._legacy = legacy
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
-        answer = self._legacy.server.refusal(request)
+        response = self._legacy.server.refusal(request)
         session = None
-        if answer is None:
+        if response is None:
             session = self._legacy.take(request.query_params.get("token", ""))
             if session is None:
-                answer = PlainTextResponse("Token not found\n", 404)
+                response = PlainTextResponse("Token not found\n", 404)
         if session is None:
-            assert answer is not None, "no session has an answer"
-            await answer(scope, receive, send)
+            assert response is not None, "a request without a session has an error response"
+            await response(scope, receive, send)
             return
         try:
             work = _work(request.query_params.get("job", "{}"))
         except msgspec.DecodeError as error:
             session.leave()
-            await PlainTextResponse(f"The job is no good: {error}.\n", 400)(scope, receive, send)
+            await PlainTextResponse(f"The job is invalid: {error}.\n", 400)(scope, receive, send)
             return
         body = _Body(receive, session)
         pipes = await self._legacy.pipes()
@@ -166,7 +164,7 @@ class _Put:
         try:
             stdin = None if source is None else source.url(HOST)
             session.begin(Work(work.args, stdin, sink.url(HOST), work.timeout_s, work.env))
-            await self._answer(session, sink, scope, receive, send)
+            await self._respond(session, sink, scope, receive, send)
         finally:
             session.leave()
             await body.close()
@@ -174,7 +172,7 @@ class _Put:
                 if pipe is not None:
                     pipe.discard()
 
-    async def _answer(self, session: _Session, sink: Pipe, scope: Scope, receive: Receive, send: Send) -> None:
+    async def _respond(self, session: _Session, sink: Pipe, scope: Scope, receive: Receive, send: Send) -> None:
         chunks = aiter(sink)
         first = asyncio.ensure_future(anext(chunks, None))
         ended = asyncio.ensure_future(session.ended.wait())
@@ -184,12 +182,12 @@ class _Put:
                 first.cancel()
         finally:
             ended.cancel()
-        begun = False
+        response_started = False
         with contextlib.suppress(asyncio.CancelledError):
             try:
                 chunk = await first
                 if chunk is not None:
-                    begun = True
+                    response_started = True
                     await send({"type": "http.response.start", "status": 200, "headers": []})
                     await send({"type": "http.response.body", "body": chunk, "more_body": True})
                     async for more in chunks:
@@ -198,28 +196,28 @@ class _Put:
                 pass
         await session.ended.wait()
         receipt = session.receipt
-        if begun:
-            # Without the last chunk the response never looks whole (I9).
+        if response_started:
+            # On failure the final chunk is not sent, so the response cannot be mistaken for a complete one.
             if receipt is not None and receipt.ok:
                 await send({"type": "http.response.body", "body": b"", "more_body": False})
             else:
                 raise PipeError("the command failed after its output had begun")
             return
-        await _small(receipt)(scope, receive, send)
+        await _response_without_output(receipt)(scope, receive, send)
 
 
 class _Body:
-    """The body of a request, and the end of its connection, read by one task."""
+    """Reads the request body and watches for a disconnect, in one task."""
 
     def __init__(self, receive: Receive, session: _Session) -> None:
         self._queue: asyncio.Queue[bytes | None] = asyncio.Queue(BODY_CHUNKS_MAX)
-        self._whole = False
+        self._complete = False
         self._task = asyncio.create_task(self._read(receive, session))
 
     async def chunks(self) -> AsyncIterator[bytes]:
         while (chunk := await self._queue.get()) is not None:
             yield chunk
-        if not self._whole:
+        if not self._complete:
             raise PipeError("the request broke off")
 
     async def close(self) -> None:
@@ -230,15 +228,15 @@ class _Body:
         while True:
             event = await receive()
             if event["type"] == "http.disconnect":
-                # Whoever waits for the output is gone: the command is killed.
+                # The client that was waiting for the output has disconnected, so kill the command.
                 session.leave()
                 session.ended.set()
                 await self._queue.put(None)
                 return
             if event.get("body"):
                 await self._queue.put(event["body"])
-            if not event.get("more_body", False) and not self._whole:
-                self._whole = True
+            if not event.get("more_body", False) and not self._complete:
+                self._complete = True
                 await self._queue.put(None)
 
 
@@ -252,7 +250,7 @@ def _work(text: str) -> Work:
     return msgspec.json.decode(text, type=Work)
 
 
-def _small(receipt: Receipt | None) -> Response:
+def _response_without_output(receipt: Receipt | None) -> Response:
     if receipt is None:
         return PlainTextResponse("Token not found\n", 404)
     if receipt.ok:

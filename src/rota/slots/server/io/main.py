@@ -1,7 +1,7 @@
-"""`rota execserver` as a whole: the configuration, the rules, the commands and the network put together, with a life.
+"""Wires up and runs an exec server: configuration, broker, command runner, HTTP server and signals.
 
-What was learned of run times is kept in the state folder, once a minute while it changes and at the end. The file is
-read at the start and at SIGHUP, and at no other time, so that a half-written one is never taken.
+Measured run times are saved to the state folder once a minute if they have changed, and at shutdown. The configuration
+is read only at startup and on SIGHUP, so a half-written file is never picked up.
 """
 
 import asyncio
@@ -24,26 +24,26 @@ from rota.slots.server.broker import Broker
 from rota.slots.server.config import ExecConfig, ServerSection
 from rota.slots.server.io import legacy
 from rota.slots.server.io.commands import Commands
-from rota.slots.server.io.memory_limit import data_limit_stands
+from rota.slots.server.io.memory_limit import data_limit_enforced
 from rota.slots.server.io.server import ExecServer, Listen
 from rota.slots.server.io.state_files import StateFile
 from rota.slots.server.policy import Rules
 
 TIMES_FILE: Final = "times.json"
 COLLECT_OBJECTS: Final = 2_000
-"""Between two collections: a stream leaves a hundred that hold each other, and kilobytes with them."""
-AT_ANY_TIME: Final = frozenset(
+"""Allocations between garbage collections. Each stream leaves about a hundred objects in cycles, holding kilobytes."""
+RELOADABLE: Final = frozenset(
     {"drain_s", "offer_timeout_s", "fast_reserve", "fair_by", "weights", "weight_max", "floor", "pipe_hosts"}
 )
-"""What SIGHUP may change of the table `server`; the rest is in use from the start on: sockets, folders, credentials."""
+"""The `[server]` settings that SIGHUP may change. Sockets, folders and credentials are fixed at startup."""
 SAVE_S: Final = 60.0
-"""Between two savings of what was learned: a crash costs a minute of experience."""
+"""The interval for saving run times. A crash loses at most this much of the statistics."""
 
 log = get_logger("rota.execserver")
 
 
 def rules_of(config: ExecConfig, instance_id: str) -> Rules:
-    """What the configuration tells the broker."""
+    """Returns the part of the configuration that the broker needs."""
     server = config.server
     return Rules(
         instance_id=instance_id,
@@ -64,26 +64,28 @@ async def run_exec_server(
     *,
     started: Callable[[ExecServer], None],
     on_signals: Callable[[Callable[[], None]], None],
-    read_again: Callable[[], ExecConfig] | None = None,
+    reload_config: Callable[[], ExecConfig] | None = None,
 ) -> int:
-    """Runs an exec server until a signal drains it; a second one ends what still runs.
+    """Runs an exec server until a signal drains it. A second signal terminates the remaining commands.
 
     Args:
-        config: its configuration.
-        started: called when it listens.
-        on_signals: registers what to call at each signal that ends it.
-        read_again: reads the configuration anew at SIGHUP; None: it is read once.
+        config: The configuration.
+        started: Called once the server is listening.
+        on_signals: Registers the callback for shutdown signals.
+        reload_config: Reads the configuration again on SIGHUP; `None` disables reloading.
 
-    Returns: the exit status, 0.
+    Returns:
+        The exit status, 0.
 
-    Raises: SettingsError if its address, certificate, token or state folder cannot be used.
+    Raises:
+        SettingsError: The address, certificate, token or state folder cannot be used.
     """
     section = config.server
     times = None if section.state is None else StateFile(path_of(section.state) / TIMES_FILE)
     load = Load((times.load(dict[str, Any]) if times is not None else None) or {})
     instance_id = new_holder(host=socket.gethostname()[:60], pid=os.getpid())
     broker = Broker(rules_of(config, instance_id), load)
-    made: list[Commands] = []
+    runners: list[Commands] = []
 
     def commands(ended: Any, moved: Any) -> Commands:
         runner = Commands(
@@ -93,49 +95,49 @@ async def run_exec_server(
             pipe_hosts=_pipe_hosts(config),
         )  # fmt: skip
         runner.open()
-        made.append(runner)
+        runners.append(runner)
         return runner
 
     listen = Listen(section.host, section.port, section.token, section.tls_cert, section.tls_key)
-    older = legacy.Legacy()
-    server = ExecServer(broker, listen, commands, routes=older.routes)
-    asked, at_once = asyncio.Event(), asyncio.Event()
-    stands = config
+    legacy_routes = legacy.LegacyRoutes()
+    server = ExecServer(broker, listen, commands, routes=legacy_routes.routes)
+    drain_requested, stop_requested = asyncio.Event(), asyncio.Event()
+    current_config = config
 
     def on_signal() -> None:
-        (at_once if asked.is_set() else asked).set()
+        (stop_requested if drain_requested.is_set() else drain_requested).set()
 
     def on_hangup() -> None:
-        nonlocal stands
-        assert read_again is not None, "it is asked for"
+        nonlocal current_config
+        assert reload_config is not None, "the handler is installed only if reloading is enabled"
         try:
-            told = read_again()
-            check_redeclared(config, told)
+            new_config = reload_config()
+            check_reloadable(config, new_config)
         except SettingsError as error:
             log.error("the configuration is not taken; the one before stands", error=str(error))
             return
-        stands = told
-        _say_programs(told)
-        for runner in made:
-            runner.redeclare(told.services, pipe_hosts=_pipe_hosts(told))
-        server.exchange.redeclare(rules_of(told, instance_id))
-        log.info("configuration read again", services=len(told.services), waitgroups=len(told.waitgroups))
+        current_config = new_config
+        _log_missing_programs(new_config)
+        for runner in runners:
+            runner.reconfigure(new_config.services, pipe_hosts=_pipe_hosts(new_config))
+        server.driver.redeclare(rules_of(new_config, instance_id))
+        log.info("configuration read again", services=len(new_config.services), waitgroups=len(new_config.waitgroups))
 
     on_signals(on_signal)
     await server.start()
-    if read_again is not None:
+    if reload_config is not None:
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, on_hangup)
     gc_tuning.settle(COLLECT_OBJECTS)
     saving = None if times is None else asyncio.create_task(_save(load, times))
     started(server)
-    await _say_machine(config)
-    await asked.wait()
-    draining = asyncio.create_task(server.drain(stands.server.drain_s))
-    hurry = asyncio.create_task(at_once.wait())
-    await asyncio.wait({draining, hurry}, return_when=asyncio.FIRST_COMPLETED)
-    hurry.cancel()
+    await _log_host_checks(config)
+    await drain_requested.wait()
+    draining = asyncio.create_task(server.drain(current_config.server.drain_s))
+    forced = asyncio.create_task(stop_requested.wait())
+    await asyncio.wait({draining, forced}, return_when=asyncio.FIRST_COMPLETED)
+    forced.cancel()
     await server.stop()
-    await older.stop()
+    await legacy_routes.stop()
     await draining
     if saving is not None and times is not None:
         saving.cancel()
@@ -143,50 +145,53 @@ async def run_exec_server(
     return 0
 
 
-def without_program(config: ExecConfig) -> dict[str, str]:
-    """The services whose program is not on this machine, each with it. It may be installed yet, so it is no mistake."""
+def missing_programs(config: ExecConfig) -> dict[str, str]:
+    """Returns the services whose program is not installed, with the program. It may be installed later, so this is not
+    an error.
+    """
     programs = {name: service.program for name, service in config.services.items()}
     return {
         name: program
         for name, program in programs.items()
-        # One that is relative would be looked for in the command's own folder, which is empty.
+        # A relative path would be resolved in the command's working directory, which is empty.
         if ("/" in program and not os.path.isabs(program)) or shutil.which(program) is None
     }
 
 
-def _say_programs(config: ExecConfig) -> None:
-    for service, program in without_program(config).items():
+def _log_missing_programs(config: ExecConfig) -> None:
+    for service, program in missing_programs(config).items():
         log.warning("a program is not on this machine", service=service, program=program)
 
 
-def check_redeclared(before: ExecConfig, told: ExecConfig) -> None:
-    """Whether a running exec server can take this configuration.
+def check_reloadable(before: ExecConfig, new_config: ExecConfig) -> None:
+    """Checks that a running exec server can switch to a new configuration.
 
-    Raises: SettingsError that names a setting which only a start can change.
+    Raises:
+        SettingsError: A setting has changed that requires a restart.
     """
     for setting in fields(ServerSection):
-        if setting.name not in AT_ANY_TIME and getattr(before.server, setting.name) != getattr(
-            told.server, setting.name
+        if setting.name not in RELOADABLE and getattr(before.server, setting.name) != getattr(
+            new_config.server, setting.name
         ):
             name = {"host": "listen", "port": "listen"}.get(setting.name, setting.name)
-            raise SettingsError(f"server.{name} is not what it was at the start: only a restart can change it.")
+            raise SettingsError(f"server.{name} has changed since startup: only a restart can change it.")
 
 
 def _pipe_hosts(config: ExecConfig) -> tuple[str, ...]:
     hosts = config.server.pipe_hosts
-    # Clients of the older protocol get their streams through this machine itself.
+    # The pipes of legacy clients are on loopback.
     return (*hosts, legacy.HOST) if hosts else ()
 
 
-async def _say_machine(config: ExecConfig) -> None:
-    """Says which programs are not here, and what holds the memory of commands, where a service has a ceiling for it."""
-    _say_programs(config)
+async def _log_host_checks(config: ExecConfig) -> None:
+    """Logs missing programs and, if any service has a memory limit, how such limits are enforced on this system."""
+    _log_missing_programs(config)
     if all(service.limits.memory_bytes_max is None for service in config.services.values()):
         return
-    stands = await asyncio.to_thread(data_limit_stands)
+    enforced = await asyncio.to_thread(data_limit_enforced)
     log.info(
         "memory ceilings", together=f"looked at each {LOOK_S:g} s",
-        each_process="limited by the system too" if stands else "not limited by this system",
+        each_process="limited by the system too" if enforced else "not limited by this system",
     )  # fmt: skip
 
 
@@ -194,7 +199,7 @@ async def _save(load: Load, times: StateFile) -> None:
     saved = load.data()
     while True:
         await asyncio.sleep(SAVE_S)
-        known = load.data()
-        if known != saved:
-            times.save(known)
-            saved = known
+        current = load.data()
+        if current != saved:
+            times.save(current)
+            saved = current

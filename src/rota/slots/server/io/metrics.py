@@ -65,10 +65,10 @@ def _waiting_wants(broker: Broker) -> Counter[tuple[str, str]]:
     counts: Counter[tuple[str, str]] = Counter()
     for name, group in broker.groups.items():
         priority = 0
-        for rank, line in enumerate(group.book.lines):
+        for rank, level in enumerate(group.book.levels):
             if rank < PRIORITIES_MAX:
-                priority = line.priority
-            counts[name, str(priority)] += sum(turn.count for turn in line.turns.values())
+                priority = level.priority
+            counts[name, str(priority)] += sum(turn.count for turn in level.turns.values())
     return counts
 
 

@@ -1,7 +1,7 @@
-"""The exec server's ends of the pipes: stdin is fetched, stdout is put, each by one request of its own.
+"""The exec server's end of the pipes: one GET fetches stdin, and one PUT sends stdout.
 
-An output is only begun when it outgrows 4,000 bytes or the command has ended well, and only ended when the command has
-ended well: whatever goes wrong, the reader sees a request that breaks off, never a short file (I9).
+The PUT starts only when the output exceeds 4,000 bytes or the command has succeeded, and is completed only if the
+command has succeeded. After any failure the reader therefore sees an aborted request, never a truncated file.
 """
 
 import asyncio
@@ -14,125 +14,131 @@ from urllib.parse import urlsplit
 from rota.errors import ArgumentsError, PipeError
 from rota.io.process.pipes import Writer
 from rota.slots.io.pipe_connection import PipeClosed, PipeConnection
-from rota.slots.pipe_http import AnswerReader, BadMessage
+from rota.slots.pipe_http import BadMessage, ResponseReader
 
 CONNECT_S_MAX: Final = 10.0
 _PATH: Final = re.compile(r"/pipe/[A-Za-z0-9_-]{22,64}")
-_PLACE: Final = re.compile(r"(\[[0-9A-Fa-f:.]+(%[\w.-]+)?\]|[\w.-]+)(:[0-9]{1,5})?", re.ASCII)
+_NETLOC: Final = re.compile(r"(\[[0-9A-Fa-f:.]+(%[\w.-]+)?\]|[\w.-]+)(:[0-9]{1,5})?", re.ASCII)
 
 
-class Streams:
-    """Fetches and puts.
+class PipeClient:
+    """Fetches stdin from, and sends stdout to, a client's pipes.
 
     Attributes:
-        hosts: the only hosts that are spoken to; empty: whatever a client names.
+        hosts: The hosts that it may connect to; empty allows any.
     """
 
     def __init__(self, hosts: tuple[str, ...] = ()) -> None:
         self.hosts = hosts
 
     def check(self, name: str, url: str | None) -> None:
-        """Refuses what is no pipe, so that a client cannot make this machine call whatever it can reach.
+        """Rejects a URL that is not a pipe, so that a client cannot make this server send arbitrary requests.
 
-        Raises: ArgumentsError.
+        Raises:
+            ArgumentsError: The URL is not a pipe, or its host is not allowed.
         """
         if url is None:
             return
         try:
             parts = urlsplit(url)
-            fits = parts.scheme == "http" and _PLACE.fullmatch(parts.netloc) is not None and parts.port != 0
+            valid = parts.scheme == "http" and _NETLOC.fullmatch(parts.netloc) is not None and parts.port != 0
         except ValueError:
-            fits = False
-        if not fits or parts.query or parts.fragment or not _PATH.fullmatch(parts.path):
-            raise ArgumentsError(f"The {name} is no pipe: give http://HOST:PORT/pipe/ID.")
+            valid = False
+        if not valid or parts.query or parts.fragment or not _PATH.fullmatch(parts.path):
+            raise ArgumentsError(f"The {name} is not a pipe URL: use http://HOST:PORT/pipe/ID.")
         if self.hosts and parts.hostname not in self.hosts:
             raise ArgumentsError(f"The {name} is at {parts.hostname}, which server.pipe_hosts does not list.")
 
     async def fetch(self, url: str, writer: Writer, count: Callable[[int], None]) -> None:
-        """Writes what the pipe holds to the command; one that stops reading is let be.
+        """Copies a pipe to the command's stdin. It is not an error if the command stops reading.
 
-        Raises: PipeError if it does not come whole.
+        Raises:
+            PipeError: The stream is incomplete.
         """
-        reader = AnswerReader()
-        async with _dialed(url) as line:
+        reader = ResponseReader()
+        async with _connect(url) as connection:
             try:
-                await line.send(reader.request("GET", *_parts(url), chunked=False))
-                answer = await line.answer(reader)
-                if answer.status != 200:
-                    raise PipeError(f"stdin cannot be fetched: its pipe answers {answer.status}.")
-                if answer.body is None:
+                await connection.send(reader.request("GET", *_parts(url), chunked=False))
+                response = await connection.read_response(reader)
+                if response.status != 200:
+                    raise PipeError(f"stdin cannot be fetched: its pipe answers {response.status}.")
+                if response.body is None:
                     raise PipeError("stdin has neither a length nor chunks, so its end could not be trusted.")
-                async for piece in line.pieces(answer.body, answer.rest):
+                async for piece in connection.pieces(response.body, response.rest):
                     try:
                         await writer.write(piece)
                     except BrokenPipeError:
                         return
                     count(len(piece))
             except (OSError, PipeClosed, BadMessage) as error:
-                raise PipeError(f"stdin broke off: {_what(error)}.") from None
-            line.close()
+                raise PipeError(f"stdin broke off: {_describe(error)}.") from None
+            connection.close()
 
     async def put(self, url: str, chunks: AsyncIterator[memoryview]) -> None:
-        """Sends the chunks, each before the next is asked for; one that raises breaks the request off.
+        """Sends the chunks, each before requesting the next. If the iterator raises, the request is aborted.
 
-        Raises: PipeError if they are not taken to the last byte.
+        Raises:
+            PipeError: The pipe did not accept all of the data.
         """
-        reader = AnswerReader()
-        async with _dialed(url) as line:
-            sending = asyncio.ensure_future(_send(line, reader.request("PUT", *_parts(url), chunked=True), chunks))
-            answering = asyncio.ensure_future(line.answer(reader))
+        reader = ResponseReader()
+        async with _connect(url) as connection:
+            sending = asyncio.ensure_future(
+                _send(connection, reader.request("PUT", *_parts(url), chunked=True), chunks)
+            )
+            receiving = asyncio.ensure_future(connection.read_response(reader))
             try:
-                await asyncio.wait({sending, answering}, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait({sending, receiving}, return_when=asyncio.FIRST_COMPLETED)
                 if sending.done():
                     sending.result()
-                answer = await answering
+                response = await receiving
             except (OSError, PipeClosed, BadMessage) as error:
-                raise PipeError(f"stdout broke off: {_what(error)}.") from None
+                raise PipeError(f"stdout broke off: {_describe(error)}.") from None
             finally:
-                whole = sending.done()
+                sent_all = sending.done()
                 sending.cancel()
-                answering.cancel()
-                await asyncio.wait({sending, answering})
-            if not whole or answer.status not in (200, 201, 204):
-                raise PipeError(f"stdout is not taken: its pipe answers {answer.status}.")
-            line.close()
+                receiving.cancel()
+                await asyncio.wait({sending, receiving})
+            if not sent_all or response.status not in (200, 201, 204):
+                raise PipeError(f"stdout was not accepted: its pipe answers {response.status}.")
+            connection.close()
 
 
-async def _send(line: PipeConnection, head: bytes, chunks: AsyncIterator[memoryview]) -> None:
-    await line.send(head)
+async def _send(connection: PipeConnection, head: bytes, chunks: AsyncIterator[memoryview]) -> None:
+    await connection.send(head)
     async for chunk in chunks:
-        await line.send_chunk(chunk)
-    await line.send_end()
+        await connection.send_chunk(chunk)
+    await connection.send_end()
 
 
 @contextlib.asynccontextmanager
-async def _dialed(url: str) -> AsyncIterator[PipeConnection]:
-    """A connection to where a pipe is; cut when it is left, unless it was closed.
+async def _connect(url: str) -> AsyncIterator[PipeConnection]:
+    """Connects to a pipe's host. The connection is reset on exit unless it was closed.
 
-    Raises: PipeError if nobody is there.
+    Raises:
+        PipeError: The host cannot be reached.
     """
     parts = urlsplit(url)
     host, port = str(parts.hostname), parts.port or 80
     try:
         async with asyncio.timeout(CONNECT_S_MAX):
-            line = await PipeConnection.dial(host, port)
+            connection = await PipeConnection.dial(host, port)
     except TimeoutError:
         raise PipeError(f"{host}:{port} did not answer within {CONNECT_S_MAX:g} s.") from None
     except (OSError, UnicodeError) as error:
-        why = getattr(error, "strerror", None) or type(error).__name__
-        raise PipeError(f"{host}:{port} cannot be reached ({why}).") from None
+        reason = getattr(error, "strerror", None) or type(error).__name__
+        raise PipeError(f"{host}:{port} cannot be reached ({reason}).") from None
     try:
-        yield line
+        yield connection
     finally:
-        line.cut()
+        connection.abort()
 
 
 def _parts(url: str) -> tuple[str, str]:
-    """What a request names: host with port, and path."""
+    """Returns the host with its port, and the path."""
     parts = urlsplit(url)
     return parts.netloc, parts.path
 
 
-def _what(error: BaseException) -> str:
-    """The error without the address: its id is a credential (I10)."""
-    return "it ended before its end" if isinstance(error, PipeClosed) else str(error) or type(error).__name__
+def _describe(error: BaseException) -> str:
+    """Describes an error without the pipe's URL, whose id is a credential."""
+    return "the connection closed early" if isinstance(error, PipeClosed) else str(error) or type(error).__name__

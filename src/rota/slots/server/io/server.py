@@ -1,9 +1,8 @@
-"""The exec server on the network: `/broker` for clients, `/healthz`, `/readyz`, `/metrics` and `/overview` for people.
+"""The exec server's HTTP routes: `/broker` for clients; `/healthz`, `/readyz`, `/metrics` and `/overview`.
 
-It listens on loopback unless told otherwise, and off loopback only with a token. A page in a browser is no client: what
-says where it comes from is refused, or any web page could run commands on the machine of whoever reads it. A frame that
-is too large closes the connection that sent it, and only that (S38). A link that is half open is noticed by pings, and
-where they cannot be written, by the kernel (S39).
+It listens on loopback by default, and elsewhere only with a token. Requests with an `Origin` header are rejected,
+because otherwise any web page could run commands on its visitor's machine. An oversized frame closes only the
+connection that sent it. Half-open connections are detected by pings or, if those cannot be written, by the kernel.
 """
 
 import asyncio
@@ -32,11 +31,11 @@ from rota.slots.server.io.metrics import ExecServerMetrics
 from rota.slots.server.stall import ProgressSample
 
 PING_S: Final = 10.0
-"""Between two pings, and for how long a pong is awaited: a dead link is noticed within 20 seconds."""
+"""The ping interval and the pong timeout. A dead connection is detected within 20 seconds."""
 FLUSH_S: Final = 2.0
-"""What a stopping exec server gives its clients to take their last frames."""
+"""How long a stopping exec server waits for its clients to read their last frames."""
 CLIENTS_MAX: Final = 5000
-"""Connections at once: each takes a descriptor and some 30 KB, and many systems allow 20,000 descriptors."""
+"""The limit on connections. Each takes a descriptor and about 30 KB, and many systems allow 20,000 descriptors."""
 
 log = get_logger("rota.execserver")
 
@@ -45,14 +44,16 @@ MakeRunner = Callable[[Callable[[str, Receipt], None], Callable[[str, ProgressSa
 
 @dataclass(frozen=True, slots=True)
 class Listen:
-    """Where and how an exec server listens.
+    """An exec server's network options.
 
     Attributes:
-        host, port: the address; port 0 is any that is free.
-        token: what a client has to show; None: nothing, and then only on loopback.
-        tls_cert, tls_key: files of a certificate and its key; None: no TLS.
-        ping_s: between two pings, and for how long a pong is awaited.
-        outbox_bytes_max: unsent bytes of a client that reads slowly, before it is dropped.
+        host: The address to listen on.
+        port: The port; 0 picks a free one.
+        token: The bearer token that clients must send. `None` disables authentication and requires loopback.
+        tls_cert: The certificate file; `None` disables TLS.
+        tls_key: The file with the certificate's private key.
+        ping_s: The ping interval and the pong timeout.
+        outbox_bytes_max: A client that reads slowly is dropped when this many bytes are unsent.
     """
 
     host: str = "127.0.0.1"
@@ -68,12 +69,13 @@ class ExecServer:
     """One exec server.
 
     Args:
-        broker: its rules and its state.
-        listen: its address.
-        runner: makes what runs its commands.
-        routes: more routes, such as those of the old protocol; made when the exchange is there.
+        broker: The state machine.
+        listen: The network options.
+        runner: Creates the object that runs commands.
+        routes: Returns additional routes, such as the legacy protocol's. It is called once the driver exists.
 
-    Raises: SettingsError if it would listen off loopback without a token.
+    Raises:
+        SettingsError: The host is not a loopback address and there is no token.
     """
 
     def __init__(
@@ -89,8 +91,8 @@ class ExecServer:
         self._listen = listen
         self._make_runner = runner
         self._routes = routes
-        self._exchange: BrokerDriver | None = None
-        self._serving = HttpServer(
+        self._driver: BrokerDriver | None = None
+        self._http = HttpServer(
             "The exec server", ListenAddress(listen.host, listen.port, listen.tls_cert, listen.tls_key),
             ws=DirectWebSocket, ws_max_size=broker.rules.frame_bytes_max, ws_ping_interval=listen.ping_s,
             ws_ping_timeout=listen.ping_s, ws_per_message_deflate=False,
@@ -99,84 +101,86 @@ class ExecServer:
 
     @staticmethod
     def check_listen(host: str, token: str | None) -> None:
-        """Whether an exec server may listen there.
+        """Checks that an exec server may listen on `host`.
 
-        Raises: SettingsError if whoever reaches it could run commands.
+        Raises:
+            SettingsError: Other machines could run commands without a token.
         """
         if token is None and not is_loopback(host):
             raise SettingsError(
-                f"An exec server that listens on {host} runs commands for whoever reaches it: set a token "
+                f"An exec server that listens on {host} runs commands for anyone who can reach it: set a token "
                 "(ROTA_EXEC_TOKEN, or server.token in exec.toml), or listen on 127.0.0.1."
             )
 
     @property
-    def exchange(self) -> BrokerDriver:
-        """The broker in the event loop; there while the exec server is started."""
-        assert self._exchange is not None, "the exec server is not started"
-        return self._exchange
+    def driver(self) -> BrokerDriver:
+        """The driver that runs the broker on the event loop. It exists once the server is started."""
+        assert self._driver is not None, "the exec server is not started"
+        return self._driver
 
     @property
     def port(self) -> int:
-        """The port that it listens on."""
-        return self._serving.port
+        """The port that the server listens on."""
+        return self._http.port
 
     @property
     def address(self) -> str:
-        """Its address as clients write it, such as `http://127.0.0.1:8750`."""
-        return self._serving.address
+        """The server's URL for clients, such as `http://127.0.0.1:8750`."""
+        return self._http.address
 
     async def start(self) -> None:
-        """Begins to listen; safe to repeat.
+        """Starts listening. Idempotent.
 
-        Raises: SettingsError if the address or the certificate cannot be used.
+        Raises:
+            SettingsError: The address or the certificate cannot be used.
         """
-        if self._serving.started:
+        if self._http.started:
             return
-        figures = ExecServerMetrics(self.broker)
-        self._exchange = BrokerDriver(self.broker, self._make_runner, figures)
+        metrics = ExecServerMetrics(self.broker)
+        self._driver = BrokerDriver(self.broker, self._make_runner, metrics)
         try:
-            await self._serving.start(self._app(figures))
+            await self._http.start(self._app(metrics))
         except SettingsError:
-            await self._exchange.runner.stop()
+            await self._driver.runner.stop()
             raise
         log.info("exec server started", address=self.address, instance_id=self.broker.rules.instance_id)
 
     async def drain(self, limit_s: float) -> None:
-        """Deals no more slots, and lets what runs go on for at most `limit_s`; then ends it, to be run elsewhere."""
-        self.exchange.drain()
+        """Stops granting slots, waits up to `limit_s` for running commands, and hands the rest back for a retry."""
+        self.driver.drain()
         log.info("exec server drains", running=self.broker.in_use, limit_s=limit_s)
-        await self.exchange.runner.stop(limit_s)
+        await self.driver.runner.stop(limit_s)
 
     async def stop(self) -> None:
-        """Ends all that runs, gives clients their last frames and closes; safe to repeat."""
-        if not self._serving.started:
+        """Terminates all commands, flushes the clients' last frames and closes. Idempotent."""
+        if not self._http.started:
             return
         await self.drain(0.0)
-        self.exchange.stop()
+        self.driver.stop()
         if self._sessions:
             _, late = await asyncio.wait(set(self._sessions), timeout=FLUSH_S)
             for session in late:
                 session.cancel()
-        await self._serving.stop()
+        await self._http.stop()
         log.info("exec server stopped")
 
-    def _app(self, figures: ExecServerMetrics) -> Starlette:
-        more = self._routes(self) if self._routes is not None else ()
+    def _app(self, metrics: ExecServerMetrics) -> Starlette:
+        extra_routes = self._routes(self) if self._routes is not None else ()
         return Starlette(
             routes=[
                 WebSocketRoute("/broker", _Endpoint(self._broker_session)),
                 Route("/healthz", _healthy),
                 Route("/readyz", self._ready),
-                Route("/metrics", self._guarded(lambda: Response(figures.text(), media_type="text/plain"))),
+                Route("/metrics", self._guarded(lambda: Response(metrics.text(), media_type="text/plain"))),
                 Route("/overview", self._guarded(self._overview)),
-                *more,
+                *extra_routes,
             ]
         )
 
     def refusal(self, connection: HTTPConnection) -> PlainTextResponse | None:
-        """Why this caller is not served; None: it is."""
+        """Returns the error response for an unauthorised request, or `None` if it may be served."""
         if "origin" in connection.headers:
-            return PlainTextResponse("Pages in a browser are not served here.\n", 403)
+            return PlainTextResponse("Requests from web pages (with an Origin header) are not allowed.\n", 403)
         token = self._listen.token
         if token is not None and not has_bearer_token(connection.headers, token, allow_bare=True):
             return PlainTextResponse(
@@ -184,9 +188,9 @@ class ExecServer:
             )
         return None
 
-    def _guarded(self, answer: Callable[[], Response]) -> Callable[[Request], Awaitable[Response]]:
+    def _guarded(self, respond: Callable[[], Response]) -> Callable[[Request], Awaitable[Response]]:
         async def guarded(request: Request) -> Response:
-            return self.refusal(request) or answer()
+            return self.refusal(request) or respond()
 
         return guarded
 
@@ -196,8 +200,8 @@ class ExecServer:
         return PlainTextResponse("ready\n")
 
     def _overview(self) -> Response:
-        found = overview.overview(self.broker, asyncio.get_running_loop().time())
-        return Response(msgspec.json.encode(found), media_type="application/json")
+        summary = overview.overview(self.broker, asyncio.get_running_loop().time())
+        return Response(msgspec.json.encode(summary), media_type="application/json")
 
     async def _broker_session(self, scope: Scope, receive: Receive, send: Send) -> None:
         websocket = WebSocket(scope, receive, send)
@@ -211,16 +215,16 @@ class ExecServer:
             return
         await websocket.accept()
         session = asyncio.current_task()
-        assert session is not None, "a session is a task"
+        assert session is not None, "ASGI apps run in a task"
         self._sessions.add(session)
         try:
-            await ClientConnection(websocket, receive, send, self.exchange, self._listen.outbox_bytes_max).run()
+            await ClientConnection(websocket, receive, send, self.driver, self._listen.outbox_bytes_max).run()
         finally:
             self._sessions.discard(session)
 
 
 class _Endpoint:
-    """A route that is given the connection as it is. Starlette's own wrapper looks at each frame twice."""
+    """Passes the raw ASGI connection to a handler. Starlette's own wrapper would inspect each frame twice."""
 
     def __init__(self, session: ASGIApp) -> None:
         self._session = session

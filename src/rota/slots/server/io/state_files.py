@@ -1,7 +1,7 @@
-"""What an exec server knows that outlives it: small JSON files, and the record of what runs.
+"""The exec server's state that survives a restart: small JSON files, and the log of running commands.
 
-A file is replaced whole. One that cannot be read is set aside and named in the log: the exec server starts without
-what it held, because it is only experience.
+A JSON file is replaced atomically. An unreadable one is renamed and logged, and the server starts without it, because
+it holds only statistics.
 """
 
 import contextlib
@@ -20,7 +20,7 @@ from rota.slots.server.poison import BEGAN, ENDED, PoisonGuard, Suspect, left_ru
 SUSPECTS_FILE: Final = "suspects.json"
 RECORD_FILE: Final = "running.log"
 RECORD_BYTES_MAX: Final = 4 * 1024 * 1024
-"""The record is written anew when it is longer, so that it stays small however long the exec server runs."""
+"""The log is compacted when it exceeds this size, so that it stays small however long the server runs."""
 
 T = TypeVar("T")
 
@@ -28,13 +28,13 @@ log = get_logger("rota.execserver")
 
 
 class StateFile:
-    """One JSON file that is replaced whole."""
+    """One JSON file that is replaced atomically."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
 
     def load(self, kind: type[T]) -> T | None:
-        """What was saved last; None: nothing, or nothing that can be read."""
+        """Returns the saved value, or `None` if the file is missing or unreadable."""
         try:
             return msgspec.json.decode(self._path.read_bytes(), type=kind)
         except FileNotFoundError:
@@ -46,7 +46,7 @@ class StateFile:
             return None
 
     def save(self, value: Any) -> None:
-        """Replaces what was saved; a disk that refuses is named in the log."""
+        """Replaces the saved value. A write error is logged and otherwise ignored."""
         new = self._path.with_suffix(".new")
         try:
             new.write_bytes(msgspec.json.encode(value))
@@ -56,10 +56,10 @@ class StateFile:
 
 
 class RunningRecord:
-    """The record of what runs, in the state folder: a line when a command begins and one when it has ended.
+    """The log of running commands in the state folder: one line when a command starts and one when it ends.
 
-    It is not forced to the disk for each command: it has to outlive the exec server, and a machine that dies is rarer.
-    Without a folder nothing is recorded and nothing is refused.
+    It is not synced to disk for each command. It has to survive a crash of the exec server, and a crash of the machine
+    is rarer. Without a folder, nothing is recorded and nothing is refused.
     """
 
     def __init__(self, folder: Path | None) -> None:
@@ -70,9 +70,10 @@ class RunningRecord:
         self._running: dict[str, int] = {}
 
     def open(self) -> None:
-        """Reads what the exec server before this one left behind, and begins a new record; safe to repeat.
+        """Reads the log of the previous exec server and starts a new one. Idempotent.
 
-        Raises: SettingsError if the folder cannot be used, or another exec server uses it.
+        Raises:
+            SettingsError: The folder cannot be used, or another exec server is using it.
         """
         if self._folder is None or self._descriptor >= 0:
             return
@@ -91,29 +92,29 @@ class RunningRecord:
             raise SettingsError(f"The state folder {self._folder} cannot be used: {error.strerror}.") from None
         suspects = StateFile(self._folder / SUSPECTS_FILE)
         self._guard = PoisonGuard(suspects.load(dict[str, Suspect]))
-        left = left_running(path.read_text("utf-8", "replace").splitlines())
-        if left:
-            log.warning("the exec server before this one ended while commands ran", commands=len(left))
-            self._guard.crashed(left, time.time())
+        unfinished = left_running(path.read_text("utf-8", "replace").splitlines())
+        if unfinished:
+            log.warning("the exec server before this one ended while commands ran", commands=len(unfinished))
+            self._guard.crashed(unfinished, time.time())
             suspects.save(self._guard.suspects())
         self._rewrite()
 
     @property
-    def kept(self) -> bool:
-        """Whether there is a record at all."""
+    def enabled(self) -> bool:
+        """Whether a state folder is configured."""
         return self._folder is not None
 
-    def refuses(self, subject: str) -> str | None:
-        """Why this work is not begun; None: it may."""
-        return self._guard.refuses(subject, time.time())
+    def refusal(self, subject: str) -> str | None:
+        """Returns why this work is refused as poison, or `None` if it may run."""
+        return self._guard.refusal(subject, time.time())
 
     def began(self, subject: str) -> None:
-        """A command is about to run."""
+        """Records that a command is about to start."""
         self._running[subject] = self._running.get(subject, 0) + 1
         self._write(f"{BEGAN} {subject}\n")
 
     def ended(self, subject: str) -> None:
-        """It is over, however it ended."""
+        """Records that a command has ended, successfully or not."""
         self._running[subject] -= 1
         if not self._running[subject]:
             del self._running[subject]
@@ -122,7 +123,7 @@ class RunningRecord:
             self._rewrite()
 
     def close(self) -> None:
-        """The exec server ends in good order; safe to repeat."""
+        """Closes the log at a clean shutdown. Idempotent."""
         if self._descriptor >= 0 and not self._running:
             self._rewrite()
         self._close_file()
@@ -130,7 +131,7 @@ class RunningRecord:
     def _write(self, line: str) -> None:
         if self._descriptor >= 0:
             data = line.encode()
-            with contextlib.suppress(OSError):  # a full disk: the guard sees less, commands go on
+            with contextlib.suppress(OSError):  # On a full disk the guard misses entries, but commands keep running.
                 os.write(self._descriptor, data)
             self._bytes += len(data)
 

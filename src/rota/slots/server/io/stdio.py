@@ -1,6 +1,6 @@
-"""The open ends of one command's streams: what is read from them, fed to them, and when that is over.
+"""The server's ends of one command's stdin, stdout and stderr.
 
-stdin is fed and both outputs are read at the same time, always, so that no command waits for itself.
+Writing stdin and reading both outputs always happen concurrently, so that a command cannot deadlock on a full pipe.
 """
 
 import asyncio
@@ -12,120 +12,122 @@ from typing import Any, Final, Protocol
 from rota.errors import PipeError
 from rota.io.process.pipes import Drain, Reader, Writer
 from rota.slots.messages import STDOUT_PREFIX_BYTES_MAX, Work
-from rota.slots.server.io.pipe_client import Streams
+from rota.slots.server.io.pipe_client import PipeClient
 from rota.slots.server.output import Data
 
 COMMIT_BYTES: Final = STDOUT_PREFIX_BYTES_MAX
-"""An output up to this size is only sent when its command has ended well."""
+"""An output up to this size is sent only once its command has succeeded."""
 LINGER_S: Final = 5.0
-"""How long an output is read after all processes of the command are gone: somebody else may hold it open."""
+"""How long to keep reading an output after the command's processes are dead. Another process may hold it open."""
 
 
 class Command(Protocol):
-    """Whose streams they are."""
+    """The callbacks of the command that owns the streams."""
 
-    def fed(self, count: int) -> None:
-        """So many bytes went to its stdin."""
+    def count_stdin(self, count: int) -> None:
+        """Counts bytes written to the command's stdin."""
 
     def take_stdout(self, data: Data) -> Data:
-        """It said this; returns what of it may go on."""
+        """Records bytes from stdout, and returns the part that may be forwarded."""
 
     def take_stderr(self, data: bytes) -> None:
-        """It said this."""
+        """Records bytes from stderr."""
 
-    def broke(self, error: str) -> None:
-        """A stream broke: the command is to end."""
+    def stream_failed(self, error: str) -> None:
+        """Terminates the command because one of its streams failed."""
 
 
 class _Abandoned(Exception):
-    """What breaks an output off whose command did not end well."""
+    """Aborts the output stream of a command that did not succeed."""
 
 
 class Stdio:
     """The streams of one command.
 
     Attributes:
-        delivered: whether a stream took all of stdout.
+        delivered: Whether the client's pipe accepted all of stdout.
     """
 
     def __init__(self, command: Command, stdout: int, stderr: int) -> None:
         self._loop = asyncio.get_running_loop()
         self._command = command
         self._stopping: asyncio.Future[None] = self._loop.create_future()
-        self._verdict: asyncio.Future[bool] = self._loop.create_future()
+        self._succeeded: asyncio.Future[bool] = self._loop.create_future()
         self._abandoned = False
         self.delivered = False
         self._stderr = Drain(stderr, command.take_stderr)
         self._stdout: Drain | None = None
-        self._outflow: asyncio.Task[None] | None = None
-        self._inflow: asyncio.Task[None] | None = None
+        self._stdout_task: asyncio.Task[None] | None = None
+        self._stdin_task: asyncio.Task[None] | None = None
         if stdout >= 0:
             self._stdout = Drain(stdout, command.take_stdout)
 
     @classmethod
-    def open(cls, command: Command, work: Work, streams: Streams) -> "tuple[Stdio, tuple[int, int, int]]":
-        """Opens the streams that a job names.
+    def open(cls, command: Command, work: Work, pipe_client: PipeClient) -> "tuple[Stdio, tuple[int, int, int]]":
+        """Opens the streams that a job specifies.
 
-        Returns: them, and the descriptors of the command, which the caller closes when it has them.
+        Returns:
+            The streams, and the command's three descriptors. The caller closes those after passing them on.
 
-        Raises: OSError if there are no descriptors.
+        Raises:
+            OSError: No file descriptors are available.
         """
         (out_read, out_write), (error_read, error_write), (in_read, in_write) = _pipes(with_stdin=bool(work.stdin))
-        flows = cls(command, -1 if work.stdout else out_read, error_read)
+        stdio = cls(command, -1 if work.stdout else out_read, error_read)
         if work.stdout:
-            flows._outflow = flows._loop.create_task(flows._send(streams, work.stdout, Reader(out_read)))
+            stdio._stdout_task = stdio._loop.create_task(stdio._send(pipe_client, work.stdout, Reader(out_read)))
         if work.stdin:
-            flows._inflow = flows._loop.create_task(flows._feed(streams, work.stdin, Writer(in_write)))
-        return flows, (in_read, out_write, error_write)
+            stdio._stdin_task = stdio._loop.create_task(stdio._feed(pipe_client, work.stdin, Writer(in_write)))
+        return stdio, (in_read, out_write, error_write)
 
     def stop(self) -> None:
-        """The command is to end: nothing more is sent; safe to repeat."""
+        """Stops sending output, because the command is being terminated. Idempotent."""
         if not self._stopping.done():
             self._stopping.set_result(None)
-        self.judge(well=False)
+        self.set_outcome(succeeded=False)
 
-    def judge(self, *, well: bool) -> None:
-        """Whether the command ended well, so that its output may be committed; the first word counts."""
-        if not self._verdict.done():
-            self._verdict.set_result(well)
+    def set_outcome(self, *, succeeded: bool) -> None:
+        """Records whether the command succeeded, so that its output may be committed. The first call wins."""
+        if not self._succeeded.done():
+            self._succeeded.set_result(succeeded)
 
     async def end_input(self) -> None:
-        """The command is gone: nobody reads any more."""
-        if self._inflow is not None:
-            self._inflow.cancel()
-            await asyncio.wait({self._inflow})
+        """Stops writing stdin, because the command has exited."""
+        if self._stdin_task is not None:
+            self._stdin_task.cancel()
+            await asyncio.wait({self._stdin_task})
 
     async def close(self) -> None:
-        """Waits for the ends of both outputs. A stream may take its time, as long as the limits let it."""
+        """Waits for both outputs to end. Sending stdout may take as long as the command's limits allow."""
         drains = [self._stderr] if self._stdout is None else [self._stderr, self._stdout]
         for drain in drains:
             drain.finish()
-        if self._outflow is not None:
-            flows: set[asyncio.Future[None]] = {self._outflow, self._stopping}
-            await asyncio.wait(flows, return_when=asyncio.FIRST_COMPLETED)
-        open_yet = [drain.ended for drain in drains if not drain.ended.done()]
-        if open_yet:
-            await asyncio.wait(open_yet, timeout=LINGER_S)
+        if self._stdout_task is not None:
+            either: set[asyncio.Future[None]] = {self._stdout_task, self._stopping}
+            await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
+        still_open = [drain.ended for drain in drains if not drain.ended.done()]
+        if still_open:
+            await asyncio.wait(still_open, timeout=LINGER_S)
         for drain in drains:
             drain.close()
-        if self._outflow is not None and not self._outflow.done():
-            await asyncio.wait({self._outflow}, timeout=LINGER_S)
-            self._outflow.cancel()
-            await asyncio.wait({self._outflow})
+        if self._stdout_task is not None and not self._stdout_task.done():
+            await asyncio.wait({self._stdout_task}, timeout=LINGER_S)
+            self._stdout_task.cancel()
+            await asyncio.wait({self._stdout_task})
 
-    async def _feed(self, streams: Streams, url: str, writer: Writer) -> None:
+    async def _feed(self, pipe_client: PipeClient, url: str, writer: Writer) -> None:
         try:
-            await streams.fetch(url, writer, self._command.fed)
+            await pipe_client.fetch(url, writer, self._command.count_stdin)
         except Exception as error:
-            self._command.broke(_told(error))
-            # An end of stdin now would look like a whole one: it stays open until the command is gone.
+            self._command.stream_failed(_describe(error))
+            # Closing stdin here would look like the end of a complete input. Keep it open until the command is dead.
             await self._loop.create_future()
         finally:
             writer.close()
 
-    async def _send(self, streams: Streams, url: str, reader: Reader) -> None:
-        """Sends stdout until it has ended or the command is to end, then reads what is left, to count it."""
-        sending = self._loop.create_task(self._put(streams, url, reader))
+    async def _send(self, pipe_client: PipeClient, url: str, reader: Reader) -> None:
+        """Sends stdout until it ends or the command is terminated, then reads the remainder to count it."""
+        sending = self._loop.create_task(self._put(pipe_client, url, reader))
         try:
             either: set[asyncio.Future[Any]] = {sending, self._stopping}
             await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
@@ -135,7 +137,7 @@ class Stdio:
                 self.delivered = sending.result()
         except Exception as error:
             if not self._abandoned:
-                self._command.broke(_told(error))
+                self._command.stream_failed(_describe(error))
         finally:
             sending.cancel()
         try:
@@ -144,33 +146,33 @@ class Stdio:
         finally:
             reader.close()
 
-    async def _put(self, streams: Streams, url: str, reader: Reader) -> bool:
-        held = bytearray()
-        while len(held) <= COMMIT_BYTES and (data := await reader.read()):
-            held += self._command.take_stdout(data)
-        if len(held) <= COMMIT_BYTES and not await self._verdict:
+    async def _put(self, pipe_client: PipeClient, url: str, reader: Reader) -> bool:
+        buffered = bytearray()
+        while len(buffered) <= COMMIT_BYTES and (data := await reader.read()):
+            buffered += self._command.take_stdout(data)
+        if len(buffered) <= COMMIT_BYTES and not await self._succeeded:
             return False
-        await streams.put(url, self._chunks(bytes(held), reader))
+        await pipe_client.put(url, self._chunks(bytes(buffered), reader))
         return True
 
     async def _chunks(self, first: bytes, reader: Reader) -> AsyncIterator[memoryview]:
         yield memoryview(first)
         while data := await reader.read():
             yield self._command.take_stdout(data)
-        if not await self._verdict:
+        if not await self._succeeded:
             self._abandoned = True
             raise _Abandoned
 
 
-def _told(error: Exception) -> str:
-    """Why a stream broke. What nobody thought of may name its address, which is a secret (I10)."""
+def _describe(error: Exception) -> str:
+    """Describes a stream failure. The text of an unexpected error is omitted: it may contain the secret URL."""
     return (
         str(error) if isinstance(error, PipeError) else f"A stream failed in the exec server: {type(error).__name__}."
     )
 
 
 def _pipes(*, with_stdin: bool) -> tuple[tuple[int, int], tuple[int, int], tuple[int, int]]:
-    """Pipes for stdout, stderr and stdin, or nothing to read in place of the last. All of them, or OSError."""
+    """Opens pipes for stdout, stderr and stdin (or `/dev/null` for stdin). On `OSError`, none is left open."""
     opened: list[int] = []
     try:
         opened += os.pipe()
