@@ -77,7 +77,7 @@ async def test_answers_come_in_turn_and_the_last_stays(app: rota.App, answers: A
 
 async def test_a_bad_end_is_the_error_that_it_would_be(app: rota.App, answers: Answers) -> None:
     answers.answer("encode", exit=1, stderr_line="no such codec")
-    with pytest.raises(rota.ExecFailed, match=r"ended with status 1\. It said: no such codec") as caught:
+    with pytest.raises(rota.ExecFailed, match=r"exited with status 1\. stderr: no such codec") as caught:
         await app.run("encode")
     assert caught.value.receipt.exit == 1
     answers.answer("slow", ended_by="timeout", duration_s=60)
