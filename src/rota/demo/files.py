@@ -1,4 +1,4 @@
-"""Files of a person and files of ours: what may be read, and how a result gets its name only when it is whole."""
+"""Checks the user's input files, and writes results atomically so that a partial file never has its final name."""
 
 import asyncio
 import contextlib
@@ -12,17 +12,17 @@ from rota.errors import MediaError
 
 
 def checked(path: Path | str, *, out: Path | str | None = None) -> Path:
-    """Make sure that a person's file is a file, and not the one that is about to be written.
+    """Checks that an input is a regular file and is not the file about to be written.
 
     Args:
-        path: The file to be read.
-        out: What will be written, if anything.
+        path: The file to read.
+        out: The file that will be written, if any.
 
     Returns:
-        The absolute path.
+        The absolute path of the input.
 
     Raises:
-        MediaError: It is missing, no regular file, or the same as `out`.
+        MediaError: It is missing, is not a regular file, or is the same file as `out`.
     """
     source = Path(os.path.abspath(path))
     try:
@@ -30,7 +30,7 @@ def checked(path: Path | str, *, out: Path | str | None = None) -> Path:
     except (OSError, ValueError) as error:
         reason = error.strerror if isinstance(error, OSError) else error
         raise MediaError(f"{shown(source)} cannot be read: {reason}.") from error
-    if not stat.S_ISREG(mode):  # a pipe or a device would never end
+    if not stat.S_ISREG(mode):  # A pipe or a device might never end.
         raise MediaError(f"{shown(source)} is not a file.")
     if out is not None and os.path.exists(out) and os.path.samefile(source, out):
         raise MediaError(f"{shown(source)} would be overwritten by what is made from it: write it elsewhere.")
@@ -38,32 +38,35 @@ def checked(path: Path | str, *, out: Path | str | None = None) -> Path:
 
 
 def size_of(path: Path) -> int:
-    """Size in bytes of a file that was checked."""
+    """Returns the size of a file in bytes."""
     return path.stat().st_size
 
 
 def shown(path: Path | str) -> str:
-    """A path for a message: whatever cannot be printed (line breaks, undecodable bytes) is replaced."""
+    """Formats a path for a message, with unprintable characters such as line breaks replaced."""
     return "".join(c if c.isprintable() else "\N{REPLACEMENT CHARACTER}" for c in str(path))
 
 
 @contextlib.contextmanager
 def writing(out: Path | str) -> Iterator[Path]:
-    """Give a temporary name beside `out`, and make sure that nothing stays under it; makes the folder if needed.
+    """Creates an empty temporary file beside `out`, and deletes it after the `with` block unless it was published.
 
     Args:
-        out: The file to be written. Call `publish` inside when it is whole.
+        out: The final path. Its folder is created if necessary. Call `publish` inside the block to move the file there.
 
     Yields:
-        The absolute path to write to.
+        The absolute path of the temporary file.
 
     Raises:
-        MediaError: It cannot be written.
+        MediaError: The folder or the file cannot be created.
     """
     target = Path(os.path.abspath(out))
-    part = target.with_name(f".rota-{secrets.token_hex(8)}.part")  # short: `out` may have the longest name allowed
+    # The name does not include that of `out`, which may already have the maximum length.
+    part = target.with_name(f".rota-{secrets.token_hex(8)}.part")
     with _as_media_error(target):
         target.parent.mkdir(parents=True, exist_ok=True)
+        # Created here to get the user's umask. ffmpeg runs with the subreaper's, which makes new files private.
+        part.touch()
     try:
         yield part
     finally:
@@ -72,11 +75,11 @@ def writing(out: Path | str) -> Iterator[Path]:
 
 
 async def publish(part: Path, out: Path | str) -> int:
-    """Give a whole file its name, in one step, replacing an older one.
+    """Renames a finished file atomically, replacing any existing one.
 
     Args:
-        part: The file, from `writing(out)`.
-        out: Its name.
+        part: The temporary file from `writing(out)`.
+        out: Its final path.
 
     Returns:
         Its size in bytes.
@@ -88,7 +91,7 @@ async def publish(part: Path, out: Path | str) -> int:
     def rename() -> int:
         with _as_media_error(out):
             with part.open("rb+") as file:
-                os.fsync(file.fileno())  # else a power cut may leave the name on an empty file
+                os.fsync(file.fileno())  # Otherwise a power cut could leave an empty file under the name.
                 size_bytes = os.fstat(file.fileno()).st_size
             os.replace(part, out)
         return size_bytes
@@ -97,13 +100,9 @@ async def publish(part: Path, out: Path | str) -> int:
 
 
 def remove_leftovers(folder: Path | str) -> int:
-    """Delete what killed runs left under temporary names, in a folder and below. Call it when nothing writes there.
+    """Deletes the temporary files that killed runs left in a folder tree, and returns how many there were.
 
-    Args:
-        folder: Where results are written; may be missing.
-
-    Returns:
-        How many files were deleted.
+    Call it only when nothing is writing there. The folder need not exist.
     """
     leftovers = list(Path(folder).rglob(".rota-*.part"))
     for leftover in leftovers:
@@ -112,7 +111,7 @@ def remove_leftovers(folder: Path | str) -> int:
 
 
 def write_whole(path: Path, data: bytes) -> None:
-    """Write all of a file under a temporary name from `writing`. Raises MediaError if it cannot be written."""
+    """Writes a temporary file from `writing`. Raises `MediaError` if that fails."""
     with _as_media_error(path):
         path.write_bytes(data)
 

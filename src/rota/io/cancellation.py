@@ -1,43 +1,45 @@
-"""The end of tasks that may miss that they were cancelled.
-
-Work that is carried to its end although its caller is cancelled: what has begun to clean up has to finish.
-"""
+"""Helpers for asyncio cancellation: making sure that tasks stop, and letting cleanup finish."""
 
 import asyncio
 from collections.abc import Collection, Coroutine
 from typing import Final, TypeVar
 
 CANCEL_AGAIN_S: Final = 1.0
-"""How long a task may take to end before it is told again."""
-
-
-async def cancelled(tasks: Collection[asyncio.Task[None]]) -> None:
-    """Cancels tasks until all have ended. While the database is away one may miss it: a wait for a connection that
-    fails in the same moment takes the cancellation for its own."""
-    left = set(tasks)
-    while left:
-        for task in left:
-            task.cancel()
-        _, left = await asyncio.wait(left, timeout=CANCEL_AGAIN_S)
-
+"""How long a task may take to finish before it is cancelled again."""
 
 Result = TypeVar("Result")
 
 
+async def cancelled(tasks: Collection[asyncio.Task[None]]) -> None:
+    """Cancels tasks repeatedly until all of them have finished.
+
+    One cancellation is not always enough. While the database is unavailable, a wait for a connection that fails at the
+    same moment swallows it.
+    """
+    pending = set(tasks)
+    while pending:
+        for task in pending:
+            task.cancel()
+        _, pending = await asyncio.wait(pending, timeout=CANCEL_AGAIN_S)
+
+
 async def run_shielded(work: Coroutine[None, None, Result]) -> tuple[Result, bool]:
-    """Runs `work` to its end though this task is cancelled meanwhile.
+    """Runs `work` to completion even if the calling task is cancelled meanwhile.
 
-    Returns: its result, and whether the task was cancelled, for the caller to raise.
+    Returns:
+        The result of `work`, and whether the task was cancelled. If it was, the caller must raise `CancelledError`.
 
-    Raises: what `work` raises; CancelledError if it fails and the task was cancelled.
+    Raises:
+        Exception: Whatever `work` raises.
+        CancelledError: `work` failed and the task was also cancelled.
     """
     task = asyncio.ensure_future(work)
-    cancelled = False
+    was_cancelled = False
     while not task.done():
         try:
             await asyncio.wait([task])
         except asyncio.CancelledError:
-            cancelled = True
-    if cancelled and task.exception() is not None:
+            was_cancelled = True
+    if was_cancelled and task.exception() is not None:
         raise asyncio.CancelledError
-    return task.result(), cancelled
+    return task.result(), was_cancelled

@@ -1,13 +1,8 @@
-"""The CPUs and the memory that this process may use, which in a container are less than the machine has.
+"""The CPUs and the memory that this process may use.
 
-A limit can be set on the process's own control group or on any group above it, in cgroup v1 or v2. The lowest counts.
-
-How many CPUs this process may use.
-
-How much memory this process may use, and how much a tree of processes takes.
-
-What the machine has is not what a container may use, and who goes beyond that is killed without a word. What is mapped
-is not what is taken: an allocator reserves far more than it touches. So what is counted here is resident.
+In a container these are less than the machine has, and a process that exceeds the memory limit is killed without
+warning. A limit can be set on the process's own control group or on any group above it, in cgroup v1 or v2. The lowest
+one applies.
 """
 
 import contextlib
@@ -29,11 +24,11 @@ _VERSION_2: Final = ""
 
 @dataclass(frozen=True, slots=True)
 class Resources:
-    """What a process and its children may use.
+    """The resources available to a process and its children.
 
     Attributes:
         cpus: 1 or more. A fractional quota is rounded up, so that all of it can be used.
-        memory_bytes: resident memory, without swap.
+        memory_bytes: Resident memory, without swap.
     """
 
     cpus: int
@@ -44,8 +39,8 @@ def usable_resources(*, own: Path = PROC / "cgroup", cgroups: Path = CGROUPS) ->
     """Returns the machine's CPUs and memory, reduced by the CPU affinity and by the limits of control groups.
 
     Args:
-        own: the file that names the control groups of this process; `mountinfo` is read from the same folder.
-        cgroups: where control groups are assumed to be mounted if there is no `mountinfo`.
+        own: The file that lists the control groups of this process. `mountinfo` is read from the same folder.
+        cgroups: Where control groups are assumed to be mounted if there is no `mountinfo`.
     """
     # The affinity includes the cpuset controller.
     cpus = [len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1]
@@ -63,19 +58,29 @@ def usable_resources(*, own: Path = PROC / "cgroup", cgroups: Path = CGROUPS) ->
     return Resources(min(cpus), min(memory))
 
 
+def cpu_count() -> int:
+    """Returns the number of CPUs that this process may use, which is at least 1."""
+    return usable_resources().cpus
+
+
+def memory_bytes() -> int:
+    """Returns the resident memory that this process and its children may use together."""
+    return usable_resources().memory_bytes
+
+
 def _quota(text: str) -> list[int]:
-    """The CPUs of "QUOTA PERIOD"; empty for a quota of "max" or -1."""
+    """Converts "QUOTA PERIOD" to a number of CPUs. The list is empty if there is no quota ("max" or -1)."""
     found = re.fullmatch(r"([1-9]\d*)\s+([1-9]\d*)", text)
     return [] if found is None else [math.ceil(int(found[1]) / int(found[2]))]
 
 
 def _limit(text: str) -> list[int]:
-    """The bytes of a memory limit; empty for "max"."""
+    """Parses a memory limit in bytes. The list is empty if there is no limit ("max")."""
     return [int(text)] if re.fullmatch(r"[1-9]\d*", text) else []
 
 
 def _folders(controller: str, own: Path, cgroups: Path) -> Iterator[Path]:
-    """The folders of this process's control group and of the visible groups above it."""
+    """Yields the folders of this process's control group and of the visible groups above it."""
     group = PurePosixPath("/")
     for line in _read(own).splitlines():
         controllers, _, path = line.partition(":")[2].partition(":")
@@ -91,7 +96,7 @@ def _folders(controller: str, own: Path, cgroups: Path) -> Iterator[Path]:
 
 
 def _mounts(controller: str, mountinfo: Path) -> Iterator[tuple[PurePosixPath, Path]]:
-    """For each mount of a controller: the group at its root, and the mount point. See proc_pid_mountinfo(5)."""
+    """Yields the root group and the mount point of each mount of a controller. See proc_pid_mountinfo(5)."""
     for line in _read(mountinfo).splitlines():
         mount, _, filesystem = line.partition(" - ")
         match mount.split(" "), filesystem.split(" "):
@@ -108,32 +113,7 @@ def _unescaped(path: str) -> str:
 
 
 def _read(path: Path) -> str:
-    """The text of a file; empty if it is missing or unreadable, as on a system without control groups."""
+    """Returns the text of a file, or "" if it cannot be read, as on a system without control groups."""
     with contextlib.suppress(OSError):
         return os.fsdecode(path.read_bytes()).strip()
     return ""
-
-
-def cpu_count() -> int:
-    """Returns the CPUs that the affinity and the control groups of this process allow, 1 or more."""
-    return usable_resources().cpus
-
-
-def memory_bytes(*, cgroups: Path = CGROUPS, own: Path = PROC / "cgroup") -> int:
-    """What this process and those that it starts may use: the machine's memory, or the least that a control group above
-    it allows.
-
-    Args:
-        cgroups, own: see `usable_resources`.
-    """
-    return usable_resources(own=own, cgroups=cgroups).memory_bytes
-
-
-def taken_bytes(pid: int) -> int:
-    """The resident memory of what a process has started, directly or not, without its own."""
-    taken = 0
-    with contextlib.suppress(psutil.Error):
-        for process in psutil.Process(pid).children(recursive=True):
-            with contextlib.suppress(psutil.Error):
-                taken += process.memory_info().rss
-    return taken

@@ -1,13 +1,13 @@
-"""What a worker and its child processes say to each other, as typed messages. Pure.
+"""The messages between a worker and the child processes that run its handlers, in `rota.framing` format.
 
-One frame is a 4-byte big-endian length and a msgpack body. A child runs one job at a time: it says Ready, is told Run,
-says Moved as the job moves and Said for what it logs, and at the end Ended; Until moves its deadline, Stop asks it to
-end the job. It Asks for commands on exec servers, and is Answered (`rota.worker.child_calls`). Both sides come from the
-same installation, so there are no versions.
+A child runs one job at a time. It sends `Ready` and receives `Run`. While the handler runs, the child sends
+`ProgressReported` and `LogWritten`, and the worker may send `Until` to extend the deadline or `Stop` to end the job.
+The child finishes with `RunEnded`. The messages for commands on exec servers are in `rota.worker.child_calls`.
+
+Both sides come from the same installation, so the messages have no version.
 """
 
-import struct
-from collections.abc import Iterator
+from collections.abc import Callable
 from dataclasses import asdict
 from typing import Any, Final
 from uuid import UUID
@@ -15,6 +15,7 @@ from uuid import UUID
 import msgspec
 from msgspec import Struct
 
+from rota.framing import HEADER, FrameDecoder, encode_frame
 from rota.ids import Holder, JobId
 from rota.interfaces.commands import OUTPUT_BYTES_MAX
 from rota.lease import Lease
@@ -24,17 +25,17 @@ from rota.queue.payloads.codec import cut_text
 from rota.worker.child_calls import Answered, Asks
 
 START_S_MAX: Final = 30.0
-"""How long a child may take to be ready; one that hangs while it starts is killed. As long may the program take that it
-loads for its first job: until then the job counts as one that moves."""
+"""How long a child may take to become ready before it is killed. It may take as long again to import the application
+for its first job, and until then the job counts as making progress.
+"""
 MOVES_S: Final = 0.2
-"""How often that is said: a lease may be as short as a second."""
+"""How often the child reports progress during that import. A lease may be as short as one second."""
 FRAME_BYTES_MAX: Final = OUTPUT_BYTES_MAX + 1024 * 1024
-"""All that `ctx.run_sync` takes of a command's output, and what stands around it."""
-_LENGTH: Final = struct.Struct(">I")
+"""Enough for the largest output that `ctx.run_sync` returns, plus the rest of the message."""
 
 
 class HandlerPath(Struct, frozen=True):
-    """Where a handler's function is: a module to import or, for a program's main file, its path."""
+    """Where to find a handler function: in a module to import, or in the program's main file at `main_path`."""
 
     module: str
     name: str
@@ -42,13 +43,16 @@ class HandlerPath(Struct, frozen=True):
 
 
 class LogSetup(Struct, frozen=True):
-    """How a worker logs.
+    """The worker's logging configuration, for the child to compare with and apply.
 
     Attributes:
-        log_format, log_level, packages: as in `rota.io.logs.log.State`.
-        levels: of the loggers that have one.
-        disabled_level: the argument of `logging.disable`.
-        parts: a name for each handler, filter and hook of the program, and for its structlog configuration.
+        log_format: As in `rota.io.logs.log.State`.
+        log_level: As in `State`.
+        packages: As in `State`.
+        levels: The level of each logger that has one set.
+        disabled_level: The argument of `logging.disable`.
+        parts: A name for each of the application's log handlers, filters and hooks, and for its structlog
+            configuration.
     """
 
     log_format: str | None = None
@@ -60,7 +64,7 @@ class LogSetup(Struct, frozen=True):
 
 
 class Begin(Struct, frozen=True, tag=True):
-    """To the child, first: where modules are found, and how the worker logs."""
+    """To the child, as the first message: the worker's module search path and logging configuration."""
 
     sys_path: list[str]
     logs: LogSetup = msgspec.field(default_factory=LogSetup)
@@ -84,13 +88,13 @@ class Run(Struct, frozen=True, tag=True):
     progress: str | None
     trace: str | None
     deadline: float
-    """When its lease is over, as `rota.io.clock` counts, which both sides share."""
+    """When the lease expires, on the clock of `rota.io.clock`, which both processes share."""
     schema: str
     holder: Holder | None
-    """Whose lease it is."""
+    """The worker that holds the lease."""
 
     def job(self) -> ClaimedJob:
-        """The job, as a worker has it."""
+        """Rebuilds the job as the worker claimed it."""
         return ClaimedJob(
             Lease(JobId(self.id), self.epoch), self.kind, self.tenant, self.payload, self.priority, self.tries,
             self.max_tries, self.run_after_unix, self.created_at_unix,
@@ -105,29 +109,31 @@ class Until(Struct, frozen=True, tag=True):
 
 
 class Stop(Struct, frozen=True, tag=True):
-    """To the child: the job should end; `ctx.should_stop` is true from now on."""
+    """To the child: stop the job. `ctx.should_stop` becomes true."""
 
 
 class Waiting(Struct, frozen=True, tag=True):
-    """To the child: whether a more urgent job waits; what `ctx.should_yield` says from now on."""
+    """To the child: whether a job of higher priority is waiting. This sets `ctx.should_yield`."""
 
     asked: bool
 
 
 class Ready(Struct, frozen=True, tag=True):
-    """To the worker: the child has started and wants work. What the worker has started may be its keeper."""
+    """To the worker: the child is ready for a job. Its `pid` may differ from that of the process that the worker
+    started, which becomes the child's subreaper.
+    """
 
     pid: int
 
 
 class ProgressReported(Struct, frozen=True, tag=True):
-    """To the worker: the job moved (I4)."""
+    """To the worker: the job made progress, which allows its lease to be extended."""
 
     progress: dict[str, Any] | None = None
 
 
 class LogWritten(Struct, frozen=True, tag=True):
-    """To the worker: a line that the handler logged, as it is to be kept; see LogLine."""
+    """To the worker: a record from `ctx.log`, in the form in which it is stored with the job."""
 
     number: int
     said_at: float
@@ -137,7 +143,9 @@ class LogWritten(Struct, frozen=True, tag=True):
 
 
 class Logged(Struct, frozen=True, tag=True):
-    """To the worker: a `record` of logging, an `event` of Rota or a `structlog` event, for it to log; pickled."""
+    """To the worker: a pickled log entry for it to emit. `source` is `record` (the logging module), `event` (Rota's own
+    logger) or `structlog`.
+    """
 
     source: str
     data: bytes
@@ -145,14 +153,25 @@ class Logged(Struct, frozen=True, tag=True):
 
 
 class Closing(Struct, frozen=True, tag=True):
-    """To the worker: the handler begins to write the job's end in a transaction of its own."""
+    """To the worker: the handler is about to complete the job in a transaction of its own."""
 
 
 class RunEnded(Struct, frozen=True, tag=True):
-    """To the worker: how the handler ended. One of: a result (JSON text), an outcome, an error, or an error that no
-    later try can change (`final`). `told`: it had seen that it should stop. `follow_ups`: what is added with a success.
-    `written`: the handler has written the success itself; `sure`: and it is committed. `error_type`: the class of
-    the exception, which the child has logged."""
+    """To the worker: the handler has finished, with a result, an outcome or an error.
+
+    Attributes:
+        result: The value that the handler returned, as JSON.
+        outcome: The class name of the outcome that it returned, such as `Retry`.
+        facts: The fields of that outcome.
+        error: The error message.
+        error_type: The class of the exception, which the child has already logged.
+        final: Whether the error is permanent, so that a retry cannot help.
+        told: Whether the handler had seen the request to stop.
+        follow_ups: The jobs to enqueue together with a success.
+        written: Whether the handler wrote the success in its own transaction.
+        sure: Whether that transaction is known to have committed.
+        batch_id: The batch of a job whose success the handler wrote.
+    """
 
     result: str | None = None
     outcome: str | None = None
@@ -182,19 +201,21 @@ Message = (
     | Asks
     | Answered
 )
-_encoder: Final = msgspec.msgpack.Encoder()
-_decoder: Final = msgspec.msgpack.Decoder(Message)
+_decoder: Final[msgspec.msgpack.Decoder[Message]] = msgspec.msgpack.Decoder(Message)
 _OUTCOMES: Final = {outcome.__name__: outcome for outcome in HandlerOutcome.__args__}
 
+frame: Final[Callable[[Message], bytes]] = encode_frame
 
-def frame(message: Message) -> bytes:
-    """One message as bytes on the wire."""
-    body = _encoder.encode(message)
-    return _LENGTH.pack(len(body)) + body
+
+class Frames(FrameDecoder[Message]):
+    """Decodes the stream of messages from or to a child process."""
+
+    def __init__(self) -> None:
+        super().__init__(_decoder, bytes_max=FRAME_BYTES_MAX)
 
 
 def run_message(job: ClaimedJob, target: HandlerPath, *, deadline: float, schema: str, holder: Holder | None) -> Run:
-    """The order to run a job."""
+    """Builds the message that makes a child run a job."""
     return Run(
         target, job.kind, job.id, job.lease.epoch, job.tenant, job.payload, job.priority, job.tries, job.max_tries,
         job.run_after_unix, job.created_at_unix, job.dedupe_scope, job.progress, job.trace, deadline, schema, holder,
@@ -202,20 +223,21 @@ def run_message(job: ClaimedJob, target: HandlerPath, *, deadline: float, schema
 
 
 def last_frame(ended: RunEnded) -> bytes:
-    """The last message of a job as bytes on the wire, whatever its handler has put into it: what cannot be handed over
-    fails the job for good, as a result does that cannot be stored."""
+    """Encodes the last message of a job. If it is too large or cannot be encoded, it is replaced by a permanent
+    failure, as happens with a result that cannot be stored.
+    """
     try:
         data = frame(ended)
     except Exception as error:
-        return frame(_refused(ended, f"What the handler returned cannot be handed to its worker: {error}"))
-    if len(data) - _LENGTH.size > FRAME_BYTES_MAX:
+        return frame(_permanent_failure(ended, f"What the handler returned cannot be handed to its worker: {error}"))
+    if len(data) - HEADER.size > FRAME_BYTES_MAX:
         size = f"{len(data):,} bytes, with the jobs that follow it; at most {FRAME_BYTES_MAX:,} are allowed"
-        return frame(_refused(ended, f"The end of the job has {size} in a child process"))
+        return frame(_permanent_failure(ended, f"The end of the job has {size} in a child process"))
     return data
 
 
-def _refused(ended: RunEnded, error: str) -> RunEnded:
-    # A success that the handler has written itself stands.
+def _permanent_failure(ended: RunEnded, error: str) -> RunEnded:
+    # A success that the handler has already written remains valid.
     return RunEnded(
         error=cut_text(error), final=True, told=ended.told, written=ended.written, sure=ended.sure,
         batch_id=ended.batch_id,
@@ -223,41 +245,13 @@ def _refused(ended: RunEnded, error: str) -> RunEnded:
 
 
 def outcome_message(outcome: HandlerOutcome) -> RunEnded:
-    """A handler's outcome as a message; its texts as a job keeps them."""
+    """Converts a handler's outcome to a message, with its texts cut to the length that a job stores."""
     facts = {name: cut_text(fact) if isinstance(fact, str) else fact for name, fact in asdict(outcome).items()}
     return RunEnded(outcome=type(outcome).__name__, facts=facts)
 
 
 def outcome_of(ended: RunEnded) -> HandlerOutcome:
-    """The handler's outcome of a message that has one."""
+    """Rebuilds the handler's outcome from a message that carries one."""
     assert ended.outcome is not None, "asked for the outcome of a message without one"
-    made: HandlerOutcome = _OUTCOMES[ended.outcome](**ended.facts)
-    return made
-
-
-class Frames:
-    """Bytes in, messages out; keeps what is not whole yet."""
-
-    def __init__(self) -> None:
-        self._buffer = bytearray()
-
-    def feed(self, data: bytes) -> Iterator[Message]:
-        """Takes bytes as they come, and gives the messages that are whole.
-
-        Raises: ValueError if the bytes are no frames of such messages; nothing that comes after can be read.
-        """
-        self._buffer += data
-        while len(self._buffer) >= _LENGTH.size:
-            (length,) = _LENGTH.unpack_from(self._buffer)
-            if length > FRAME_BYTES_MAX:
-                raise ValueError(f"a frame of {length} bytes; at most {FRAME_BYTES_MAX} are allowed")
-            end = _LENGTH.size + length
-            if len(self._buffer) < end:
-                return
-            body = bytes(self._buffer[_LENGTH.size : end])
-            del self._buffer[:end]
-            try:
-                message: Message = _decoder.decode(body)
-            except msgspec.MsgspecError as error:
-                raise ValueError(f"a message that this version does not know: {error}") from None
-            yield message
+    outcome: HandlerOutcome = _OUTCOMES[ended.outcome](**ended.facts)
+    return outcome

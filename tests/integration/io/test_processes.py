@@ -13,8 +13,8 @@ import pytest
 
 from rota.io.backoff import Backoff
 from rota.io.process import supervisor
+from rota.io.process.prctl import PR_SET_CHILD_SUBREAPER
 from rota.io.process.supervisor import Command, ProcessTree
-from rota.io.process.tree import PR_SET_CHILD_SUBREAPER
 from tests.integration.programs import WAIT_S, lives, nothing_runs, running, until
 
 CHILD = """

@@ -1,4 +1,4 @@
-"""Reading what ffmpeg says: its progress, and why it failed."""
+"""Parsing ffmpeg's progress reports and the reason for a failure."""
 
 import pytest
 
@@ -10,7 +10,7 @@ def report(**values: object) -> bytes:
     return "".join(f"{key}={value}\n" for key, value in values.items()).encode()
 
 
-def test_progress_is_the_share_of_the_length() -> None:
+def test_progress_is_the_fraction_of_the_duration() -> None:
     reader = ProgressReader(10.0)
 
     assert reader.feed(report(frame=1, out_time_us=2_500_000, progress="continue")) == 0.25
@@ -19,18 +19,18 @@ def test_progress_is_the_share_of_the_length() -> None:
     assert reader.out_time_s == 9.9
 
 
-def test_bytes_may_be_cut_anywhere() -> None:
+def test_reports_may_be_split_at_any_byte() -> None:
     stream = b"".join(
         report(frame=n, fps="0.00", out_time_us=n * 1_000_000, speed="2x", progress="continue") for n in range(1, 5)
     )
     reader = ProgressReader(4.0)
 
-    told = [reader.feed(bytes([byte])) for byte in stream]
+    fractions = [reader.feed(bytes([byte])) for byte in stream]
 
-    assert [fraction for fraction in told if fraction is not None] == [0.25, 0.5, 0.75, 1.0]
+    assert [fraction for fraction in fractions if fraction is not None] == [0.25, 0.5, 0.75, 1.0]
 
 
-def test_several_reports_at_once_tell_the_newest() -> None:
+def test_a_chunk_with_several_reports_returns_the_latest() -> None:
     reader = ProgressReader(10.0)
     both = report(out_time_us=1_000_000, progress="continue") + report(out_time_us=7_000_000, progress="continue")
 
@@ -40,15 +40,15 @@ def test_several_reports_at_once_tell_the_newest() -> None:
 def test_progress_never_falls_and_stays_between_0_and_1() -> None:
     reader = ProgressReader(10.0)
 
-    told = [
+    fractions = [
         reader.feed(report(out_time_us=micros, progress="continue"))
         for micros in (-5_000_000, 8_000_000, 2_000_000, 25_000_000)
     ]
 
-    assert told == [0.0, 0.8, 0.8, 1.0]
+    assert fractions == [0.0, 0.8, 0.8, 1.0]
 
 
-def test_what_does_not_move_is_not_progress() -> None:
+def test_a_report_with_unchanged_counters_is_not_progress() -> None:
     reader = ProgressReader(10.0)
     still = report(frame=1, total_size=48, out_time_us=1_000_000, speed="1x", progress="continue")
 
@@ -58,27 +58,27 @@ def test_what_does_not_move_is_not_progress() -> None:
 
 
 @pytest.mark.parametrize("duration_s", [None, 0.0])
-def test_without_a_length_progress_only_says_that_it_lives(duration_s: float | None) -> None:
+def test_without_a_duration_progress_is_zero_until_the_end(duration_s: float | None) -> None:
     reader = ProgressReader(duration_s)
 
     assert reader.feed(report(out_time_us=3_000_000, progress="continue")) == 0.0
     assert reader.feed(report(out_time_us=4_000_000, progress="end")) == 1.0
 
 
-def test_times_that_are_not_known_yet() -> None:
+def test_an_unavailable_time_is_ignored() -> None:
     reader = ProgressReader(10.0)
 
     assert reader.feed(report(frame=0, out_time_us="N/A", out_time_ms="N/A", progress="continue")) == 0.0
     assert reader.out_time_s is None
 
 
-def test_old_ffmpeg_calls_microseconds_ms() -> None:
+def test_out_time_ms_is_read_as_microseconds() -> None:
     reader = ProgressReader(10.0)
 
     assert reader.feed(report(out_time_ms=5_000_000, progress="continue")) == 0.5
 
 
-def test_a_line_without_end_is_not_kept() -> None:
+def test_an_endless_line_does_not_grow_the_buffer() -> None:
     reader = ProgressReader(10.0)
 
     for _ in range(100):
@@ -87,7 +87,7 @@ def test_a_line_without_end_is_not_kept() -> None:
     assert reader.feed(b"\n" + report(out_time_us=5_000_000, progress="continue")) == 0.5
 
 
-def test_the_first_telling_error_is_the_reason() -> None:
+def test_the_first_specific_error_is_the_reason() -> None:
     stderr = (
         "[mov,mp4,m4a @ 0x55d0] [info] some news\n"
         "[in#0 @ 0x55d1] [error] Error opening input: Invalid data found when processing input\n"
@@ -108,7 +108,7 @@ def test_without_marked_errors_the_last_line_is_the_reason() -> None:
     assert decisive_line("") == ""
 
 
-def test_a_refused_format_is_said_in_words() -> None:
+def test_a_format_that_is_not_whitelisted_is_explained() -> None:
     assert "can refer to other files" in decisive_line("[hls @ 0x1] [error] Format not on whitelist 'aac,ac3'\n")
 
 

@@ -1,5 +1,7 @@
-"""The process that forks keepers, and buries them. Started by `rota.io.process.subreaper_pool`; imports little, as they
-do."""
+"""The fork server: a small process that forks subreapers and cleans up after those that are killed.
+
+`rota.io.process.subreaper_pool` starts it. Every subreaper is a copy of it, so keep its imports small.
+"""
 
 import gc
 import os
@@ -11,85 +13,85 @@ import time
 from typing import Final, NoReturn
 
 from rota.io.process.fd_passing import receive
-from rota.io.process.prctl import keep_private
-from rota.io.process.subreaper import Children, nothing, serve
-from rota.io.process.tree import adopt_orphans, kill_orphans
+from rota.io.process.prctl import become_subreaper, keep_private
+from rota.io.process.subreaper import ChildWatcher, ignore_signal, serve
+from rota.io.process.tree import kill_orphans
 
-FAREWELL_S: Final = 10.0
-"""How long the nursery waits for its keepers to clean up after the exec server has ended; then it kills them."""
-LOOK_S: Final = 0.25
+SHUTDOWN_GRACE_S: Final = 10.0
+"""How long the subreapers may take to clean up after the pool has closed, before they are killed."""
+SHUTDOWN_POLL_S: Final = 0.25
 
 
-def _nursery(control: socket.socket) -> None:
-    """Forks a keeper for each socket that comes in by `control`; ends after it, and after them."""
-    children = Children()
-    keepers: set[int] = set()
+def _serve_forks(control: socket.socket) -> None:
+    """Forks a subreaper for each socket received on `control`. Returns once that is closed and they have all exited."""
+    children = ChildWatcher()
+    subreapers: set[int] = set()
     poll = select.poll()
     poll.register(control, select.POLLIN)
     poll.register(children.wake, select.POLLIN)
     while True:
         for descriptor, _ in poll.poll():
             if descriptor == children.wake:
-                _bury(children, keepers)
+                _reap(children, subreapers)
                 continue
-            data, found = receive(control, 1)
+            data, descriptors = receive(control, 1)
             if not data:
-                _farewell(children, keepers)
+                _shut_down(children, subreapers)
                 return
             pid = os.fork()
             if pid == 0:
                 control.close()
-                _become_keeper(found[0])
-            os.close(found[0])
-            keepers.add(pid)
+                _run_subreaper(descriptors[0])
+            os.close(descriptors[0])
+            subreapers.add(pid)
 
 
-def _become_keeper(descriptor: int) -> NoReturn:
+def _run_subreaper(descriptor: int) -> NoReturn:
     status = 1
     try:
-        with socket.socket(fileno=descriptor) as wire:
-            serve(wire)
+        with socket.socket(fileno=descriptor) as sock:
+            serve(sock)
         status = 0
     finally:
         os._exit(status)
 
 
-def _bury(children: Children, keepers: set[int]) -> None:
-    """Reaps keepers that ended, and kills what one that was killed has left behind."""
+def _reap(children: ChildWatcher, subreapers: set[int]) -> None:
+    """Reaps the subreapers that have exited, and kills the processes left behind by any that crashed or was killed."""
     children.clear()
     died = False
-    for pid in list(keepers):
+    for pid in list(subreapers):
         ended, status = os.waitpid(pid, os.WNOHANG)
         if ended:
-            keepers.discard(pid)
+            subreapers.discard(pid)
             died = died or status != 0
-    while died and kill_orphans(but=keepers):
-        pass  # what those had started is an orphan now
+    while died and kill_orphans(keep=subreapers):
+        pass  # Their children may have become orphans in turn.
 
 
-def _farewell(children: Children, keepers: set[int]) -> None:
-    give_up_at = time.monotonic() + FAREWELL_S
-    while keepers:
-        late = time.monotonic() >= give_up_at
-        for pid in keepers:
-            # A command may have stopped its keeper, which then does not see that the exec server is gone.
-            os.kill(pid, signal.SIGKILL if late else signal.SIGCONT)
-        select.select([children.wake], [], [], LOOK_S)
-        _bury(children, keepers)
-    kill_orphans(but=set())
+def _shut_down(children: ChildWatcher, subreapers: set[int]) -> None:
+    give_up_at = time.monotonic() + SHUTDOWN_GRACE_S
+    while subreapers:
+        overdue = time.monotonic() >= give_up_at
+        for pid in subreapers:
+            # A command may have stopped its subreaper, which would then never notice that its socket has closed.
+            os.kill(pid, signal.SIGKILL if overdue else signal.SIGCONT)
+        select.select([children.wake], [], [], SHUTDOWN_POLL_S)
+        _reap(children, subreapers)
+    kill_orphans(keep=set())
 
 
 def main() -> None:
-    """Runs the nursery on the socket whose number is the last argument."""
-    adopt_orphans()
-    keep_private()  # it has the environment of the exec server
+    """Runs the fork server on the socket whose file descriptor is the last command-line argument."""
+    become_subreaper()
+    keep_private()  # This process has the exec server's environment, which may hold secrets.
     os.umask(0o077)
-    gc.freeze()  # keepers share it, untouched
+    gc.freeze()  # Garbage collection would otherwise copy the pages that the subreapers share.
     empty = os.open(os.devnull, os.O_RDONLY)
-    os.dup2(empty, 0)  # what commands read that are given nothing
+    os.dup2(empty, 0)  # Commands without their own stdin inherit this.
     os.close(empty)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        # What is meant for the exec server: commands end in its order, or with it.
-        signal.signal(number, nothing)
+        # These are meant for the pool's owner, which decides when its commands stop.
+        signal.signal(number, ignore_signal)
     with socket.socket(fileno=int(sys.argv[-1])) as control:
-        _nursery(control)
+        _serve_forks(control)

@@ -1,60 +1,77 @@
-"""What an exec server and a keeper, the process that runs its commands, say to each other. Pure.
+"""The messages between a subreaper and the process that uses it (an exec server or a runner), in `rota.framing` format.
 
-A frame is four bytes of length and MessagePack. A keeper runs one command at a time, so nothing needs a number.
+A subreaper runs one command at a time, so the messages need no ids.
 
-A command whose streams are elsewhere gets them as file descriptors that travel beside its `RunCommand`. All others read
-nothing, and what they say at first is kept by the keeper: a command that has ended by then costs one message each way.
+A command with its own streams gets them as file descriptors that are sent along with `RunCommand`. Any other command
+has an empty stdin, and the subreaper holds its output at first, so that a short command costs one message each way.
 """
 
-import struct
-from typing import Final
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from msgspec import Struct
 
-HEAD: Final = struct.Struct(">I")
+from rota.framing import FrameDecoder, encode_frame
+
 FRAME_BYTES_MAX: Final = 1024 * 1024
-"""Arguments and variables are bounded far below this."""
+"""The limits on a command's arguments and environment are well below this."""
+
+# Only bytes can carry a file name that is not valid UTF-8. msgspec rejects `str | bytes`, but decodes both as Any.
+if TYPE_CHECKING:
+    OsString = str | bytes
+else:
+    OsString = Any
 
 
 class RunCommand(Struct, frozen=True, tag=True):
-    """Start this command: with the three descriptors that come along, or, without any, with outputs of the keeper.
+    """To the subreaper: start this command.
 
-    `data_bytes_max`: what each of its processes may have for itself, by the system's own limit; 0: no such limit.
+    Attributes:
+        argv: The program and its arguments.
+        env: The command's whole environment.
+        folder: Its working directory.
+        descriptors: How many file descriptors are sent along: 3 for stdin, stdout and stderr, or 0 to use the
+            subreaper's own pipes. Fewer arrive if the subreaper has too many open files.
+        data_bytes_max: The RLIMIT_DATA of each of the command's processes, or 0 for no limit.
     """
 
-    argv: tuple[str, ...]
+    argv: tuple[OsString, ...]
     env: dict[str, str]
-    folder: str
-    descriptors: int = 0  # how many come along: fewer arrive where the keeper has too many open
+    folder: OsString
+    descriptors: int = 0
     data_bytes_max: int = 0
 
 
 class StopCommand(Struct, frozen=True, tag=True):
-    """End the command: all its processes get SIGTERM, or, if `now`, SIGKILL."""
+    """To the subreaper: send SIGTERM to all processes of the command, or SIGKILL if `now` is true."""
 
     now: bool
 
 
 class Ready(Struct, frozen=True, tag=True):
-    """The keeper can take a command."""
+    """From the subreaper: it has started and can accept a command."""
 
     pid: int
 
 
 class Outputs(Struct, frozen=True, tag=True):
-    """The command goes on for longer: stdout and stderr come along as descriptors, after what they said so far."""
+    """From the subreaper: the command's output so far. The pipes to read the rest from are sent along."""
 
     stdout: bytes = b""
     stderr: bytes = b""
 
 
 class CommandExited(Struct, frozen=True, tag=True):
-    """The command and everything that it had started is gone.
+    """From the subreaper: the command and all its descendants have exited.
 
-    `status` is as from wait(2); None with an `error`: it could not be started. `peak_memory_bytes` is of its largest
-    process, 0 where that was no larger than the keeper itself, which the system counts along. `stdout` and `stderr` are
-    all that it said, unless descriptors for them came along or were handed over by `Outputs`.
+    Attributes:
+        status: The wait(2) status, or None if the command could not be started.
+        peak_memory_bytes: The peak of its largest process. It is 0 if that did not exceed the subreaper's own peak,
+            which the kernel includes in the figure.
+        error: Why the command could not be started.
+        stdout: Its whole standard output, unless it had its own streams or `Outputs` was sent.
+        stderr: Its whole standard error, likewise.
     """
 
     status: int | None
@@ -67,32 +84,12 @@ class CommandExited(Struct, frozen=True, tag=True):
 Message = RunCommand | StopCommand | Ready | Outputs | CommandExited
 
 _decoder: Final[msgspec.msgpack.Decoder[Message]] = msgspec.msgpack.Decoder(Message)
-_encoder: Final = msgspec.msgpack.Encoder()
+
+frame: Final[Callable[[Message], bytes]] = encode_frame
 
 
-def frame(message: Message) -> bytes:
-    """The message as it travels."""
-    body = _encoder.encode(message)
-    return HEAD.pack(len(body)) + body
-
-
-class Frames:
-    """Cuts what arrives into messages."""
+class Frames(FrameDecoder[Message]):
+    """Decodes the stream of messages from or to a subreaper."""
 
     def __init__(self) -> None:
-        self._buffer = bytearray()
-
-    def feed(self, data: bytes) -> list[Message]:
-        """Takes bytes as they come; returns the messages that are complete."""
-        if not self._buffer and len(data) > HEAD.size and HEAD.unpack_from(data)[0] == len(data) - HEAD.size:
-            return [_decoder.decode(memoryview(data)[HEAD.size :])]  # one whole message, as nearly always
-        self._buffer += data
-        found: list[Message] = []
-        while len(self._buffer) >= HEAD.size:
-            (length,) = HEAD.unpack_from(self._buffer)
-            assert length <= FRAME_BYTES_MAX, "the other end is ours"
-            if len(self._buffer) < HEAD.size + length:
-                break
-            found.append(_decoder.decode(memoryview(self._buffer)[HEAD.size : HEAD.size + length]))
-            del self._buffer[: HEAD.size + length]
-        return found
+        super().__init__(_decoder, bytes_max=FRAME_BYTES_MAX)

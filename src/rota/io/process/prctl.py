@@ -1,18 +1,45 @@
-"""Keeps what a process holds from other processes of the same user: its memory, its environment, its open files.
-
-What an exec server runs is of the same user, and what a command was given to read may have taken it over. Nothing is
-kept from root: run an exec server as a user of its own.
-"""
+"""The prctl(2) settings that Rota uses. They exist only on Linux; elsewhere these functions do nothing."""
 
 import ctypes
+import os
+import signal
 import sys
 from typing import Final
 
+PR_SET_PDEATHSIG: Final = 1
 PR_SET_DUMPABLE: Final = 4
+PR_SET_CHILD_SUBREAPER: Final = 36
+
+# Resolved at import, because the dynamic loader is not safe to call between fork and exec.
+_prctl: Final = ctypes.CDLL(None).prctl if sys.platform == "linux" else None
+
+
+def set_parent_death_signal(number: signal.Signals, *, parent: int, exit_status: int) -> None:
+    """Makes the kernel signal this process when its parent exits. The setting survives exec.
+
+    Args:
+        number: The signal to receive.
+        parent: The id of the process that started this one.
+        exit_status: The status to exit with if the parent has already exited, in which case no signal would come.
+    """
+    if _prctl is not None:
+        _prctl(PR_SET_PDEATHSIG, int(number), 0, 0, 0)
+        if os.getppid() != parent:
+            os._exit(exit_status)
+
+
+def become_subreaper() -> None:
+    """Makes this process, instead of init, adopt its orphaned descendants. A forked child does not inherit this."""
+    if _prctl is not None:
+        _prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 
 
 def keep_private() -> None:
-    """From now on only root can look into this process, and no core of it is dumped; a program that it starts is open
-    again. Linux; elsewhere nothing changes."""
-    if sys.platform == "linux":
-        ctypes.CDLL(None).prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
+    """Hides the memory, environment and open files of this process from other processes of the same user.
+
+    An exec server needs this because its commands run as the same user, and a malicious input may take one over. It
+    also disables core dumps. Programs that this process starts are not affected. Nothing is hidden from root, so run
+    an exec server as a user of its own.
+    """
+    if _prctl is not None:
+        _prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)

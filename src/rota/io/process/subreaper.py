@@ -1,11 +1,14 @@
-"""A process that runs commands, one at a time. The nursery forks it, see `rota.io.process.fork_server`.
+"""The subreaper: a process that runs one command at a time and kills everything that the command leaves behind.
 
-A keeper is the parent of its command and adopts what that leaves behind, so everything below a keeper belongs to its
-command, whatever sessions and process groups it made. A command has ended when nothing is left. A keeper whose exec
-server is gone (its socket ends) kills its command and ends. It imports little, because each process of it stays.
+The subreaper is the parent of its command and adopts the command's orphans. Every process below it therefore belongs to
+the command, whatever sessions and process groups the command creates, and the command has ended once none is left. When
+the socket to its owner (an exec server or a runner) closes, the subreaper kills its command and exits.
 
-What a command says in its first moments stays here (`_Kept`): most short commands are over by then, and neither
-descriptors nor a watch on them have to travel. Of one that goes on the exec server reads the outputs itself.
+The output of a command stays in the subreaper's pipes for the first `HOLD_OUTPUT_S`. Most short commands have exited by
+then, so the owner needs neither file descriptors nor readers for them. The pipes of a longer command are passed to the
+owner.
+
+Subreapers are forked by `rota.io.process.fork_server` and are long-lived, so keep the imports of this module small.
 """
 
 import contextlib
@@ -23,80 +26,74 @@ from typing import Any, Final
 
 from rota.io.process.fd_passing import receive
 from rota.io.process.messages import CommandExited, Frames, Message, Outputs, Ready, RunCommand, StopCommand, frame
-from rota.io.process.tree import adopt_orphans, kill_descendants, signal_descendants
+from rota.io.process.prctl import become_subreaper
+from rota.io.process.tree import kill_and_reap_descendants, kill_descendants, reap_children, terminate_descendants
 
 READ_BYTES: Final = 16 * 1024
-KEPT_S: Final = 0.01
-"""For how long a command's outputs are kept here. Whoever fills its pipe waits for no longer than this."""
-KEPT_BYTES: Final = 64 * 1024
-"""What a pipe holds where nobody asks for more."""
-LOOK_MS: Final = 50
-"""How often the remains of a command are looked at until they are gone."""
-CHILD: Final = frozenset({signal.SIGCHLD})
+HOLD_OUTPUT_S: Final = 0.01
+"""How long the subreaper holds a command's output pipes. A command that fills a pipe blocks for at most this long."""
+PIPE_BYTES: Final = 64 * 1024
+"""The default capacity of a pipe."""
+SIGCHLD_ONLY: Final = frozenset({signal.SIGCHLD})
 SIGNALS: Final = tuple(map(int, signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}))
-"""A command begins with the defaults of all: Python ignores some, and so may whoever started the exec server. Of each
-that is not named, the C library would ask the system first."""
+"""The signals that are reset to their defaults in a command, because Python ignores some and the owner's parent may
+too. All are listed, because the C library makes an extra system call for each one that is not.
+"""
 
 
-class _ServerGone(Exception):
-    """The exec server has closed the socket, or has ended."""
+class _OwnerGone(Exception):
+    """The owner has closed the socket or has exited."""
 
 
-class Children:
-    """Hears by SIGCHLD of what this process has started and adopted, when that ends."""
+class ChildWatcher:
+    """Makes the file descriptor `wake` readable when a child exits, so that SIGCHLD can be awaited with poll."""
 
     def __init__(self) -> None:
         self.wake, wake_write = os.pipe()
         for descriptor in (self.wake, wake_write):
             os.set_blocking(descriptor, False)
         signal.set_wakeup_fd(wake_write, warn_on_full_buffer=False)
-        signal.signal(signal.SIGCHLD, nothing)
+        signal.signal(signal.SIGCHLD, ignore_signal)
 
     @contextlib.contextmanager
-    def heard(self) -> Iterator[None]:
-        """Hears of them although the signal is blocked."""
-        before = signal.pthread_sigmask(signal.SIG_UNBLOCK, CHILD)
+    def unblocked(self) -> Iterator[None]:
+        """Unblocks SIGCHLD for the duration of a `with` block."""
+        before = signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGCHLD_ONLY)
         try:
             yield
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
     def clear(self) -> None:
-        """What has ended by now is known."""
+        """Discards the notifications received so far."""
         with contextlib.suppress(BlockingIOError):
             os.read(self.wake, 4096)
 
 
-def _reap(main: int | None) -> tuple[tuple[int, int] | None, bool]:
-    """The wait status and peak memory in KiB of `main`, if it has ended; whether other children are left."""
-    found: tuple[int, int] | None = None
+def _reap(main: int) -> tuple[tuple[int, int] | None, bool]:
+    """Reaps every child that has exited.
+
+    Returns:
+        The wait status and peak memory in KiB of `main`, or None if it is still running; and whether children remain.
+    """
+    received: tuple[int, int] | None = None
     while True:
         try:
             pid, status, usage = os.wait4(-1, os.WNOHANG)
         except ChildProcessError:
-            return found, False
+            return received, False
         if pid == 0:
-            return found, True
+            return received, True
         if pid == main:
-            found = status, usage.ru_maxrss
+            received = status, usage.ru_maxrss
 
 
-def _has_children() -> bool:
-    """Whether there are any, once those that have ended are reaped."""
-    try:
-        while os.waitpid(-1, os.WNOHANG)[0]:
-            pass
-    except ChildProcessError:
-        return False
-    return True
+def ignore_signal(_number: int, _frame: FrameType | None) -> None:
+    """A signal handler that does nothing. Unlike SIG_IGN, it is not inherited by commands."""
 
 
-def nothing(_number: int, _frame: FrameType | None) -> None:
-    """A handler that does nothing: unlike an ignored signal, it is not handed down to commands."""
-
-
-class _Kept:
-    """The outputs of a command that are kept here."""
+class _OutputPipes:
+    """The stdout and stderr pipes of a command, while the subreaper holds them."""
 
     def __init__(self) -> None:
         self.stdout, self.stdout_write = os.pipe()
@@ -109,167 +106,170 @@ class _Kept:
         os.set_blocking(self.stdout, False)
         os.set_blocking(self.stderr, False)
 
-    def started(self) -> None:
-        """The command has them; what is open here would hide their ends."""
+    def close_write_ends(self) -> None:
+        """Closes the write ends once the command has its copies. Otherwise the pipes would never reach end of file."""
         os.close(self.stdout_write)
         os.close(self.stderr_write)
 
     def read(self) -> tuple[bytes, bytes, bool]:
-        """All that was said, and whether that is all there will ever be."""
+        """Returns the available stdout and stderr, and whether both pipes have reached end of file."""
         stdout, stdout_ended = _read(self.stdout)
         stderr, stderr_ended = _read(self.stderr)
         return stdout, stderr, stdout_ended and stderr_ended
 
     def close(self) -> None:
-        """Once."""
+        """Closes the read ends. Call it only once."""
         os.close(self.stdout)
         os.close(self.stderr)
 
 
 def _read(descriptor: int) -> tuple[bytes, bool]:
-    found = b""
+    received = b""
     try:
-        while len(found) <= KEPT_BYTES:
-            data = os.read(descriptor, KEPT_BYTES)
+        while len(received) <= PIPE_BYTES:
+            data = os.read(descriptor, PIPE_BYTES)
             if not data:
-                return found, True
-            found += data
+                return received, True
+            received += data
     except BlockingIOError:
         pass
-    return found, False
+    return received, False
 
 
-def apart() -> dict[str, Any]:
-    """The option of `os.posix_spawn` that gives a command a session of its own; or a process group, in the nursery's
-    session without a terminal, where Python was built for an old C library, as that of conda is."""
+def new_session_option() -> dict[str, Any]:
+    """Returns the `os.posix_spawn` option that starts a command in a new session.
+
+    A Python built for an old C library, such as conda's, lacks `setsid`. The command then gets a new process group in
+    the fork server's session, which has no terminal.
+    """
     try:
-        with contextlib.suppress(OSError):  # a folder is no program: it has come as far as that
+        with contextlib.suppress(OSError):  # Executing a folder fails, but only after the option was accepted.
             os.posix_spawn("/", ["/"], {}, setsid=True)
     except RuntimeError:
         return {"setpgroup": 0}
     return {"setsid": True}
 
 
-class _Keeper:
-    def __init__(self, wire: socket.socket) -> None:
-        self._wire = wire
+class _CommandLoop:
+    def __init__(self, sock: socket.socket) -> None:
+        self._socket = sock
         self._frames = Frames()
         self._messages: deque[Message] = deque()
         self._descriptors: list[int] = []
-        self._kept: _Kept | None = None
-        self._over: _Kept | None = None
-        self._next: _Kept | None = None
+        self._pipes: _OutputPipes | None = None
+        self._used_pipes: _OutputPipes | None = None
+        self._next_pipes: _OutputPipes | None = None
         self._own_kib = 0
-        self._apart = apart()
-        self._children = Children()
-        # Heard of only where it is needed, see `_wait`: a handler costs a short command more than its wait.
-        self._mask = signal.pthread_sigmask(signal.SIG_BLOCK, CHILD)
+        self._session_option = new_session_option()
+        self._children = ChildWatcher()
+        # SIGCHLD is unblocked only where needed (see `_wait`), because running a handler slows down short commands.
+        self._mask = signal.pthread_sigmask(signal.SIG_BLOCK, SIGCHLD_ONLY)
         self._poll = select.poll()
-        self._poll.register(wire, select.POLLIN)
+        self._poll.register(sock, select.POLLIN)
         self._poll.register(self._children.wake, select.POLLIN)
 
     def serve(self) -> None:
-        """Runs commands until the exec server is gone."""
+        """Runs commands until the owner is gone."""
         self._send(Ready(os.getpid()))
         try:
             while True:
                 while not self._messages:
                     self._receive()
                 message = self._messages.popleft()
-                # A Stop that finds nothing to stop came too late.
+                # A StopCommand that arrives here is for a command that has already exited.
                 if isinstance(message, RunCommand):
                     self._send(self._run(message))
-                    self._make_ready()
-        except (_ServerGone, OSError):
-            self._clear()
+                    self._prepare_next()
+        except (_OwnerGone, OSError):
+            kill_and_reap_descendants()
 
-    def _make_ready(self) -> None:
-        """Does what can be done while the exec server deals with the end of one command and finds another."""
-        over, self._over = self._over, None
-        if over is not None:
-            over.close()
-        if self._next is None:
-            with contextlib.suppress(OSError):  # too many files open: the next command says so, if there still are
-                self._next = _Kept()
+    def _prepare_next(self) -> None:
+        """Closes the last command's pipes and opens the next ones, while the owner is busy with the last result."""
+        used, self._used_pipes = self._used_pipes, None
+        if used is not None:
+            used.close()
+        if self._next_pipes is None:
+            with contextlib.suppress(OSError):  # Too many open files: the next command tries again and reports it.
+                self._next_pipes = _OutputPipes()
 
     def _run(self, run: RunCommand) -> CommandExited:
         descriptors, self._descriptors = self._descriptors, []
-        kept: _Kept | None = None
+        pipes: _OutputPipes | None = None
         try:
             if len(descriptors) != run.descriptors:
                 return CommandExited(None, error="the process that runs commands has too many files open")
             if descriptors:
                 actions = [(os.POSIX_SPAWN_DUP2, descriptor, number) for number, descriptor in enumerate(descriptors)]
             else:
-                kept, self._next = self._next or _Kept(), None  # and stdin is the keeper's own: nothing
-                actions = [(os.POSIX_SPAWN_DUP2, kept.stdout_write, 1), (os.POSIX_SPAWN_DUP2, kept.stderr_write, 2)]
+                pipes, self._next_pipes = self._next_pipes or _OutputPipes(), None  # stdin is inherited: /dev/null.
+                actions = [(os.POSIX_SPAWN_DUP2, pipes.stdout_write, 1), (os.POSIX_SPAWN_DUP2, pipes.stderr_write, 2)]
             os.chdir(run.folder)
-            # A name without a slash is looked for along the exec server's own PATH. What is open here stays here:
-            # descriptors are close-on-exec unless told otherwise.
-            with _bounded(run.data_bytes_max) as bound:
+            # A program name without a slash is searched on the owner's PATH. The command inherits no other file
+            # descriptors, because they are all close-on-exec.
+            with _data_limit(run.data_bytes_max) as lock_limit:
                 pid = os.posix_spawnp(
                     run.argv[0], run.argv, run.env, file_actions=actions, setsigdef=SIGNALS, setsigmask=self._mask,
-                    **self._apart,
+                    **self._session_option,
                 )  # fmt: skip
-                bound(pid)
+                lock_limit(pid)
         except (OSError, ValueError) as error:
-            if kept is not None:
-                kept.close()
+            if pipes is not None:
+                pipes.close()
             return CommandExited(None, error=getattr(error, "strerror", None) or str(error))
         finally:
             for descriptor in descriptors:
                 os.close(descriptor)
-            if kept is not None:
-                kept.started()
-        self._kept = kept
+            if pipes is not None:
+                pipes.close_write_ends()
+        self._pipes = pipes
         status, peak_kib = self._wait(pid)
         peak_bytes = self._peak_bytes(peak_kib)
-        if self._kept is None:
+        if self._pipes is None:
             return CommandExited(status, peak_bytes)
-        stdout, stderr, whole = self._kept.read()
-        if whole:
-            self._over = self._kept
+        stdout, stderr, complete = self._pipes.read()
+        if complete:
+            self._used_pipes = self._pipes
             return CommandExited(status, peak_bytes, None, stdout, stderr)
-        # Somebody who does not belong to the command holds them open.
-        self._hand_over(stdout, stderr)
+        # A process outside the command's tree holds the pipes open.
+        self._pass_pipes(stdout, stderr)
         return CommandExited(status, peak_bytes)
 
-    def _hand_over(self, stdout: bytes, stderr: bytes) -> None:
-        kept, self._kept = self._kept, None
-        assert kept is not None, "they are kept"
+    def _pass_pipes(self, stdout: bytes, stderr: bytes) -> None:
+        pipes, self._pipes = self._pipes, None
+        assert pipes is not None, "the pipes are passed on only once"
         message = frame(Outputs(stdout, stderr))
-        sent = socket.send_fds(self._wire, [message], (kept.stdout, kept.stderr))
-        self._wire.sendall(message[sent:])
-        kept.close()
+        sent = socket.send_fds(self._socket, [message], (pipes.stdout, pipes.stderr))
+        self._socket.sendall(message[sent:])
+        pipes.close()
 
     def _peak_bytes(self, peak_kib: int) -> int:
-        """The peak of a command, 0 where it is not known: below its keeper's own."""
+        """Returns a command's peak memory, or 0 if it is unknown because it is below the subreaper's own."""
         if peak_kib > self._own_kib:
             self._own_kib = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
         unit = 1 if sys.platform == "darwin" else 1024
         return peak_kib * unit if peak_kib > self._own_kib else 0
 
     def _wait(self, pid: int) -> tuple[int, int]:
-        kept_until = time.monotonic() + KEPT_S
-        if self._kept is not None and hasattr(signal, "sigtimedwait"):
-            # For its end, or for one that it left behind. Whatever the exec server says can wait for so long.
-            signal.sigtimedwait(CHILD, KEPT_S)
-            found, status, usage = os.wait4(pid, os.WNOHANG)
-            if found:
-                if _has_children():
-                    self._clear()
+        hold_until = time.monotonic() + HOLD_OUTPUT_S
+        if self._pipes is not None and hasattr(signal, "sigtimedwait"):
+            # Fast path: wait for the command or one of its orphans to exit. Messages from the owner can wait this long.
+            signal.sigtimedwait(SIGCHLD_ONLY, HOLD_OUTPUT_S)
+            received, status, usage = os.wait4(pid, os.WNOHANG)
+            if received:
+                if reap_children():
+                    kill_and_reap_descendants()
                 return status, usage.ru_maxrss
-        # Others of its processes may end before it: they are heard of by a signal.
-        with self._children.heard():
-            return self._wait_longer(pid, kept_until)
+        # Orphans may exit before the command does, and SIGCHLD announces them too.
+        with self._children.unblocked():
+            return self._wait_with_poll(pid, hold_until)
 
-    def _wait_longer(self, pid: int, kept_until: float) -> tuple[int, int]:
+    def _wait_with_poll(self, pid: int, hold_until: float) -> tuple[int, int]:
         while True:
             self._children.clear()
-            ended, left = _reap(pid)
+            ended, children_remain = _reap(pid)
             if ended is not None:
-                if left:
-                    self._clear()
+                if children_remain:
+                    kill_and_reap_descendants()
                 return ended
             while self._messages:
                 message = self._messages.popleft()
@@ -277,59 +277,54 @@ class _Keeper:
                 if message.now:
                     kill_descendants()
                 else:
-                    signal_descendants(signal.SIGTERM)
-            left_s = 0.0 if self._kept is None else max(0.0, kept_until - time.monotonic())
-            ready = self._poll.poll(None if self._kept is None else left_s * 1000)
-            if self._kept is not None and time.monotonic() >= kept_until:
-                self._hand_over(b"", b"")
-            if any(descriptor == self._wire.fileno() for descriptor, _ in ready):
+                    terminate_descendants()
+            remaining_s = 0.0 if self._pipes is None else max(0.0, hold_until - time.monotonic())
+            ready = self._poll.poll(None if self._pipes is None else remaining_s * 1000)
+            if self._pipes is not None and time.monotonic() >= hold_until:
+                self._pass_pipes(b"", b"")
+            if any(descriptor == self._socket.fileno() for descriptor, _ in ready):
                 self._receive()
 
-    def _clear(self) -> None:
-        """Kills and reaps until nothing is left below this process."""
-        with self._children.heard():
-            while True:
-                self._children.clear()
-                kill_descendants()
-                if not _reap(None)[1]:
-                    return
-                select.select([self._children.wake], [], [], LOOK_MS / 1000)
-
     def _receive(self) -> None:
-        """Waits for something from the exec server; it need not be a whole message yet."""
-        data, found = receive(self._wire, READ_BYTES)
-        self._descriptors += found
+        """Blocks until data arrives from the owner. It need not complete a message."""
+        data, received = receive(self._socket, READ_BYTES)
+        self._descriptors += received
         if not data:
-            raise _ServerGone
+            raise _OwnerGone
         self._messages += self._frames.feed(data)
 
     def _send(self, message: Message) -> None:
-        self._wire.sendall(frame(message))
+        self._socket.sendall(frame(message))
 
 
 @contextlib.contextmanager
-def _bounded(data_bytes_max: int) -> Iterator[Callable[[int], None]]:
-    """Within the block what is started may have so much memory for each process; what the block gives takes its id,
-    and makes sure that it cannot allow itself more. A spawned process inherits the limit: it never runs without."""
+def _data_limit(data_bytes_max: int) -> Iterator[Callable[[int], None]]:
+    """Lowers RLIMIT_DATA for the duration of a `with` block, so that a process spawned in it never runs without the
+    limit.
+
+    Yields:
+        A function to call with the id of that process. It lowers the hard limit, so that the process cannot raise its
+        own.
+    """
     if not data_bytes_max:
         yield lambda _pid: None
         return
     soft, hard = resource.getrlimit(resource.RLIMIT_DATA)
-    least = min(limit for limit in (data_bytes_max, soft, hard) if limit != resource.RLIM_INFINITY)
-    resource.setrlimit(resource.RLIMIT_DATA, (least, hard))
+    lowest = min(limit for limit in (data_bytes_max, soft, hard) if limit != resource.RLIM_INFINITY)
+    resource.setrlimit(resource.RLIMIT_DATA, (lowest, hard))
     try:
-        yield lambda pid: _settle(pid, least)
+        yield lambda pid: _lock_limit(pid, lowest)
     finally:
         resource.setrlimit(resource.RLIMIT_DATA, (soft, hard))
 
 
-def _settle(pid: int, limit: int) -> None:
-    # It may have ended already, or be another user's (a set-user-id program), or the system has no such call.
+def _lock_limit(pid: int, limit: int) -> None:
+    # The process may have exited or be set-user-id, or the platform may lack prlimit.
     with contextlib.suppress(OSError, AttributeError):
         resource.prlimit(pid, resource.RLIMIT_DATA, (limit, limit))
 
 
-def serve(wire: socket.socket) -> None:
-    """Is a keeper until the exec server closes the socket or is gone."""
-    adopt_orphans()  # is not inherited
-    _Keeper(wire).serve()
+def serve(sock: socket.socket) -> None:
+    """Acts as a subreaper until the owner closes the socket or exits."""
+    become_subreaper()
+    _CommandLoop(sock).serve()

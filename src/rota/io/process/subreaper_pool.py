@@ -1,8 +1,8 @@
-"""The exec server's side of its keepers: takes one for each command, keeps it for the next, starts it when needed.
+"""A pool of subreaper processes, which run the commands of an exec server or a runner.
 
-No thread and no watcher for a command: a keeper's socket says when it has ended. Forking happens in the nursery, a
-small process. A short command costs one message there and one back: no descriptor, no timer, no task. See
-`rota.io.process.subreaper`.
+Subreapers are started on demand by a small fork server and are reused. A command needs no thread and no child watcher,
+because the subreaper reports its exit on a socket. A short command costs one message each way, with no file descriptor,
+timer or task. The other side is `rota.io.process.subreaper`.
 """
 
 import asyncio
@@ -21,13 +21,13 @@ from rota.io.process.fd_passing import receive
 from rota.io.process.messages import CommandExited, Frames, Outputs, Ready, RunCommand, StopCommand, frame
 
 START_S_MAX: Final = 30.0
-"""How long a keeper may take to be there."""
+"""How long a subreaper may take to start."""
 CLOSE_S_MAX: Final = 15.0
-"""How long the nursery may take to end; it waits 10 seconds for its keepers."""
+"""How long the fork server may take to exit. It waits up to 10 seconds for its subreapers."""
 READ_BYTES: Final = 64 * 1024
 PACKAGE: Final = Path(__file__).parents[2]
 
-# The package's own __init__ would import the database driver and all else into processes that stay: it is stood in for.
+# An empty module replaces `rota/__init__.py`, which would load the database driver and much else into every subreaper.
 _PROGRAM: Final = """
 import sys, types
 package = types.ModuleType("rota")
@@ -41,110 +41,116 @@ log = get_logger("rota.execserver")
 
 
 class SubreaperDied(Exception):
-    """The keeper ended, or could not be started; its command is gone with it."""
+    """The subreaper exited or could not be started. Its command is gone too."""
 
 
 class CommandListener(Protocol):
-    """Whoever hears of one command. None of it may raise."""
+    """Receives the events of one command. Its methods must not raise."""
 
     def outputs(self, so_far: Outputs, stdout: int, stderr: int) -> None:
-        """It goes on for longer: its outputs are handed over. At most once, and never if descriptors went to it."""
+        """Takes over the output pipes of a command that is still running. Called at most once, and never for a command
+        that was given its own streams.
+        """
 
     def unheard(self) -> None:
-        """The same, and there were no descriptors free for them: nobody will read what it says."""
+        """Called instead of `outputs` if this process has too many open files to receive the pipes."""
 
     def ended(self, ended: CommandExited) -> None:
-        """The command and all its processes are gone."""
+        """Called when all processes of the command have exited."""
 
     def died(self, error: SubreaperDied) -> None:
-        """The keeper is gone, and the command with it."""
+        """Called when the subreaper has died, and the command with it."""
 
 
 class Subreaper:
-    """One process that runs one command at a time.
+    """A handle to one subreaper process, which runs one command at a time.
 
     Attributes:
-        pid: everything below this process belongs to its command.
+        pid: The subreaper's process id. All its descendants belong to its command.
+        ready: Resolves when the process has started.
     """
 
-    def __init__(self, wire: socket.socket, died: Callable[["Subreaper"], None]) -> None:
+    def __init__(self, sock: socket.socket, died: Callable[["Subreaper"], None]) -> None:
         self.pid = 0
         self.ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._loop = asyncio.get_running_loop()
-        self._wire = wire
-        self._died = died
+        self._socket = sock
+        self._on_close = died
         self._frames = Frames()
         self._descriptors: list[int] = []
         self._listener: CommandListener | None = None
-        self._rest: asyncio.Task[None] | None = None
-        self._loop.add_reader(wire, self._readable)
+        self._send_task: asyncio.Task[None] | None = None
+        self._loop.add_reader(sock, self._readable)
 
     @property
     def alive(self) -> bool:
-        """Whether it can take a command."""
-        return self._wire.fileno() >= 0
+        """Whether the connection to the subreaper is still open."""
+        return self._socket.fileno() >= 0
 
     def begin(self, run: RunCommand, descriptors: Sequence[int], listener: CommandListener) -> None:
-        """Starts a command; the caller closes the descriptors. The listener hears how it ends, and never before this
-        call has returned.
+        """Starts a command. The caller closes the descriptors. The listener is never called before this method returns.
 
-        Raises: KeeperDied; then the listener hears nothing.
+        Raises:
+            SubreaperDied: The subreaper cannot be reached. The listener will not be called.
         """
         assert self._listener is None, "one command at a time"
         data = frame(run)
         try:
-            sent = socket.send_fds(self._wire, [data], descriptors) if descriptors else self._wire.send(data)
+            sent = socket.send_fds(self._socket, [data], descriptors) if descriptors else self._socket.send(data)
         except OSError as error:
             self.close()
             raise SubreaperDied(f"The process that runs commands cannot be reached: {error}") from None
         self._listener = listener
         if sent < len(data):
-            self._rest = self._loop.create_task(self._send_rest(data[sent:]))
+            self._send_task = self._loop.create_task(self._send_rest(data[sent:]))
 
     async def _send_rest(self, data: bytes) -> None:
         try:
-            await self._loop.sock_sendall(self._wire, data)
+            await self._loop.sock_sendall(self._socket, data)
         except OSError:
             self.close()
 
-    async def run(self, run: RunCommand, descriptors: Sequence[int]) -> asyncio.Future[CommandExited]:
-        """Starts a command with its three descriptors; the caller closes them.
+    def run(self, run: RunCommand, descriptors: Sequence[int]) -> asyncio.Future[CommandExited]:
+        """Starts a command with the given stdin, stdout and stderr. The caller closes the descriptors.
 
-        Returns: what ends when the command and all its processes are gone; it raises KeeperDied.
+        Returns:
+            A future that resolves when all processes of the command have exited, or fails with `SubreaperDied`.
 
-        Raises: KeeperDied.
+        Raises:
+            SubreaperDied: The subreaper cannot be reached.
         """
-        assert descriptors, "its outputs are elsewhere"
-        waiting = _Waiting(self._loop)
-        self.begin(run, descriptors, waiting)
-        return waiting.ending
+        assert descriptors, "the command needs its own streams"
+        listener = _FutureListener(self._loop)
+        self.begin(run, descriptors, listener)
+        return listener.exited
 
     def stop(self, *, now: bool) -> None:
-        """Ends the command: SIGTERM to all its processes, or SIGKILL; safe to repeat and when there is none.
+        """Sends SIGTERM to all processes of the command, or SIGKILL if `now`. Safe to repeat, and when idle.
 
-        A command may have stopped its keeper (SIGSTOP): it goes on. One that does it over and over takes repeating.
+        It also resumes the subreaper, in case the command has sent it SIGSTOP. Against a command that keeps doing so,
+        the call must be repeated.
         """
         with contextlib.suppress(OSError):
-            self._wire.send(frame(StopCommand(now)))
+            self._socket.send(frame(StopCommand(now)))
         if self.alive and self.pid:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self.pid, signal.SIGCONT)
 
     def close(self) -> None:
-        """Lets the process end, and its command with it; safe to repeat."""
+        """Closes the socket, which makes the subreaper kill its command and exit. Safe to repeat."""
         if not self.alive:
             return
-        self._loop.remove_reader(self._wire)
-        self._wire.close()
+        self._loop.remove_reader(self._socket)
+        self._socket.close()
         self._close_descriptors()
-        gone = SubreaperDied("The process that ran the command has ended, and the command with it")
+        error = SubreaperDied("The process that ran the command has ended, and the command with it")
         if not self.ready.done():
-            self.ready.set_exception(gone)
-            self.ready.exception()  # who waits for it gets it; if nobody does, that is no news
+            self.ready.set_exception(error)
+            self.ready.exception()  # Mark it as retrieved: there may be no waiter.
         listener, self._listener = self._listener, None
         if listener is not None:
-            listener.died(gone)
-        self._died(self)
+            listener.died(error)
+        self._on_close(self)
 
     def _close_descriptors(self) -> None:
         descriptors, self._descriptors = self._descriptors, []
@@ -153,12 +159,12 @@ class Subreaper:
 
     def _readable(self) -> None:
         try:
-            data, found = receive(self._wire, READ_BYTES)
+            data, descriptors = receive(self._socket, READ_BYTES)
         except BlockingIOError:
             return
         except OSError:
-            data, found = b"", []
-        self._descriptors += found
+            data, descriptors = b"", []
+        self._descriptors += descriptors
         if not data:
             self.close()
             return
@@ -171,7 +177,7 @@ class Subreaper:
                 if len(self._descriptors) == 2:
                     (stdout, stderr), self._descriptors = self._descriptors, []
                     self._listener.outputs(message, stdout, stderr)
-                else:  # this process has too many open: the system has thrown them away
+                else:  # The kernel dropped them, because this process has too many open files.
                     self._close_descriptors()
                     self._listener.unheard()
             elif isinstance(message, CommandExited) and self._listener is not None:
@@ -179,30 +185,30 @@ class Subreaper:
                 listener.ended(message)
 
 
-class _Waiting:
-    """Waits for the end of a command, for whoever awaits it."""
+class _FutureListener:
+    """A `CommandListener` that resolves a future."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self.ending: asyncio.Future[CommandExited] = loop.create_future()
+        self.exited: asyncio.Future[CommandExited] = loop.create_future()
 
     def outputs(self, so_far: Outputs, stdout: int, stderr: int) -> None:
-        raise AssertionError("its outputs are elsewhere")
+        raise AssertionError("the command has its own streams")
 
     def unheard(self) -> None:
-        raise AssertionError("its outputs are elsewhere")
+        raise AssertionError("the command has its own streams")
 
     def ended(self, ended: CommandExited) -> None:
-        if not self.ending.done():
-            self.ending.set_result(ended)
+        if not self.exited.done():
+            self.exited.set_result(ended)
 
     def died(self, error: SubreaperDied) -> None:
-        if not self.ending.done():
-            self.ending.set_exception(error)
-            self.ending.exception()  # who waits for it gets it; if nobody does, that is no news
+        if not self.exited.done():
+            self.exited.set_exception(error)
+            self.exited.exception()  # Mark it as retrieved: there may be no waiter.
 
 
 class SubreaperPool:
-    """All keepers of one exec server."""
+    """Starts subreapers on demand and keeps idle ones for reuse."""
 
     def __init__(self) -> None:
         self._idle: list[Subreaper] = []
@@ -211,66 +217,67 @@ class SubreaperPool:
         self._nursery: subprocess.Popen[bytes] | None = None
 
     def take_idle(self) -> Subreaper | None:
-        """A keeper that is there and free; None: `take` would have to start one."""
+        """Returns an idle subreaper, or None if `take` would have to start one."""
         while self._idle:
-            keeper = self._idle.pop()
-            if keeper.alive:
-                return keeper
+            subreaper = self._idle.pop()
+            if subreaper.alive:
+                return subreaper
         return None
 
     async def take(self) -> Subreaper:
-        """A keeper that is free.
+        """Returns an idle subreaper, and starts one if necessary.
 
-        Raises: KeeperDied if none can be started.
+        Raises:
+            SubreaperDied: None could be started.
         """
         return self.take_idle() or await self._start()
 
-    def give_back(self, keeper: Subreaper) -> None:
-        """Returns one whose command has ended."""
-        if keeper.alive:
-            self._idle.append(keeper)
+    def give_back(self, subreaper: Subreaper) -> None:
+        """Returns a subreaper to the pool after its command has exited."""
+        if subreaper.alive:
+            self._idle.append(subreaper)
 
     async def close(self) -> None:
-        """Ends all keepers with their commands, and the nursery; safe to repeat."""
+        """Stops all subreapers, their commands and the fork server. Safe to repeat."""
         self._idle.clear()
-        for keeper in list(self._all):
-            keeper.close()
+        for subreaper in list(self._all):
+            subreaper.close()
         if self._control is not None:
             self._control.close()
             self._control = None
-        nursery, self._nursery = self._nursery, None
-        if nursery is not None:
-            await asyncio.to_thread(_wait_for, nursery)
+        fork_server, self._nursery = self._nursery, None
+        if fork_server is not None:
+            await asyncio.to_thread(_wait_for, fork_server)
 
     async def _start(self) -> Subreaper:
         ours, theirs = socket.socketpair()
         ours.setblocking(False)
         with theirs:
             try:
-                self._ask(theirs)
+                self._request_fork(theirs)
             except OSError as error:
                 ours.close()
                 raise SubreaperDied(f"No process can be started for a command: {error}") from None
-        keeper = Subreaper(ours, self._all.discard)
-        self._all.add(keeper)
+        subreaper = Subreaper(ours, self._all.discard)
+        self._all.add(subreaper)
         try:
             async with asyncio.timeout(START_S_MAX):
-                await keeper.ready
+                await subreaper.ready
         except TimeoutError:
-            keeper.close()
+            subreaper.close()
             raise SubreaperDied(f"A process for commands was not ready within {START_S_MAX:g} s") from None
         except asyncio.CancelledError:
-            # Nobody would take it, and nobody would end it.
-            keeper.close()
+            # Otherwise it would stay alive without ever being used.
+            subreaper.close()
             raise
-        return keeper
+        return subreaper
 
-    def _ask(self, theirs: socket.socket) -> None:
+    def _request_fork(self, theirs: socket.socket) -> None:
         if self._control is not None:
             try:
                 socket.send_fds(self._control, [b"k"], [theirs.fileno()])
                 if self._nursery is not None:
-                    self._nursery.send_signal(signal.SIGCONT)  # a command may have stopped it
+                    self._nursery.send_signal(signal.SIGCONT)  # A command may have sent it SIGSTOP.
                 return
             except OSError:
                 log.warning("the process that starts commands has ended; it is started again")
@@ -278,10 +285,10 @@ class SubreaperPool:
                 self._control = None
         if self._nursery is not None:
             _wait_for(self._nursery)
-        self._control = control = self._start_nursery()
+        self._control = control = self._start_fork_server()
         socket.send_fds(control, [b"k"], [theirs.fileno()])
 
-    def _start_nursery(self) -> socket.socket:
+    def _start_fork_server(self) -> socket.socket:
         ours, theirs = socket.socketpair()
         with theirs:
             self._nursery = subprocess.Popen(  # noqa: S603 - our own program
@@ -291,9 +298,9 @@ class SubreaperPool:
         return ours
 
 
-def _wait_for(nursery: "subprocess.Popen[bytes]") -> None:
+def _wait_for(fork_server: "subprocess.Popen[bytes]") -> None:
     try:
-        nursery.wait(CLOSE_S_MAX)
+        fork_server.wait(CLOSE_S_MAX)
     except subprocess.TimeoutExpired:
-        nursery.send_signal(signal.SIGKILL)
-        nursery.wait()
+        fork_server.send_signal(signal.SIGKILL)
+        fork_server.wait()

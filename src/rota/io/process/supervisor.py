@@ -1,17 +1,16 @@
-"""Child processes of one program: started, restarted when they crash, told to stop, and never left behind.
+"""Supervises the child processes of a program: starts them, restarts them after a crash, and stops them.
 
-A child gets a process group of its own, so that Ctrl-C in a terminal reaches it through its parent alone, once, in
-order. If the parent is killed, the system tells its children to stop (Linux: parent-death signal; elsewhere each child
-watches its parent).
+Each child has its own process group, so a Ctrl-C in the terminal reaches it only once, through the supervisor. If the
+supervisor is killed, Linux sends the children SIGTERM as their parent-death signal. On other systems each child has to
+watch its parent.
 """
 
 import asyncio
 import contextlib
-import ctypes
+import functools
 import os
 import signal
-import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
@@ -23,29 +22,38 @@ import psutil
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
+from rota.io.process.prctl import become_subreaper, set_parent_death_signal
 from rota.io.process.reaping import reap_adopted
-from rota.io.process.tree import adopt_orphans, kill_orphans, kill_tree
+from rota.io.process.tree import kill_orphans, kill_tree
 
-PR_SET_PDEATHSIG: Final = 1
 READY_OPTION: Final = "--ready-to"
 STEADY_S: Final = 10.0
-"""A child that lived for so long starts again at once after a crash."""
+"""A crash after at least this much uptime resets the restart backoff."""
 OUTLIVES_S: Final = 30.0
-"""How long what a child left behind may take to finish: a warden gives back jobs within half of that."""
-OUTLIVES_LOOK_S: Final = 0.25
-"""Between two looks whether it has."""
+"""How long a process that may outlive its parent has to finish. A watchdog releases its jobs within half of this."""
+OUTLIVES_POLL_S: Final = 0.25
+"""How often to check whether it has finished."""
+NO_RESTART_STATUSES: Final = frozenset({0, 2})
+"""A child that exited cleanly, or because of invalid settings, would only do the same again."""
 
 log = get_logger("rota.processes")
 
 _TREES: Final[WeakSet["ProcessTree"]] = WeakSet()
-"""Those of this process: the children of one are no orphans to another."""
+"""All supervisors in this process, so that one does not mistake another's children for orphans."""
 
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """What a child runs. `name` is how lines and errors call it; `environ` is added to the parent's; what it prints
-    goes to the file `log`, or where the parent's output goes. With `ready_s` the child gets the option READY_OPTION and
-    a file descriptor, and writes to that once it is ready; one that is not within so many seconds is replaced."""
+    """How to start one child.
+
+    Attributes:
+        name: Identifies the child in logs and errors.
+        argv: The program and its arguments.
+        environ: Variables that are added to the supervisor's environment.
+        log: The file to which the child's output is appended. By default it shares the supervisor's output.
+        ready_s: If set, the child is passed `READY_OPTION` with a file descriptor, and must write to it within this
+            many seconds. Otherwise it is killed and replaced.
+    """
 
     name: str
     argv: Sequence[str]
@@ -55,15 +63,15 @@ class Command:
 
 
 class ProcessTree:
-    """Runs commands until `stop`; one that crashes is started again after a wait, unless told otherwise.
+    """Runs one child process per command until `stop` is called, and restarts crashed ones with backoff.
 
     Args:
-        commands: what to run, one child each.
-        grace_s: how long a child may take to stop before it is killed.
-        restart: whether a crashed child is started again.
-        hurry: what a second `stop` sends: where it is another signal than SIGTERM, a child that got that from somebody
-            else too does not take it for impatience.
-        outlives: a program, by its path, that a child may leave behind to finish what it does; it gets OUTLIVES_S.
+        commands: The children to run.
+        grace_s: How long a child may take to stop before it is killed.
+        restart: Whether to restart a child that crashed.
+        hurry: The signal that a second `stop` sends. With a signal other than SIGTERM, a child can tell a forced
+            shutdown from a SIGTERM that it received from both the supervisor and another process.
+        outlives: The path of a program that may keep running for `OUTLIVES_S` after the child that started it exits.
     """
 
     def __init__(
@@ -84,59 +92,61 @@ class ProcessTree:
         self._children: dict[str, asyncio.subprocess.Process] = {}
         self._not_ready = {command.name for command in commands}
         self._stopping = asyncio.Event()
-        self._counting = asyncio.Lock()
-        """Held while a child is started, so that it is not taken for somebody's orphan."""
+        self._spawn_lock = asyncio.Lock()
+        """Held while a child is being started, so that it is not mistaken for an orphan."""
         self._others: set[int] = set()
-        """Children of this process that were there before: a database, say."""
+        """The children that this process already had, such as an embedded database."""
         _TREES.add(self)
 
     def pid(self, name: str) -> int | None:
-        """The process id of a child that runs now."""
+        """Returns the process id of a child, or None if it is not running."""
         child = self._children.get(name)
         return child.pid if child is not None and child.returncode is None else None
 
     @property
     def pids(self) -> set[int]:
-        """The process ids of all children that run now."""
+        """The process ids of all running children."""
         return {child.pid for child in self._children.values() if child.returncode is None}
 
     @property
     def not_ready(self) -> frozenset[str]:
-        """The children that have not said yet, since their last start, that they are ready."""
+        """The names of the children that have not reported readiness since they last started."""
         return frozenset(self._not_ready)
 
     def stop(self) -> None:
-        """Tells every child to stop (SIGTERM); a second call tells them to hurry."""
+        """Sends SIGTERM to every child. Further calls send the `hurry` signal."""
         number = self._hurry if self._stopping.is_set() else signal.SIGTERM
         self._stopping.set()
         for child in self._children.values():
             _signal(child, number)
 
     async def run(self) -> int:
-        """Runs until every child has ended.
+        """Runs until every child has exited.
 
-        Returns: the first exit status that is not 0, as a shell gives it (128 + n for one that signal n ended), else 0.
+        Returns:
+            The first non-zero exit status, or 0. As in a shell, a child killed by signal n counts as 128 + n.
 
-        Raises: OSError if a child cannot be started; then no other is left running either.
+        Raises:
+            OSError: A child could not be started. The others have been killed.
         """
-        adopt_orphans()
+        become_subreaper()
         self._others = {child.pid for child in psutil.Process().children()}
-        keeping = [asyncio.create_task(self._keep(command)) for command in self._commands]
+        supervising = [asyncio.create_task(self._supervise(command)) for command in self._commands]
         reaping = asyncio.create_task(reap_adopted(started=self._started))
         try:
-            statuses = await asyncio.gather(*keeping)
+            statuses = await asyncio.gather(*supervising)
         finally:
             reaping.cancel()
             self._stopping.set()
             for child in self._children.values():
                 _signal(child, signal.SIGKILL)
-            await asyncio.gather(*keeping, return_exceptions=True)
+            await asyncio.gather(*supervising, return_exceptions=True)
             await asyncio.gather(*(child.wait() for child in self._children.values()))
             for task in list(self._outliving.values()):
                 task.cancel()
         return next((status for status in statuses if status), 0)
 
-    async def _keep(self, command: Command) -> int:
+    async def _supervise(self, command: Command) -> int:
         backoff = Backoff(Random(), first_s=0.5, cap_s=10)  # noqa: S311 - jitter
         while True:
             started = lease_clock()
@@ -145,7 +155,7 @@ class ProcessTree:
                 readiness = Readiness() if command.ready_s is not None else None
                 if readiness is not None:
                     stack.callback(readiness.close)
-                async with self._counting:
+                async with self._spawn_lock:
                     child = await self._start(command, readiness)
                     self._children[command.name] = child
                 if self._stopping.is_set():
@@ -156,9 +166,9 @@ class ProcessTree:
                 await asyncio.wait({watching})
             await self._kill_orphans(command.name)
             if self._stopping.is_set() and status == -signal.SIGTERM:
-                # It was told to stop before it could arrange for that.
+                # The signal arrived before the child had installed its handler.
                 return 0
-            if self._stopping.is_set() or not self._restart or status in STAYS_DOWN:
+            if self._stopping.is_set() or not self._restart or status in NO_RESTART_STATUSES:
                 return status if status >= 0 else 128 - status
             if lease_clock() - started > STEADY_S:
                 backoff.reset()
@@ -169,19 +179,21 @@ class ProcessTree:
                     return 0
 
     def _started(self) -> set[int]:
-        """The children that this process has started itself."""
+        """Returns the children that this process started, as opposed to those that it adopted."""
         return {pid for tree in _TREES for pid in tree.pids} | self._others
 
     async def _kill_orphans(self, name: str) -> None:
-        """What a child had started would go on while its jobs start elsewhere, also those that it has given back."""
-        async with self._counting:
-            for pid in self._outliving_now() - self._outliving.keys():
+        """Kills the processes that a child left behind. They would keep working on jobs that are being run again
+        elsewhere, including jobs that the child released.
+        """
+        async with self._spawn_lock:
+            for pid in self._find_outliving() - self._outliving.keys():
                 self._outliving[pid] = asyncio.create_task(self._outlive(pid))
-            orphans = kill_orphans(but=self._started() | self._outliving.keys())
+            orphans = kill_orphans(keep=self._started() | self._outliving.keys())
         if orphans:
             log.warning("what a process left behind was killed", name=name, pids=orphans)
 
-    def _outliving_now(self) -> set[int]:
+    def _find_outliving(self) -> set[int]:
         found = set()
         for child in psutil.Process().children() if self._outlives is not None else ():
             with contextlib.suppress(psutil.Error):
@@ -190,19 +202,19 @@ class ProcessTree:
         return found
 
     async def _outlive(self, pid: int) -> None:
-        """Waits for the end of what a child left behind; in the end it is killed, too."""
-        gives_up_at = lease_clock() + OUTLIVES_S
-        while not _reaped(pid) and lease_clock() < gives_up_at:  # noqa: ASYNC110 - asyncio waits for its own only
-            await asyncio.sleep(OUTLIVES_LOOK_S)
+        """Waits for a process that may outlive its parent, and kills it after `OUTLIVES_S`."""
+        deadline = lease_clock() + OUTLIVES_S
+        while not _reaped(pid) and lease_clock() < deadline:  # noqa: ASYNC110 - asyncio cannot await an adopted child
+            await asyncio.sleep(OUTLIVES_POLL_S)
         if not _reaped(pid):
             kill_tree(pid)
-        # The next look for orphans takes note of one that was killed.
+        # If it was killed, the next scan for orphans reaps it.
         del self._outliving[pid]
 
     async def _watch_start(
         self, command: Command, child: asyncio.subprocess.Process, readiness: "Readiness | None"
     ) -> None:
-        """Kills a child that hangs before it is ready: it would be taken for one that works, and never do so."""
+        """Kills a child that hangs during startup. It would otherwise look healthy without ever doing any work."""
         if readiness is not None:
             try:
                 async with asyncio.timeout(command.ready_s):
@@ -219,11 +231,12 @@ class ProcessTree:
         argv, passed = list(command.argv), [] if readiness is None else [readiness.child_end]
         if readiness is not None:
             argv += [READY_OPTION, str(readiness.child_end)]
+        die_with_parent = functools.partial(set_parent_death_signal, signal.SIGTERM, parent=os.getpid(), exit_status=1)
         with contextlib.ExitStack() as stack:
             output = None if command.log is None else stack.enter_context(command.log.open("ab"))
             return await asyncio.create_subprocess_exec(
                 *argv, env={**os.environ, **command.environ}, stdin=asyncio.subprocess.DEVNULL, stdout=output,
-                stderr=output, pass_fds=passed, start_new_session=True, preexec_fn=_die_with_parent(os.getpid()),
+                stderr=output, pass_fds=passed, start_new_session=True, preexec_fn=die_with_parent,
             )  # fmt: skip
 
     async def _wait(self, child: asyncio.subprocess.Process) -> int:
@@ -239,10 +252,10 @@ class ProcessTree:
 
 
 class Readiness:
-    """A pipe by which one child says that it is ready.
+    """A pipe on which a child reports that it is ready.
 
     Attributes:
-        child_end: the file descriptor that the child writes to.
+        child_end: The file descriptor that the child writes to.
     """
 
     def __init__(self) -> None:
@@ -250,30 +263,26 @@ class Readiness:
         os.set_blocking(self._read_end, False)
 
     async def wait(self) -> bool:
-        """Waits for the child's word. Returns: False if it can no longer come."""
+        """Waits for the child's report. Returns False if the child closed the pipe without one."""
         os.close(self.child_end)
         self.child_end = -1
-        loop, said = asyncio.get_running_loop(), asyncio.Event()
-        loop.add_reader(self._read_end, said.set)
+        loop, readable = asyncio.get_running_loop(), asyncio.Event()
+        loop.add_reader(self._read_end, readable.set)
         try:
-            await said.wait()
+            await readable.wait()
         finally:
             loop.remove_reader(self._read_end)
         return bool(os.read(self._read_end, 100))
 
     def close(self) -> None:
-        """Lets go of the pipe."""
+        """Closes both ends of the pipe."""
         for end in (self._read_end, self.child_end):
             if end >= 0:
                 os.close(end)
 
 
-STAYS_DOWN: Final = frozenset({0, 2})
-"""A child that ended well, or that was started wrongly (bad settings), would only do so again."""
-
-
 def _reaped(pid: int) -> bool:
-    """Whether an adopted child has ended, and is no more."""
+    """Reaps an adopted child if it has exited, and returns whether it is gone."""
     try:
         return os.waitpid(pid, os.WNOHANG)[0] != 0
     except ChildProcessError:
@@ -286,22 +295,7 @@ def _signal(child: asyncio.subprocess.Process, number: signal.Signals) -> None:
             child.send_signal(number)
 
 
-def _die_with_parent(parent: int) -> Callable[[], None] | None:
-    """What a new child runs before its program: the system signals it when its parent ends."""
-    if sys.platform != "linux":
-        return None
-    libc = ctypes.CDLL(None, use_errno=True)
-
-    def prepare() -> None:
-        libc.prctl(PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
-        if os.getppid() != parent:
-            # The parent ended before the line above took effect.
-            os._exit(1)
-
-    return prepare
-
-
 def stop_signals() -> list[signal.Signals]:
-    """The signals that ask this process to stop: SIGTERM, SIGINT, and SIGHUP unless it is ignored, as below `nohup`."""
+    """Returns the signals that request a shutdown: SIGTERM, SIGINT and, unless it is ignored (`nohup`), SIGHUP."""
     hangup = [] if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN else [signal.SIGHUP]
     return [signal.SIGTERM, signal.SIGINT, *hangup]

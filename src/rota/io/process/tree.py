@@ -1,114 +1,141 @@
-"""Ends a process and everything that it started, also what has left its process group (setsid)."""
+"""Walks, signals and kills process trees, including descendants that have left their process group with setsid."""
 
 import contextlib
-import ctypes
 import os
 import signal
-import sys
+import time
+from collections.abc import Callable, Iterator
+from itertools import chain
 from typing import Final, NoReturn
 
 import psutil
 
-PR_SET_CHILD_SUBREAPER: Final = 36
-LOOKS_MAX: Final = 3
-"""How often a tree is read before it is killed: what is stopped cannot grow, so the second look finds the late ones."""
+SCANS_MAX: Final = 3
+"""How often `kill_tree` scans a tree. Stopped processes cannot fork, so the second scan normally finds the last."""
+KILL_RETRY_S: Final = 0.05
+"""The longest wait for a killed process to exit before the remaining ones are killed again."""
+
+
+def children_of(pid: int) -> list[int]:
+    """Returns the ids of the direct children of a process, including zombies."""
+    children: list[int] = []
+    try:
+        for thread in os.listdir(f"/proc/{pid}/task"):
+            with open(f"/proc/{pid}/task/{thread}/children", encoding="ascii") as file:
+                children += map(int, file.read().split())
+    except ProcessLookupError:
+        pass  # It has exited, and its children have a new parent.
+    except OSError:  # Not Linux, or a kernel built without these files.
+        with contextlib.suppress(psutil.Error):
+            children = [child.pid for child in psutil.Process(pid).children()]
+    return children
+
+
+def descendants(pid: int, list_children: Callable[[int], list[int]] = children_of) -> Iterator[int]:
+    """Yields the ids of all descendants of a process, each before its own children are listed.
+
+    The walk is lazy so that the caller can act on a process at once. A program that keeps forking and exiting lives
+    under each id for less than a millisecond, which is too short to read the whole process table first.
+    """
+    pending = [pid]
+    while pending:
+        children = list_children(pending.pop())
+        yield from children
+        pending += children
 
 
 def kill_tree(pid: int) -> None:
-    """Kills a process and all its descendants, also those that left its process group."""
-    try:
-        root = psutil.Process(pid)
-    except psutil.NoSuchProcess:
+    """Kills a process, all its descendants and its process group."""
+    if not psutil.pid_exists(pid):
         return
-    found: dict[int, psutil.Process] = {}
-    # Stopped first, so that nothing new is born between the look and the kill; a second look finds late ones.
-    for _ in range(LOOKS_MAX):
-        try:
-            tree = [root, *root.children(recursive=True)]
-        except psutil.NoSuchProcess:
+    # Stop every process first, so that none can fork between the scan and the kill.
+    stopped: dict[int, None] = {}  # An ordered set: parents come before their children.
+    for _ in range(SCANS_MAX):
+        known = len(stopped)
+        for member in chain([pid], descendants(pid)):
+            _signal(member, signal.SIGSTOP)
+            stopped[member] = None
+        if len(stopped) == known:
             break
-        new = [process for process in tree if process.pid not in found]
-        if not new:
-            break
-        for process in new:
-            found[process.pid] = process
-            with contextlib.suppress(psutil.Error):
-                process.suspend()
-    for process in reversed(found.values()):
-        with contextlib.suppress(psutil.Error):
-            process.kill()
+    for member in reversed(stopped):
+        _signal(member, signal.SIGKILL)
     with contextlib.suppress(ProcessLookupError, PermissionError):
         os.killpg(pid, signal.SIGKILL)
 
 
 def kill_own_tree() -> NoReturn:
-    """Kills what this process has started, its process group, and with that itself; for a group leader."""
+    """Kills the descendants of this process, then its process group and so itself. The caller must lead its group."""
     for child in psutil.Process().children():
         kill_tree(child.pid)
     os.killpg(os.getpid(), signal.SIGKILL)
     os._exit(1)
 
 
-def adopt_orphans() -> None:
-    """Makes this process the parent of whatever its descendants leave behind (Linux; elsewhere the system takes it)."""
-    if sys.platform == "linux":
-        ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-
-
-def signal_descendants(number: signal.Signals) -> None:
-    """Signals whatever this process has started, directly or not, in whatever process group."""
-    for process in psutil.Process().children(recursive=True):
-        with contextlib.suppress(psutil.Error):
-            process.send_signal(number)
+def terminate_descendants() -> None:
+    """Sends SIGTERM to every descendant of this process."""
+    # List them first: the children of a process that exits move to another parent, and the walk would miss them.
+    for pid in list(descendants(os.getpid())):
+        _signal(pid, signal.SIGTERM)
 
 
 def kill_descendants() -> None:
-    """Kills whatever this process has started, directly or not. The caller reaps, and calls again while there are any:
-    they become its own, see `adopt_orphans`.
+    """Sends SIGKILL to every descendant of this process. One that is being forked at that moment may be missed."""
+    for pid in descendants(os.getpid()):
+        _signal(pid, signal.SIGKILL)
 
-    What goes on by leaving a child and ending is there for less than a millisecond: the whole table of processes would
-    be read too late.
+
+def kill_and_reap_descendants() -> None:
+    """Kills and reaps processes until this one has no children left.
+
+    The caller must be a single-threaded subreaper, so that it adopts any descendant that one round misses.
     """
-    waiting = [os.getpid()]
-    while waiting:
-        children = children_of(waiting.pop())
-        for pid in children:
-            with contextlib.suppress(ProcessLookupError, PermissionError):
-                os.kill(pid, signal.SIGKILL)
-        waiting += children
-
-
-def children_of(pid: int) -> list[int]:
-    """The process ids of the direct children of a process, zombies included."""
-    found: list[int] = []
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGCHLD})
     try:
-        for thread in os.listdir(f"/proc/{pid}/task"):
-            with open(f"/proc/{pid}/task/{thread}/children", encoding="ascii") as file:
-                found += map(int, file.read().split())
-    except ProcessLookupError:
-        pass  # it is gone, and its children are somebody else's
-    except OSError:  # no Linux, or one that was built without these files
-        with contextlib.suppress(psutil.Error):
-            found = [child.pid for child in psutil.Process(pid).children()]
-    return found
+        while True:
+            kill_descendants()
+            if not reap_children():
+                return
+            if hasattr(signal, "sigtimedwait"):
+                signal.sigtimedwait({signal.SIGCHLD}, KILL_RETRY_S)
+            else:
+                time.sleep(KILL_RETRY_S)
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
-def kill_orphans(*, but: set[int]) -> list[int]:
-    """Kills and reaps the children of this process that it did not start itself.
+def reap_children() -> bool:
+    """Reaps every child that has exited, and returns whether any children remain."""
+    try:
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            pass
+    except ChildProcessError:
+        return False
+    return True
+
+
+def kill_orphans(*, keep: set[int]) -> list[int]:
+    """Kills and reaps the children that this process has adopted, with their descendants.
 
     Args:
-        but: the process ids of those that it did start.
+        keep: The ids of the children to leave alone, such as those that this process started itself.
 
-    Returns: the process ids of the others that were still running.
+    Returns:
+        The ids of the adopted children that were still running.
     """
-    found = []
+    running = []
+    # Not `children_of`, which can skip a child while another thread reaps one of its siblings.
     for child in psutil.Process().children():
-        if child.pid in but:
+        if child.pid in keep:
             continue
         with contextlib.suppress(psutil.NoSuchProcess):
             if child.status() != psutil.STATUS_ZOMBIE:
-                found.append(child.pid)
+                running.append(child.pid)
         kill_tree(child.pid)
         with contextlib.suppress(ChildProcessError):
             os.waitpid(child.pid, 0)
-    return found
+    return running
+
+
+def _signal(pid: int, number: signal.Signals) -> None:
+    with contextlib.suppress(ProcessLookupError, PermissionError):
+        os.kill(pid, number)

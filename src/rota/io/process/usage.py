@@ -1,6 +1,6 @@
-"""Looks at the processes of running commands: memory and CPU time of each tree, all in one look, in a thread.
+"""Measures the memory and CPU time of process trees.
 
-A command that ends before the first look costs nothing here.
+One scan of the process table serves any number of trees. The functions block, so call them in a thread.
 """
 
 import contextlib
@@ -10,13 +10,21 @@ from typing import Final
 
 import psutil
 
+from rota.io.process.tree import descendants
+
 LOOK_S: Final = 0.25
-"""Between two looks; a command is looked at when it is that old."""
+"""How often an exec server samples its commands. A command that exits sooner is never sampled, and costs nothing."""
 
 
 @dataclass(frozen=True, slots=True)
 class UsageSample:
-    """One tree now. `memory_bytes` counts what processes share once for each; `pids` are its processes."""
+    """The resource usage of one process tree.
+
+    Attributes:
+        cpu_s: User and system time, including that of children that have been reaped.
+        memory_bytes: Resident memory. A page that several processes share is counted once for each.
+        pids: The processes in the tree.
+    """
 
     cpu_s: float
     memory_bytes: int
@@ -27,40 +35,39 @@ NOTHING: Final = UsageSample(0.0, 0, ())
 
 
 def look_at(roots: Collection[int]) -> dict[int, UsageSample]:
-    """What is below each of these processes, themselves not counted."""
-    children: dict[int, list[psutil.Process]] = {}
+    """Returns the usage of the descendants of each of these processes. The roots themselves are not counted."""
+    processes: dict[int, psutil.Process] = {}
+    children: dict[int, list[int]] = {}
     for process in psutil.process_iter():
         with contextlib.suppress(psutil.Error):
-            children.setdefault(process.ppid(), []).append(process)
-    return {root: _sum(_below(root, children)) for root in roots}
+            children.setdefault(process.ppid(), []).append(process.pid)
+            processes[process.pid] = process
+    return {
+        root: _total([processes[pid] for pid in descendants(root, lambda parent: children.pop(parent, []))])
+        for root in roots
+    }
+
+
+def descendants_memory_bytes(pid: int) -> int:
+    """Returns the resident memory of the descendants of a process."""
+    return look_at([pid])[pid].memory_bytes
 
 
 def shared_once_bytes(pids: Collection[int]) -> int:
-    """The memory of these processes with shared pages divided among those that share them; slow and exact."""
+    """Returns the memory of these processes with each shared page divided among its users (PSS). Slow but exact."""
     total = 0
     for pid in pids:
         with contextlib.suppress(psutil.Error):
-            facts = psutil.Process(pid).memory_full_info()
-            total += getattr(facts, "pss", None) or facts.uss
+            memory = psutil.Process(pid).memory_full_info()
+            total += getattr(memory, "pss", None) or memory.uss
     return total
 
 
-def _below(root: int, children: dict[int, list[psutil.Process]]) -> list[psutil.Process]:
-    found: list[psutil.Process] = []
-    waiting = [root]
-    while waiting:
-        here = children.pop(waiting.pop(), [])
-        found += here
-        waiting += [process.pid for process in here]
-    return found
-
-
-def _sum(processes: list[psutil.Process]) -> UsageSample:
+def _total(processes: list[psutil.Process]) -> UsageSample:
     cpu_s, memory_bytes = 0.0, 0
     for process in processes:
         with contextlib.suppress(psutil.Error):
             times = process.cpu_times()
-            # With those of children that have ended and were waited for.
             cpu_s += times.user + times.system + times.children_user + times.children_system
             memory_bytes += process.memory_info().rss
     return UsageSample(cpu_s, memory_bytes, tuple(process.pid for process in processes))

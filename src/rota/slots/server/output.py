@@ -1,19 +1,19 @@
-"""What is kept of a command's stdout and stderr while they go by: bounded, counted to the byte. Pure."""
+"""Captures a bounded part of a command's stdout and stderr as they stream by, and counts their bytes exactly."""
 
 import re
 from typing import Final, TypeVar
 
 from rota.slots.digest import DIGEST_OF_NOTHING, Digest
 from rota.slots.messages import STDOUT_PREFIX_BYTES_MAX
-from rota.text import lines_of
+from rota.text import HeadTailBuffer, lines_of
 
 STDERR_HEAD_BYTES: Final = 4 * 1024
 STDERR_TAIL_BYTES: Final = 16 * 1024
-"""Where the line that says what went wrong is looked for: at the end, then at the beginning."""
+"""The line that explains a failure is searched for in the tail first, and then in the head."""
 
 Data = TypeVar("Data", bytes, memoryview)
 
-_TELLING: Final = re.compile(
+_ERROR_WORDS: Final = re.compile(
     r"error|exception|fatal|panic|fail|cannot|can't|could not|unable|invalid|denied|refused|not found|no such|no space"
     r"|killed|abort|unknown|unrecognized|unsupported|missing|out of memory",
     re.IGNORECASE,
@@ -21,25 +21,25 @@ _TELLING: Final = re.compile(
 
 
 class Stdout:
-    """Counts and digests stdout, and keeps its beginning.
+    """Counts and hashes stdout, and keeps its first bytes.
 
     Attributes:
-        count: bytes that the command wrote.
+        count: The number of bytes that the command wrote.
     """
 
     def __init__(self, bytes_max: int) -> None:
         self.count = 0
         self._bytes_max = bytes_max
         self._prefix = bytearray()
-        self._digest: Digest | None = None  # many commands say nothing
+        self._digest: Digest | None = None  # Created on demand, because many commands write nothing.
 
     @property
     def over(self) -> bool:
-        """Whether the command wrote more than it may."""
+        """Whether the command exceeded its output limit."""
         return self.count > self._bytes_max
 
     def take(self, data: Data) -> Data:
-        """What has come; returns what of it may go on."""
+        """Consumes the next chunk and returns the part of it that is within the output limit."""
         allowed = data[: max(0, self._bytes_max - self.count)] if self.count + len(data) > self._bytes_max else data
         self.count += len(data)
         if self._digest is None:
@@ -57,15 +57,15 @@ class Stdout:
 
     @property
     def digest(self) -> str:
-        """Of all of it, as `Digest.text`."""
+        """The hash of the whole output, in the format of `Digest.text`."""
         return DIGEST_OF_NOTHING if self._digest is None else self._digest.text
 
     def dropped(self, *, delivered: bool, streamed: bool) -> int:
-        """How many bytes reached nobody.
+        """Returns how many bytes of output the client did not receive.
 
         Args:
-            delivered: whether a stream took all of it and ended well.
-            streamed: whether there was to be a stream.
+            delivered: Whether a stream carried the whole output and closed cleanly.
+            streamed: Whether the client asked for a stream.
         """
         if streamed:
             return 0 if delivered else max(0, self.count - len(self._prefix))
@@ -73,34 +73,32 @@ class Stdout:
 
 
 class Stderr:
-    """Keeps the beginning and the end of stderr, and the line that it shows last."""
+    """Keeps the head and the tail of stderr, and picks lines from them for display."""
 
     def __init__(self) -> None:
-        self.count = 0
-        self._head = bytearray()
-        self._tail = bytearray()
+        self._buffer = HeadTailBuffer(head_bytes=STDERR_HEAD_BYTES, tail_bytes=STDERR_TAIL_BYTES)
 
     def take(self, data: bytes) -> None:
-        """What has come."""
-        self.count += len(data)
-        if len(self._head) < STDERR_HEAD_BYTES:
-            self._head += data[: STDERR_HEAD_BYTES - len(self._head)]
-        self._tail += data[-STDERR_TAIL_BYTES:]
-        if len(self._tail) > 2 * STDERR_TAIL_BYTES:
-            del self._tail[:-STDERR_TAIL_BYTES]
+        """Consumes the next chunk."""
+        self._buffer.write(data)
+
+    @property
+    def count(self) -> int:
+        """The number of bytes that the command wrote."""
+        return self._buffer.count
 
     @property
     def last_line(self) -> str | None:
-        """The newest line, for people who watch."""
-        lines = lines_of(bytes(self._tail[-2048:]))
+        """The most recent line, for status displays."""
+        lines = lines_of(self._buffer.tail[-2048:])
         return lines[-1] if lines else None
 
     @property
     def decisive_line(self) -> str | None:
-        """The line that says most about why the command failed."""
-        tail = lines_of(bytes(self._tail))
+        """The line that most likely explains why the command failed."""
+        tail = lines_of(self._buffer.tail)
         return (
-            next((line for line in reversed(tail) if _TELLING.search(line)), None)
-            or next((line for line in lines_of(bytes(self._head)) if _TELLING.search(line)), None)
+            next((line for line in reversed(tail) if _ERROR_WORDS.search(line)), None)
+            or next((line for line in lines_of(self._buffer.head) if _ERROR_WORDS.search(line)), None)
             or (tail[-1] if tail else None)
         )

@@ -1,4 +1,4 @@
-"""What is kept of ffmpeg's complaints, and what is expected of a run."""
+"""The tail of ffmpeg's stderr, and the estimated length of a command's output."""
 
 import random
 
@@ -7,31 +7,31 @@ import pytest
 from rota.runners.media.ffmpeg_output import TAIL_CHARACTERS, StderrTail, expected_s
 
 
-def test_the_longest_input_is_found_however_the_bytes_are_cut() -> None:
+def test_the_longest_input_duration_is_found_in_chunks_of_any_size() -> None:
     text = (
         b"Input #0\n  Duration: 00:00:10.50, start: 0\r\n"
         + b"\xff" * 9000
         + b"\n  Duration: 01:00:00.00, x\n  Duration: N/A,\n"
     )
     for seed in range(50):
-        cut, said = random.Random(seed), StderrTail()
+        rng, stderr = random.Random(seed), StderrTail()
         rest = text
         while rest:
-            count = cut.randint(1, 4000)
-            said.take(rest[:count])
+            count = rng.randint(1, 4000)
+            stderr.take(rest[:count])
             rest = rest[count:]
-        assert said.duration_s == 3600
+        assert stderr.duration_s == 3600
 
 
 def test_the_tail_is_bounded_valid_text() -> None:
-    said = StderrTail()
-    assert (said.tail, said.duration_s) == ("", None)
+    stderr = StderrTail()
+    assert (stderr.tail, stderr.duration_s) == ("", None)
     for _ in range(1000):
-        said.take(b"\x00\xff\x1b[31m warning \xc3\r" * 100)
-    said.take(b"the end")
-    assert len(said.tail) <= TAIL_CHARACTERS and said.tail.endswith("the end")
-    assert said.tail.replace("\n", "").isprintable()
-    said.tail.encode()
+        stderr.take(b"\x00\xff\x1b[31m warning \xc3\r" * 100)
+    stderr.take(b"the end")
+    assert len(stderr.tail) <= TAIL_CHARACTERS and stderr.tail.endswith("the end")
+    assert stderr.tail.replace("\n", "").isprintable()
+    stderr.tail.encode()
 
 
 @pytest.mark.parametrize(
@@ -43,5 +43,7 @@ def test_the_tail_is_bounded_valid_text() -> None:
         ("-i a -t 500ms b", None, 0.5), ("-i a -t what b", 7, 7), ("-i a -to", 7, 7),
     ],
 )  # fmt: skip
-def test_what_a_command_is_likely_to_write(argv: str, duration_s: float | None, expected: float | None) -> None:
+def test_the_output_length_is_estimated_from_options_and_input(
+    argv: str, duration_s: float | None, expected: float | None
+) -> None:
     assert expected_s(argv.split(), duration_s) == expected

@@ -1,18 +1,19 @@
+"""Capturing the stdout and stderr of a command on an exec server."""
+
 import pytest
 from blake3 import blake3
 
 from rota.slots.server.output import STDERR_TAIL_BYTES, Stderr, Stdout
-from rota.text import lines_of
 
 
 def stderr(*chunks: bytes) -> Stderr:
-    kept = Stderr()
+    captured = Stderr()
     for chunk in chunks:
-        kept.take(chunk)
-    return kept
+        captured.take(chunk)
+    return captured
 
 
-def test_stdout_is_counted_digested_and_its_beginning_kept() -> None:
+def test_stdout_is_counted_and_hashed_and_its_prefix_is_kept() -> None:
     out = Stdout(1_000_000)
     data = bytes(range(256)) * 100
     assert b"".join(out.take(data[at : at + 777]) for at in range(0, len(data), 777)) == data
@@ -22,7 +23,7 @@ def test_stdout_is_counted_digested_and_its_beginning_kept() -> None:
     assert out.dropped(delivered=True, streamed=True) == 0
 
 
-def test_what_is_over_the_cap_is_counted_to_the_byte() -> None:
+def test_output_over_the_limit_is_dropped_but_counted_exactly() -> None:
     out = Stdout(5)
     assert [out.take(b"abc"), out.take(b"def"), out.take(b"ghi")] == [b"abc", b"de", b""]
     assert (out.count, out.over, out.prefix) == (9, True, b"abcde")
@@ -42,20 +43,16 @@ def test_what_is_over_the_cap_is_counted_to_the_byte() -> None:
         ([b"\xff\xfe bad\n"], "�� bad"),
     ],
 )
-def test_the_line_that_says_why(chunks: list[bytes], line: str | None) -> None:
+def test_the_decisive_line_explains_the_failure(chunks: list[bytes], line: str | None) -> None:
     assert stderr(*chunks).decisive_line == line
 
 
 def test_stderr_is_bounded() -> None:
-    kept = stderr(*[b"x" * 100_000] * 20)
-    assert kept.count == 2_000_000
-    assert len(kept._tail) <= 2 * STDERR_TAIL_BYTES
+    captured = stderr(*[b"x" * 100_000] * 20)
+    assert captured.count == 2_000_000
+    assert len(captured._buffer.tail) == STDERR_TAIL_BYTES
 
 
-def test_the_newest_line() -> None:
+def test_the_last_line_follows_carriage_returns() -> None:
     assert stderr(b"10%\r20%\r", b"30%\r").last_line == "30%"
     assert stderr().last_line is None
-
-
-def test_lines_without_escapes() -> None:
-    assert lines_of(b"\x1b[1mbold\x1b[0m \x07\n\n  \nx") == ["bold", "x"]

@@ -1,67 +1,58 @@
-"""The keeper of a child process: whatever a job has started ends when the child does, however that ends (I2).
+"""Puts a subreaper above a handler's child process, so that nothing that a job started can outlive the child.
 
-A child that crashes, or that the system kills for its memory, can clean up nothing. So it forks at its start, and the
-first half stays above it, runs no code of the program, and adopts what the second leaves. To the worker the keeper's
-end is the child's, with the same status; by then nothing is left. Linux alone can adopt; elsewhere there is no keeper.
+A child that crashes or is killed for lack of memory cannot clean up. It therefore forks when it starts. The original
+process runs no application code: it adopts orphans, and when the child exits it kills them and exits with the child's
+status. By the time the worker sees that exit, no process of the job is left. This works only on Linux.
 """
 
 import contextlib
-import ctypes
 import os
 import resource
 import signal
-from typing import Final, NoReturn
+from typing import NoReturn
 
-from rota.io.process.tree import adopt_orphans, kill_descendants
-
-PR_SET_PDEATHSIG: Final = 1
+from rota.io.process.prctl import become_subreaper, set_parent_death_signal
+from rota.io.process.tree import kill_and_reap_descendants
 
 
 def fork(*, worker: int, wire: int) -> None:
-    """Returns in a new process, which leads a process group; this one becomes its keeper. Before any thread starts.
+    """Forks, and returns in the new process, which leads a new session. The original process becomes its subreaper.
+
+    Call it before any thread starts.
 
     Args:
-        worker: the parent of this process; when it is gone, so are both.
-        wire: the child's socket, whose end tells the worker of the child's.
+        worker: The id of the parent process. When it exits, both processes are killed.
+        wire: The child's socket to the worker. The subreaper closes its copy, so that the worker sees it close when
+            the child exits.
     """
-    heard = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
-    # The one signal that a keeper also hears while it stands still.
-    _when_parent_ends(signal.SIGCONT, parent=worker)
-    adopt_orphans()
-    keeper = os.getpid()
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+    # SIGCONT is the only signal that a process can act on even if it has been stopped.
+    set_parent_death_signal(signal.SIGCONT, parent=worker, exit_status=0)
+    become_subreaper()
+    subreaper = os.getpid()
     if child := os.fork():
         os.close(wire)
-        _keep(child, worker=worker)
-    _when_parent_ends(signal.SIGKILL, parent=keeper)
+        _supervise(child, worker=worker)
+    set_parent_death_signal(signal.SIGKILL, parent=subreaper, exit_status=0)
     os.setsid()
-    signal.pthread_sigmask(signal.SIG_SETMASK, heard)
+    signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
-def _when_parent_ends(number: signal.Signals, *, parent: int) -> None:
-    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, int(number), 0, 0, 0)
-    if os.getppid() != parent:
-        # It ended before the line above took effect.
-        os._exit(0)
-
-
-def _keep(child: int, *, worker: int) -> NoReturn:
+def _supervise(child: int, *, worker: int) -> NoReturn:
     ended, status = 0, 0
     while ended != child and os.getppid() == worker:
         ended, status = os.waitpid(-1, os.WNOHANG)
         if not ended:
             signal.sigwait({signal.SIGCHLD, signal.SIGCONT})
-    with contextlib.suppress(ChildProcessError):  # none is left
-        while True:
-            kill_descendants()
-            os.wait()
-    _end_as(os.waitstatus_to_exitcode(status))
+    kill_and_reap_descendants()
+    _exit_like_child(os.waitstatus_to_exitcode(status))
 
 
-def _end_as(code: int) -> NoReturn:
+def _exit_like_child(code: int) -> NoReturn:
     if code < 0:
-        # The core that tells something is the child's.
+        # Only the child's core dump is useful.
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-        with contextlib.suppress(OSError):  # SIGKILL has no other
+        with contextlib.suppress(OSError):  # The action of SIGKILL cannot be set.
             signal.signal(-code, signal.SIG_DFL)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, {-code})
         os.kill(os.getpid(), -code)

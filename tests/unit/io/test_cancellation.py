@@ -1,4 +1,4 @@
-"""The end of tasks: one that misses its cancellation is told again."""
+"""Cancelling tasks until they have really finished."""
 
 import asyncio
 
@@ -11,19 +11,19 @@ async def test_a_task_that_misses_its_cancellation_is_cancelled_again(monkeypatc
     monkeypatch.setattr(cancellation, "CANCEL_AGAIN_S", 0.01)
     missed = []
 
-    async def deaf_once() -> None:
+    async def ignores_first_cancellation() -> None:
         try:
             await asyncio.sleep(3600)
         except asyncio.CancelledError:
             missed.append(True)
         await asyncio.sleep(3600)
 
-    task = asyncio.create_task(deaf_once())
+    task = asyncio.create_task(ignores_first_cancellation())
     await asyncio.sleep(0)
     async with asyncio.timeout(30):
         await cancellation.cancelled([task])
     assert task.cancelled() and missed
 
 
-async def test_without_tasks_nothing_is_waited_for() -> None:
+async def test_an_empty_collection_returns_at_once() -> None:
     await cancellation.cancelled([])

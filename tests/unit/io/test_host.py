@@ -100,3 +100,22 @@ def test_the_limits_of_a_namespace_do_not_apply_to_a_process_outside_it(usable):
 
 def test_a_system_without_control_groups_has_the_whole_machine(usable):
     assert usable("", "22 1 8:1 / / rw - ext4 /dev/vda rw", {}) == Resources(CPUS, MEMORY)
+
+
+@pytest.mark.parametrize(
+    ("groups", "files", "memory"),
+    [
+        ("1:name=systemd:/x\n0::/a/b\n", {"a/memory.max": 100 * MIB, "a/b/memory.max": "max"}, 100 * MIB),
+        ("1:name=systemd:/x\n0::/a/b\n", {"a/memory.max": "max", "a/b/memory.max": "max"}, MEMORY),
+        (None, {"memory/memory.limit_in_bytes": 50 * MIB}, 50 * MIB),
+        (None, {}, MEMORY),
+    ],
+)
+def test_without_mountinfo_the_groups_are_read_from_the_usual_mount_point(tmp_path, groups, files, memory):
+    if groups is not None:
+        (tmp_path / "cgroup").write_text(groups)
+    for name, text in files.items():
+        path = tmp_path / "sys" / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(f"{text}\n")
+    assert usable_resources(own=tmp_path / "cgroup", cgroups=tmp_path / "sys").memory_bytes == memory
