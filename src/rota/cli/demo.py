@@ -1,5 +1,4 @@
-"""`rota demo`: the main job on real input, in one command; `rota demo slots` shows exec servers at work,
-`rota demo runners` a gateway and its runners."""
+"""The commands `rota demo` (the queue), `rota demo slots` (exec servers) and `rota demo runners`."""
 
 import asyncio
 import sys
@@ -10,9 +9,10 @@ import typer
 from typer.core import TyperGroup
 
 from rota.cli.options import Json, read_settings
-from rota.demo.queue.run import run
+from rota.demo.queue.run import run as run_queue
 from rota.demo.runners.run import run as run_runners
-from rota.demo.slots import run as slots_run
+from rota.demo.slots.run import report as report_slots
+from rota.demo.slots.run import run as run_slots
 from rota.io import terminal
 from rota.io.logs import log
 from rota.io.terminal import out
@@ -20,12 +20,15 @@ from rota.io.terminal import out
 DEFAULT_FOLDER = Path("rota-demo")
 MEDIA = "media"
 
-Files = Annotated[list[Path] | None, typer.Argument(help="Media files; without any, some are made.", metavar="FILES…")]
-Folder = Annotated[Path, typer.Option("--folder", help="Where the database and the results go.", metavar="DIR")]
+Files = Annotated[
+    list[Path] | None,
+    typer.Argument(help="Media files to process. The default is generated samples.", metavar="FILES…"),
+]
+Folder = Annotated[Path, typer.Option("--folder", help="The folder for the database and the results.", metavar="DIR")]
 
 
 class _Demos(TyperGroup):
-    """What names no demo is of the first one: files and options."""
+    """Runs the queue demo unless the first argument names another one."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         if not args or args[0] not in self.commands:
@@ -35,48 +38,48 @@ class _Demos(TyperGroup):
 
 app = typer.Typer(
     cls=_Demos,
-    help="Run real work on media files in front of you.",
+    help="Watch Rota process real media files.",
     add_completion=False,
 )
 
 
 @app.command(
-    MEDIA, hidden=True, epilog="`rota demo slots` shows exec servers behind a balancer, `rota demo runners` runners."
+    MEDIA, hidden=True, epilog="See also `rota demo slots` for exec servers and `rota demo runners` for runners."
 )
 def demo(
     files: Files = None,
     folder: Folder = DEFAULT_FOLDER,
-    kill: Annotated[bool, typer.Option("--kill/--no-kill", help="Kill one of the two workers in the middle.")] = True,
+    kill: Annotated[bool, typer.Option("--kill/--no-kill", help="Kill one of the two workers during a job.")] = True,
 ) -> None:
-    """Run real work on media files with an embedded PostgreSQL and two workers, one of which is killed on the way."""
+    """Process media files with an embedded PostgreSQL and two workers, and kill one worker to show the recovery."""
     settings = read_settings()
-    # What the process tree says of the worker that is killed on purpose is no news here.
+    # Hide the supervisor's warnings about the worker that is killed on purpose.
     log.setup_as("text", "error")
-    sys.exit(asyncio.run(run(files or [], folder=folder.absolute(), console=out, ffmpeg=settings.ffmpeg, kill=kill)))
+    sys.exit(
+        asyncio.run(run_queue(files or [], folder=folder.absolute(), console=out, ffmpeg=settings.ffmpeg, kill=kill))
+    )
 
 
 @app.command("slots")
 def slots(files: Files = None, folder: Folder = DEFAULT_FOLDER, as_json: Json = False) -> None:
-    """Run media commands in the slots of three exec servers behind a balancer, one of which is killed on the way."""
+    """Run media commands on three exec servers behind a load balancer, and kill one server to show the recovery."""
     settings = read_settings()
     log.setup_as("text", "error")
     console = None if as_json else out
-    told = asyncio.run(
-        slots_run.run(files or [], folder=folder.absolute(), console=console, ffmpeg=settings.ffmpeg)
-    )  # fmt: skip
+    summary = asyncio.run(run_slots(files or [], folder=folder.absolute(), console=console, ffmpeg=settings.ffmpeg))
     if as_json:
-        terminal.print_json(told)
+        terminal.print_json(summary)
     else:
-        slots_run.report(told, out)
-    sys.exit(0 if told["ok"] else 1)
+        report_slots(summary, out)
+    sys.exit(0 if summary["ok"] else 1)
 
 
 @app.command("runners")
 def runners(
     folder: Folder = DEFAULT_FOLDER,
-    kill: Annotated[bool, typer.Option("--kill/--no-kill", help="Kill one runner, and put one to sleep.")] = True,
+    kill: Annotated[bool, typer.Option("--kill/--no-kill", help="Kill one runner and suspend another.")] = True,
 ) -> None:
-    """Cut films on a runner of the pool and on a paired desktop; one is killed, one sleeps and is fenced."""
+    """Cut videos on a pool runner and a paired desktop, then kill one and suspend the other to show the recovery."""
     settings = read_settings()
     log.setup_as("text", "error")
     sys.exit(asyncio.run(run_runners(folder=folder.absolute(), console=out, ffmpeg=settings.ffmpeg, kill=kill)))

@@ -1,8 +1,7 @@
-"""nginx and HAProxy in front of exec servers or gateways: the one text of their configuration, and one of them as a
-process.
+"""nginx and HAProxy as load balancers for exec servers or gateways: their configuration, and a way to run them.
 
-The guides show these texts, the demo and the tests run them. Both deal connections in turn, keep a quiet websocket open
-for longer than pings are apart, and pass over a server that does not answer.
+The guides show these configurations, and the demo and the tests run them. Both distribute connections round-robin, keep
+an idle WebSocket open for longer than the ping interval, and skip a server that does not respond.
 """
 
 import os
@@ -22,12 +21,12 @@ from rota.errors import RotaError
 Name = Literal["nginx", "haproxy"]
 NAMES: Final[tuple[Name, ...]] = ("nginx", "haproxy")
 Kind = Literal["exec_servers", "gateways"]
-"""What stands behind a balancer, as its configuration names it."""
+"""The type of the backend servers, as it is named in the configuration."""
 IDLE_S: Final = 60
-"""How long a balancer lets a connection be quiet. Pings of either side come every 10 seconds, heartbeats every 15."""
+"""The idle timeout of a connection. Both sides ping every 10 seconds, and heartbeats come every 15."""
 START_S: Final = 30.0
 PORTS: Final = (15_000, 32_000)
-"""Below the range from which a system takes the ports of outgoing connections: what is free here stays free."""
+"""Below the ephemeral port range, so that an outgoing connection cannot take a port that was found free."""
 
 NGINX: Final = """\
 events { worker_connections 4096; }
@@ -76,19 +75,19 @@ HAPROXY_SERVER: Final = "    server SHORTNUMBER SERVER check inter 2s fall 2 ris
 
 
 class BalancerError(RotaError):
-    """A balancer that is not installed, or did not start; the message has its reason."""
+    """A load balancer is not installed or did not start."""
 
 
 @dataclass(frozen=True, slots=True)
 class Front:
-    """What a balancer does.
+    """The configuration of a load balancer.
 
     Attributes:
-        listen: where it is reached, as `127.0.0.1:8750` or a port alone.
-        servers: what stands behind it, as `host:port`.
-        idle_s: how long it lets a connection be quiet.
-        tls: files of a certificate and its key; for HAProxy one file with both. None: no TLS.
-        kind: what stands behind it.
+        listen: The listen address, such as `127.0.0.1:8750`, or only a port.
+        servers: The backend servers, each as `host:port`.
+        idle_s: The idle timeout of a connection.
+        tls: The certificate and key files, or None for no TLS. HAProxy needs both in one file.
+        kind: The type of the backend servers.
     """
 
     listen: str
@@ -99,18 +98,18 @@ class Front:
 
 
 def nginx_text(front: Front) -> str:
-    """An nginx.conf."""
+    """Returns the text of an nginx.conf."""
     servers = "".join(NGINX_SERVER.replace("SERVER", server) for server in front.servers)
     tls = ""
     if front.tls is not None:
         tls = NGINX_TLS.replace("CERT", front.tls[0]).replace("KEY", front.tls[1])
     listen = front.listen if front.tls is None else f"{front.listen} ssl"
-    own = NGINX_GATEWAYS if front.kind == "gateways" else ""
-    return _filled(NGINX, SERVERS=servers, LISTEN=listen, TLS=tls, IDLE=str(front.idle_s), KIND=front.kind, OWN=own)
+    extra = NGINX_GATEWAYS if front.kind == "gateways" else ""
+    return _filled(NGINX, SERVERS=servers, LISTEN=listen, TLS=tls, IDLE=str(front.idle_s), KIND=front.kind, OWN=extra)
 
 
 def haproxy_text(front: Front) -> str:
-    """A haproxy.cfg."""
+    """Returns the text of a haproxy.cfg."""
     servers = "".join(
         HAPROXY_SERVER.replace("NUMBER", str(number)).replace("SERVER", server)
         for number, server in enumerate(front.servers, start=1)
@@ -121,21 +120,22 @@ def haproxy_text(front: Front) -> str:
     return _filled(HAPROXY, SERVERS=servers, LISTEN=listen + tls, IDLE=str(front.idle_s), KIND=front.kind, SHORT=short)
 
 
-def _filled(text: str, **holes: str) -> str:
-    for hole, value in holes.items():
-        text = text.replace(hole, value)
+def _filled(text: str, **placeholders: str) -> str:
+    for placeholder, value in placeholders.items():
+        text = text.replace(placeholder, value)
     return text
 
 
 def find(name: Name) -> str | None:
-    """The program, or None. Debian has it where only root looks."""
+    """Returns the path of the program, or None. Debian installs it in a folder that is only on root's PATH."""
     return shutil.which(name) or shutil.which(name, path="/usr/sbin:/usr/local/sbin")
 
 
 def free_port() -> int:
-    """A port of loopback that nothing listens on, for a program that cannot be told to choose one itself.
+    """Returns a free loopback port, for a program that cannot choose one itself.
 
-    For about a minute it is not given again, in any process. The program binds it with SO_REUSEADDR, as servers do.
+    No process gets the same port from this function for about a minute. The program must bind it with SO_REUSEADDR, as
+    servers do.
     """
     random = Random()  # noqa: S311 - any will do
     for _ in range(1000):
@@ -145,7 +145,7 @@ def free_port() -> int:
                 probe.bind(("127.0.0.1", port))
             except OSError:
                 continue
-            # The side that closes a connection first stays in TIME_WAIT, which refuses the next probe and no server.
+            # Leave the port in TIME_WAIT, which blocks the next probe but not a server that sets SO_REUSEADDR.
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             probe.listen()
             with socket.create_connection(("127.0.0.1", port)):
@@ -155,19 +155,19 @@ def free_port() -> int:
 
 
 class Balancer:
-    """A balancer on loopback that ends with the block.
+    """A context manager that runs a load balancer on loopback.
 
     Args:
-        name: which.
-        folder: where its files go.
-        servers: what stands behind it, as `host:port`; one that is not there yet may come later.
-        idle_s: how long it lets a connection be quiet.
-        tls: as in `Front`.
-        kind: as in `Front`.
-        host: the address that it listens on.
+        name: The program to run.
+        folder: The folder for its configuration and log.
+        servers: The backend servers, each as `host:port`. They need not be running yet.
+        idle_s: The idle timeout of a connection.
+        tls: The certificate and key files, or None for no TLS. HAProxy needs both in one file.
+        kind: The type of the backend servers.
+        host: The address to listen on.
 
     Attributes:
-        port: where it listens.
+        port: The port that it listens on.
     """
 
     def __init__(
@@ -197,9 +197,9 @@ class Balancer:
             self._process = subprocess.Popen(  # noqa: S603 - a program that was found, and files of ours
                 self._argv(program), cwd=self._folder, stdin=subprocess.DEVNULL, stdout=file, stderr=file
             )
-        give_up_at = time.monotonic() + START_S
-        while not self._answers():
-            if self._process.poll() is not None or time.monotonic() > give_up_at:
+        deadline = time.monotonic() + START_S
+        while not self._is_listening():
+            if self._process.poll() is not None or time.monotonic() > deadline:
                 self.__exit__()
                 raise BalancerError(f"{self.name} did not start: {log.read_text(errors='replace').strip()[-500:]}")
             time.sleep(0.02)
@@ -207,7 +207,7 @@ class Balancer:
 
     def __exit__(self, *_: object) -> None:
         if self._process is not None and self._process.poll() is None:
-            # Of nginx the quick end; HAProxy knows no other signal.
+            # SIGTERM is a fast shutdown in both nginx and HAProxy.
             self._process.send_signal(signal.SIGTERM)
             try:
                 self._process.wait(5)
@@ -221,19 +221,19 @@ class Balancer:
             config.write_text(haproxy_text(self._front), encoding="utf-8")
             return [program, "-db", "-f", str(config)]
         config = self._folder / "nginx.conf"
-        # Only what a folder of one's own needs, and nothing about balancing.
+        # These settings only keep nginx inside its folder. They do not affect load balancing.
         folder = self._folder
         temporary = "".join(
             f"{kind}_temp_path {folder}/{kind};\n" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
         )
-        own = f"daemon off; master_process on; pid {folder}/nginx.pid; error_log stderr;\n"
+        extra = f"daemon off; master_process on; pid {folder}/nginx.pid; error_log stderr;\n"
         if os.geteuid() == 0:
-            own += "user root;\n"  # its workers read a folder that is this process's alone
+            extra += "user root;\n"  # Its workers must read a folder that only this user can.
         text = nginx_text(self._front).replace("http {\n", f"http {{\naccess_log off;\n{temporary}")
-        config.write_text(own + text, encoding="utf-8")
+        config.write_text(extra + text, encoding="utf-8")
         return [program, "-p", str(folder), "-e", "stderr", "-c", str(config)]
 
-    def _answers(self) -> bool:
+    def _is_listening(self) -> bool:
         try:
             socket.create_connection(("127.0.0.1", self.port), 1).close()
         except OSError:

@@ -88,7 +88,7 @@ def decisive_line(stderr: str) -> str:
     severe = [_PREFIX.sub("", line) for line in lines if _SEVERE.match(line)]
     specific = [line for line in severe if line and not line.startswith(_GENERIC)]
     if any("not on whitelist" in line for line in specific):
-        return "its format can refer to other files, or is no media format, and is not read"
+        return "its format is not allowed, because it can refer to other files or is not a media format"
     line = next(iter(specific or severe or [_PREFIX.sub("", line) for line in lines[-1:]]), "")
     return "".join(c if c.isprintable() else " " for c in line).strip()[:REASON_CHARS_MAX]
 

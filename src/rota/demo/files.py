@@ -11,7 +11,7 @@ from pathlib import Path
 from rota.errors import MediaError
 
 
-def checked(path: Path | str, *, out: Path | str | None = None) -> Path:
+def check_input(path: Path | str, *, out: Path | str | None = None) -> Path:
     """Checks that an input is a regular file and is not the file about to be written.
 
     Args:
@@ -29,11 +29,13 @@ def checked(path: Path | str, *, out: Path | str | None = None) -> Path:
         mode = source.stat().st_mode
     except (OSError, ValueError) as error:
         reason = error.strerror if isinstance(error, OSError) else error
-        raise MediaError(f"{shown(source)} cannot be read: {reason}.") from error
+        raise MediaError(f"{printable_path(source)} cannot be read: {reason}.") from error
     if not stat.S_ISREG(mode):  # A pipe or a device might never end.
-        raise MediaError(f"{shown(source)} is not a file.")
+        raise MediaError(f"{printable_path(source)} is not a file.")
     if out is not None and os.path.exists(out) and os.path.samefile(source, out):
-        raise MediaError(f"{shown(source)} would be overwritten by what is made from it: write it elsewhere.")
+        raise MediaError(
+            f"{printable_path(source)} would be overwritten by its own output: choose another output path."
+        )
     return source
 
 
@@ -42,7 +44,7 @@ def size_of(path: Path) -> int:
     return path.stat().st_size
 
 
-def shown(path: Path | str) -> str:
+def printable_path(path: Path | str) -> str:
     """Formats a path for a message, with unprintable characters such as line breaks replaced."""
     return "".join(c if c.isprintable() else "\N{REPLACEMENT CHARACTER}" for c in str(path))
 
@@ -110,7 +112,7 @@ def remove_leftovers(folder: Path | str) -> int:
     return len(leftovers)
 
 
-def write_whole(path: Path, data: bytes) -> None:
+def write_part(path: Path, data: bytes) -> None:
     """Writes a temporary file from `writing`. Raises `MediaError` if that fails."""
     with _as_media_error(path):
         path.write_bytes(data)
@@ -121,4 +123,4 @@ def _as_media_error(path: Path | str) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise MediaError(f"{shown(path)} cannot be written: {error.strerror}.") from error
+        raise MediaError(f"{printable_path(path)} cannot be written: {error.strerror}.") from error

@@ -1,6 +1,7 @@
-"""What a media file is, by ffprobe: container, length, streams, and the picture as a person sees it.
+"""Describes a media file with ffprobe: its container, length, streams and display size.
 
-It reads the head of a file, at most its index at the end; that the rest is there is for those to find who read it all.
+ffprobe reads only the header, and at most an index at the end. A truncated file is detected only by jobs that read all
+of it.
 """
 
 import contextlib
@@ -10,37 +11,34 @@ from typing import Final
 import msgspec
 
 from rota.demo.ffmpeg_run import OnProgress, run_tool
-from rota.demo.files import checked, shown, size_of
-from rota.demo.results import ProbeResult, StreamFacts
+from rota.demo.files import check_input, printable_path, size_of
+from rota.demo.results import ProbeResult, StreamInfo
 from rota.errors import MediaError
 from rota.runners.media.io.tools import Tools, ffprobe_argv, find_tools
 
-PROBE_TIMEOUT_S = 60.0  # it reads the start and the end of a file; more means a dead disk
+PROBE_TIMEOUT_S = 60.0  # ffprobe reads very little, so only a failed disk takes this long.
 
-# Formats that say how long they are. Of the others ffprobe only estimates a length, which proves nothing.
+# Formats that store their duration. For the others ffprobe only estimates it, which cannot prove truncation.
 _STATES_LENGTH: Final = frozenset(
     ("aiff", "asf", "au", "avi", "caf", "flac", "flv", "matroska", "mov", "mxf", "ogg", "w64", "wav")
 )
 
 
 async def probe(path: Path | str, *, tools: Tools | None = None, progress: OnProgress | None = None) -> ProbeResult:
-    """Describe a media file.
+    """Returns the container, length, streams and display size of a media file.
 
     Args:
-        path: The file; any name.
-        tools: ffmpeg and ffprobe; found if None.
-        progress: Told 1.0 at the end.
-
-    Returns:
-        Its container, length, streams and picture.
+        path: The file, with any name.
+        tools: ffmpeg and ffprobe. They are located if this is None.
+        progress: Called with 1.0 at the end.
 
     Raises:
-        MediaError: The file is missing, no media, or of a format that opens other files.
+        MediaError: The file is missing, is not a media file, or has a format that opens other files.
     """
-    facts = await describe(checked(path), tools or find_tools())
+    info = await describe(check_input(path), tools or find_tools())
     if progress is not None:
         await progress(1.0)
-    return facts
+    return info
 
 
 class _SideData(msgspec.Struct):
@@ -48,7 +46,7 @@ class _SideData(msgspec.Struct):
 
 
 class _Stream(msgspec.Struct):
-    """A stream as ffprobe writes it; numbers that may be fractions are strings."""
+    """A stream in ffprobe's JSON. Numbers that may be fractions are strings."""
 
     index: int
     codec_type: str = ""
@@ -76,21 +74,21 @@ class _Probed(msgspec.Struct):
 
 
 async def describe(source: Path, tools: Tools) -> ProbeResult:
-    """Do what `probe` does, for a file that has been checked. Raises MediaError as it does."""
+    """Does the same as `probe` for a path that has already been checked."""
     try:
-        result = await run_tool(ffprobe_argv(tools, source), timeout_s=PROBE_TIMEOUT_S, about=shown(source))
+        result = await run_tool(ffprobe_argv(tools, source), timeout_s=PROBE_TIMEOUT_S, about=printable_path(source))
     except MediaError as error:
-        raise MediaError(f"{error} Is it a whole media file?") from error
+        raise MediaError(f"{error} Is it a complete media file?") from error
     try:
         probed = msgspec.json.decode(result.stdout, type=_Probed)
     except msgspec.DecodeError as error:
-        raise MediaError(f"ffprobe described {shown(source)} in a way that is not understood: {error}.") from error
+        raise MediaError(f"ffprobe's output for {printable_path(source)} cannot be parsed: {error}.") from error
     video = next((s for s in probed.streams if _is_video(s)), None)
     audio = next((s for s in probed.streams if s.codec_type == "audio" and s.channels), None)
     if video is None and audio is None:
-        raise MediaError(f"{shown(source)} holds neither video nor audio.")
+        raise MediaError(f"{printable_path(source)} contains neither video nor audio.")
     names = probed.format.format_name.split(",")
-    width, height = _shown_size(video) if video else (None, None)
+    width, height = _display_size(video) if video else (None, None)
     return ProbeResult(
         container=names[0],
         size_bytes=size_of(source),
@@ -98,7 +96,7 @@ async def describe(source: Path, tools: Tools) -> ProbeResult:
         audio_duration_s=_seconds(audio.duration) if audio else None,
         reliable_length=not _STATES_LENGTH.isdisjoint(names),
         streams=[
-            StreamFacts(index=s.index, type=s.codec_type, codec=s.codec_name, summary=_summary(s))
+            StreamInfo(index=s.index, type=s.codec_type, codec=s.codec_name, summary=_summary(s))
             for s in probed.streams
         ],
         codecs=[s.codec_name for s in (video, audio) if s],
@@ -114,19 +112,19 @@ def _is_video(stream: _Stream) -> bool:
     return stream.codec_type == "video" and not stream.disposition.get("attached_pic") and bool(stream.width)
 
 
-def _shown_size(stream: _Stream) -> tuple[int, int]:
-    shape = _ratio(stream.sample_aspect_ratio.replace(":", "/")) or 1.0
-    shape = shape if 0.1 <= shape <= 10 else 1.0  # broken headers ask for pictures of a million columns
-    width, height = max(1, round(stream.width * shape)), stream.height
-    turned = any(abs(round(data.rotation)) % 180 == 90 for data in stream.side_data_list)
-    turned = turned or stream.tags.get("rotate") in ("90", "270", "-90")  # before ffmpeg 5
-    return (height, width) if turned else (width, height)
+def _display_size(stream: _Stream) -> tuple[int, int]:
+    pixel_aspect = _ratio(stream.sample_aspect_ratio.replace(":", "/")) or 1.0
+    pixel_aspect = pixel_aspect if 0.1 <= pixel_aspect <= 10 else 1.0  # A broken header could imply a million columns.
+    width, height = max(1, round(stream.width * pixel_aspect)), stream.height
+    rotated = any(abs(round(data.rotation)) % 180 == 90 for data in stream.side_data_list)
+    rotated = rotated or stream.tags.get("rotate") in ("90", "270", "-90")  # ffmpeg before version 5.
+    return (height, width) if rotated else (width, height)
 
 
 def _ratio(text: str) -> float | None:
-    over, _, under = text.partition("/")
+    numerator, _, denominator = text.partition("/")
     with contextlib.suppress(ValueError, ZeroDivisionError):
-        return round(int(over) / int(under or 1), 3) or None
+        return round(int(numerator) / int(denominator or 1), 3) or None
     return None
 
 

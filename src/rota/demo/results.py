@@ -1,11 +1,11 @@
-"""What the demo's jobs answer: plain data, as it is stored with the job and shown on the page."""
+"""The results of the demo's jobs, as they are stored with each job and shown on the results page."""
 
 from typing import TypedDict, final
 
 
 @final
-class StreamFacts(TypedDict):
-    """One stream: its place in the file, `video`, `audio` or another type, its codec, and one line for people."""
+class StreamInfo(TypedDict):
+    """One stream of a file: its index, its type (such as `video` or `audio`), its codec and a one-line summary."""
 
     index: int
     type: str
@@ -15,11 +15,11 @@ class StreamFacts(TypedDict):
 
 @final
 class ProbeResult(TypedDict):
-    """What a file is.
+    """The properties of a media file.
 
-    `width` and `height` are the picture as shown, in square pixels and after rotation; they and `fps` are None without
-    video. Cover art is not video. `audio_duration_s` is None if the file does not state it. `reliable_length` is False
-    if the durations are only ffprobe's estimate.
+    `width` and `height` are the display size, in square pixels and after rotation. They and `fps` are None if there is
+    no video, and cover art does not count as video. `audio_duration_s` is None if the file does not state it.
+    `reliable_length` is False if the durations are only ffprobe's estimate.
     """
 
     container: str
@@ -27,7 +27,7 @@ class ProbeResult(TypedDict):
     duration_s: float | None
     audio_duration_s: float | None
     reliable_length: bool
-    streams: list[StreamFacts]
+    streams: list[StreamInfo]
     codecs: list[str]
     width: int | None
     height: int | None
@@ -38,14 +38,14 @@ class ProbeResult(TypedDict):
 
 @final
 class Skipped(TypedDict):
-    """The file has nothing to do this to; `skipped` says what is missing. No file was written."""
+    """The file lacks the stream that the job needs, as `skipped` explains. No file was written."""
 
     skipped: str
 
 
 @final
 class SheetResult(TypedDict):
-    """A contact sheet: the size of the JPEG in pixels and bytes, and the instants shown, in seconds."""
+    """A contact sheet: the size of the JPEG in pixels and bytes, and the times of its frames in seconds."""
 
     width: int
     height: int
@@ -55,7 +55,7 @@ class SheetResult(TypedDict):
 
 @final
 class LoudnessResult(TypedDict):
-    """EBU R128: integrated loudness (LUFS), range (LU), true peak (dBTP). None: too short or too quiet to tell."""
+    """EBU R128 integrated loudness, range and true peak. A value is None if the audio is too short or too quiet."""
 
     integrated_lufs: float | None
     range_lu: float | None
@@ -64,7 +64,7 @@ class LoudnessResult(TypedDict):
 
 @final
 class TranscodeResult(TypedDict):
-    """A transcode as it lies on disk. `width`, `height` and the encoder of a stream that is not there are None."""
+    """A transcoded file. The fields that describe a missing video or audio stream are None."""
 
     width: int | None
     height: int | None

@@ -1,7 +1,7 @@
-"""Five small media files to show the demo with, drawn and played by ffmpeg itself: nothing is downloaded.
+"""Generates five small sample media files with ffmpeg's built-in sources, so that nothing has to be downloaded.
 
-They differ in what the demo must cope with: a large picture, an upright one, one with noisy sound, sound alone, and a
-picture without sound. All are made of ffmpeg's own sources, so they come out the same wherever its version is the same.
+They cover the cases that the demo must handle: a large video, a portrait video, noisy audio, audio only, and video
+only. The same ffmpeg version always produces the same files.
 """
 
 from collections.abc import Sequence
@@ -13,12 +13,12 @@ from rota.demo.files import publish, writing
 from rota.demo.media import pick_video_encoder
 from rota.runners.media.io.tools import Tools, ffmpeg_argv, find_tools, output_args
 
-SAMPLE_TIMEOUT_S = 300.0  # each takes a second or two; this is for a machine that is busy with other things
+SAMPLE_TIMEOUT_S = 300.0  # Each takes a second or two. The margin is for a busy machine.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Sample:
-    """One file: its name, format, length, and the lavfi sources of picture and sound with the filter after each."""
+    """One sample file: its name, format and length, and the lavfi filter graphs for its video and audio."""
 
     name: str
     muxer: str
@@ -30,7 +30,7 @@ class _Sample:
 
 _SAMPLES = (
     _Sample(
-        name="test card.mp4",  # the space is on purpose
+        name="test card.mp4",  # The space is deliberate.
         muxer="mp4",
         length_s=12,
         video="testsrc2=size=1920x1080:rate=25",
@@ -78,16 +78,13 @@ _SAMPLES = (
 async def make_samples(
     folder: Path | str, *, count: int = len(_SAMPLES), tools: Tools | None = None, progress: OnProgress | None = None
 ) -> list[Path]:
-    """Make the sample files in a folder; those that are there are kept as they are.
+    """Creates the sample files in a folder and returns their paths in a fixed order. Existing files are reused.
 
     Args:
-        folder: Where they go; made if missing.
-        count: How many of the five, from the first on.
-        tools: ffmpeg and ffprobe; found if None.
-        progress: Told after each file.
-
-    Returns:
-        The files in `folder`, in a fixed order.
+        folder: The folder, which is created if necessary.
+        count: How many of the five samples to create, starting with the first.
+        tools: ffmpeg and ffprobe. They are located if this is None.
+        progress: Called after each file.
 
     Raises:
         MediaError: ffmpeg is missing or failed, or the folder cannot be written.
@@ -96,7 +93,7 @@ async def make_samples(
     samples = _SAMPLES[:count]
     paths = [Path(folder) / sample.name for sample in samples]
     for done, (sample, path) in enumerate(zip(samples, paths, strict=True), start=1):
-        if not _is_there(path):
+        if not _exists(path):
             await _make(sample, path, tools)
         if progress is not None:
             await progress(done / len(paths))
@@ -109,7 +106,7 @@ async def _make(sample: _Sample, path: Path, tools: Tools) -> None:
         args += ["-f", "lavfi", "-i", source] if source else []
     if sample.video:
         encoder, options = await pick_video_encoder(tools)
-        # Made to be worked on, not to be looked at: quick to write. A keyframe each second, as cameras have them.
+        # Favour encoding speed over quality. Use one keyframe per second, as cameras do.
         quick = ("-preset", "ultrafast", "-crf", "28") if encoder == "libx264" else options
         args += ["-c:v", encoder, *quick, "-g", "25", "-pix_fmt", "yuv420p"]
     if sample.audio:
@@ -120,5 +117,5 @@ async def _make(sample: _Sample, path: Path, tools: Tools) -> None:
         await publish(part, path)
 
 
-def _is_there(path: Path) -> bool:
+def _exists(path: Path) -> bool:
     return path.is_file() and path.stat().st_size > 0

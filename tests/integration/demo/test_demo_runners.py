@@ -1,4 +1,4 @@
-"""`rota demo runners` as a person without a terminal sees it; leases are shorter here, or it would take a minute."""
+"""`rota demo runners` without a terminal. The leases are shortened, because it would otherwise take a minute."""
 
 import os
 import re
@@ -17,15 +17,15 @@ def demo(folder: Path, *options: str) -> Done:
     return run([*FAULTS_ROTA, "demo", "runners", *options], folder=folder, environ=environ, timeout_s=240)
 
 
-def test_a_killed_runner_and_a_sleeping_one_cost_a_try_each_and_all_films_are_cut(tmp_path: Path) -> None:
+def test_a_killed_and_a_suspended_runner_each_cost_one_try_and_all_videos_are_cut(tmp_path: Path) -> None:
     done = demo(tmp_path)
     assert (done.status, done.err) == (0, ""), done.out + done.err
-    told = " ".join(done.out.split())
+    output = " ".join(done.out.split())
     for text in (
-        "desk-1, a desktop paired with a one-time code", "verified and promoted both", "desk-1 was killed",
-        "pool-1 fell asleep", "pool-1 has woken up: it is told that its lease is lost", "objects that were left: 0",
+        "desk-1, a desktop paired with a one-time code", "verified and stored both", "desk-1 was killed",
+        "pool-1 was suspended", "pool-1 has resumed. It learns that its lease is lost", "Leftover staged objects: 0",
     ):  # fmt: skip
-        assert text in told, done.out
+        assert text in output, done.out
     rows = re.findall(r"^(CloudPool|OrgRunner) +(\w+) +(\d+) +(films/\d\.mp4) +(\d+)", done.out, re.MULTILINE)
     assert [(row[0], row[1], int(row[2]), row[3]) for row in rows] == [
         ("CloudPool", "done", 1, "films/1.mp4"), ("OrgRunner", "done", 1, "films/2.mp4"),

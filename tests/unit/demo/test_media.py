@@ -1,11 +1,11 @@
-"""The pure parts of the media work: sizes, ffmpeg's loudness report, and the PNG writer."""
+"""The pure parts of the demo's media code: scaling, truncation checks, the loudness report and the PNG encoder."""
 
 import struct
 import zlib
 
 import pytest
 
-from rota.demo.media import fit_720, misses_an_end, png, read_loudness
+from rota.demo.media import fit_720, is_truncated, png, read_loudness
 from rota.demo.results import ProbeResult
 
 SUMMARY = """\
@@ -29,7 +29,7 @@ SUMMARY = """\
 
 
 @pytest.mark.parametrize(
-    ("given", "made"),
+    ("given", "expected"),
     [
         ((1920, 1080), (1280, 720)),
         ((1080, 1920), (720, 1280)),
@@ -41,11 +41,11 @@ SUMMARY = """\
         ((100_000, 720), (4096, 28)),
     ],
 )
-def test_fit_720(given: tuple[int, int], made: tuple[int, int]) -> None:
-    assert fit_720(*given) == made
+def test_a_size_is_scaled_down_to_720p(given: tuple[int, int], expected: tuple[int, int]) -> None:
+    assert fit_720(*given) == expected
 
 
-def stating(*, duration_s: float | None, audio_s: float | None, reliable: bool = True) -> ProbeResult:
+def probe_result(*, duration_s: float | None, audio_s: float | None, reliable: bool = True) -> ProbeResult:
     return ProbeResult(
         container="mov",
         size_bytes=1,
@@ -63,25 +63,25 @@ def stating(*, duration_s: float | None, audio_s: float | None, reliable: bool =
 
 
 @pytest.mark.parametrize(
-    ("facts", "read_s", "has_errors", "misses"),
+    ("info", "read_s", "has_errors", "truncated"),
     [
-        (stating(duration_s=60, audio_s=60), 60.0, False, False),
-        (stating(duration_s=60, audio_s=60), 59.5, False, False),  # encoder delay, edit list
-        (stating(duration_s=60, audio_s=60), 50.0, False, True),  # sound has no holes
-        (stating(duration_s=60, audio_s=None), 10.0, False, False),  # the last picture may stay to the end
-        (stating(duration_s=60, audio_s=None), 10.0, True, True),
-        (stating(duration_s=60, audio_s=None), 59.9, True, False),  # a scratch, and nothing missing
-        (stating(duration_s=60, audio_s=60), 59.5, True, True),
-        (stating(duration_s=60, audio_s=10), 10.0, False, False),  # the sound alone was asked for
-        (stating(duration_s=60, audio_s=60, reliable=False), 10.0, True, False),  # it was only an estimate
-        (stating(duration_s=None, audio_s=None), 10.0, True, False),
+        (probe_result(duration_s=60, audio_s=60), 60.0, False, False),
+        (probe_result(duration_s=60, audio_s=60), 59.5, False, False),  # encoder delay, edit list
+        (probe_result(duration_s=60, audio_s=60), 50.0, False, True),  # audio has no gaps
+        (probe_result(duration_s=60, audio_s=None), 10.0, False, False),  # the last frame may last to the end
+        (probe_result(duration_s=60, audio_s=None), 10.0, True, True),
+        (probe_result(duration_s=60, audio_s=None), 59.9, True, False),  # minor damage, but nothing is missing
+        (probe_result(duration_s=60, audio_s=60), 59.5, True, True),
+        (probe_result(duration_s=60, audio_s=10), 10.0, False, False),  # only the audio was read
+        (probe_result(duration_s=60, audio_s=60, reliable=False), 10.0, True, False),  # the duration is an estimate
+        (probe_result(duration_s=None, audio_s=None), 10.0, True, False),
     ],
 )
-def test_missing_end(facts: ProbeResult, read_s: float, has_errors: bool, misses: bool) -> None:
-    assert misses_an_end(facts, read_s=read_s, has_errors=has_errors) is misses
+def test_truncation_is_detected(info: ProbeResult, read_s: float, has_errors: bool, truncated: bool) -> None:
+    assert is_truncated(info, read_s=read_s, has_errors=has_errors) is truncated
 
 
-def test_loudness_report() -> None:
+def test_the_loudness_report_is_parsed() -> None:
     assert read_loudness(SUMMARY.format(i="-21.8", peak="-13.4")) == {
         "integrated_lufs": -21.8,
         "range_lu": 2.5,
@@ -97,7 +97,7 @@ def test_silence_is_none_because_json_has_no_infinity() -> None:
     }
 
 
-def test_no_report_is_no_number() -> None:
+def test_a_missing_report_gives_none() -> None:
     assert read_loudness("[error] something else\n")["integrated_lufs"] is None
 
 

@@ -1,4 +1,4 @@
-"""What the demo shows while it runs: on a terminal a picture that fits, elsewhere a line for each change."""
+"""The live display of the queue demo: a table that fits the terminal, or a line per change without one."""
 
 import io
 from collections.abc import Mapping
@@ -44,7 +44,7 @@ def done(number: int = 1) -> JobRow:
     return row(number, State.DONE, tries=1, started_at=NOW, finished_at=NOW + timedelta(seconds=2.5))
 
 
-def test_how_far_a_job_is() -> None:
+def test_progress_is_read_from_running_and_finished_jobs() -> None:
     assert fraction_of(row()) == 0.0
     assert fraction_of(running()) == 0.25
     assert fraction_of(row(state=State.LEASED, progress='{"note": "x"}')) == 0.0
@@ -52,7 +52,7 @@ def test_how_far_a_job_is() -> None:
     assert fraction_of(row(state=State.FAILED, progress='{"fraction": 0.5}')) == 0.0
 
 
-def test_a_worker_is_known_by_its_process() -> None:
+def test_a_worker_is_identified_by_its_process_id() -> None:
     assert worker_of(running(pid=72), WORKERS) == "worker 2"
     assert worker_of(row(leased_by="fe80::1:71:ab12"), WORKERS) == "worker 1"
     for holder in (None, "", "host", "host:99:ab12"):
@@ -73,7 +73,7 @@ def test_each_change_is_one_line_however_long() -> None:
     again = row(state=State.QUEUED, tries=1, last_error="the lease ran out")
     for seen in (row(), row(), running(), running(), again, running(pid=72, tries=2), done(), failed):
         view.show([seen])
-    view.say("A sentence that is longer than the forty columns of this console.")
+    view.print_message("A sentence that is longer than the forty columns of this console.")
     view.close()
     assert out.getvalue().splitlines() == [
         "leased  transcode  clip.mp4  on worker 1, try 1",
@@ -85,7 +85,7 @@ def test_each_change_is_one_line_however_long() -> None:
     ]
 
 
-def test_a_file_name_drives_nothing() -> None:
+def test_a_file_name_cannot_inject_markup_or_escapes() -> None:
     view, out = plain_view("[red]a[/b]\x1b[31m\n:smile:.mp4")
     view.show([running()])
     assert out.getvalue() == "leased  transcode  [red]a[/b]\\x1b[31m :smile:.mp4  on worker 1, try 1\n"
@@ -94,7 +94,7 @@ def test_a_file_name_drives_nothing() -> None:
 # --- on a terminal ---
 
 
-def test_the_picture_fits_and_says_how_many_are_done() -> None:
+def test_the_table_fits_the_terminal_and_counts_finished_jobs() -> None:
     out = io.StringIO()
     console = Console(file=out, width=80, height=10, force_terminal=True, color_system=None, legacy_windows=False)
     view = LiveView(console, files(30, "[red]" + "x" * 100 + "\x1b[31m.mp4"), WORKERS)
@@ -102,23 +102,23 @@ def test_the_picture_fits_and_says_how_many_are_done() -> None:
     try:
         start = out.tell()
         view.show(rows)
-        picture = out.getvalue()[start:]
+        screen = out.getvalue()[start:]
     finally:
         view.close()
-    lines = [line.replace("\r", "").replace("\x1b[2K", "") for line in picture.split("\n")]
+    lines = [line.replace("\r", "").replace("\x1b[2K", "") for line in screen.split("\n")]
     assert len(lines) <= console.height
     assert all(cell_len(line) <= 80 for line in lines)
-    assert "\x1b[31m" not in picture
-    assert "leased" in lines[1], "what runs comes first"
+    assert "\x1b[31m" not in screen
+    assert "leased" in lines[1], "running jobs come first"
     assert "[red]x" in lines[1]
     assert lines[-1].rstrip().endswith("10 of 30 jobs")
 
 
-def test_what_is_said_stays_above_the_picture() -> None:
+def test_messages_are_printed_above_the_table() -> None:
     out = io.StringIO()
     console = Console(file=out, width=80, height=10, force_terminal=True, color_system=None)
     view = LiveView(console, files(), WORKERS)
     view.show([running()])
-    view.say("Killed worker 1 [SIGKILL].")
+    view.print_message("Killed worker 1 [SIGKILL].")
     view.close()
     assert "Killed worker 1 [SIGKILL]." in out.getvalue()

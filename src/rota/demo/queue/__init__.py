@@ -1,0 +1,1 @@
+"""`rota demo`: two workers process media files, and one is killed. Start with `run`."""

@@ -1,4 +1,4 @@
-"""The demo's program: five kinds of job on media files, as a person would write them."""
+"""The queue demo's application: five kinds of job on media files, written as a user would write them."""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -18,19 +18,19 @@ from rota.worker.io.execution.context import Context
 KINDS: Final = ("probe", "contact_sheet", "loudness", "transcode", "waveform")
 SUFFIXES: Final = {"contact_sheet": ".jpg", "transcode": ".mp4", "waveform": ".png"}
 LEASE_S: Final = 5.0
-"""Short, so that a person need not wait long to see the jobs of a killed worker taken again."""
+"""Short, so that the jobs of a killed worker are retried without a long wait."""
 
 
 @dataclass(frozen=True, slots=True)
 class MediaJob:
-    """What every kind works on: a file, and where its result goes (empty where there is none but the answer)."""
+    """The payload of every kind: the input file, and the output path (empty if the job writes no file)."""
 
     source: str
     out: str = ""
 
 
 def make_app(settings: Settings, *, tools: Tools) -> App:
-    """The program, for these settings and this ffmpeg."""
+    """Builds the application with its handlers."""
     app = App(settings=settings)
 
     def register(kind: str, work: Callable[[MediaJob, OnProgress], Awaitable[Any]]) -> None:
@@ -41,7 +41,7 @@ def make_app(settings: Settings, *, tools: Tools) -> App:
             try:
                 return await work(job, report)
             except MediaError as error:
-                # A file that cannot be read now cannot be read in a second either.
+                # A retry would not make the file readable.
                 return Fail(str(error))
 
         app.job(kind, limit=1, lease_s=LEASE_S, heartbeat_s=1.0, retry=Fixed(1.0))(handler)
@@ -57,7 +57,7 @@ def make_app(settings: Settings, *, tools: Tools) -> App:
 
 
 def result_name(source: Path, *, number: int, kind: str) -> str:
-    """The name of a kind's result for the file with this number, or nothing where it writes none."""
+    """Returns the output file name for a kind and the input with this number, or "" if the kind writes no file."""
     if kind not in SUFFIXES:
         return ""
     stem = "".join(char if char.isalnum() or char in "-_ " else "_" for char in source.stem)[:60].strip() or "file"

@@ -1,8 +1,8 @@
-"""The contact page of the demo: from results to one `index.html`. Pure: values in, text out.
+"""Renders the queue demo's results as one `index.html`.
 
-The page stands alone in the folder of results: one inline style sheet, no script, links relative to itself. All that
-comes from files, jobs and people is escaped, and the Content-Security-Policy in the page lets a browser load nothing
-but pictures and media from beside it.
+The page is self-contained in the results folder: it has one inline style sheet, no script and only relative links. All
+text from files, jobs and users is escaped, and its Content-Security-Policy lets a browser load only the images and
+media beside it.
 """
 
 import base64
@@ -15,8 +15,8 @@ from urllib.parse import quote
 from rota.demo.queue.page_style import STYLE
 from rota.demo.results import LoudnessResult, ProbeResult, Skipped
 
-METER_FLOOR_LUFS = -60.0  # the left end of the loudness meter; quieter is as good as silent
-METER_MARKS_LUFS = (-23.0, -14.0)  # what broadcasters (EBU R128) and streaming services aim at
+METER_FLOOR_LUFS = -60.0  # The left end of the loudness meter. Anything quieter is practically silent.
+METER_MARKS_LUFS = (-23.0, -14.0)  # The targets of broadcasters (EBU R128) and streaming services.
 MARKS = {"done": "✓", "failed": "✕", "cancelled": "–", "expired": "✕"}
 
 
@@ -24,9 +24,14 @@ MARKS = {"done": "✓", "failed": "✕", "cancelled": "–", "expired": "✕"}
 class JobLine:
     """One job as the page shows it.
 
-    `state` is the job's state (`done`, `failed`, …). `started_s` is when its last try began, in seconds since the demo
-    began, `duration_s` how long it took in seconds; both None if it never ran. `worker` is one of `DemoPage.workers`,
-    `note` a line such as `no audio` or an error.
+    Attributes:
+        kind: The job's kind.
+        state: Its state, such as `done` or `failed`.
+        tries: How often it was tried.
+        worker: One of `DemoPage.workers`.
+        started_s: When its last try started, in seconds since the start of the demo. None if it never ran.
+        duration_s: How long that try took. None if it never ran.
+        note: A remark such as `no audio`, or an error.
     """
 
     kind: str
@@ -40,10 +45,10 @@ class JobLine:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MediaCard:
-    """One media file and what became of it.
+    """One input file and its results.
 
-    `sheet`, `waveform` and `media` are paths relative to the page, with `/`, not yet quoted; None if there is no such
-    file. `probe` and `loudness` are the jobs' results. `error` is shown in place of what could not be made.
+    `sheet`, `waveform` and `media` are unquoted paths relative to the page, with `/` as the separator, or None if there
+    is no such file. `probe` and `loudness` are the results of those jobs. `error` is shown in place of missing results.
     """
 
     name: str
@@ -58,7 +63,7 @@ class MediaCard:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DemoPage:
-    """The whole page. `elapsed_s` is the demo's wall time; `notes` are sentences shown at the top."""
+    """The whole page. `elapsed_s` is the demo's wall time, and `notes` are sentences shown at the top."""
 
     title: str
     cards: Sequence[MediaCard]
@@ -68,16 +73,10 @@ class DemoPage:
 
 
 def render(results: DemoPage) -> str:
-    """Write the contact page.
-
-    Args:
-        results: What is shown.
-
-    Returns:
-        The HTML document; write it as UTF-8 into the folder that the cards' paths are relative to.
-    """
+    """Returns the HTML document. Write it as UTF-8 into the folder to which the cards' paths are relative."""
     style_hash = base64.b64encode(hashlib.sha256(STYLE.encode()).digest()).decode()
-    # `file:` because 'self' does not cover a page opened from disk in every browser; from a server it matches nothing.
+    # `file:` is needed because not every browser applies 'self' to a page opened from disk. When the page comes from a
+    # server, it matches nothing.
     policy = (
         f"default-src 'none'; style-src 'sha256-{style_hash}'; img-src 'self' file:; media-src 'self' file:; "
         "base-uri 'none'; form-action 'none'"
@@ -90,14 +89,14 @@ def render(results: DemoPage) -> str:
         '<meta name="viewport" content="width=device-width, initial-scale=1">\n'
         f"<title>{_text(results.title)}</title>\n<style>{STYLE}</style>\n</head>\n<body>\n"
         f"{_page_header(results)}\n<main>{cards}</main>\n"
-        "<footer>On the loudness meters, from −60 LUFS to 0, the thin marks are the aims of broadcast (−23) and of "
-        "streaming (−14), the wide one is the true peak. This page loads nothing but the files beside it.</footer>\n"
+        "<footer>The loudness meters go from −60 to 0 LUFS. The thin marks are the targets for broadcast (−23) and "
+        "streaming (−14), and the wide one is the true peak. This page loads only the files beside it.</footer>\n"
         "</body>\n</html>\n"
     )
 
 
-def clock(seconds: float) -> str:
-    """Write a length of time: `40 ms`, `1.4 s`, `12 s`, `1:05`, `1:02:33`."""
+def format_duration(seconds: float) -> str:
+    """Formats a duration: `40 ms`, `1.4 s`, `12 s`, `1:05`, `1:02:33`."""
     if seconds < 0.9995:
         return f"{seconds * 1000:.0f} ms"
     if seconds < 9.95:
@@ -109,8 +108,8 @@ def clock(seconds: float) -> str:
     return f"{minutes // 60}:{minutes % 60:02}:{rest:02}" if minutes >= 60 else f"{minutes}:{rest:02}"
 
 
-def size(size_bytes: int) -> str:
-    """Write a size in bytes in decimal units: `812 B`, `15 MB`, `1.2 GB`."""
+def format_size(size_bytes: int) -> str:
+    """Formats a size in decimal units: `812 B`, `15 MB`, `1.2 GB`."""
     amount, unit = float(size_bytes), "B"
     for larger in ("kB", "MB", "GB", "TB"):
         if amount < 999.5:
@@ -120,7 +119,7 @@ def size(size_bytes: int) -> str:
 
 
 def link(path: str) -> str:
-    """Quote a relative path for an attribute: it cannot become a scheme (`javascript:`) or another host (`//host`)."""
+    """Quotes a relative path so that it cannot be read as a scheme (`javascript:`) or another host (`//host`)."""
     return "./" + quote(path.lstrip("/"), safe="/", errors="surrogateescape")
 
 
@@ -131,10 +130,10 @@ def _page_header(results: DemoPage) -> str:
         _counted(len(jobs), "job"),
         _counted(sum(job.tries for job in jobs), "try", "tries"),
         _counted(len(results.workers), "worker"),
-        f"<b>{clock(results.elapsed_s)}</b>in all",
+        f"<b>{format_duration(results.elapsed_s)}</b>in total",
     ]
-    if left_over := sum(job.state != "done" for job in jobs):
-        totals.append(f"<b>{left_over}</b>not done")
+    if not_done := sum(job.state != "done" for job in jobs):
+        totals.append(f"<b>{not_done}</b>not done")
     workers = [f"<li>{_dot(worker, results)}{_text(worker)}</li>" for worker in results.workers]
     notes = "".join(f'<p class="note">{_text(note)}</p>' for note in results.notes)
     return (
@@ -158,16 +157,16 @@ def _card(card: MediaCard, results: DemoPage) -> str:
 def _chips(probe: ProbeResult | None) -> str:
     if probe is None:
         return ""
-    facts = [
-        f"{probe['width']}×{probe['height']}" if probe["width"] and probe["height"] else "sound alone",
+    chips = [
+        f"{probe['width']}×{probe['height']}" if probe["width"] and probe["height"] else "audio only",
         f"{probe['fps']:g} fps" if probe["fps"] else "",
-        clock(probe["duration_s"]) if probe["duration_s"] else "",
-        size(probe["size_bytes"]),
+        format_duration(probe["duration_s"]) if probe["duration_s"] else "",
+        format_size(probe["size_bytes"]),
         probe["container"],
         *(stream["codec"] for stream in probe["streams"] if stream["index"] == probe["video_index"]),
         *(stream["summary"] for stream in probe["streams"] if stream["type"] == "audio"),
     ]
-    return f'<ul class="chips">{"".join(f"<li>{_text(fact)}</li>" for fact in facts if fact)}</ul>'
+    return f'<ul class="chips">{"".join(f"<li>{_text(chip)}</li>" for chip in chips if chip)}</ul>'
 
 
 def _picture(card: MediaCard) -> str:
@@ -233,21 +232,21 @@ def _jobs(jobs: Sequence[JobLine], results: DemoPage) -> str:
 
 
 def _job(job: JobLine, results: DemoPage) -> str:
-    look = "done" if job.state == "done" else "open" if job.state in ("queued", "leased") else "failed"
+    css_class = "done" if job.state == "done" else "open" if job.state in ("queued", "leased") else "failed"
     note = f'<tr class="why"><td colspan="5">{_text(job.note)}</td></tr>' if job.note else ""
     tries = f'<span class="again">{job.tries}</span>' if job.tries > 1 else str(job.tries)
     worker = f"{_dot(job.worker, results)}{_text(job.worker)}" if job.worker else "–"
     mark = MARKS.get(job.state, "…")
     return (
-        f'<tr><td><span class="state {look}" title="{_text(job.state)}">{mark}</span>{_text(job.kind)}</td>'
+        f'<tr><td><span class="state {css_class}" title="{_text(job.state)}">{mark}</span>{_text(job.kind)}</td>'
         f'<td class="line">{_bar(job, results)}</td>'
-        f'<td class="number">{clock(job.duration_s) if job.duration_s is not None else "–"}</td>'
+        f'<td class="number">{format_duration(job.duration_s) if job.duration_s is not None else "–"}</td>'
         f'<td class="number">{tries}</td><td>{worker}</td></tr>{note}'
     )
 
 
 def _bar(job: JobLine, results: DemoPage) -> str:
-    """When the last try ran, on a rail as long as the demo."""
+    """Draws when the last try ran, on a timeline that spans the whole demo."""
     if job.started_s is None or job.duration_s is None or results.elapsed_s <= 0:
         return ""
     width = min(200.0, max(2.0, 200 * job.duration_s / results.elapsed_s))
@@ -265,7 +264,7 @@ def _dot(worker: str, results: DemoPage) -> str:
 
 
 def _colour(worker: str | None, results: DemoPage) -> str:
-    return next((f"w{place % 4}" for place, name in enumerate(results.workers) if name == worker), "w3")
+    return next((f"w{index % 4}" for index, name in enumerate(results.workers) if name == worker), "w3")
 
 
 def _meter_x(level: float) -> float:
@@ -281,5 +280,5 @@ def _counted(count: int, one: str, many: str | None = None) -> str:
 
 
 def _text(text: str) -> str:
-    # Names of files may hold bytes that are no UTF-8; a page must.
+    # A file name may contain bytes that are not valid UTF-8, but the page may not.
     return escape(text.encode(errors="surrogateescape").decode(errors="replace"), quote=True)

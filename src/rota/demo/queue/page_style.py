@@ -1,4 +1,4 @@
-"""The style of the contact page: one sheet, light and dark, from a phone's width up. It names no other file."""
+"""The style sheet of the results page: light and dark, responsive, and without references to other files."""
 
 STYLE = """
 :root {

@@ -1,7 +1,7 @@
-"""The demo: real work on real files, with one worker killed on the way.
+"""The queue demo: two workers process real media files, and one of them is killed during a job.
 
-It needs nothing but this package: PostgreSQL is run from a folder, ffmpeg is installed or from the `media` extra. It
-leaves files in that folder and nothing running.
+It needs no services. PostgreSQL runs from a folder, and ffmpeg comes from the system or from the `media` extra. The
+demo leaves its files in that folder and no process running.
 """
 
 import asyncio
@@ -39,19 +39,19 @@ from rota.runners.media.io.tools import Tools, find_tools
 from rota.settings import Settings
 
 WORKERS: Final = 2
-LOOK_S: Final = 0.15
-KILL_FROM: Final = 0.1
-"""How far a job must be for its worker to be worth killing: it is seen to begin again."""
-KILL_ANYHOW: Final = 0.5
-"""The share of ended jobs at which any busy worker will do."""
+POLL_S: Final = 0.15
+KILL_AT_PROGRESS: Final = 0.1
+"""The progress that a transcode must have before its worker is killed, so that the restart is visible."""
+KILL_AT_FINISHED_SHARE: Final = 0.5
+"""The share of finished jobs from which any busy worker is killed."""
 TIMEOUT_S: Final = 1800.0
 IDS_WIDTH: Final = 100
-"""From so many columns on the table at the end has room for ids."""
+"""The terminal width from which the final table includes job ids."""
 
 
 @dataclass(frozen=True, slots=True)
 class Planned:
-    """One job of the demo: its file's number and what it makes."""
+    """One job of the demo: the number and path of its input, its kind, and the name of its output."""
 
     number: int
     source: Path
@@ -60,11 +60,14 @@ class Planned:
 
 
 async def run(files: Sequence[Path], *, folder: Path, console: Console, ffmpeg: str | None, kill: bool) -> int:
-    """Does everything. Returns: the exit status, 0 if every job is done.
+    """Runs the demo and returns the exit status, which is 0 if every job succeeded.
 
-    Raises: MediaError, EmbeddedError, DatabaseError.
+    Raises:
+        MediaError: An input or ffmpeg is missing, or the workers exited early.
+        EmbeddedError: PostgreSQL could not be started.
+        DatabaseError: A query failed.
     """
-    given = [_checked(file) for file in files]
+    given = [_check_input(file) for file in files]
     tools = find_tools(ffmpeg)
     results = folder / "results"
     results.mkdir(parents=True, exist_ok=True)
@@ -74,8 +77,8 @@ async def run(files: Sequence[Path], *, folder: Path, console: Console, ffmpeg: 
         app = make_app(settings, tools=tools)
         try:
             await migrate.up(app.target)
-            await _clear_away(await app.store())
-            began = lease_clock()
+            await _cancel_old_jobs(await app.store())
+            started_at = lease_clock()
             planned = await _enqueue(app, sources, results)
             console.print(f"Enqueued {len(planned)} jobs for {len(sources)} files in one transaction.", soft_wrap=True)
             tree = ProcessTree(_commands(server.dsn, tools, folder), grace_s=10, restart=False)
@@ -87,10 +90,10 @@ async def run(files: Sequence[Path], *, folder: Path, console: Console, ffmpeg: 
             finally:
                 tree.stop()
                 await running
-            elapsed_s = lease_clock() - began
+            elapsed_s = lease_clock() - started_at
         finally:
             await app.stop()
-    # A killed worker leaves what it had begun to write.
+    # A killed worker leaves its temporary files behind.
     remove_leftovers(results)
     page = _page(planned, rows, workers=workers, elapsed_s=elapsed_s)
     (results / "index.html").write_text(render(page), encoding="utf-8")
@@ -98,15 +101,15 @@ async def run(files: Sequence[Path], *, folder: Path, console: Console, ffmpeg: 
     return 0 if all(row.state is State.DONE for row in rows) else 1
 
 
-def _checked(file: Path) -> Path:
+def _check_input(file: Path) -> Path:
     if not file.is_file():
-        raise MediaError(f"{file} is no file. Name media files, or none: then the demo makes some.")
+        raise MediaError(f"{file} is not a file. Pass media files, or none to use generated samples.")
     return file.absolute()
 
 
 async def _samples(folder: Path, *, tools: Tools, console: Console) -> list[Path]:
     with Progress(
-        TextColumn("Making sample files"), BarColumn(), TextColumn("{task.percentage:>3.0f} %"), console=console,
+        TextColumn("Creating sample files"), BarColumn(), TextColumn("{task.percentage:>3.0f} %"), console=console,
         transient=True, disable=not console.is_terminal,
     ) as bar:  # fmt: skip
         task = bar.add_task("samples", total=1.0)
@@ -117,10 +120,10 @@ async def _samples(folder: Path, *, tools: Tools, console: Console) -> list[Path
         return await make_samples(folder, tools=tools, progress=report)
 
 
-async def _clear_away(store: Store) -> None:
-    """Cancels what an interrupted demo has left in the queue, so that this one does its own work alone."""
-    left = await store.page(JobFilter(states=(State.QUEUED, State.LEASED)), limit=10_000)
-    await store.cancel([row.id for row in left], reason="Left by an earlier demo")
+async def _cancel_old_jobs(store: Store) -> None:
+    """Cancels the jobs that an interrupted demo left in the queue."""
+    old_jobs = await store.page(JobFilter(states=(State.QUEUED, State.LEASED)), limit=10_000)
+    await store.cancel([row.id for row in old_jobs], reason="Left by an earlier demo")
 
 
 async def _enqueue(app: App, sources: Sequence[Path], results: Path) -> dict[JobId, Planned]:
@@ -152,12 +155,12 @@ async def _watch(
     console: Console,
     kill: bool,
 ) -> tuple[dict[str, str], list[JobRow]]:
-    """Shows the jobs until all have ended, and kills one worker in the middle."""
+    """Displays the jobs until all have finished, and kills one worker along the way."""
     workers: dict[str, str] = {}
     files = {str(job_id): plan.source.name for job_id, plan in planned.items()}
     view: View = (LiveView if console.is_terminal else PlainView)(console, files, workers)
     first, last = min(planned), max(planned)
-    taken_over: set[JobId] = set()
+    interrupted: set[JobId] = set()
     try:
         async with asyncio.timeout(TIMEOUT_S):
             while True:
@@ -170,45 +173,51 @@ async def _watch(
                 view.show(rows)
                 if all(row.state in ENDED for row in rows):
                     return workers, rows
-                if kill and not taken_over:
-                    taken_over = _kill_one(rows, workers=workers, tree=tree, view=view)
+                if kill and not interrupted:
+                    interrupted = _kill_one(rows, workers=workers, tree=tree, view=view)
                 if running.done():
-                    raise MediaError("Both workers ended before their jobs; their logs lie in the demo's folder.")
-                await asyncio.sleep(LOOK_S)
+                    raise MediaError(
+                        "Both workers exited before the jobs were done. See their logs in the demo's folder."
+                    )
+                await asyncio.sleep(POLL_S)
     finally:
         view.close()
 
 
 def _kill_one(rows: Sequence[JobRow], *, workers: Mapping[str, str], tree: ProcessTree, view: View) -> set[JobId]:
-    """Kills (SIGKILL) the worker whose transcode is well under way. Returns: the jobs that it held."""
-    late = sum(row.state in ENDED for row in rows) >= KILL_ANYHOW * len(rows)
+    """Sends SIGKILL to a worker whose transcode is well under way, if any. Returns the jobs that it was running."""
+    late = sum(row.state in ENDED for row in rows) >= KILL_AT_FINISHED_SHARE * len(rows)
     busy = [row for row in rows if row.state is State.LEASED and worker_of(row, workers)]
-    worth = [row for row in busy if row.kind == "transcode" and fraction_of(row) >= KILL_FROM] or (busy if late else [])
-    if not worth:
+    candidates = [row for row in busy if row.kind == "transcode" and fraction_of(row) >= KILL_AT_PROGRESS] or (
+        busy if late else []
+    )
+    if not candidates:
         return set()
-    name = worker_of(worth[0], workers)
+    name = worker_of(candidates[0], workers)
     pid = tree.pid(name)
     if pid is None:
         return set()
     os.kill(pid, signal.SIGKILL)
     held = [row for row in busy if worker_of(row, workers) == name]
     kinds = ", ".join(row.kind.replace("_", " ") for row in held)
-    view.say(f"Killed {name} (SIGKILL) in the middle of: {kinds}. When its leases run out, the other takes these jobs.")
+    view.print_message(
+        f"Killed {name} (SIGKILL) while it ran: {kinds}. The other worker retries when the leases expire."
+    )
     return {row.id for row in held}
 
 
 def _page(
     planned: Mapping[JobId, Planned], rows: Sequence[JobRow], *, workers: Mapping[str, str], elapsed_s: float
 ) -> DemoPage:
-    began = min(row.created_at for row in rows)
+    started_at = min(row.created_at for row in rows)
     cards = []
     for number in sorted({plan.number for plan in planned.values()}):
         own = [row for row in rows if planned[row.id].number == number]
-        answers = {row.kind: json.loads(row.result) if row.result else None for row in own}
-        made = {
+        results_by_kind = {row.kind: json.loads(row.result) if row.result else None for row in own}
+        outputs = {
             row.kind: planned[row.id].out
             for row in own
-            if row.state is State.DONE and planned[row.id].out and "skipped" not in (answers[row.kind] or {})
+            if row.state is State.DONE and planned[row.id].out and "skipped" not in (results_by_kind[row.kind] or {})
         }
         lines = [
             JobLine(
@@ -216,9 +225,9 @@ def _page(
                 state=row.state,
                 tries=row.tries,
                 worker=worker_of(row, workers) or None,
-                started_s=None if row.started_at is None else (row.started_at - began).total_seconds(),
-                duration_s=_took(row),
-                note=_note(row, answers[row.kind]),
+                started_s=None if row.started_at is None else (row.started_at - started_at).total_seconds(),
+                duration_s=_duration_s(row),
+                note=_note(row, results_by_kind[row.kind]),
             )
             for row in own
         ]
@@ -226,31 +235,31 @@ def _page(
             MediaCard(
                 name=planned[own[0].id].source.name,
                 jobs=lines,
-                probe=answers["probe"],
-                loudness=answers["loudness"],
-                sheet=made.get("contact_sheet"),
-                waveform=made.get("waveform"),
-                media=made.get("transcode"),
+                probe=results_by_kind["probe"],
+                loudness=results_by_kind["loudness"],
+                sheet=outputs.get("contact_sheet"),
+                waveform=outputs.get("waveform"),
+                media=outputs.get("transcode"),
                 error=next((row.last_error for row in own if row.state is State.FAILED), None),
             )
         )
-    again = sum(row.tries > 1 for row in rows)
-    notes = [f"One worker was killed on the way; {again} of its jobs were taken again."] if again else []
+    retried = sum(row.tries > 1 for row in rows)
+    notes = [f"One worker was killed during the demo. Jobs retried: {retried}."] if retried else []
     return DemoPage(
         title="Rota demo", cards=cards, workers=sorted(set(workers.values())), elapsed_s=elapsed_s, notes=notes
     )
 
 
-def _took(row: JobRow) -> float | None:
+def _duration_s(row: JobRow) -> float | None:
     if row.started_at is None or row.finished_at is None:
         return None
     return (row.finished_at - row.started_at).total_seconds()
 
 
-def _note(row: JobRow, answer: Any) -> str | None:
+def _note(row: JobRow, result: Any) -> str | None:
     if row.state is not State.DONE:
         return row.last_error
-    return answer.get("skipped") if isinstance(answer, dict) else None
+    return result.get("skipped") if isinstance(result, dict) else None
 
 
 def _report(
@@ -258,7 +267,7 @@ def _report(
     folder: Path, console: Console,
 ) -> None:  # fmt: skip
     console.print()
-    # The jobs were added at once: an id that is cut is like all others.
+    # The jobs were enqueued together, so truncated ids would all look the same.
     ids = console.width >= IDS_WIDTH
     print_table(
         (*(("job",) if ids else ()), "kind", "file", "state", "tries", "time", "worker", "result"),
@@ -269,55 +278,55 @@ def _report(
                 planned[row.id].source.name,
                 state(row.state),
                 str(row.tries),
-                measured(took) if (took := _took(row)) is not None else "",
+                measured(duration_s) if (duration_s := _duration_s(row)) is not None else "",
                 worker_of(row, workers),
-                _result_words(row),
+                _result_summary(row),
             )
             for row in rows
         ],
         right=("tries", "time"),
     )
-    done, again = sum(row.state is State.DONE for row in rows), sum(row.tries > 1 for row in rows)
+    done, retried = sum(row.state is State.DONE for row in rows), sum(row.tries > 1 for row in rows)
     console.print()
     console.print(
         f"{done} of {len(rows)} jobs done in {measured(elapsed_s)}"
-        + (f"; {again} taken again after a worker was killed" if again else "")
+        + (f"; {retried} retried after a worker was killed" if retried else "")
         + ". Nothing is left running.",
         soft_wrap=True,
     )
     page = folder / "results" / "index.html"
     rota, dsn = _rota_command(), shlex.quote(f"embedded:{folder / 'postgres'}")
-    shown = next((row for row in rows if row.tries > 1), rows[0])
+    example = next((row for row in rows if row.tries > 1), rows[0])
     console.print(f"\nResults: {page}\n\nLook further:", soft_wrap=True)
     for command in (
         f"{rota} jobs list --dsn {dsn}",
-        f"{rota} jobs show {str(shown.id)[:18]} --dsn {dsn}",
+        f"{rota} jobs show {str(example.id)[:18]} --dsn {dsn}",
         f"{rota} dev --folder {shlex.quote(str(folder / 'postgres'))}",
     ):
         console.print(f"  {command}", soft_wrap=True)
 
 
-def _result_words(row: JobRow) -> str:
-    """The answer of a job in a few words."""
-    answer = json.loads(row.result) if row.result else {}
+def _result_summary(row: JobRow) -> str:
+    """Summarizes a job's result in a few words."""
+    result = json.loads(row.result) if row.result else {}
     if row.state is not State.DONE:
         return row.last_error or ""
-    if "skipped" in answer:
-        return str(answer["skipped"])
+    if "skipped" in result:
+        return str(result["skipped"])
     match row.kind:
         case "probe":
-            return ", ".join(answer["codecs"])
-        case "loudness" if answer["integrated_lufs"] is not None:
-            return f"{answer['integrated_lufs']:.1f} LUFS"
-        case _ if answer.get("width"):
-            return f"{answer['width']}×{answer['height']}, {answer['size_bytes'] / 1000:,.0f} kB"
-        case _ if answer.get("size_bytes"):
-            return f"{answer['size_bytes'] / 1000:,.0f} kB"
+            return ", ".join(result["codecs"])
+        case "loudness" if result["integrated_lufs"] is not None:
+            return f"{result['integrated_lufs']:.1f} LUFS"
+        case _ if result.get("width"):
+            return f"{result['width']}×{result['height']}, {result['size_bytes'] / 1000:,.0f} kB"
+        case _ if result.get("size_bytes"):
+            return f"{result['size_bytes'] / 1000:,.0f} kB"
     return ""
 
 
 def _rota_command() -> str:
-    """How this very `rota` is called from here."""
+    """Returns the shell command that runs this installation of `rota` from the current folder."""
     own, here = Path(sys.argv[0]).absolute(), Path.cwd()
     if own.name != "rota":
         return f"{shlex.quote(sys.executable)} -m rota.cli.main"

@@ -1,4 +1,4 @@
-"""One worker process of the demo: `python -m rota.demo.queue.worker DSN FFMPEG FFPROBE`. It reads no settings."""
+"""One worker of the queue demo: `python -m rota.demo.queue.worker DSN FFMPEG FFPROBE`. It reads no settings."""
 
 import asyncio
 import os
@@ -13,7 +13,7 @@ from rota.settings import Settings
 
 
 async def main(dsn: str, ffmpeg: str, ffprobe: str) -> None:
-    """Works until SIGTERM."""
+    """Runs jobs until SIGTERM."""
     settings = Settings(dsn=dsn, poll_s=0.5, stop_grace_s=5, log_format="text")
     log.setup(settings)
     tools = Tools(ffmpeg=Path(ffmpeg), ffprobe=Path(ffprobe), source="settings")

@@ -1,4 +1,4 @@
-"""The program of the demo of runners: one kind of job, which cuts a film on a runner, as a person would write it."""
+"""The runner demo's application: one kind of job that cuts a video on a runner, written as a user would write it."""
 
 import json
 from dataclasses import dataclass
@@ -17,13 +17,13 @@ CUT_S: Final = 4
 
 @dataclass(frozen=True, slots=True)
 class Cut:
-    """What is cut.
+    """The payload of a job.
 
     Attributes:
-        source: the film's key in the object store.
-        to: the key of what comes of it.
-        target: whose runners do it.
-        slowly: read the film no faster than it plays, so that somebody can watch.
+        source: The key of the input video in the object store.
+        to: The key of the output.
+        target: The runners that may do the work.
+        slowly: Whether to read the video at playback speed, so that the demo can interrupt the job.
     """
 
     source: str
@@ -33,7 +33,7 @@ class Cut:
 
 
 def make_app(settings: Settings) -> App:
-    """The program, for these settings."""
+    """Builds the application with its handler."""
     app = App(settings=settings)
 
     @app.job(KIND, limit=4, lease_s=60, heartbeat_s=1, max_tries=5, retry=Fixed(1.0))

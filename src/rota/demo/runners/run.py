@@ -1,7 +1,8 @@
-"""The demo of runners: a gateway, a runner of the pool and a paired desktop, as programs of their own, on real media.
+"""The runner demo: a gateway, a pool runner and a paired desktop run as separate processes and cut real videos.
 
-Two films are cut, one by each. Then two more are, slowly: the desktop is killed in the middle, and the pool's runner is
-put to sleep for longer than its lease. Both jobs are taken again elsewhere, and the one that wakes up is fenced.
+Each runner first cuts one video. During a second, slow round the desktop is killed, and the pool runner is suspended
+for longer than its lease. Both jobs are retried, and the runner that resumes is fenced: it can no longer affect its
+job.
 """
 
 import asyncio
@@ -43,18 +44,18 @@ from rota.settings import Settings
 from rota.worker.io.worker import Worker
 
 ORG: Final = "acme"
-LOOK_S: Final = 0.2
+POLL_S: Final = 0.2
 ONLINE_S: Final = 60.0
-"""How long a runner may take to be online."""
+"""How long a runner may take to connect."""
 SLEEP_S: Final = 50.0
-"""Longer than a lease of 45 s, so that the sleeper has lost its session when it wakes."""
+"""Longer than the lease of 45 s, so that the suspended runner has lost its session when it resumes."""
 TIMEOUT_S: Final = 300.0
 ROTA: Final = (sys.executable, "-P", "-m", "rota.cli.main")
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
-    """Where the demo's programs are: their folder, the gateway's port, and what they share."""
+class Deployment:
+    """Builds the commands of the demo's processes from their shared folder, settings and gateway key."""
 
     folder: Path
     settings: Settings
@@ -62,11 +63,11 @@ class Place:
     tools: Tools
 
     def environ(self, more: Mapping[str, str] | None = None) -> dict[str, str]:
-        """The settings of a child."""
+        """Returns the environment variables of a child process."""
         return {"ROTA_LOG_FORMAT": "text", "ROTA_FFMPEG": str(self.tools.ffmpeg), **(more or {})}
 
     def gateway(self) -> Command:
-        """The gateway, which also serves the objects."""
+        """Returns the command for the gateway, which also serves the object store."""
         settings = self.settings
         environ = {
             "ROTA_DSN": settings.require_dsn(), "ROTA_GATEWAY_TOKEN": settings.gateway_token or "",
@@ -76,17 +77,17 @@ class Place:
         return self._command("gateway", ["gateway", "--port", self.port], environ)
 
     def pool_runner(self, name: str, credential: str) -> Command:
-        """A runner of the pool."""
+        """Returns the command for a pool runner."""
         return self._command(
             name, ["runner", "run", "--pool"], self.runner(name) | {"ROTA_RUNNER_CREDENTIAL": credential}
         )
 
     def desktop(self, name: str) -> Command:
-        """A runner that was paired."""
+        """Returns the command for a paired runner."""
         return self._command(name, ["runner", "run"], self.runner(name))
 
     def runner(self, name: str) -> dict[str, str]:
-        """The settings of a runner; it has no database."""
+        """Returns the settings of a runner, which has no database access."""
         return {
             "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{self.port}", "ROTA_RUNNER_NAME": name,
             "ROTA_RUNNER_STATE": str(self.folder / name), "ROTA_RUNNER_FLOOR_MIB": "64",
@@ -102,44 +103,47 @@ class Place:
 
 
 async def run(*, folder: Path, console: Console, ffmpeg: str | None, kill: bool) -> int:
-    """Does everything. Returns: the exit status, 0 if every job is done.
+    """Runs the demo and returns the exit status, which is 0 if every job succeeded.
 
-    Raises: MediaError, EmbeddedError, DatabaseError.
+    Raises:
+        MediaError: ffmpeg is missing, or the desktop could not be paired.
+        EmbeddedError: PostgreSQL could not be started.
+        DatabaseError: A query failed.
     """
     tools = find_tools(ffmpeg)
     folder = folder / "runners"
-    for left in ("pool-1", "pool-2", "desk-1"):
-        shutil.rmtree(folder / left, ignore_errors=True)
+    for runner in ("pool-1", "pool-2", "desk-1"):
+        shutil.rmtree(folder / runner, ignore_errors=True)
     folder.mkdir(parents=True, exist_ok=True)
-    (film,) = await make_samples(folder.parent / "samples", count=1, tools=tools)
+    (video,) = await make_samples(folder.parent / "samples", count=1, tools=tools)
     with EmbeddedPostgres(folder / "postgres") as server, _log_to(folder / "worker.log"):
         url = f"http://127.0.0.1:{free_port()}"
         settings = Settings(
             dsn=server.dsn, gateway_url=url, gateway_token=secrets.token_hex(16), gateway_wait_s=TIMEOUT_S,
             objects=f"folder:{folder / 'objects'}", objects_url=f"{url}/objects",
         )  # fmt: skip
-        place = Place(folder, settings, secrets.token_hex(32), tools)
+        deployment = Deployment(folder, settings, secrets.token_hex(32), tools)
         store = folder_of(settings)
-        await store.write("uploads/film.mp4", film.read_bytes(), content_type="video/mp4")
+        await store.write("uploads/film.mp4", video.read_bytes(), content_type="video/mp4")
         await migrate.up(App(settings=settings).target)
         async with make_app(settings) as app:
-            return await _Show(place, app, store, console).run(kill=kill)
+            return await _Scenario(deployment, app, store, console).run(kill=kill)
 
 
 @contextlib.contextmanager
 def _log_to(path: Path) -> Iterator[None]:
-    """Writes this process's log beside those of the other programs: the demo makes tries fail on purpose."""
+    """Sends this process's log to a file, because the demo makes tries fail on purpose."""
     with path.open("a", encoding="utf-8") as file:
-        with contextlib.redirect_stderr(file):  # the log keeps the stream that is standard error at its set-up
+        with contextlib.redirect_stderr(file):  # The log keeps the stream that is stderr during its setup.
             log.setup_as("text", "info")
         yield
 
 
-class _Show:
-    """The demo while it runs."""
+class _Scenario:
+    """The steps of the demo."""
 
-    def __init__(self, place: Place, app: App, store: ObjectStore, console: Console) -> None:
-        self._place = place
+    def __init__(self, deployment: Deployment, app: App, store: ObjectStore, console: Console) -> None:
+        self._deployment = deployment
         self._app = app
         self._objects = store
         self._console = console
@@ -151,7 +155,7 @@ class _Show:
         worker = self._app.worker()
         working = asyncio.create_task(worker.run())
         try:
-            await self._show(kill=kill)
+            await self._run_steps(kill=kill)
         finally:
             for tree, _ in self._trees.values():
                 tree.stop()
@@ -163,48 +167,48 @@ class _Show:
         worker.stop(now=True)
         await working
 
-    async def _show(self, *, kill: bool) -> None:
-        place, say = self._place, self._say
+    async def _run_steps(self, *, kill: bool) -> None:
+        deployment = self._deployment
         devices = Devices(await self._app.database())
-        self._start(place.gateway())
-        await self._listens()
+        self._start(deployment.gateway())
+        await self._wait_for_gateway()
         credential = str(await devices.new_credential())
         code = str(await devices.new_code(ORG, "desk-1"))
-        say("A gateway listens, and serves a folder of objects.")
-        self._start(place.pool_runner("pool-1", credential))
+        self._print("The gateway is listening, and serves a folder as the object store.")
+        self._start(deployment.pool_runner("pool-1", credential))
         await self._pair(code)
-        self._start(place.desktop("desk-1"))
-        await self._online(2)
-        say("pool-1, a runner of the pool, and desk-1, a desktop paired with a one-time code, have dialled in.")
-        await self._all_done([await self._cut("CloudPool"), await self._cut("OrgRunner")])
-        say("Each has staged, probed and cut a film, and published it; the platform has verified and promoted both.")
+        self._start(deployment.desktop("desk-1"))
+        await self._wait_for_runners(2)
+        self._print(
+            "Two runners have connected: pool-1 from the pool, and desk-1, a desktop paired with a one-time code."
+        )
+        await self._wait_for_results([await self._cut("CloudPool"), await self._cut("OrgRunner")])
+        self._print("Each has downloaded, probed, cut and uploaded a video. Rota has verified and stored both outputs.")
         if kill:
-            await self._trouble(credential)
+            await self._inject_failures(credential)
 
-    async def _trouble(self, credential: str) -> None:
-        place, say = self._place, self._say
-        pool, desk = await self._cut("CloudPool", slowly=True), await self._cut("OrgRunner", slowly=True)
-        await self._moves([pool, desk])
-        sleeper, killed = self._trees["pool-1"][0].pid("pool-1"), self._trees["desk-1"][0].pid("desk-1")
-        assert sleeper is not None and killed is not None, "both runners hold a session"
-        os.kill(sleeper, signal.SIGSTOP)
+    async def _inject_failures(self, credential: str) -> None:
+        deployment = self._deployment
+        pool_job, desktop_job = await self._cut("CloudPool", slowly=True), await self._cut("OrgRunner", slowly=True)
+        await self._wait_for_progress([pool_job, desktop_job])
+        suspended, killed = self._trees["pool-1"][0].pid("pool-1"), self._trees["desk-1"][0].pid("desk-1")
+        assert suspended is not None and killed is not None, "both runners hold a session"
+        os.kill(suspended, signal.SIGSTOP)
         os.kill(killed, signal.SIGKILL)
-        began = lease_clock()
-        say("In the middle of two more, desk-1 was killed (it starts again), and pool-1 fell asleep. pool-2 comes.")
+        suspended_at = lease_clock()
+        self._print("During two more jobs, desk-1 was killed (it restarts) and pool-1 was suspended. Starting pool-2.")
         try:
-            self._start(place.pool_runner("pool-2", credential))
-            say("Both sessions are lost when their leases of 45 s are over; then both jobs are tried again elsewhere …")
-            await self._all_done([pool, desk])
-            await asyncio.sleep(max(0.0, SLEEP_S - (lease_clock() - began)))
+            self._start(deployment.pool_runner("pool-2", credential))
+            self._print("Both sessions are lost when their 45 s leases expire. Then both jobs are retried …")
+            await self._wait_for_results([pool_job, desktop_job])
+            await asyncio.sleep(max(0.0, SLEEP_S - (lease_clock() - suspended_at)))
         finally:
             with contextlib.suppress(ProcessLookupError):
-                os.kill(sleeper, signal.SIGCONT)
-        await self._online(3)
-        say("pool-1 has woken up: it is told that its lease is lost, gives up its session, and is there for new work.")
+                os.kill(suspended, signal.SIGCONT)
+        await self._wait_for_runners(3)
+        self._print("pool-1 has resumed. It learns that its lease is lost, drops its session, and accepts new work.")
 
-    # Pieces
-
-    def _say(self, text: str) -> None:
+    def _print(self, text: str) -> None:
         self._console.print(text, soft_wrap=True)
 
     def _start(self, command: Command) -> None:
@@ -212,13 +216,15 @@ class _Show:
         self._trees[command.name] = (tree, asyncio.create_task(tree.run()))
 
     async def _pair(self, code: str) -> None:
-        with (self._place.folder / "desk-1.log").open("ab") as log:
+        with (self._deployment.folder / "desk-1.log").open("ab") as log:
             pairing = await asyncio.create_subprocess_exec(
                 *ROTA, "runner", "pair", code, stdin=asyncio.subprocess.DEVNULL, stdout=log, stderr=log,
-                env={**os.environ, **self._place.environ(self._place.runner("desk-1"))},
+                env={**os.environ, **self._deployment.environ(self._deployment.runner("desk-1"))},
             )  # fmt: skip
             if await pairing.wait() != 0:
-                raise MediaError(f"The desktop could not be paired; {self._place.folder / 'desk-1.log'} says why.")
+                raise MediaError(
+                    f"The desktop could not be paired. See {self._deployment.folder / 'desktop_job-1.log'}."
+                )
 
     async def _cut(self, target: Target, *, slowly: bool = False) -> JobId:
         number = len(self._jobs) + 1
@@ -232,32 +238,34 @@ class _Show:
         (row,) = await (await self._app.store()).show(job_id)
         return row
 
-    async def _all_done(self, jobs: Sequence[JobId]) -> None:
+    async def _wait_for_results(self, jobs: Sequence[JobId]) -> None:
         for job_id in jobs:
             self._results[job_id] = await self._app.result(job_id, timeout_s=TIMEOUT_S)
 
-    async def _moves(self, jobs: Sequence[JobId]) -> None:
-        """Waits until ffmpeg is at work for all of them."""
+    async def _wait_for_progress(self, jobs: Sequence[JobId]) -> None:
+        """Waits until ffmpeg has reported progress for each of these jobs."""
 
-        async def moves(job_id: JobId) -> bool:
+        async def has_progress(job_id: JobId) -> bool:
             return '"fraction"' in str((await self._row(job_id)).progress)
 
         for job_id in jobs:
-            await _until(partial(moves, job_id), timeout_s=TIMEOUT_S)
+            await _until(partial(has_progress, job_id), timeout_s=TIMEOUT_S)
 
-    async def _listens(self) -> None:
-        async def listens() -> bool:
+    async def _wait_for_gateway(self) -> None:
+        async def is_listening() -> bool:
             with contextlib.suppress(OSError):
-                _, writer = await asyncio.open_connection("127.0.0.1", int(self._place.port))
+                _, writer = await asyncio.open_connection("127.0.0.1", int(self._deployment.port))
                 writer.close()
                 return True
             return False
 
-        await _until(listens, timeout_s=ONLINE_S)
+        await _until(is_listening, timeout_s=ONLINE_S)
 
-    async def _online(self, count: int) -> None:
-        """Waits until so many runners are connected."""
-        client = GatewayClient(self._place.settings.gateway_url or "", token=self._place.settings.gateway_token)
+    async def _wait_for_runners(self, count: int) -> None:
+        """Waits until `count` runners are connected."""
+        client = GatewayClient(
+            self._deployment.settings.gateway_url or "", token=self._deployment.settings.gateway_token
+        )
 
         async def online() -> bool:
             return len((await client.runners())["runners"]) >= count
@@ -280,9 +288,9 @@ class _Show:
                  "" if took_s is None else measured(took_s))
             )  # fmt: skip
         print_table(("target", "state", "tries", "output", "bytes", "last try"), lines)
-        left = [key async for key in self._objects.keys("runner-")]
-        self._say(f"Staged objects that were left: {len(left)}. Logs of all programs: {self._place.folder}")
-        return 0 if not left and all(row.state is State.DONE for row in rows) else 1
+        leftovers = [key async for key in self._objects.keys("runner-")]
+        self._print(f"Leftover staged objects: {len(leftovers)}. Logs of all processes: {self._deployment.folder}")
+        return 0 if not leftovers and all(row.state is State.DONE for row in rows) else 1
 
 
 async def _until(condition: Callable[[], Awaitable[bool]], *, timeout_s: float) -> None:
@@ -290,4 +298,4 @@ async def _until(condition: Callable[[], Awaitable[bool]], *, timeout_s: float) 
         while True:
             if await condition():
                 return
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(POLL_S)

@@ -1,0 +1,1 @@
+"""`rota demo slots`: commands run on three exec servers behind a load balancer. Start with `run`."""

@@ -1,6 +1,7 @@
-"""What the demo of slots runs: the services of its exec servers, and the program of its workers.
+"""The slots demo's application, and the services of its exec servers.
 
-Previews are what somebody waits for, conversions are work in the background: same slots, higher priority.
+A user is waiting for each preview, while conversions are background work. They share the same slots, and previews have
+the higher priority.
 """
 
 import json
@@ -25,26 +26,36 @@ PREVIEW_PRIORITY: Final = 100
 HEIGHTS: Final = (240, 360, 480)
 LEASE_S: Final = 6.0
 SLOTS: Final = 1
-"""Of each exec server."""
-# A file comes through a pipe, and not every format can be read from one: the command keeps it in its own folder first.
-SAVED: Final = ("sh", "-c", 'cat >in && exec "$0" "$@"')
+"""The number of slots on each exec server."""
+# The input arrives on a pipe, and not every format can be read from one, so the command saves it to a file first.
+SAVE_INPUT: Final = ("sh", "-c", 'cat >in && exec "$0" "$@"')
 WAVES: Final = "showwavespic=s=640x120:colors=white,format=yuvj420p"
 INPUT: Final = ("-protocol_whitelist", "file", "-format_whitelist", MEDIA_FORMATS, "-i", "file:in")
 
 
 async def exec_toml(tools: Tools, *, scratch: Path) -> str:
-    """The settings of one exec server."""
+    """Returns the exec.toml of the demo's exec servers."""
     encoder, options = await pick_video_encoder(tools)
 
     def ffmpeg(*args: str) -> str:
         line = [*INPUT, *args, "-protocol_whitelist", "pipe", "pipe:1"]
-        return json.dumps([*SAVED, *ffmpeg_argv(tools, line, report_progress=False)], ensure_ascii=False)
+        return json.dumps([*SAVE_INPUT, *ffmpeg_argv(tools, line, report_progress=False)], ensure_ascii=False)
 
-    film = ("-c:v", encoder, *options, "-pix_fmt", "yuv420p", "-c:a", "aac", "-movflags", "frag_keyframe+empty_moov")
+    video_options = (
+        "-c:v",
+        encoder,
+        *options,
+        "-pix_fmt",
+        "yuv420p",
+        "-c:a",
+        "aac",
+        "-movflags",
+        "frag_keyframe+empty_moov",
+    )
     services = {
         "thumbnail": (ffmpeg("-vf", "thumbnail=50,scale=320:-2", "-frames:v", "1", "-f", "mjpeg"), ""),
         "waveform": (ffmpeg("-filter_complex", WAVES, "-frames:v", "1", "-f", "mjpeg"), ""),
-        "film": (ffmpeg("-vf", "scale=-2:{height}", *film, "-f", "mp4"), 'height = "int 64..2160"'),
+        "film": (ffmpeg("-vf", "scale=-2:{height}", *video_options, "-f", "mp4"), 'height = "int 64..2160"'),
         "sound": (ffmpeg("-vn", "-c:a", "aac", "-b:a", "{rate}k", "-f", "adts"), 'rate = "int 32..320"'),
     }
     text = f"[server]\nscratch = {_quoted(scratch)}\ndrain_s = 2\n[waitgroups.media]\nprocesses = {SLOTS}\n"
@@ -62,7 +73,7 @@ def _quoted(value: object) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Work:
-    """One file to make from another: by which service, with which arguments, and where it goes."""
+    """The payload of a job: its input and output paths, and the service and arguments that convert one to the other."""
 
     source: str
     out: str
@@ -71,7 +82,7 @@ class Work:
 
 
 def make_app(settings: Settings) -> App:
-    """The program, for these settings."""
+    """Builds the application with its handlers."""
     app = App(settings=settings)
 
     async def make(ctx: Context, work: Work) -> Any:
@@ -92,7 +103,7 @@ def make_app(settings: Settings) -> App:
 
 @dataclass(frozen=True, slots=True)
 class Planned:
-    """One job of the demo: what it works on, as people call it."""
+    """One job of the demo, with a label for display."""
 
     kind: str
     work: Work
@@ -100,38 +111,37 @@ class Planned:
 
 
 def plan(sources: Mapping[Path, bool], results: Path, *, conversions: int) -> tuple[list[Planned], list[Planned]]:
-    """What there is to do.
+    """Returns the conversion jobs and the preview jobs for a set of files.
 
     Args:
-        sources: the files, and whether each has a picture.
-        results: the folder for what is made.
-        conversions: how many at least; every file gets the same number.
-
-    Returns: conversions and previews.
+        sources: The input files, and whether each has video.
+        results: The folder for the outputs.
+        conversions: The minimum number of conversions. Every file gets the same number.
     """
     if not sources:
-        raise MediaError("There is no file to work on.")
+        raise MediaError("There are no files to process.")
     rounds = max(len(HEIGHTS), -(-conversions // len(sources)))
     background, previews = [], []
-    for turn in range(rounds):
-        height = HEIGHTS[turn % len(HEIGHTS)]
-        for number, (source, pictures) in enumerate(sources.items(), start=1):
-            service, args = ("film", {"height": height}) if pictures else ("sound", {"rate": height // 5})
-            name = f"{number:02} {turn + 1} {height}{'.mp4' if pictures else '.aac'}"
-            label = f"{source.name} {height}{'p' if pictures else ''}"
+    for round_number in range(rounds):
+        height = HEIGHTS[round_number % len(HEIGHTS)]
+        for number, (source, is_video) in enumerate(sources.items(), start=1):
+            service, args = ("film", {"height": height}) if is_video else ("sound", {"rate": height // 5})
+            name = f"{number:02} {round_number + 1} {height}{'.mp4' if is_video else '.aac'}"
+            label = f"{source.name} {height}{'p' if is_video else ''}"
             background.append(
                 Planned(CONVERSION, Work(str(source), str(results / name), service, args), label)
             )  # fmt: skip
-    for number, (source, pictures) in enumerate(sources.items(), start=1):
+    for number, (source, is_video) in enumerate(sources.items(), start=1):
         name = f"{number:02} preview.jpg"
-        work = Work(str(source), str(results / name), "thumbnail" if pictures else "waveform", {})
+        work = Work(str(source), str(results / name), "thumbnail" if is_video else "waveform", {})
         previews.append(Planned(PREVIEW, work, source.name))
     return background, previews
 
 
-async def has_picture(source: Path, tools: Tools) -> bool:
-    """Whether a media file has one.
+async def has_video(source: Path, tools: Tools) -> bool:
+    """Returns whether a media file has a video stream.
 
-    Raises: MediaError if it is no media file.
+    Raises:
+        MediaError: It is not a media file.
     """
     return (await probe(source, tools=tools))["width"] is not None

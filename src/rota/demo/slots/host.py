@@ -1,7 +1,7 @@
-"""One process of the demo of slots. It reads no settings.
+"""The child processes of the slots demo. They read no settings.
 
-python -m rota.demo.slots.host exec CONFIG PORT     an exec server
-python -m rota.demo.slots.host worker DSN ADDRESSES a worker
+python -m rota.demo.slots.host exec CONFIG PORT         runs an exec server
+python -m rota.demo.slots.host worker DSN ADDRESSES     runs a worker
 """
 
 import asyncio
@@ -21,25 +21,25 @@ from rota.slots.server.io.main import run_exec_server
 
 async def exec_server(config: str, port: str) -> None:
     """Runs commands until SIGTERM."""
-    told = read_exec_config(await asyncio.to_thread(Path(config).read_text, encoding="utf-8"), source=config)
-    told = replace(told, server=replace(told.server, port=int(port)))
+    exec_config = read_exec_config(await asyncio.to_thread(Path(config).read_text, encoding="utf-8"), source=config)
+    exec_config = replace(exec_config, server=replace(exec_config.server, port=int(port)))
     log.setup(Settings(log_format="text"))
 
     def on_signals(call: Callable[[], None]) -> None:
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, call)
 
-    await run_exec_server(told, started=lambda _server: None, on_signals=on_signals)
+    await run_exec_server(exec_config, started=lambda _server: None, on_signals=on_signals)
 
 
 async def worker(dsn: str, addresses: str) -> None:
-    """Works until SIGTERM."""
+    """Runs jobs until SIGTERM."""
     settings = Settings(
         dsn=dsn, poll_s=0.5, stop_grace_s=5, log_format="text", exec_addresses=addresses, exec_wait_s=600
     )  # fmt: skip
     log.setup(settings)
-    runs = make_app(settings).worker(ends_process=True)
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, runs.stop)
-    await runs.run()
+    job_worker = make_app(settings).worker(ends_process=True)
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, job_worker.stop)
+    await job_worker.run()
 
 
 if __name__ == "__main__":

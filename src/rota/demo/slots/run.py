@@ -1,7 +1,7 @@
-"""The demo of slots: three exec servers behind a real balancer, two workers, one exec server killed on the way.
+"""The slots demo: two workers use three exec servers behind a real load balancer, and one exec server is killed.
 
-Conversions fill the slots from the beginning; previews come in between and are served first. What is killed takes the
-call that it ran with it: that job is tried again, and whatever waited goes on waiting at the others.
+Conversions fill the slots from the start. Previews arrive in bursts and are served first. The job whose command ran on
+the killed server is retried, and calls that were waiting there keep waiting at the other servers.
 """
 
 import asyncio
@@ -30,11 +30,11 @@ from rota.demo.slots.handlers import (
     PREVIEW_PRIORITY,
     Planned,
     exec_toml,
-    has_picture,
+    has_video,
     make_app,
     plan,
 )
-from rota.demo.slots.status import Fleet, job_of, spread
+from rota.demo.slots.status import Fleet, count_grants, job_of
 from rota.demo.slots.view import LiveView, NoView, PlainView, View
 from rota.durations import measured
 from rota.errors import MediaError
@@ -50,18 +50,18 @@ from rota.settings import Settings
 EXEC_SERVERS: Final = 3
 WORKERS: Final = 2
 CONVERSIONS_MIN: Final = 12
-LOOK_S: Final = 0.1
+POLL_S: Final = 0.1
 BURSTS: Final = (0.1, 0.4, 0.7)
-"""The shares of ended conversions at which somebody asks for previews."""
-KILL_FROM: Final = 0.25
-KILL_RAN_S: Final = 0.2
-"""A command that has run for so long is worth being killed."""
+"""The shares of finished conversions at which a burst of previews is enqueued."""
+KILL_AT_FINISHED_SHARE: Final = 0.25
+KILL_AFTER_RUNNING_S: Final = 0.2
+"""How long a command must have been running before its server is killed."""
 TIMEOUT_S: Final = 1800.0
 
 
 @dataclass(slots=True)
 class Killed:
-    """What the kill of an exec server hit."""
+    """The exec server that was killed, and the job that it was running."""
 
     server: str
     job_id: str
@@ -69,26 +69,31 @@ class Killed:
 
 
 async def run(files: Sequence[Path], *, folder: Path, console: Console | None, ffmpeg: str | None) -> dict[str, Any]:
-    """Does everything.
+    """Runs the demo.
 
     Args:
-        files: media files; without any, some are made.
-        folder: where the database, the logs and the results go.
-        console: where it is shown; None: nowhere.
-        ffmpeg: the setting.
+        files: The media files to process. If there are none, samples are generated.
+        folder: The folder for the database, the logs and the results.
+        console: Where to display progress, or None for no display.
+        ffmpeg: The value of the `ffmpeg` setting.
 
-    Returns: what happened, in plain values; `ok` is whether all went well.
+    Returns:
+        A JSON-compatible summary, in which `ok` is true if every job succeeded.
 
-    Raises: MediaError, EmbeddedError, DatabaseError, BalancerError.
+    Raises:
+        MediaError: An input or ffmpeg is unusable, or the demo's processes exited early.
+        EmbeddedError: PostgreSQL could not be started.
+        DatabaseError: A query failed.
+        BalancerError: The load balancer could not be started.
     """
     tools = find_tools(ffmpeg)
-    place = folder / "slots"
-    results = place / "results"
+    demo_folder = folder / "slots"
+    results = demo_folder / "results"
     results.mkdir(parents=True, exist_ok=True)
     sources = [file.absolute() for file in files] or await make_samples(folder / "samples", tools=tools)
-    pictures = {source: await has_picture(source, tools) for source in sources}
-    background, previews = plan(pictures, results, conversions=CONVERSIONS_MIN)
-    (place / "exec.toml").write_text(await exec_toml(tools, scratch=place / "scratch"), encoding="utf-8")
+    is_video = {source: await has_video(source, tools) for source in sources}
+    background, previews = plan(is_video, results, conversions=CONVERSIONS_MIN)
+    (demo_folder / "exec.toml").write_text(await exec_toml(tools, scratch=demo_folder / "scratch"), encoding="utf-8")
     view: View = NoView() if console is None else (LiveView if console.is_terminal else PlainView)(console)
     with ExitStack() as stack:
         stack.callback(view.close)
@@ -97,53 +102,57 @@ async def run(files: Sequence[Path], *, folder: Path, console: Console | None, f
         balancer = next((name for name in NAMES if find(name)), None)
         if balancer is None:
             addresses = ",".join(f"127.0.0.1:{port}" for port in ports.values())
-            view.say("Neither nginx nor HAProxy is installed: the workers are given the address of each exec server.")
+            view.print_message(
+                "Neither nginx nor HAProxy is installed, so the workers connect to each exec server directly."
+            )
         else:
             servers = [f"127.0.0.1:{port}" for port in ports.values()]
-            front = stack.enter_context(Balancer(balancer, place / balancer, servers))
-            addresses = f"127.0.0.1:{front.port}"
-            view.say(f"{EXEC_SERVERS} exec servers behind {balancer} at {addresses}; the workers know nothing else.")
+            load_balancer = stack.enter_context(Balancer(balancer, demo_folder / balancer, servers))
+            addresses = f"127.0.0.1:{load_balancer.port}"
+            view.print_message(
+                f"{EXEC_SERVERS} exec servers run behind {balancer}. The workers know only its address, {addresses}."
+            )
         app = make_app(Settings(dsn=server.dsn))
         try:
             await migrate.up(app.target)
             store = await app.store()
-            left = await store.page(JobFilter(states=(State.QUEUED, State.LEASED)), limit=10_000)
-            await store.cancel([row.id for row in left], reason="Left by an earlier demo")
-            tree = ProcessTree(_commands(server.dsn, addresses, ports, place), grace_s=10, restart=False)
-            began = time.monotonic()
-            show = _Show(
+            old_jobs = await store.page(JobFilter(states=(State.QUEUED, State.LEASED)), limit=10_000)
+            await store.cancel([row.id for row in old_jobs], reason="Left by an earlier demo")
+            tree = ProcessTree(_commands(server.dsn, addresses, ports, demo_folder), grace_s=10, restart=False)
+            started_at = time.monotonic()
+            scenario = _Scenario(
                 app, store, tree=tree, fleet=Fleet(ports, {}), view=view, planned=[background, previews]
-            )  # fmt: skip
+            )
             running = asyncio.create_task(tree.run())
             try:
-                await show.watch(running)
+                await scenario.watch(running)
             finally:
                 tree.stop()
                 await running
         finally:
             await app.stop()
-        # A killed process leaves what it had begun to write.
+        # A killed process leaves its temporary files behind.
         remove_leftovers(results)
-        shutil.rmtree(place / "scratch", ignore_errors=True)
-        told = show.told(time.monotonic() - began)
-        return {"balancer": balancer, "results": str(results), **told}
+        shutil.rmtree(demo_folder / "scratch", ignore_errors=True)
+        summary = scenario.summary(time.monotonic() - started_at)
+        return {"balancer": balancer, "results": str(results), **summary}
 
 
-def _commands(dsn: str, addresses: str, ports: "dict[str, int]", place: Path) -> list[Command]:
+def _commands(dsn: str, addresses: str, ports: "dict[str, int]", demo_folder: Path) -> list[Command]:
     host = [sys.executable, "-m", "rota.demo.slots.host"]
     logs = [f"exec-{number}.log" for number in range(1, EXEC_SERVERS + 1)]
     commands = [
-        Command(name, [*host, "exec", str(place / "exec.toml"), str(port)], log=place / log)
+        Command(name, [*host, "exec", str(demo_folder / "exec.toml"), str(port)], log=demo_folder / log)
         for (name, port), log in zip(ports.items(), logs, strict=True)
     ]
     return commands + [
-        Command(f"worker {number}", [*host, "worker", dsn, addresses], log=place / f"worker-{number}.log")
+        Command(f"worker {number}", [*host, "worker", dsn, addresses], log=demo_folder / f"worker-{number}.log")
         for number in range(1, WORKERS + 1)
     ]
 
 
-class _Show:
-    """The middle of the demo: work comes in, is watched, and is disturbed once."""
+class _Scenario:
+    """The main part of the demo: enqueues the jobs, displays their progress and kills one exec server."""
 
     def __init__(
         self, app: App, store: Store, *, tree: ProcessTree, fleet: Fleet, view: View, planned: list[list[Planned]]
@@ -159,27 +168,29 @@ class _Show:
         self._killed: Killed | None = None
 
     async def watch(self, running: "asyncio.Task[int]") -> None:
-        """Until all jobs have ended."""
+        """Runs until all jobs have finished."""
         await self._enqueue(self._background, priority=0)
-        self._view.say(f"Enqueued {len(self._background)} conversions, work in the background.")
+        self._view.print_message(f"Enqueued {len(self._background)} conversions as background work.")
         async with asyncio.timeout(TIMEOUT_S), aiohttp.ClientSession() as session:
             while True:
-                self._names()
+                self._update_worker_names()
                 first, last = min(self._ids), max(self._ids)
                 found = await self._store.show(first, last, limit=10 * len(self._ids))
                 self._rows = sorted((row for row in found if str(row.id) in self._planned), key=lambda row: row.id)
-                await self._fleet.look(session, self._rows, self._workers)
+                await self._fleet.poll(session, self._rows, self._workers)
                 await self._next_burst()
                 self._view.show(self._fleet, self._rows)
                 if not self._bursts and len(self._rows) == len(self._planned) and self._all_ended():
                     return
-                if self._killed is None and self._share() >= KILL_FROM:
+                if self._killed is None and self._finished_share() >= KILL_AT_FINISHED_SHARE:
                     self._kill_one()
                 if running.done():
-                    raise MediaError("The demo's processes ended before its jobs; their logs lie in its folder.")
-                await asyncio.sleep(LOOK_S)
+                    raise MediaError(
+                        "The demo's processes exited before the jobs were done. See the logs in its folder."
+                    )
+                await asyncio.sleep(POLL_S)
 
-    def _names(self) -> None:
+    def _update_worker_names(self) -> None:
         for number in range(1, WORKERS + 1):
             pid = self._tree.pid(f"worker {number}")
             if pid is not None:
@@ -188,81 +199,91 @@ class _Show:
     def _all_ended(self) -> bool:
         return all(row.state in ENDED for row in self._rows)
 
-    def _share(self) -> float:
+    def _finished_share(self) -> float:
         return sum(row.kind == CONVERSION and row.state in ENDED for row in self._rows) / len(self._background)
 
     async def _next_burst(self) -> None:
-        if self._bursts and self._share() >= self._bursts[0]:
+        if self._bursts and self._finished_share() >= self._bursts[0]:
             self._bursts.pop(0)
             await self._enqueue(self._previews, priority=PREVIEW_PRIORITY)
-            self._view.say(f"Somebody asks for {len(self._previews)} previews.")
+            self._view.print_message(f"Enqueued {len(self._previews)} previews with a higher priority.")
 
     async def _enqueue(self, planned: Sequence[Planned], *, priority: int) -> None:
-        jobs = [self._app.new(each.kind, asdict(each.work), priority=priority) for each in planned]
+        jobs = [self._app.new(job.kind, asdict(job.work), priority=priority) for job in planned]
         added = await self._app.enqueue_many(jobs)
         self._ids += [new.id for new in added]
-        self._planned.update({str(new.id): each for new, each in zip(added, planned, strict=True)})
+        self._planned.update({str(new.id): job for new, job in zip(added, planned, strict=True)})
 
     def _kill_one(self) -> None:
-        """Kills (SIGKILL) an exec server in the middle of a conversion."""
+        """Sends SIGKILL to an exec server that is running a conversion, if there is one."""
         for name in self._fleet.ports:
             pid = self._tree.pid(name)
             for call in self._fleet.running(name):
                 plan = self._fleet.plan_of(call)
-                if pid is None or plan is None or plan.kind != CONVERSION or call.for_s < KILL_RAN_S:
+                if pid is None or plan is None or plan.kind != CONVERSION or call.for_s < KILL_AFTER_RUNNING_S:
                     continue
                 os.kill(pid, signal.SIGKILL)
                 self._fleet.dead.add(name)
                 self._killed = Killed(name, job_of(call), plan.label)
-                self._view.say(
-                    f"Killed {name} (SIGKILL) while it ran {plan.label}. That job is tried again elsewhere; whatever "
-                    "waited there waits on at the others."
+                self._view.print_message(
+                    f"Killed {name} (SIGKILL) while it ran {plan.label}. That job is retried on another server, and "
+                    "waiting calls keep waiting at the other servers."
                 )
                 return
 
-    def told(self, elapsed_s: float) -> dict[str, Any]:
-        """What happened, in plain values."""
+    def summary(self, elapsed_s: float) -> dict[str, Any]:
+        """Returns the outcome of the demo as JSON-compatible data."""
         rows, fleet = self._rows, self._fleet
-        waits = {kind: [_took(row) for row in rows if row.kind == kind] for kind in (PREVIEW, CONVERSION)}
+        latencies_by_kind = {
+            kind: [_latency_s(row) for row in rows if row.kind == kind] for kind in (PREVIEW, CONVERSION)
+        }
         return {
             "ok": all(row.state is State.DONE for row in rows),
             "jobs": len(rows),
             "done": sum(row.state is State.DONE for row in rows),
             "tried_again": sum(row.tries > 1 for row in rows),
             "elapsed_s": round(elapsed_s, 1),
-            "median_s": {kind: round(statistics.median(took), 1) for kind, took in waits.items() if took},
+            "median_s": {
+                kind: round(statistics.median(latencies), 1)
+                for kind, latencies in latencies_by_kind.items()
+                if latencies
+            },
             "killed": None if self._killed is None else asdict(self._killed),
-            "commands": {name: fleet.ran(name) for name in fleet.ports},
-            "grants": {by: spread(fleet.grants, by) for by in ("server", "worker", "kind")},
+            "commands": {name: fleet.succeeded(name) for name in fleet.ports},
+            "grants": {by: count_grants(fleet.grants, by) for by in ("server", "worker", "kind")},
             "errors": [row.last_error for row in rows if row.state is not State.DONE],
         }
 
 
-def _took(row: JobRow) -> float:
+def _latency_s(row: JobRow) -> float:
     return (row.finished_at - row.created_at).total_seconds() if row.finished_at is not None else 0.0
 
 
-def report(told: dict[str, Any], console: Console) -> None:
-    """Says what happened."""
+def report(summary: dict[str, Any], console: Console) -> None:
+    """Prints the summary that `run` returned."""
 
-    def say(text: str) -> None:
+    def print_line(text: str) -> None:
         console.print(text, soft_wrap=True)
 
-    say("")
-    say(
-        f"{told['done']} of {told['jobs']} jobs done in {measured(told['elapsed_s'])}; "
-        f"{told['tried_again']} tried again. Nothing is left running."
+    print_line("")
+    print_line(
+        f"{summary['done']} of {summary['jobs']} jobs done in {measured(summary['elapsed_s'])}; "
+        f"{summary['tried_again']} retried. Nothing is left running."
     )
-    if killed := told["killed"]:
-        say(f"{killed['server']} was killed while it ran {killed['label']}.")
-    say("Commands: " + ", ".join(f"{name} {count}" for name, count in told["commands"].items()) + ".")
-    say("Grants: " + ", ".join(f"{name} {count}" for name, count in told["grants"]["worker"].items()) + ".")
-    median = told["median_s"]
+    if killed := summary["killed"]:
+        print_line(f"{killed['server']} was killed while it ran {killed['label']}.")
+    print_line("Commands per server: " + _format_counts(summary["commands"]))
+    print_line("Grants per worker: " + _format_counts(summary["grants"]["worker"]))
+    median = summary["median_s"]
     if PREVIEW in median and CONVERSION in median:
-        say(
-            f"From enqueue to done, the median: previews {measured(median[PREVIEW])}, conversions "
-            f"{measured(median[CONVERSION])}. Previews have the higher priority, on every worker alike."
+        print_line(
+            f"Median time from enqueue to done: previews {measured(median[PREVIEW])}, conversions "
+            f"{measured(median[CONVERSION])}. Previews have the higher priority, whichever worker runs them."
         )
-    for error in told["errors"]:
-        say(f"Not done: {error}")
-    say(f"\nResults: {told['results']}")
+    for error in summary["errors"]:
+        print_line(f"Not done: {error}")
+    print_line(f"\nResults: {summary['results']}")
+
+
+def _format_counts(counts: dict[str, int]) -> str:
+    return ", ".join(f"{name}: {count}" for name, count in counts.items()) + "."

@@ -1,4 +1,4 @@
-"""What the demo of slots sees of its exec servers: their overviews side by side, and the grants between two looks."""
+"""Polls the slots demo's exec servers for their overviews, and detects the grants made between two polls."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -13,15 +13,14 @@ from rota.demo.view import worker_of
 from rota.queue.job import JobRow
 from rota.slots.messages import JobView, Overview
 
-ANSWER_S: Final = 2.0
-WAITS_SHOWN: Final = 200
+REQUEST_TIMEOUT_S: Final = 2.0
 
 _decoder: Final = msgspec.json.Decoder(Overview)
 
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """A slot that was dealt: to which job, where, after how long in line."""
+    """A slot that was granted: to which job, on which server, and after what wait."""
 
     job_id: str
     label: str
@@ -33,16 +32,14 @@ class Grant:
 
 @dataclass(slots=True)
 class Fleet:
-    """The exec servers as they were last seen.
-
-    Args:
-        ports: the port of each by its name, on loopback.
-        planned: the jobs of the demo by their ids.
+    """The last known state of the exec servers.
 
     Attributes:
-        seen: the newest overview of each; of a dead one the last there was.
-        dead: those that do not answer any more.
-        grants: all that were seen, in order.
+        ports: The loopback port of each server, by name.
+        planned: The demo's jobs, by id.
+        seen: The latest overview of each server, including dead ones.
+        dead: The servers that were killed.
+        grants: All grants observed so far, in order.
     """
 
     ports: Mapping[str, int]
@@ -53,26 +50,27 @@ class Fleet:
     _waited: dict[str, float] = field(default_factory=dict)
     _known: set[str] = field(default_factory=set)
 
-    async def look(self, session: aiohttp.ClientSession, rows: Sequence[JobRow], workers: Mapping[str, str]) -> None:
-        """Asks every exec server, and notes what is new."""
+    async def poll(self, session: aiohttp.ClientSession, rows: Sequence[JobRow], workers: Mapping[str, str]) -> None:
+        """Fetches the overview of every live exec server, and records new grants."""
         names = [name for name in self.ports if name not in self.dead]
-        found = await asyncio.gather(*(_ask(session, self.ports[name]) for name in names))
+        found = await asyncio.gather(*(_fetch_overview(session, self.ports[name]) for name in names))
         holders = {str(row.id): worker_of(row, workers) for row in rows}
         for name, overview in zip(names, found, strict=True):
             if overview is not None:
                 self.seen[name] = overview
-                self._note(name, overview, holders)
+                self._record_grants(name, overview, holders)
 
     def running(self, name: str) -> list[JobView]:
-        """What runs in the slots of one that lives."""
+        """Returns the calls that are running on a server, or none if it is dead."""
         overview = self.seen.get(name)
         if overview is None or name in self.dead:
             return []
         return [view for view in overview.jobs if view.state == "running"]
 
     def waiting(self) -> list[JobView]:
-        """Who stands in line, once for each although it is parked at several; whoever is dealt a slot next comes
-        first."""
+        """Returns the waiting calls in the order in which they will get a slot. A call that waits at several servers is
+        listed once.
+        """
         first: dict[str, JobView] = {}
         for name, overview in self.seen.items():
             for view in overview.jobs if name not in self.dead else ():
@@ -80,19 +78,19 @@ class Fleet:
                 if view.state == "waiting" and (known is None or (view.ahead or 0) < (known.ahead or 0)):
                     first[view.job_id] = view
         taken = {view.job_id for name in self.seen for view in self.running(name)}
-        left = [view for view in first.values() if view.job_id not in taken]
-        return sorted(left, key=lambda view: (view.ahead or 0, -view.priority, view.job_id))
+        still_waiting = [view for view in first.values() if view.job_id not in taken]
+        return sorted(still_waiting, key=lambda view: (view.ahead or 0, -view.priority, view.job_id))
 
-    def ran(self, name: str) -> int:
-        """Commands that ended well there, as far as was seen."""
+    def succeeded(self, name: str) -> int:
+        """Returns how many commands succeeded on a server, as of its latest overview."""
         overview = self.seen.get(name)
         return 0 if overview is None else sum(service.runs for service in overview.services.values())
 
     def plan_of(self, view: JobView) -> Planned | None:
-        """The job that a call is of."""
+        """Returns the job that made a call."""
         return self.planned.get(job_of(view))
 
-    def _note(self, name: str, overview: Overview, holders: Mapping[str, str]) -> None:
+    def _record_grants(self, name: str, overview: Overview, holders: Mapping[str, str]) -> None:
         for view in overview.jobs:
             if view.state == "waiting":
                 self._waited[view.job_id] = max(view.for_s, self._waited.get(view.job_id, 0.0))
@@ -109,20 +107,22 @@ class Fleet:
 
 
 def job_of(view: JobView) -> str:
-    """The job of a call: its id begins with that of the job."""
+    """Returns the id of the job that made a call, which is the first part of the call's id."""
     return view.job_id.rpartition(".")[0]
 
 
-async def _ask(session: aiohttp.ClientSession, port: int) -> Overview | None:
+async def _fetch_overview(session: aiohttp.ClientSession, port: int) -> Overview | None:
     try:
-        async with session.get(f"http://127.0.0.1:{port}/overview", timeout=aiohttp.ClientTimeout(ANSWER_S)) as answer:
-            return _decoder.decode(await answer.read())
+        async with session.get(
+            f"http://127.0.0.1:{port}/overview", timeout=aiohttp.ClientTimeout(REQUEST_TIMEOUT_S)
+        ) as response:
+            return _decoder.decode(await response.read())
     except (OSError, aiohttp.ClientError, TimeoutError, msgspec.DecodeError):
         return None
 
 
-def spread(grants: Sequence[Grant], by: str) -> dict[str, int]:
-    """How many grants each had: `by` is `server`, `worker` or `kind`."""
+def count_grants(grants: Sequence[Grant], by: str) -> dict[str, int]:
+    """Counts the grants per `server`, `worker` or `kind`, as chosen with `by`."""
     found: dict[str, int] = {}
     for grant in grants:
         key: Any = getattr(grant, by) or "?"

@@ -1,4 +1,4 @@
-"""How the demo of slots looks: a picture of slots, want-books and grants on a terminal, lines elsewhere, or nothing."""
+"""The display of the slots demo: live tables of slots, waiting calls and grants, or plain lines, or nothing."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -22,24 +22,24 @@ KIND_STYLES: Final = {PREVIEW: "bold magenta"}
 
 
 class View(Protocol):
-    """Shows the fleet as it is now, and says things in between."""
+    """Displays the current state of the exec servers, and messages between updates."""
 
     def show(self, fleet: Fleet, rows: Sequence[JobRow]) -> None:
-        """Shows all."""
+        """Updates the display."""
         ...
 
-    def say(self, text: str) -> None:
-        """Says a sentence that stays."""
+    def print_message(self, text: str) -> None:
+        """Prints a message that stays on the screen."""
         ...
 
     def close(self) -> None:
-        """Ends the picture."""
+        """Stops updating the display."""
         ...
 
 
 @dataclass
 class LiveView:
-    """A picture that is drawn anew."""
+    """Tables that are redrawn in place."""
 
     console: Console
     _live: Live = field(init=False)
@@ -53,10 +53,19 @@ class LiveView:
         overall = Table.grid(padding=(0, 2, 0, 0))
         overall.add_row(ProgressBar(total=max(1, len(rows)), completed=ended, width=40), f"{ended} of {len(rows)} jobs")
         self._live.update(
-            Group(servers(fleet), Text(), book(fleet), Text(), *last(fleet.grants), Text(), overall), refresh=True
+            Group(
+                _servers_table(fleet),
+                Text(),
+                _waiting_table(fleet),
+                Text(),
+                *_recent_grants(fleet.grants),
+                Text(),
+                overall,
+            ),
+            refresh=True,
         )
 
-    def say(self, text: str) -> None:
+    def print_message(self, text: str) -> None:
         self._live.console.print(plain(text))
 
     def close(self) -> None:
@@ -65,17 +74,17 @@ class LiveView:
 
 @dataclass
 class PlainView:
-    """A line for each grant."""
+    """Prints a line for each grant."""
 
     console: Console
-    _said: int = 0
+    _printed: int = 0
 
     def show(self, fleet: Fleet, rows: Sequence[JobRow]) -> None:
-        for grant in fleet.grants[self._said :]:
-            self.console.print(plain(words(grant)), soft_wrap=True)
-        self._said = len(fleet.grants)
+        for grant in fleet.grants[self._printed :]:
+            self.console.print(plain(_describe(grant)), soft_wrap=True)
+        self._printed = len(fleet.grants)
 
-    def say(self, text: str) -> None:
+    def print_message(self, text: str) -> None:
         self.console.print(plain(text), soft_wrap=True)
 
     def close(self) -> None:
@@ -83,30 +92,30 @@ class PlainView:
 
 
 class NoView:
-    """Nothing: a program reads the output."""
+    """Displays nothing, for `--json`."""
 
     def show(self, fleet: Fleet, rows: Sequence[JobRow]) -> None:
         return
 
-    def say(self, text: str) -> None:
+    def print_message(self, text: str) -> None:
         return
 
     def close(self) -> None:
         return
 
 
-def servers(fleet: Fleet) -> Table:
-    """Each exec server: what its slots do, and who waits."""
+def _servers_table(fleet: Fleet) -> Table:
+    """Returns a table with what each exec server is running and how many calls wait there."""
     table = _table(
-        "exec server", "slots", "runs", "for", "waiting", "clients", "done", right=("for", "waiting", "done")
+        "exec server", "slots", "running", "for", "waiting", "clients", "done", right=("for", "waiting", "done")
     )
     for name in fleet.ports:
         overview = fleet.seen.get(name)
         if name in fleet.dead or overview is None:
             state = Text(
-                "killed" if name in fleet.dead else "starts", style="bold red" if name in fleet.dead else "dim"
+                "killed" if name in fleet.dead else "starting", style="bold red" if name in fleet.dead else "dim"
             )
-            table.add_row(name, state, "", "", "", "", str(fleet.ran(name)))
+            table.add_row(name, state, "", "", "", "", str(fleet.succeeded(name)))
             continue
         slots = sum(view.processes for view in overview.waitgroups.values())
         waiting = sum(view.waiting for view in overview.waitgroups.values())
@@ -116,14 +125,15 @@ def servers(fleet: Fleet) -> Table:
         table.add_row(
             name, f"{len(running)} of {slots}",
             Text("") if plan is None else Text(f"{plan.kind} {plan.label}", style=KIND_STYLES.get(plan.kind, "")),
-            "" if first is None else measured(first.for_s), str(waiting), str(overview.clients), str(fleet.ran(name)),
+            "" if first is None else measured(first.for_s), str(waiting), str(overview.clients),
+            str(fleet.succeeded(name)),
         )  # fmt: skip
     return table
 
 
-def book(fleet: Fleet) -> Table:
-    """Who stands in line."""
-    table = _table("want-book", "of", "priority", "for", right=("priority", "for"))
+def _waiting_table(fleet: Fleet) -> Table:
+    """Returns a table of the calls that are waiting for a slot."""
+    table = _table("waiting", "file", "priority", "for", right=("priority", "for"))
     waiting = fleet.waiting()
     for view in waiting[:WAITING_SHOWN]:
         plan = fleet.plan_of(view)
@@ -137,14 +147,14 @@ def book(fleet: Fleet) -> Table:
     return table
 
 
-def last(grants: Sequence[Grant]) -> list[Text]:
-    """The newest grants."""
-    return [Text("grants", style="bold"), *(plain(words(grant)) for grant in grants[-GRANTS_SHOWN:])]
+def _recent_grants(grants: Sequence[Grant]) -> list[Text]:
+    """Returns the lines for the most recent grants."""
+    return [Text("grants", style="bold"), *(plain(_describe(grant)) for grant in grants[-GRANTS_SHOWN:])]
 
 
-def words(grant: Grant) -> str:
-    """One grant as a line."""
-    waited = "at once" if grant.waited_s is None else f"after {measured(grant.waited_s)} in line"
+def _describe(grant: Grant) -> str:
+    """Describes one grant in a line."""
+    waited = "at once" if grant.waited_s is None else f"after waiting {measured(grant.waited_s)}"
     return f"{grant.server}  {grant.kind} {grant.label}  for {grant.worker or 'a worker'}, {waited}"
 
 

@@ -1,4 +1,4 @@
-"""The contact page: nothing from outside gets into its markup, nothing is loaded from elsewhere, it shows what is."""
+"""The demo's results page: escaping, the absence of external resources, and its content."""
 
 import base64
 import hashlib
@@ -7,8 +7,8 @@ from html.parser import HTMLParser
 
 import pytest
 
-from rota.demo.queue.page import DemoPage, JobLine, MediaCard, clock, link, render, size
-from rota.demo.results import LoudnessResult, ProbeResult, Skipped, StreamFacts
+from rota.demo.queue.page import DemoPage, JobLine, MediaCard, format_duration, format_size, link, render
+from rota.demo.results import LoudnessResult, ProbeResult, Skipped, StreamInfo
 
 VOID = {"meta", "img", "rect", "circle"}
 TAGS = VOID | set(
@@ -49,11 +49,11 @@ ATTRIBUTES = {
     *("controls", "preload", "playsinline", "aria-label", "aria-hidden"),
     *("viewbox", "preserveaspectratio", "x", "y", "width", "height", "rx", "cx", "cy", "r"),
 }
-NASTY = """" onclick=alert(1) x=' onload="alert(1)"></style><script>alert(1)</script><img src=x onerror=alert(1)>'&"""
+HOSTILE = """" onclick=alert(1) x=' onload="alert(1)"></style><script>alert(1)</script><img src=x onerror=alert(1)>'&"""
 
 
 class _Reader(HTMLParser):
-    """Reads a page strictly: every tag known, closed in order; collects attributes and text."""
+    """A strict HTML parser that accepts only known, properly nested tags, and collects attributes and text."""
 
     def __init__(self, document: str) -> None:
         super().__init__()
@@ -93,8 +93,8 @@ def a_probe(*, width: int | None = 1920, height: int | None = 1080) -> ProbeResu
         audio_duration_s=12.0,
         reliable_length=True,
         streams=[
-            StreamFacts(index=0, type="video", codec="h264", summary="h264 1920×1080 25 fps"),
-            StreamFacts(index=1, type="audio", codec="aac", summary="aac 48 kHz stereo"),
+            StreamInfo(index=0, type="video", codec="h264", summary="h264 1920×1080 25 fps"),
+            StreamInfo(index=1, type="audio", codec="aac", summary="aac 48 kHz stereo"),
         ][0 if width else 1 :],
         codecs=["h264", "aac"],
         width=width,
@@ -121,29 +121,28 @@ def a_page(*cards: MediaCard, workers: tuple[str, ...] = ("one", "two"), notes: 
     return render(DemoPage(title="Rota demo", cards=cards, workers=workers, elapsed_s=20.0, notes=notes))
 
 
-def test_text_from_outside_stays_text() -> None:
-    job = JobLine(kind=NASTY, state=NASTY, tries=2, worker=NASTY, started_s=1, duration_s=2, note=NASTY)
+def test_untrusted_text_is_escaped() -> None:
+    job = JobLine(kind=HOSTILE, state=HOSTILE, tries=2, worker=HOSTILE, started_s=1, duration_s=2, note=HOSTILE)
     probe = a_probe()
-    probe["container"] = NASTY
-    probe["streams"][0]["codec"] = probe["streams"][1]["summary"] = NASTY
+    probe["container"] = HOSTILE
+    probe["streams"][0]["codec"] = probe["streams"][1]["summary"] = HOSTILE
     card = MediaCard(
-        name=NASTY,
+        name=HOSTILE,
         jobs=[job],
         probe=probe,
-        loudness=Skipped(skipped=NASTY),
-        sheet=NASTY,
-        waveform=NASTY,
-        media=NASTY,
-        error=NASTY,
+        loudness=Skipped(skipped=HOSTILE),
+        sheet=HOSTILE,
+        waveform=HOSTILE,
+        media=HOSTILE,
+        error=HOSTILE,
     )
-    page = render(DemoPage(title=NASTY, cards=[card], workers=[NASTY], elapsed_s=20.0, notes=[NASTY]))
+    page = render(DemoPage(title=HOSTILE, cards=[card], workers=[HOSTILE], elapsed_s=20.0, notes=[HOSTILE]))
 
-    reader = _Reader(page)  # refuses any tag that is not ours
+    reader = _Reader(page)  # This rejects any unexpected tag.
 
     assert "script" not in reader.seen
-    assert (
-        "".join(reader.text).count(NASTY) >= 10
-    )  # title twice, worker twice, note, name, error, chips, kind, job's note
+    # The title and the worker appear twice. The rest are the notes, name, error, chips and kind.
+    assert "".join(reader.text).count(HOSTILE) >= 10
 
 
 def test_nothing_is_loaded_from_elsewhere() -> None:
@@ -192,7 +191,7 @@ def test_link_stays_a_relative_path(path: str, quoted: str) -> None:
     assert link(path) == quoted
 
 
-def test_names_that_are_no_utf8_can_be_written() -> None:
+def test_file_names_that_are_not_utf8_can_be_rendered() -> None:
     page = a_page(a_card(b"caf\xe9.mp4".decode(errors="surrogateescape")))
 
     assert "caf\N{REPLACEMENT CHARACTER}.mp4".encode() in page.encode()
@@ -205,7 +204,7 @@ def test_one_card_for_each_file_in_the_given_order() -> None:
     assert _Reader(page).seen.count("article") == 3
 
 
-def test_chips_tell_the_picture_as_shown_and_each_codec_once() -> None:
+def test_chips_show_the_display_size_and_each_codec_once() -> None:
     chips = re.search(r'<ul class="chips">(.*?)</ul>', a_page(a_card()))
 
     assert chips is not None
@@ -220,7 +219,7 @@ def test_chips_tell_the_picture_as_shown_and_each_codec_once() -> None:
     ]
 
 
-def test_sound_alone_gets_an_audio_player() -> None:
+def test_an_audio_only_file_gets_an_audio_player() -> None:
     seen = _Reader(a_page(a_card(probe=a_probe(width=None, height=None)))).seen
 
     assert "audio" in seen
@@ -259,7 +258,7 @@ def test_jobs_show_state_time_tries_and_worker() -> None:
     assert "<b>6</b>tries" in page
 
 
-def test_bar_lies_where_the_try_ran_and_inside_its_rail() -> None:
+def test_a_bar_shows_when_the_try_ran_and_stays_inside_the_timeline() -> None:
     jobs = (
         JobLine(kind="a", state="done", tries=1, worker="two", started_s=5.0, duration_s=10.0),
         JobLine(kind="b", state="done", tries=1, worker="one", started_s=19.999, duration_s=500.0),
@@ -273,7 +272,7 @@ def test_bar_lies_where_the_try_ran_and_inside_its_rail() -> None:
     ("lufs", "peak", "level", "mark"),
     [(-60.0, -90.0, "0.0", "0.0"), (-30.0, -6.0, "150.0", "270.0"), (5.0, 3.0, "300.0", "297.0")],
 )
-def test_meter_stays_inside_its_rail(lufs: float, peak: float, level: str, mark: str) -> None:
+def test_the_loudness_meter_is_clamped_to_its_scale(lufs: float, peak: float, level: str, mark: str) -> None:
     card = MediaCard(
         name="x", jobs=(), loudness=LoudnessResult(integrated_lufs=lufs, range_lu=None, true_peak_dbtp=peak)
     )
@@ -283,7 +282,7 @@ def test_meter_stays_inside_its_rail(lufs: float, peak: float, level: str, mark:
     assert f'class="peak" x="{mark}"' in page
 
 
-def test_silence_and_missing_sound_are_said() -> None:
+def test_silence_and_missing_audio_are_explained() -> None:
     silent = LoudnessResult(integrated_lufs=None, range_lu=None, true_peak_dbtp=None)
 
     assert "too quiet to measure" in a_page(MediaCard(name="x", jobs=(), loudness=silent))
@@ -308,8 +307,8 @@ def test_page_without_files_says_so() -> None:
         (3753, "1:02:33"),
     ],
 )
-def test_clock(seconds: float, text: str) -> None:
-    assert clock(seconds) == text
+def test_durations_are_formatted(seconds: float, text: str) -> None:
+    assert format_duration(seconds) == text
 
 
 @pytest.mark.parametrize(
@@ -325,5 +324,5 @@ def test_clock(seconds: float, text: str) -> None:
         (5 * 10**15, "5000 TB"),
     ],
 )
-def test_size(size_bytes: int, text: str) -> None:
-    assert size(size_bytes) == text
+def test_sizes_are_formatted(size_bytes: int, text: str) -> None:
+    assert format_size(size_bytes) == text
