@@ -1,4 +1,4 @@
-"""Who speaks: the user and the host of this process, for what people do to jobs. It decides nothing."""
+"""Identifies the person who cancels, retries or pauses jobs. The name is recorded but never used for authorization."""
 
 import socket
 
@@ -6,5 +6,5 @@ import psutil
 
 
 def here() -> str:
-    """`user@host`; a user without a name is a number."""
+    """Returns `user@host` for this process. A user without a name appears as a numeric id."""
     return f"{psutil.Process().username()}@{socket.gethostname()}"

@@ -1,5 +1,4 @@
-"""Waits between tries to reach something that is away: doubling, capped, with full jitter so that many do not march
-in step."""
+"""Exponential backoff for reconnecting, with jitter so that many clients do not retry at the same moment."""
 
 from dataclasses import dataclass
 from random import Random
@@ -7,11 +6,13 @@ from random import Random
 
 @dataclass(slots=True)
 class Backoff:
-    """Waits of one loop; `reset` after a success.
+    """The delays of one retry loop. Call `reset` after a success.
 
     Attributes:
-        first_s: upper bound of the first wait.
-        cap_s: upper bound of any wait.
+        random: The source of the jitter.
+        first_s: The upper bound of the first delay. The bound doubles with each failure.
+        cap_s: The upper bound of any delay.
+        failures: The number of delays since the last reset.
     """
 
     random: Random
@@ -20,11 +21,11 @@ class Backoff:
     failures: int = 0
 
     def next_s(self) -> float:
-        """How long to wait now: between a tenth of the bound and the bound."""
+        """Returns the next delay, chosen at random between a tenth of the current bound and the bound."""
         bound = min(self.cap_s, self.first_s * 2.0 ** min(self.failures, 30))
         self.failures += 1
         return bound * (0.1 + 0.9 * self.random.random())
 
     def reset(self) -> None:
-        """The thing answered."""
+        """Starts again from the first delay."""
         self.failures = 0

@@ -1,4 +1,4 @@
-"""The clock by which a process trusts its own leases: it never steps, and it counts while the machine sleeps."""
+"""The clock for lease deadlines. It never jumps, and it keeps counting while the machine is suspended."""
 
 import time
 from collections.abc import Callable
@@ -8,5 +8,6 @@ from typing import Final
 lease_clock: Final[Callable[[], float]] = partial(
     time.clock_gettime, time.CLOCK_BOOTTIME if hasattr(time, "CLOCK_BOOTTIME") else time.CLOCK_MONOTONIC
 )
-"""Seconds since the machine started, suspend included where the system has such a clock (I2: a lease runs out while a
-laptop sleeps). On macOS its monotonic clock stands still in sleep. It is asked several times for every job."""
+"""Returns the seconds since boot. Suspended time must count, because a lease expires while a laptop sleeps. macOS has
+no such clock, and its monotonic clock stops during sleep. This is called several times per job, so keep it cheap.
+"""

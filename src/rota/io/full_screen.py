@@ -36,7 +36,8 @@ class FullScreen:
     async def run(self, update: Callable[[], Awaitable[None]]) -> int:
         """Runs `update`, which calls `show`, and cancels it when the user quits.
 
-        Returns: the exit status: 0 after `q` or Ctrl-C, and 128 + n after another signal n.
+        Returns:
+            The exit status: 0 after `q` or Ctrl-C, and 128 + n after another signal n.
         """
         loop = asyncio.get_running_loop()
         with contextlib.ExitStack() as stack:

@@ -35,7 +35,7 @@ def _native(name: str) -> Any:
 
 
 class _EventLoop(asyncio.SelectorEventLoop):
-    """Waits in the hub of its thread, so that greenlets there can run."""
+    """An event loop that waits in its thread's gevent hub, so that greenlets in that thread can run."""
 
     def __init__(self) -> None:
         super().__init__(importlib.import_module("gevent.selectors").GeventSelector())
@@ -53,7 +53,7 @@ class _EventLoop(asyncio.SelectorEventLoop):
                 delivery: tuple[Any, object] = future.set_result, func(*args)
             except Exception as error:
                 delivery = future.set_exception, error
-            with contextlib.suppress(RuntimeError):  # the loop has closed
+            with contextlib.suppress(RuntimeError):  # The loop has closed.
                 self.call_soon_threadsafe(deliver, *delivery)
 
         sys.modules["gevent"].spawn(run)
@@ -64,7 +64,7 @@ class LoopThread:
     """A new event loop in a native thread.
 
     Args:
-        serve: runs the loop in that thread, and closes it.
+        serve: Runs the loop in that thread, and closes it.
     """
 
     def __init__(self, serve: Callable[[asyncio.AbstractEventLoop], None]) -> None:
@@ -98,11 +98,9 @@ class LoopThread:
 
 
 def wait_for(work: Coroutine[Any, Any, T], loop: asyncio.AbstractEventLoop) -> T:
-    """Runs a coroutine on the loop of another thread while other greenlets continue.
+    """Runs a coroutine on the loop of another thread and returns its result, while other greenlets continue.
 
     A `gevent.Timeout` or a kill of the caller cancels the coroutine.
-
-    Returns: what it returns. Raises: what it raises.
     """
     hub = sys.modules["gevent"].get_hub()
     done = importlib.import_module("gevent.event").Event()

@@ -20,7 +20,7 @@ _ROTA_FOLDER: Final = Path(__file__).parents[1]
 
 
 class ProgramImportError(SettingsError):
-    """The user's program raised while it was imported. `traceback` is the text to show, or None."""
+    """The user's program raised an exception during import. `traceback` is the text to show, or None."""
 
     def __init__(self, message: str, *, traceback: str | None = None) -> None:
         super().__init__(message)
@@ -31,11 +31,13 @@ def import_app(name: str, app_type: type[T]) -> T:
     """Imports a program and returns its app.
 
     Args:
-        name: a module or a file, optionally followed by `:attribute`. Without an attribute, the result is `app`, or
+        name: A module or a file, optionally followed by `:attribute`. Without an attribute, the result is `app`, or
             else the only instance of `app_type` in the module.
         app_type: `rota.App`, which this layer cannot import.
 
-    Raises: SettingsError if the program or its app is not found; ProgramImportError if the program raises.
+    Raises:
+        SettingsError: The program or its app was not found.
+        ProgramImportError: The program raised an exception.
     """
     source, colon, attribute = name.strip().partition(":")
     if not source or source.strip(".") == "" or (colon and not attribute):
@@ -63,7 +65,7 @@ def import_app(name: str, app_type: type[T]) -> T:
 
 
 def _is_path(source: str) -> bool:
-    # `shop.py` also is the name of the module in shop/py.py.
+    # `shop.py` is also the name of the module in shop/py.py.
     return "/" in source or (source.endswith(".py") and not Path(*source.split(".")).with_suffix(".py").is_file())
 
 
@@ -126,7 +128,7 @@ def _import_module(name: str) -> ModuleType:
         report = traceback.TracebackException.from_exception(error)
         report.stack[:] = [frame for frame in report.stack if not _is_import_machinery(frame.filename)]
         if isinstance(error, ModuleNotFoundError) and not report.stack:
-            raise SettingsError(_missing(name)) from None
+            raise SettingsError(_missing_module_message(name)) from None
         raise _import_error(name, error, report) from error
 
 
@@ -134,7 +136,7 @@ def _is_import_machinery(filename: str) -> bool:
     return filename in (__file__, importlib.__file__) or filename.startswith("<frozen importlib")
 
 
-def _missing(name: str) -> str:
+def _missing_module_message(name: str) -> str:
     parent, _, last = name.rpartition(".")
     if hasattr(sys.modules.get(parent), last):
         return f"There is no module {name!r} here. Did you mean {parent}:{last}?"
@@ -143,10 +145,10 @@ def _missing(name: str) -> str:
 
 def _import_error(name: str, error: BaseException, report: traceback.TracebackException) -> ProgramImportError:
     if isinstance(error, RotaError):
-        # Rota's own message explains the fault, and only the program's line is missing from it.
+        # Rota's own message explains the error, and lacks only the line in the program that caused it.
         frames = [frame for frame in report.stack if not Path(frame.filename).is_relative_to(_ROTA_FOLDER)]
-        place = f' (File "{frames[-1].filename}", line {frames[-1].lineno})' if frames else ""
-        return ProgramImportError(f"{name} cannot be imported: {type(error).__name__}: {error}{place}")
+        location = f' (File "{frames[-1].filename}", line {frames[-1].lineno})' if frames else ""
+        return ProgramImportError(f"{name} cannot be imported: {type(error).__name__}: {error}{location}")
     if isinstance(error, SystemExit):
         reason = f"it called sys.exit({error.code!r}) during the import"
     elif isinstance(error, ModuleNotFoundError) and error.name:

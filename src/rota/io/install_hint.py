@@ -1,7 +1,7 @@
 """The commands that error messages suggest for installing an optional package.
 
-Rota is in no package index, so a hint never names Rota or its extras. It names the package that the extra stands for,
-and the environment of the running interpreter, which need not be the one whose `pip` is on PATH.
+Rota is not in a package index, so a hint never names Rota or its extras. It names the package that the extra installs,
+and it targets the running interpreter's environment, which need not be the one whose `pip` is on PATH.
 """
 
 import importlib.util
@@ -21,6 +21,6 @@ def install_command(requirement: str) -> str:
     python = sys.executable or "python3"
     if importlib.util.find_spec("pip"):
         return shlex.join([python, "-m", "pip", "install", requirement])
-    if shutil.which("uv"):  # uv makes environments without pip
+    if shutil.which("uv"):  # uv creates environments without pip.
         return shlex.join(["uv", "pip", "install", "--python", python, requirement])
     return shlex.join(["pip", "--python", python, "install", requirement])

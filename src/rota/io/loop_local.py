@@ -1,7 +1,8 @@
-"""What holds connections, once for each event loop: they serve only the loop, and the process, that made them.
+"""Keeps one instance per event loop of an object that holds connections.
 
-A program has one app and may have many loops: `asyncio.run` twice, one for each thread, request or test. Each gets its
-own, which is stopped when that loop ends. A forked process begins with none, and leaves its parent's alone.
+A connection works only in the loop and the process that opened it. A program has one app but may have many loops:
+several `asyncio.run` calls, or one loop per thread, request or test. Each loop gets its own instance, which is stopped
+when the loop ends. A forked child starts without any, and does not touch its parent's.
 """
 
 import asyncio
@@ -15,10 +16,10 @@ from weakref import WeakSet
 
 
 class Stoppable(Protocol):
-    """What has something to close."""
+    """An object with resources to release."""
 
     def stop(self) -> Awaitable[None]:
-        """Closes it."""
+        """Releases the resources."""
         ...
 
 
@@ -26,66 +27,67 @@ T = TypeVar("T", bound=Stoppable)
 
 
 class LoopLocal(Generic[T]):
-    """One thing for each event loop of this process. Any thread may use it.
+    """Holds one instance for each event loop of this process. It may be used from any thread.
 
     Args:
-        make: makes one, in the loop that asks.
+        make: Creates an instance. It is called in the loop that needs one.
     """
 
     def __init__(self, make: Callable[[], T]) -> None:
         self._make = make
-        self._kept: dict[AbstractEventLoop, tuple[T, AsyncGenerator[None, None]]] = {}
+        self._entries: dict[AbstractEventLoop, tuple[T, AsyncGenerator[None, None]]] = {}
         _ALL.add(self)
 
     def get(self) -> T:
-        """That of the running loop, made when first asked for. Raises: what `make` raises."""
+        """Returns the instance of the running loop, and creates it on first use. Errors from `make` propagate."""
         loop = asyncio.get_running_loop()
-        if (kept := self._kept.get(loop)) is not None:
-            return kept[0]
-        for other in list(self._kept):
-            # Closed by hand, without a word to its generators: only the collector can close its sockets now.
+        if (entry := self._entries.get(loop)) is not None:
+            return entry[0]
+        for other in list(self._entries):
+            # This loop was closed without `shutdown_asyncgens`, so only the garbage collector can close its sockets.
             if other.is_closed():
-                self._kept.pop(other, None)
-        thing = self._make()
-        # A loop tells of its end only to generators that have begun. A task would keep whoever waits for all tasks.
-        ending = self._stop_at_end(loop, thing)
+                self._entries.pop(other, None)
+        instance = self._make()
+        # A started async generator is the only thing that a loop notifies when it shuts down. A task would block code
+        # that waits for all tasks.
+        finalizer = self._stop_at_end(loop, instance)
         with contextlib.suppress(StopIteration):
-            ending.asend(None).send(None)
-        self._kept[loop] = thing, ending
-        return thing
+            finalizer.asend(None).send(None)
+        self._entries[loop] = instance, finalizer
+        return instance
 
     def of(self, loop: AbstractEventLoop) -> T | None:
-        """That of this loop; None if it has none."""
-        kept = self._kept.get(loop)
-        return None if kept is None else kept[0]
+        """Returns the instance of a loop, or None if it has none."""
+        entry = self._entries.get(loop)
+        return None if entry is None else entry[0]
 
     async def stop(self) -> None:
-        """Stops and forgets that of the running loop; those of other loops go on."""
-        if (kept := self._kept.get(asyncio.get_running_loop())) is not None:
-            await kept[1].aclose()
+        """Stops and forgets the instance of the running loop. Those of other loops are not affected."""
+        if (entry := self._entries.get(asyncio.get_running_loop())) is not None:
+            await entry[1].aclose()
 
-    async def _stop_at_end(self, loop: AbstractEventLoop, thing: T) -> AsyncGenerator[None, None]:
+    async def _stop_at_end(self, loop: AbstractEventLoop, instance: T) -> AsyncGenerator[None, None]:
         try:
             yield
         finally:
-            if self.of(loop) is thing:
-                del self._kept[loop]
-                await thing.stop()
+            if self.of(loop) is instance:
+                del self._entries[loop]
+                await instance.stop()
 
     def _disown(self) -> None:
-        if self._kept:
-            # Never to be collected, not at the exit either: a connection may say goodbye on the parent's socket, and
-            # take it out of the selector that both processes share.
-            ctypes.pythonapi.Py_IncRef(ctypes.py_object(self._kept))
-            self._kept = {}
+        if self._entries:
+            # Leak the instances on purpose, even at exit. Finalizing a connection could send a close message on the
+            # parent's socket, and remove it from the selector that both processes share.
+            ctypes.pythonapi.Py_IncRef(ctypes.py_object(self._entries))
+            self._entries = {}
 
 
 _ALL: Final[WeakSet[LoopLocal[Any]]] = WeakSet()
 
 
-def _forked() -> None:
-    for each in _ALL:
-        each._disown()
+def _after_fork() -> None:
+    for local in _ALL:
+        local._disown()
 
 
-os.register_at_fork(after_in_child=_forked)
+os.register_at_fork(after_in_child=_after_fork)

@@ -1,6 +1,6 @@
-"""Small commands run whole: all output in memory, for `app.run` and `ctx.run`.
+"""Runs a command on an exec server and collects its whole output in memory, for `app.run` and `ctx.run`.
 
-It stands on `Commands.exec` alone, so whoever can run commands can run them whole.
+It needs only `Commands.exec`, so it works with every implementation of that protocol.
 """
 
 from rota.errors import ExecFailed
@@ -8,14 +8,16 @@ from rota.interfaces.commands import OUTPUT_BYTES_MAX, Call, Commands, Completed
 
 
 async def run_whole(commands: Commands, call: Call, *, output_bytes_max: int = OUTPUT_BYTES_MAX) -> Completed:
-    """Runs a command and takes all its output into memory.
+    """Runs a command and returns its output.
 
     Args:
-        commands: who runs it.
-        call: what to run.
-        output_bytes_max: with more output the command is cancelled.
+        commands: The client that runs it.
+        call: The command to run.
+        output_bytes_max: The output size above which the command is cancelled.
 
-    Raises: ExecFailed, ExecLost, ExecRefused, ExecStopped, NoSlot.
+    Raises:
+        ExecFailed: The command failed or wrote too much. `ExecLost`, `ExecRefused`, `ExecStopped` and `NoSlot` are
+            passed on from `Commands.exec`.
     """
     output = bytearray()
     async with commands.exec(call) as run:
@@ -27,7 +29,7 @@ async def run_whole(commands: Commands, call: Call, *, output_bytes_max: int = O
     if len(output) > output_bytes_max:
         raise ExecFailed(
             f"{call.service} wrote more than {output_bytes_max:,} bytes, and `run` keeps all of it in memory. "
-            "Use `exec` and take its output as it comes.",
+            "Use `exec` to stream the output instead.",
             receipt=run.receipt,
         )
     return Completed(bytes(output), run.receipt)

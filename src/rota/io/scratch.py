@@ -1,8 +1,7 @@
-"""A folder for each command or session: empty when it begins, gone when it has ended.
+"""Scratch folders: each command or session gets an empty folder, which is cleared away afterwards.
 
-All lie in one folder of this process, which holds a lock: what a process that was killed has left behind is
-recognised by its free lock and removed at the next start (S82). Should somebody remove a folder of ours, as what cleans
-up temp folders does, another is made.
+They are all inside one folder on which this process holds a lock. The folder of a killed process is recognised by its
+free lock, and is removed by the next process that starts. If a temp cleaner removes a folder, a new one is created.
 """
 
 import asyncio
@@ -21,19 +20,20 @@ from typing import Any, Final
 LOCK: Final = "lock"
 MODE: Final = 0o700
 SETTLED_S: Final = 0.1
-"""A folder whose change time is known for so long shows any later change by another one: systems that tell parts of a
-second tell them finer than this."""
+"""Once a folder's ctime is this old, any further change produces a different ctime. File systems with sub-second
+timestamps have a finer resolution than this.
+"""
 SECOND_NS: Final = 1_000_000_000
 
 
 class Scratch:
-    """The folders of one process.
+    """The scratch folders of one process.
 
     Args:
-        root: under it they lie, and whoever may write there is trusted; None: in a folder of this user's own in the
-            system's temp folder.
-        prefix: how the names of such processes' folders begin.
-        left: told of each folder that could not be removed; it is tried again when this process is gone.
+        root: Where to create them. Any user who can write there is trusted. The default is a private folder of this
+            user in the system's temp folder.
+        prefix: The start of the name of each process's folder.
+        left: Called with each folder that could not be removed. Removal is tried again after this process has exited.
     """
 
     def __init__(
@@ -41,21 +41,24 @@ class Scratch:
     ) -> None:
         # Absolute, because the processes that enter these folders have other working directories.
         self._root = (root or Path(tempfile.gettempdir()) / f"rota-scratch-{os.getuid()}").absolute()
-        self._root_is_own = root is None
+        self._root_is_default = root is None
         self._prefix = prefix
-        self._left = left
+        self._on_leftover = left
         self._folder: Path | None = None
         self._lock = -1
         self._count = 0
         self._spare: list[str] = []
-        self._known: dict[str, tuple[int, float]] = {}  # change times of empty folders, and since when they are known
-        self._unchanged: dict[str, int] = {}  # of folders that are taken: the change time that says that nothing was
+        # For each empty folder: its ctime, and when that was first seen.
+        self._known: dict[str, tuple[int, float]] = {}
+        # For each folder in use: the ctime that it still has if nothing touched it.
+        self._unchanged: dict[str, int] = {}
         self._removals: set[asyncio.Future[None]] = set()
 
     def open(self) -> Path:
-        """Removes what dead processes have left, and returns the folder of this process; safe to repeat.
+        """Removes the folders of dead processes, and returns the folder of this process. Safe to repeat.
 
-        Raises: OSError, among them a disk that is full, and a temp folder in whose place somebody else has put another.
+        Raises:
+            OSError: For example, the disk is full, or another user controls the default root folder.
         """
         if self._folder is not None:
             if self._folder.is_dir():
@@ -64,9 +67,10 @@ class Scratch:
         return self._open()
 
     def take(self) -> str:
-        """A new, empty folder.
+        """Returns an empty folder.
 
-        Raises: OSError, among them a disk that is full.
+        Raises:
+            OSError: For example, the disk is full.
         """
         while self._spare:
             path = self._spare.pop()
@@ -84,19 +88,22 @@ class Scratch:
         return path
 
     def give_back(self, path: str) -> None:
-        """Takes a folder back: one that is as it was serves again, which costs a quarter; any other is removed."""
+        """Takes a folder back. An untouched one is reused, at a quarter of the cost of a new one. Others are
+        removed.
+        """
         unchanged_ns = self._unchanged.pop(path, None)
         try:
-            found = os.lstat(path)  # it may have put a link in its place, for the next command to be led elsewhere
-            changed_ns = found.st_ctime_ns
-            if changed_ns == unchanged_ns:  # nothing was made in it, nor done to it: it need not be listed
+            # Not `stat`: the command may have replaced the folder with a symlink, to redirect the next command.
+            status = os.lstat(path)
+            changed_ns = status.st_ctime_ns
+            if changed_ns == unchanged_ns:  # It was not touched, so there is no need to list it.
                 self._spare.append(path)
                 return
-            as_new = found.st_mode == stat.S_IFDIR | MODE and found.st_uid == os.geteuid() and not os.listdir(path)
+            reusable = status.st_mode == stat.S_IFDIR | MODE and status.st_uid == os.geteuid() and not os.listdir(path)
         except OSError:
-            as_new = False
+            reusable = False
         known = self._known.pop(path, None)
-        if as_new:
+        if reusable:
             same = known is not None and known[0] == changed_ns
             self._known[path] = known if known is not None and same else (changed_ns, time.monotonic())
             self._spare.append(path)
@@ -107,11 +114,11 @@ class Scratch:
 
     def _removed(self, removal: "asyncio.Future[None]", path: str) -> None:
         self._removals.discard(removal)
-        if self._left is not None and os.path.lexists(path):
-            self._left(path)
+        if self._on_leftover is not None and os.path.lexists(path):
+            self._on_leftover(path)
 
     async def close(self) -> None:
-        """Removes everything; safe to repeat."""
+        """Removes all folders of this process. Safe to repeat."""
         while self._removals:
             await asyncio.wait(set(self._removals))
         if self._folder is not None:
@@ -127,10 +134,10 @@ class Scratch:
 
     def _open(self) -> Path:
         self._root.mkdir(mode=0o700, parents=True, exist_ok=True)
-        if self._root_is_own:
-            _check_own(self._root)
+        if self._root_is_default:
+            _check_private(self._root)
         for left in self._root.glob(f"{self._prefix}*"):
-            _remove_if_left(left)
+            _remove_if_abandoned(left)
         while True:
             folder = Path(tempfile.mkdtemp(prefix=self._prefix, dir=self._root))
             self._lock = os.open(folder / LOCK, os.O_CREAT | os.O_RDWR, 0o600)
@@ -138,20 +145,21 @@ class Scratch:
             if (folder / LOCK).exists():
                 self._folder = folder
                 return folder
-            # Another process began at the same time, and took what was not locked yet for one that is dead.
+            # Another process that was starting found the folder still unlocked, and removed it as abandoned.
             os.close(self._lock)
 
 
-def _check_own(root: Path) -> None:
-    """Raises: OSError if others could put their own folders in the place of ours there: in a temp folder anybody makes
-    folders of any name."""
-    found = os.lstat(root)
-    if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o022:
-        raise OSError(errno.EPERM, "It is there already, and others may write to it: remove it", str(root))
+def _check_private(root: Path) -> None:
+    """Raises `OSError` if other users could replace the folders in `root`. In a temp folder, any user could have
+    created it first.
+    """
+    status = os.lstat(root)
+    if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.geteuid() or status.st_mode & 0o022:
+        raise OSError(errno.EPERM, "The scratch folder exists and other users can write to it; remove it", str(root))
 
 
-def _remove_if_left(folder: Path) -> None:
-    """Removes the folder of a process that is gone."""
+def _remove_if_abandoned(folder: Path) -> None:
+    """Removes a process's folder if that process has exited."""
     with contextlib.suppress(OSError):
         lock = os.open(folder / LOCK, os.O_RDWR)
         try:
@@ -166,7 +174,7 @@ def _remove(path: str) -> None:
 
 
 def _unlock_and_remove(function: Callable[..., Any], path: str, _error: object) -> None:
-    """What ran there may have taken its own rights to a folder away."""
+    """Restores permissions and retries, because a command may have made its own folders inaccessible."""
     with contextlib.suppress(OSError):
         os.chmod(os.path.dirname(path), 0o700)
         if os.path.isdir(path) and not os.path.islink(path):

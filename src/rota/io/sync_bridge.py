@@ -1,7 +1,8 @@
-"""Coroutines for programs without asyncio: they run on an event loop in a thread, and their caller waits.
+"""Runs coroutines for synchronous callers, on an event loop in a background thread.
 
-All threads of a process share that loop, and so its connections. It ends when nobody has called for a moment, with all
-that it opened: nothing has to be closed, and nothing is old when it is used. A forked process begins without one.
+All threads of a process share that loop and its connections. The loop shuts down after a short idle time and closes
+everything that it opened, so the caller has nothing to close and never gets a stale connection. A forked child starts
+without a loop.
 """
 
 import asyncio
@@ -15,16 +16,17 @@ from typing import Any, Final, TypeVar
 from rota.io import gevent_support
 
 IDLE_S: Final = 1.0
-"""The loop ends between one and two of these after the last call: within the five seconds that DROP DATABASE waits for
-other sessions, at the end of a program's tests."""
+"""The loop shuts down between one and two of these intervals after the last call. That is within the five seconds for
+which DROP DATABASE waits for other sessions, for example at the end of a test run.
+"""
 EXIT_S: Final = 2.0
-"""How long a process that ends waits for the connections to close."""
+"""How long an exiting process waits for the connections to close."""
 
 T = TypeVar("T")
 
 
 class _LoopThread(threading.Thread):
-    """A new event loop in a thread; `serve` runs it there, and closes it."""
+    """A new event loop in a thread. `serve` runs the loop there, and closes it."""
 
     def __init__(self, serve: Callable[[asyncio.AbstractEventLoop], None]) -> None:
         self.loop = asyncio.new_event_loop()
@@ -33,24 +35,24 @@ class _LoopThread(threading.Thread):
 
 
 class _Loop:
-    """The loop and its thread, from the first call until nobody calls."""
+    """The loop and its thread, from the first call until it has been idle."""
 
     def __init__(self) -> None:
         self.calls = 0
-        self.called = False
+        self.recently_used = False
         self.open = True
-        self._exits = asyncio.Event()
+        self._exit_requested = asyncio.Event()
         self._thread = (gevent_support.LoopThread if gevent_support.is_patched() else _LoopThread)(self._serve)
         self.loop = self._thread.loop
 
     def exit(self) -> None:
-        """Ends it now, unless somebody is in a call."""
-        with contextlib.suppress(RuntimeError):  # it has closed
-            self.loop.call_soon_threadsafe(self._exits.set)
+        """Shuts the loop down at once, unless a call is in progress."""
+        with contextlib.suppress(RuntimeError):  # The loop has closed.
+            self.loop.call_soon_threadsafe(self._exit_requested.set)
         self._thread.join(EXIT_S)
 
     def _serve(self, loop: asyncio.AbstractEventLoop) -> None:
-        # Not asyncio.run: its end starts a thread, which a process that exits may not.
+        # Not `asyncio.run`: its shutdown starts a thread, which is forbidden while the interpreter exits.
         with contextlib.closing(loop):
             loop.run_until_complete(self._until_idle())
             loop.run_until_complete(loop.shutdown_asyncgens())
@@ -59,45 +61,45 @@ class _Loop:
         while self.open:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(IDLE_S):
-                    await self._exits.wait()
+                    await self._exit_requested.wait()
             with _Process.lock:
-                self.open = self.calls > 0 or (self.called and not self._exits.is_set())
-                self.called = self.calls > 0
-            self._exits.clear()
+                self.open = self.calls > 0 or (self.recently_used and not self._exit_requested.is_set())
+                self.recently_used = self.calls > 0
+            self._exit_requested.clear()
 
 
 class _Process:
-    """What this process has; `lock` guards it and the loop's count of calls."""
+    """The state of this process. `lock` guards it, and the loop's count of calls."""
 
     lock = gevent_support.native_lock()
     serving: _Loop | None = None
 
     @classmethod
-    def forked(cls) -> None:
-        """The thread is not here, and may have held the lock."""
+    def after_fork(cls) -> None:
+        """Resets the state in a forked child, where the thread does not exist but may have held the lock."""
         cls.lock, cls.serving = gevent_support.native_lock(), None
 
     @classmethod
-    def exits(cls) -> None:
-        """The server hears a goodbye, and logs no broken connection."""
+    def at_exit(cls) -> None:
+        """Closes the connections cleanly, so that the server does not log them as broken."""
         if cls.serving is not None:
             cls.serving.exit()
 
 
-os.register_at_fork(after_in_child=_Process.forked)
-atexit.register(_Process.exits)
+os.register_at_fork(after_in_child=_Process.after_fork)
+atexit.register(_Process.at_exit)
 
 
 def wait_for(work: Coroutine[Any, Any, T]) -> T:
-    """Runs a coroutine to its end, with the caller's context variables; what interrupts the caller cancels it.
+    """Runs a coroutine with the caller's context variables, and returns its result.
 
-    Returns: what it returns. Raises: what it raises.
+    An exception that interrupts the caller, such as `KeyboardInterrupt`, cancels the coroutine.
     """
     with _Process.lock:
         serving = _Process.serving
         if serving is None or not serving.open:
             serving = _Process.serving = _Loop()
-        serving.calls, serving.called = serving.calls + 1, True
+        serving.calls, serving.recently_used = serving.calls + 1, True
     try:
         if gevent_support.is_patched():
             return gevent_support.wait_for(work, serving.loop)

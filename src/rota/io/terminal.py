@@ -1,4 +1,4 @@
-"""What a terminal shows: tables that fit it, times a person can read, colour only where there is a terminal."""
+"""Output for the command line: tables that fit the terminal, readable times, and colour only on a terminal."""
 
 import json
 import os
@@ -25,68 +25,70 @@ STATE_STYLES = {
 
 GAP = "  "
 WIDTH_MIN = 12
-"""No column is cut to less than this."""
+"""The minimum width to which a column is truncated."""
 AGE_MAX_S = 100 * 365 * 86_400.0
-WIDE = 100_000
-"""Where no terminal limits the width, nothing is cut: the lines go to a file or to another program."""
+UNLIMITED_WIDTH = 100_000
+"""The width used when the output goes to a file or a pipe, so that nothing is truncated."""
 
 
-def _open_what_is_closed() -> None:
-    """Who starts a program with `>&-` wants nothing from there. Left closed, its number would be given to the next
-    file or socket, which all that is written there would go into."""
+def _reopen_closed_streams() -> None:
+    """Opens /dev/null in place of any standard stream that is closed, as after `>&-`.
+
+    Otherwise the next file or socket would get its descriptor, and would receive everything written to that stream.
+    """
     for number, mode in enumerate("rww"):
         try:
             os.fstat(number)
         except OSError:
-            # The lowest free number is this one: those below it are open.
-            nothing = os.open(os.devnull, os.O_RDONLY if mode == "r" else os.O_WRONLY)
-            # What it starts is not to miss it either.
-            os.set_inheritable(nothing, True)
-            stream = os.fdopen(nothing, mode, encoding="utf-8")
+            # This gets the descriptor `number`, because all lower ones are open.
+            devnull = os.open(os.devnull, os.O_RDONLY if mode == "r" else os.O_WRONLY)
+            # Child processes need the stream too.
+            os.set_inheritable(devnull, True)
+            stream = os.fdopen(devnull, mode, encoding="utf-8")
             setattr(sys, ("stdin", "stdout", "stderr")[number], stream)
 
 
-_open_what_is_closed()
+_reopen_closed_streams()
 
 
 class _Out(Console):
     def on_broken_pipe(self) -> None:
-        has_enough()
+        exit_on_broken_pipe()
 
 
 out = _Out(
-    highlight=False, markup=False, emoji=False, width=None if sys.stdout.isatty() else WIDE,
+    highlight=False, markup=False, emoji=False, width=None if sys.stdout.isatty() else UNLIMITED_WIDTH,
     soft_wrap=not sys.stdout.isatty(),
 )  # fmt: skip
 
 
 def is_piped() -> bool:
-    """Whether the output goes to a file or a program. Such lines are never cut, wrapped or filled with spaces."""
-    return out.width >= WIDE
+    """Returns whether the output goes to a file or a pipe. Such output is never truncated, wrapped or padded."""
+    return out.width >= UNLIMITED_WIDTH
 
 
-def has_enough() -> NoReturn:
-    """Whoever reads the output (`| head`) has enough of it: ends the program, and well."""
+def exit_on_broken_pipe() -> NoReturn:
+    """Exits with status 0, because the reader of the output has closed the pipe, as `| head` does."""
     discard()
     sys.exit(0)
 
 
 def discard() -> None:
-    """Throws away what was not written yet, and what is to come: Python would write it when the program ends."""
+    """Discards all buffered and future output, which Python would otherwise try to write at exit."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def write(text: str) -> None:
-    """Text on standard output, as it is."""
+    """Writes text to standard output unchanged."""
     try:
         sys.stdout.write(text)
         sys.stdout.flush()
     except BrokenPipeError:
-        has_enough()
+        exit_on_broken_pipe()
 
 
 def fail(message: str, *, status: int) -> NoReturn:
-    """Says on standard error what went wrong, and ends the program."""
+    """Prints an error message to standard error and exits."""
     Console(stderr=True, highlight=False).print(Text.assemble(("rota: ", "bold red"), visible(message)), soft_wrap=True)
     sys.exit(status)
 
@@ -98,23 +100,23 @@ def print_table(
     right: Sequence[str] = (),
     whole: Sequence[str] = (),
 ) -> None:
-    """A plain table: every column as wide as its content, and the widest ones cut where the terminal ends.
+    """Prints a plain table. Each column is as wide as its content, and the widest are truncated to fit the terminal.
 
-    A terminal that is too narrow for that gets each row as facts, whole.
+    If the terminal is too narrow even for that, each row is printed in full as name-value pairs.
 
     Args:
-        columns: the headings.
-        rows: one cell for each column.
-        right: the columns to align on the right.
-        whole: the columns that are never cut, because users copy their values into other commands.
+        columns: The headings.
+        rows: The rows, with one cell for each column.
+        right: The columns to align on the right.
+        whole: The columns that are never truncated, because users copy their values into other commands.
     """
     cells = [[cell if isinstance(cell, Text) else plain(cell) for cell in row] for row in rows]
     widths = [max([len(column), *(row[index].cell_len for row in cells)]) for index, column in enumerate(columns)]
-    room = sum(widths) if is_piped() else out.width - len(GAP) * (len(widths) - 1)
+    available = sum(widths) if is_piped() else out.width - len(GAP) * (len(widths) - 1)
     cuttable = [index for index, column in enumerate(columns) if column not in whole]
     for index in cuttable[-1:] + sorted(cuttable, key=lambda index: -widths[index]):
-        widths[index] = min(widths[index], max(WIDTH_MIN, widths[index] - (sum(widths) - room)))
-    if sum(widths) > room and cells:
+        widths[index] = min(widths[index], max(WIDTH_MIN, widths[index] - (sum(widths) - available)))
+    if sum(widths) > available and cells:
         for number, row in enumerate(cells):
             if number:
                 out.print()
@@ -133,7 +135,7 @@ def print_table(
 
 
 def print_facts(facts: Sequence[tuple[str, str | Text | None]]) -> None:
-    """Names and values, one pair a line; long values go on below themselves. Pairs without a value are left out."""
+    """Prints one name and value per line, and wraps long values. Pairs whose value is None are skipped."""
     indent = max((len(name) for name, value in facts if value is not None), default=0) + len(GAP)
     for name, value in facts:
         if value is not None:
@@ -141,7 +143,7 @@ def print_facts(facts: Sequence[tuple[str, str | Text | None]]) -> None:
 
 
 def print_hanging(head: Text, text: str | Text, *, indent: int) -> None:
-    """A line that goes on below its own text, `indent` columns in, where the terminal ends."""
+    """Prints `head` followed by `text`, which wraps with a hanging indent of `indent` columns."""
     body = text if isinstance(text, Text) else plain(text)
     indent = max(indent, head.cell_len + 1) if head else indent
     lines = body.split(allow_blank=True) if is_piped() else body.wrap(out, max(1, out.width - indent), overflow="fold")
@@ -153,17 +155,17 @@ def print_hanging(head: Text, text: str | Text, *, indent: int) -> None:
 
 
 def state(value: str) -> Text:
-    """A state in its colour."""
+    """Returns the name of a job state in its colour."""
     return Text(value, style=STATE_STYLES.get(value, ""))
 
 
 def plain(text: str | None) -> Text:
-    """Text from a job as one line, with what would drive a terminal made visible."""
+    """Returns untrusted text as one line, with control characters escaped."""
     return Text(visible(" ".join((text or "").split())))
 
 
 def between(then: datetime | None, now: datetime) -> str:
-    """How long ago, or in how long."""
+    """Formats a time relative to `now`, such as "5 s ago" or "in 5 s"."""
     if then is None:
         return ""
     seconds = (now - then).total_seconds()
@@ -171,17 +173,18 @@ def between(then: datetime | None, now: datetime) -> str:
 
 
 def print_json(value: Any) -> None:
-    """One JSON document on standard output; what would drive a terminal is escaped."""
-    everywhere = (sys.stdout.encoding or "").lower().replace("-", "") != "utf8"
-    text = json.dumps(value, ensure_ascii=everywhere, indent=2, default=str)
-    # Outside of its strings, JSON has no such characters but line breaks.
+    """Prints one JSON document to standard output, with control characters escaped."""
+    ascii_only = (sys.stdout.encoding or "").lower().replace("-", "") != "utf8"
+    text = json.dumps(value, ensure_ascii=ascii_only, indent=2, default=str)
+    # Except for newlines, such characters occur only inside JSON strings, where an escape is valid.
     write("".join(char if char.isprintable() or char == "\n" else json.dumps(char)[1:-1] for char in text) + "\n")
 
 
 def parse_age(text: str) -> float:
-    """Reads an age: `90`, `90s`, `15m`, `1h30m`, `2 weeks`.
+    """Parses an age such as `90`, `90s`, `15m`, `1h30m` or `2 weeks`, and returns it in seconds.
 
-    Raises: ValueError that says what is understood.
+    Raises:
+        ValueError: The text is not a valid age. The message explains the accepted forms.
     """
     try:
         seconds = parse_duration(text)

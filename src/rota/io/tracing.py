@@ -1,11 +1,10 @@
-"""Traces from an enqueue to its runs, by W3C trace context, where the program has set up OpenTelemetry; else nothing.
+"""OpenTelemetry tracing from an enqueue to the job's tries, with W3C Trace Context.
 
-An enqueue keeps the `traceparent` of the span that it stands in, followed by a space and the `tracestate` if there is
-one. Each try of the job becomes a span of that trace, with the attributes of the messaging conventions: a
-child of the enqueue's, and from the second try on with a link to it, so that the tries of one job are found side by
-side. What a handler enqueues stands in its try's span again.
+An enqueue stores the `traceparent` of the current span, followed by a space and the `tracestate` if there is one. Each
+try becomes a child of that span, with the attributes of the messaging conventions. Retries also get a link to it, so
+that all tries of a job can be found together. Jobs that a handler enqueues belong to the span of its try.
 
-A program that never imported OpenTelemetry pays one look into a dict for it.
+Tracing is active only if the application has set up OpenTelemetry. Otherwise it costs one dict lookup.
 """
 
 import sys
@@ -17,18 +16,18 @@ from typing import Any, Final
 from rota.io.logs.redaction import redact_whole
 
 TRACEPARENT: Final = "traceparent"
-"""The name that W3C Trace Context gives the header, and propagators the key."""
+"""The header name in W3C Trace Context, which propagators use as the key."""
 TRACESTATE: Final = "tracestate"
 ERROR_MAX: Final = 500
-"""Characters of an error that a span keeps."""
+"""How many characters of an error message a span keeps."""
 EXPORT_S: Final = 0.5
-"""How long a collector is waited for."""
+"""How long to wait for the collector when spans are flushed."""
 EXPORTER: Final = "rota-spans"
-"""The name of the thread that asks it."""
+"""The name of the thread that flushes them."""
 
 
 def current() -> str | None:
-    """The trace context of the span that the caller stands in; None without one."""
+    """Returns the trace context of the current span, or None if there is none."""
     context = sys.modules.get("opentelemetry.context")
     if context is None or not context.get_current():
         return None
@@ -43,26 +42,26 @@ def error_type(error: BaseException) -> str:
 
 
 def stand_in(trace: str | None, variables: Variables) -> None:
-    """Puts a span of another process around what runs with these variables, if this program traces at all."""
+    """Makes a span from another process the current span in a `contextvars.Context`, if tracing is in use."""
     context = sys.modules.get("opentelemetry.context")
     if context is not None and trace is not None:
         variables.run(context.attach, _extracted(trace))
 
 
 def export() -> None:
-    """Has the program's SDK send the spans that it keeps back, unless the last such call is still under way."""
+    """Flushes the spans that the SDK has buffered, unless an earlier flush is still running."""
     trace = sys.modules.get("opentelemetry.trace")
     flush = None if trace is None else getattr(trace.get_tracer_provider(), "force_flush", None)
     if flush is None or any(thread.name == EXPORTER for thread in threading.enumerate()):
         return
-    # In a thread: the SDK does not keep the time limit that it takes.
+    # Use a thread, because the SDK ignores its own timeout argument.
     exporting = threading.Thread(target=flush, name=EXPORTER, daemon=True)
     exporting.start()
     exporting.join(EXPORT_S)
 
 
 def tracer() -> "Tracer | None":
-    """What makes the spans of runs; None if this program has not set up OpenTelemetry."""
+    """Returns a tracer for job runs, or None if the application has not set up OpenTelemetry."""
     trace = sys.modules.get("opentelemetry.trace")
     if trace is None or isinstance(trace.get_tracer_provider(), trace.ProxyTracerProvider):
         return None
@@ -70,10 +69,10 @@ def tracer() -> "Tracer | None":
 
 
 class Tracer:
-    """Makes a span for each try.
+    """Creates a span for each try.
 
     Args:
-        trace: the module `opentelemetry.trace`.
+        trace: The module `opentelemetry.trace`.
     """
 
     def __init__(self, trace: ModuleType) -> None:
@@ -81,15 +80,13 @@ class Tracer:
         self._tracer = trace.get_tracer("rota")
 
     def begin(self, kind: str, *, trace: str | None, tries: int, facts: dict[str, str | int]) -> "RunSpan":
-        """Begins the span of a try.
+        """Starts the span of a try. The caller must end it.
 
         Args:
-            kind: the job's.
-            trace: what its enqueue kept.
-            tries: which try it is.
-            facts: attributes.
-
-        Returns: the span; its caller ends it.
+            kind: The job's kind.
+            trace: The trace context that was stored when the job was enqueued.
+            tries: The number of this try.
+            facts: Additional span attributes.
         """
         parent = _extracted(trace)
         enqueued = self._trace.get_current_span(parent).get_span_context()
@@ -109,7 +106,7 @@ class RunSpan:
     """The span of one try.
 
     Attributes:
-        error_type: the class of the exception that has ended the try, if one has.
+        error_type: The class of the exception that ended the try, if any.
     """
 
     def __init__(self, span: Any, trace: ModuleType) -> None:
@@ -119,11 +116,11 @@ class RunSpan:
 
     @property
     def trace(self) -> str:
-        """Names this span to another process."""
+        """The trace context of this span, for passing to another process."""
         return _injected(self._trace.set_span_in_context(self._span)) or ""
 
     def around(self, variables: Variables) -> None:
-        """Makes it the current span of what runs with these variables."""
+        """Makes this the current span in a `contextvars.Context`."""
         context = sys.modules["opentelemetry.context"]
         variables.run(context.attach, self._trace.set_span_in_context(self._span))
 
@@ -131,8 +128,8 @@ class RunSpan:
         """Ends the span.
 
         Args:
-            outcome: how the try ended.
-            error: what went wrong, if anything did.
+            outcome: How the try ended.
+            error: The error message, if it failed.
         """
         self._span.set_attribute("rota.outcome", str(outcome))
         if error is not None:
@@ -153,7 +150,7 @@ def _extracted(trace: str | None) -> Any:
 
 
 def _propagator() -> Any:
-    # Only a program that has imported OpenTelemetry comes here.
+    # This is reached only if the application has imported OpenTelemetry.
     from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator  # noqa: PLC0415
 
     return TraceContextTextMapPropagator()

@@ -1,7 +1,7 @@
-"""Programs of Rota's with everything turned up that could tell a secret: every logger at DEBUG, asyncio's debug mode,
-crash dumps. `cli WORDS…` is the command line; `engine` is a worker whose handler uses a session in each bad way.
+"""Runs Rota with every diagnostic that could leak a secret enabled: DEBUG logs, asyncio debug mode and crash dumps.
 
-The engine's store adds a canary to the query of each URL, as a signature is one.
+`cli ARGS…` runs the command line. `engine` runs a worker whose handler makes a session fail in various ways. Its object
+store adds a canary to the query string of each URL, in the place of a signature.
 """
 
 import asyncio
@@ -22,38 +22,40 @@ from rota.settings import load
 
 CANARY = "S1gnatureCanary7f3a"
 SILENT_S = 1
-"""How long a transfer may take that waits for a silent store."""
+"""The timeout of a transfer from a store that never responds."""
 
 
-class Way:
-    """In which way the URLs are wrong now."""
+class FailureMode:
+    """The failure that is currently injected into URLs."""
 
     now = "good"
 
     @classmethod
-    def go(cls, way: str) -> None:
-        cls.now = way
-        engine_session.TRANSFER_S = SILENT_S if way == "silent" else 1800  # type: ignore[misc]
+    def select(cls, mode: str) -> None:
+        cls.now = mode
+        engine_session.TRANSFER_S = SILENT_S if mode == "silent" else 1800  # type: ignore[misc]
 
 
-def turn_up() -> None:
-    """Lets every library say all it can, past whatever Rota sets up for itself."""
+def enable_diagnostics() -> None:
+    """Enables the most verbose output of every library, regardless of Rota's own logging setup."""
     logging.basicConfig(level=logging.DEBUG, stream=sys.stderr, format="%(name)s %(levelname)s %(message)s")
     logging.captureWarnings(capture=True)
     faulthandler.enable()
     faulthandler.register(signal.SIGUSR2, all_threads=True)
 
 
-def spoil(url: str) -> str:
-    """A URL in the way of the moment, with the canary in its query. What is signed has no room for one: there the
-    signature is written down, for whoever looks for it."""
+def break_url(url: str) -> str:
+    """Breaks a URL according to the current failure mode, and adds the canary to its query string.
+
+    A URL that has to stay valid cannot take a canary, so its signature is written to a file for the test to search for.
+    """
     path, _, query = url.partition("?")
-    place = path.partition("://")[2].partition("/")[2]
-    match Way.now:
+    object_path = path.partition("://")[2].partition("/")[2]
+    match FailureMode.now:
         case "refused":
             return f"{path}?{query.replace('signature=', 'signature=x')}&canary={CANARY}"
         case "silent":
-            return f"http://127.0.0.1:{os.environ['SILENT_PORT']}/{place}?canary={CANARY}"
+            return f"http://127.0.0.1:{os.environ['SILENT_PORT']}/{object_path}?canary={CANARY}"
         case "tls":
             return f"{url.replace('http:', 'https:')}&canary={CANARY}"
         case _:
@@ -63,7 +65,7 @@ def spoil(url: str) -> str:
 
 
 def cli() -> None:
-    """The command line; a `stage` to the path `break` is a fault of the runner's own, with the URL in its words."""
+    """Runs the command line. Staging to the path `break` raises an error in the runner that contains the URL."""
     from rota.cli.main import main
 
     stage = MediaSession._stage
@@ -79,22 +81,22 @@ def cli() -> None:
 
 
 async def engine() -> None:
-    """Serves jobs `work` until it is told to stop."""
+    """Runs jobs of the kind `work` until SIGTERM."""
     minted = FolderStore._minted
-    FolderStore._minted = lambda *args: spoil(minted(*args))  # type: ignore[method-assign]
+    FolderStore._minted = lambda *args: break_url(minted(*args))  # type: ignore[method-assign]
     engine_session.TRANSFER_TRIES = 1  # type: ignore[misc]
     app = rota.App(settings=load())
 
     @app.job("work", lease_s=60, max_tries=1)
     async def work(ctx: rota.Context, job: dict[str, str]) -> str:
-        Way.go("good")
+        FailureMode.select("good")
         async with ctx.session("video.compile", target=job["target"]) as session:
             await session.stage("in.txt", source="in.txt")
-            Way.go(job["way"])
-            if Way.now == "crash":
+            FailureMode.select(job["mode"])
+            if FailureMode.now == "crash":
                 raise RuntimeError(f"the handler of {session!r} broke in its own code")
             try:
-                await session.stage("break" if Way.now == "break" else "again.txt", source="in.txt")
+                await session.stage("break" if FailureMode.now == "break" else "again.txt", source="in.txt")
             except rota.RotaError as error:
                 failed = error
             else:
@@ -111,7 +113,7 @@ async def engine() -> None:
 
 
 if __name__ == "__main__":
-    turn_up()
+    enable_diagnostics()
     if sys.argv[1] == "cli":
         cli()
     else:

@@ -1,4 +1,4 @@
-"""The timer of the system that ends its own process."""
+"""The kernel timer that kills its own process."""
 
 import signal
 import subprocess
@@ -14,7 +14,7 @@ from rota.io.process.kill_timer import KillTimer
 
 timer = KillTimer()
 timer.set(lease_clock() + 0.2)
-if sys.argv[1] == "put off":
+if sys.argv[1] == "disarmed":
     timer.set(inf)
 elif sys.argv[1] == "closed":
     timer.close()
@@ -25,6 +25,6 @@ time.sleep(0.5)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has such a timer")
-@pytest.mark.parametrize(("what", "status"), [("set", -signal.SIGKILL), ("put off", 0), ("closed", 0)])
-def test_it_ends_its_process_unless_it_was_put_off_or_given_back(what: str, status: int) -> None:
-    assert subprocess.run([sys.executable, "-c", PROGRAM, what], check=False, timeout=60).returncode == status
+@pytest.mark.parametrize(("action", "status"), [("set", -signal.SIGKILL), ("disarmed", 0), ("closed", 0)])
+def test_the_timer_kills_its_process_unless_it_is_disarmed_or_closed(action: str, status: int) -> None:
+    assert subprocess.run([sys.executable, "-c", PROGRAM, action], check=False, timeout=60).returncode == status

@@ -1,4 +1,4 @@
-"""A tree of child processes: started again when they crash, stopped in time, and gone when their parent is."""
+"""The process supervisor: restarts after a crash, timely shutdown, and no children left when the parent dies."""
 
 import asyncio
 import ctypes
@@ -41,7 +41,7 @@ def end(*_):
 signal.signal(signal.SIGTERM, end)
 print(f"{name} says {os.environ.get('WORD')}", flush=True)
 print(f"{name} complains", file=sys.stderr, flush=True)
-if how.startswith("has one of its own"):
+if how.startswith("has a child"):
     below = subprocess.Popen([sys.executable, "-c", "import time; time.sleep(600)"], start_new_session=True)
     with open(f"{name}.below", "a") as file:
         file.write(f"{below.pid}\\n")
@@ -68,15 +68,15 @@ asyncio.run(ProcessTree([command], grace_s=30).run())
 
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """The working folder, with the programs in it; nothing runs there in the end."""
+    """The working folder, which holds the test programs. No process may be running in it after the test."""
     (tmp_path / "child.py").write_text(CHILD)
     (tmp_path / "parent.py").write_text(PARENT)
     monkeypatch.chdir(tmp_path)
-    # A wait before a restart is a matter for the tests of Backoff.
+    # The restart delay is covered by the tests of Backoff.
     monkeypatch.setattr(supervisor, "Backoff", lambda random, **_: Backoff(random, first_s=0.02, cap_s=0.02))
     yield tmp_path
     if sys.platform == "linux":
-        # A tree makes its process the parent of orphans; other tests look for theirs elsewhere.
+        # The supervisor made this process a subreaper. Other tests expect init to adopt their orphans.
         ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
     nothing_runs(tmp_path)
 
@@ -86,27 +86,27 @@ def child(name: str, how: str = "waits", **options: Any) -> Command:
 
 
 def words(folder: Path, file: str) -> list[str]:
-    """The lines of a file that a child wrote."""
+    """Returns the words in a file that a child wrote, or none if it does not exist yet."""
     path = folder / file
     return path.read_text().split() if path.exists() else []
 
 
 async def ready(folder: Path, name: str, *, starts: int = 1) -> None:
-    """Returns when a child has been started so often and runs."""
+    """Waits until a child has been started `starts` times and is running."""
 
-    def there() -> bool:
+    def is_ready() -> bool:
         return len(words(folder, f"{name}.starts")) >= starts and (folder / f"{name}.ready").exists()
 
-    await asyncio.to_thread(until, there, f"{starts} starts of {name}")
+    await asyncio.to_thread(until, is_ready, f"{starts} starts of {name}")
 
 
-async def ended(run: Awaitable[int]) -> int:
-    """The exit status of a tree that is about to end."""
+async def exit_status(run: Awaitable[int]) -> int:
+    """Waits for a supervisor to finish, and returns its exit status."""
     async with asyncio.timeout(WAIT_S):
         return await run
 
 
-async def test_children_run_side_by_side_and_stop_when_they_are_told(folder: Path) -> None:
+async def test_children_run_concurrently_and_stop_on_request(folder: Path) -> None:
     tree = ProcessTree([child("one"), child("two")], grace_s=30)
     assert tree.pid("one") is None
     run = asyncio.create_task(tree.run())
@@ -114,13 +114,13 @@ async def test_children_run_side_by_side_and_stop_when_they_are_told(folder: Pat
     await ready(folder, "two")
     assert [str(tree.pid("one"))] == words(folder, "one.starts")
     tree.stop()
-    assert await ended(run) == 0
+    assert await exit_status(run) == 0
     assert words(folder, "one.signals") == words(folder, "two.signals") == ["SIGTERM"]
     assert tree.pid("one") is None and tree.pid("other") is None
 
 
 @pytest.mark.parametrize("how", ["exits 1", "exits 3", "kills itself"])
-async def test_a_child_that_crashes_is_started_again(folder: Path, how: str) -> None:
+async def test_a_crashed_child_is_restarted(folder: Path, how: str) -> None:
     tree = ProcessTree([child("crashes", how), child("other")], grace_s=30)
     run = asyncio.create_task(tree.run())
     await ready(folder, "crashes", starts=3)
@@ -128,36 +128,36 @@ async def test_a_child_that_crashes_is_started_again(folder: Path, how: str) -> 
     pids = words(folder, "crashes.starts")
     assert len(set(pids)) == 3
     assert tree.pid("crashes") == int(pids[-1])
-    assert len(words(folder, "other.starts")) == 1, "the others go on"
+    assert len(words(folder, "other.starts")) == 1, "the other child is not restarted"
     tree.stop()
-    assert await ended(run) == 0
+    assert await exit_status(run) == 0
 
 
 @pytest.mark.parametrize(("how", "status"), [("exits 0", 0), ("exits 2", 2)])
-async def test_a_child_that_ended_well_or_was_started_wrongly_stays_down(folder: Path, how: str, status: int) -> None:
+async def test_a_child_that_exits_with_0_or_2_is_not_restarted(folder: Path, how: str, status: int) -> None:
     tree = ProcessTree([child("down", how)], grace_s=30)
-    assert await ended(tree.run()) == status
+    assert await exit_status(tree.run()) == status
     assert len(words(folder, "down.starts")) == 1
 
 
-async def test_without_restarts_a_crash_is_the_end_of_that_child_alone(folder: Path) -> None:
+async def test_without_restarts_a_crash_affects_only_that_child(folder: Path) -> None:
     tree = ProcessTree([child("other"), child("crashes", "kills itself")], grace_s=30, restart=False)
     run = asyncio.create_task(tree.run())
     await ready(folder, "other")
     await asyncio.to_thread(until, lambda: tree.pid("crashes") is None and words(folder, "crashes.starts"), "a crash")
     assert not run.done()
     tree.stop()
-    assert await ended(run) == 128 + signal.SIGKILL
+    assert await exit_status(run) == 128 + signal.SIGKILL
     assert len(words(folder, "crashes.starts")) == 1
 
 
-async def test_the_first_status_that_is_not_0_counts(folder: Path) -> None:
+async def test_the_first_non_zero_status_is_returned(folder: Path) -> None:
     tree = ProcessTree([child("fine"), child("not", "ends with 5")], grace_s=30)
     run = asyncio.create_task(tree.run())
     await ready(folder, "fine")
     await ready(folder, "not")
     tree.stop()
-    assert await ended(run) == 5
+    assert await exit_status(run) == 5
 
 
 async def test_a_child_that_does_not_stop_in_time_is_killed(folder: Path) -> None:
@@ -168,44 +168,42 @@ async def test_a_child_that_does_not_stop_in_time_is_killed(folder: Path) -> Non
     pid = tree.pid("stays")
     assert pid is not None
     tree.stop()
-    assert await ended(run) == 128 + signal.SIGKILL
-    assert words(folder, "stays.signals") == ["SIGTERM"], "it was asked first"
+    assert await exit_status(run) == 128 + signal.SIGKILL
+    assert words(folder, "stays.signals") == ["SIGTERM"], "it got SIGTERM first"
     assert not lives(pid)
 
 
-async def test_a_second_stop_is_a_second_signal(folder: Path) -> None:
+async def test_a_second_stop_sends_a_second_signal(folder: Path) -> None:
     tree = ProcessTree([child("waits", "second")], grace_s=60)
     run = asyncio.create_task(tree.run())
     await ready(folder, "waits")
     tree.stop()
-    await asyncio.to_thread(until, lambda: words(folder, "waits.signals") == ["SIGTERM"], "the first")
+    await asyncio.to_thread(until, lambda: words(folder, "waits.signals") == ["SIGTERM"], "the first signal")
     assert not run.done()
     tree.stop()
-    assert await ended(run) == 0
+    assert await exit_status(run) == 0
     assert words(folder, "waits.signals") == ["SIGTERM", "SIGTERM"]
 
 
-async def test_a_stop_before_a_child_has_begun_is_a_good_end(folder: Path) -> None:
+async def test_a_stop_during_startup_exits_with_0(folder: Path) -> None:
     tree = ProcessTree([child("one"), child("two")], grace_s=30)
     run = asyncio.create_task(tree.run())
     await asyncio.sleep(0)
     tree.stop()
-    assert await ended(run) == 0
+    assert await exit_status(run) == 0
 
 
-async def test_a_stop_while_a_child_waits_to_be_started_again_is_a_good_end(
-    folder: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_stop_during_the_restart_delay_exits_with_0(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(supervisor, "Backoff", lambda random, **_: Backoff(random, first_s=3600, cap_s=3600))
     tree = ProcessTree([child("crashes", "exits 1")], grace_s=30)
     run = asyncio.create_task(tree.run())
     await ready(folder, "crashes")
-    await asyncio.to_thread(until, lambda: tree.pid("crashes") is None, "its end")
+    await asyncio.to_thread(until, lambda: tree.pid("crashes") is None, "its exit")
     tree.stop()
-    assert await ended(run) == 0
+    assert await exit_status(run) == 0
 
 
-async def test_a_command_that_is_not_there_leaves_no_other_running(folder: Path) -> None:
+async def test_a_missing_program_leaves_no_other_child_running(folder: Path) -> None:
     tree = ProcessTree([child("one"), Command("none", ["/nothing/here"])], grace_s=30)
     with pytest.raises(FileNotFoundError):
         await tree.run()
@@ -223,62 +221,60 @@ async def test_a_tree_that_is_cancelled_leaves_nothing_running(folder: Path) -> 
     assert pid is not None and not lives(pid)
 
 
-async def test_what_a_child_says_goes_to_its_file(folder: Path) -> None:
-    log = folder / "told.log"
+async def test_a_childs_output_is_appended_to_its_log_file(folder: Path) -> None:
+    log = folder / "printer.log"
     log.write_text("from before\n")
-    tree = ProcessTree([child("told", environ={"WORD": "hello"}, log=log)], grace_s=30)
+    tree = ProcessTree([child("printer", environ={"WORD": "hello"}, log=log)], grace_s=30)
     run = asyncio.create_task(tree.run())
-    await ready(folder, "told")
+    await ready(folder, "printer")
     tree.stop()
-    await ended(run)
-    assert log.read_text().splitlines() == ["from before", "told says hello", "told complains"]
+    await exit_status(run)
+    assert log.read_text().splitlines() == ["from before", "printer says hello", "printer complains"]
 
 
-async def test_without_a_file_it_goes_where_the_parents_output_goes(
+async def test_without_a_log_file_a_child_shares_the_parents_output(
     folder: Path, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("WORD", "inherited")
-    tree = ProcessTree([child("told")], grace_s=30)
+    tree = ProcessTree([child("printer")], grace_s=30)
     run = asyncio.create_task(tree.run())
-    await ready(folder, "told")
+    await ready(folder, "printer")
     tree.stop()
-    await ended(run)
+    await exit_status(run)
     out, err = capfd.readouterr()
-    assert out == "told says inherited\n"
-    assert "told complains\n" in err
+    assert out == "printer says inherited\n"
+    assert "printer complains\n" in err
 
 
-async def test_ctrl_c_in_a_terminal_reaches_a_child_through_its_parent_alone(folder: Path) -> None:
+async def test_a_child_has_its_own_process_group_so_that_ctrl_c_reaches_only_the_parent(folder: Path) -> None:
     tree = ProcessTree([child("apart")], grace_s=30)
     run = asyncio.create_task(tree.run())
     await ready(folder, "apart")
     pid = tree.pid("apart")
     assert pid is not None and os.getpgid(pid) == pid != os.getpgid(0)
     tree.stop()
-    await ended(run)
+    await exit_status(run)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux lets a process adopt orphans")
-async def test_what_a_crashed_child_had_started_is_killed_and_nothing_else(folder: Path) -> None:
+async def test_only_the_descendants_of_a_crashed_child_are_killed(folder: Path) -> None:
     own = await asyncio.create_subprocess_exec(sys.executable, "-c", "import time; time.sleep(600)")
-    tree = ProcessTree(
-        [child("sound", "has one of its own"), child("crashes", "has one of its own and crashes")], grace_s=30
-    )
+    tree = ProcessTree([child("healthy", "has a child"), child("crashes", "has a child and crashes")], grace_s=30)
     run = asyncio.create_task(tree.run())
-    await ready(folder, "sound")
+    await ready(folder, "healthy")
     await ready(folder, "crashes", starts=2)
-    (sound,) = map(int, words(folder, "sound.below"))
+    (healthy,) = map(int, words(folder, "healthy.below"))
     first, second = map(int, words(folder, "crashes.below"))
-    assert not lives(first), "gone before the child was started again"
-    assert lives(second) and lives(sound) and own.returncode is None
+    assert not lives(first), "it is killed before the child restarts"
+    assert lives(second) and lives(healthy) and own.returncode is None
     tree.stop()
-    await ended(run)
-    assert not lives(second) and not lives(sound) and own.returncode is None
+    await exit_status(run)
+    assert not lives(second) and not lives(healthy) and own.returncode is None
     own.kill()
     await own.wait()
 
 
-async def test_the_children_of_another_tree_are_no_orphans(folder: Path) -> None:
+async def test_the_children_of_another_supervisor_are_not_treated_as_orphans(folder: Path) -> None:
     runs = {}
     for name in ("first", "second"):
         tree = ProcessTree([child(name, "waits")], grace_s=30, restart=False)
@@ -286,7 +282,7 @@ async def test_the_children_of_another_tree_are_no_orphans(folder: Path) -> None
         await ready(folder, name)
     for tree, run in runs.items():
         tree.stop()
-        await ended(run)
+        await exit_status(run)
     assert words(folder, "second.signals") == ["SIGTERM"]
 
 
@@ -298,8 +294,8 @@ def test_a_parent_that_is_killed_leaves_no_child(folder: Path) -> None:
         parent.signal(signal.SIGKILL)
         parent.status()
         until(lambda: not lives(pid), "the child is gone")
-    # The system may say it once for each thread of the parent that ends.
-    assert set(words(folder, "kept.signals")) == {"SIGTERM"}, "it could end well"
+    # The kernel may send the signal once for each of the parent's threads.
+    assert set(words(folder, "kept.signals")) == {"SIGTERM"}, "it could shut down cleanly"
 
 
 # Readiness
@@ -325,8 +321,7 @@ def starting(how: str, *, ready_s: float) -> Command:
     return Command("starts", [sys.executable, "-S", "-c", STARTS, how], ready_s=ready_s)
 
 
-async def test_a_child_that_hangs_at_its_start_is_replaced(folder: Path) -> None:
-    """S23: the tree does not take it for one that works."""
+async def test_a_child_that_hangs_during_startup_is_replaced(folder: Path) -> None:
     tree = ProcessTree([starting("hangs once", ready_s=1.0)], grace_s=30)
     run = asyncio.create_task(tree.run())
     assert tree.not_ready == {"starts"}
@@ -335,19 +330,18 @@ async def test_a_child_that_hangs_at_its_start_is_replaced(folder: Path) -> None
     assert len(pids) >= 2 and not lives(pids[0])
     assert tree.pid("starts") == pids[-1]
     tree.stop()
-    assert await ended(run) == 0
+    assert await exit_status(run) == 0
 
 
-async def test_a_child_is_ready_when_it_says_so(folder: Path) -> None:
-    """S23."""
+async def test_a_child_is_ready_once_it_writes_to_its_pipe(folder: Path) -> None:
     tree = ProcessTree([starting("waits", ready_s=WAIT_S)], grace_s=30)
     run = asyncio.create_task(tree.run())
     await asyncio.to_thread(until, lambda: words(folder, "starts"), "the start")
     assert tree.not_ready == {"starts"}
     (folder / "go").touch()
-    await asyncio.to_thread(until, lambda: not tree.not_ready, "its word")
+    await asyncio.to_thread(until, lambda: not tree.not_ready, "its readiness report")
     tree.stop()
-    assert await ended(run) == 0
+    assert await exit_status(run) == 0
     assert len(words(folder, "starts")) == 1
 
 
@@ -356,4 +350,4 @@ async def test_a_tree_may_stop_while_a_child_is_not_ready(folder: Path) -> None:
     run = asyncio.create_task(tree.run())
     await asyncio.to_thread(until, lambda: words(folder, "starts"), "the start")
     tree.stop()
-    assert await ended(run) == 0
+    assert await exit_status(run) == 0

@@ -1,4 +1,4 @@
-"""The walls around ffmpeg, each alone: secrets beside the session and a listener on loopback stay untouched."""
+"""Each sandbox layer on its own: files beside the session and a listener on loopback must stay out of reach."""
 
 import asyncio
 import os
@@ -19,9 +19,9 @@ from tests.postgres_servers import unavailable
 from tests.runners.sessions import Found, found_tools
 
 PYTHON = os.path.realpath(sys.executable)
-ROOMY = Limits(cpu_s=60, file_bytes=1 << 30, memory_bytes=8 << 30)
+GENEROUS = Limits(cpu_s=60, file_bytes=1 << 30, memory_bytes=8 << 30)
 
-# What a program that has been taken over would try; it stands for ffmpeg.
+# A stand-in for a compromised ffmpeg.
 PROBE = """use Socket;
 sub try_it { my ($name, $done) = @_; print "$name ", ($done ? "yes" : "no"), "\\n"; }
 try_it("secret", open(my $a, "<", $ARGV[0]));
@@ -37,11 +37,13 @@ print "env ", join(",", sort keys %ENV), "\\n";
 """
 
 
-def tried(isolation: Sandbox, folder: Path, secret: Path, port: int) -> dict[str, str]:
-    """What the probe could do behind these walls."""
-    # Perl itself is the program, as ffmpeg would be; its script lies in the session.
+def run_probe(isolation: Sandbox, folder: Path, secret: Path, port: int) -> dict[str, str]:
+    """Runs the probe script in a sandbox, and returns which of its attempts succeeded."""
+    # Perl takes the place of ffmpeg, and its script is in the session's folder.
     (folder / "script").write_text(PROBE)
-    command = isolation.command("/usr/bin/perl", ["./script", str(secret), str(port)], folder=str(folder), limits=ROOMY)
+    command = isolation.command(
+        "/usr/bin/perl", ["./script", str(secret), str(port)], folder=str(folder), limits=GENEROUS
+    )
     done = subprocess.run(
         command, cwd=folder, env={"SECRET": "x"}, capture_output=True, text=True, timeout=60, check=False
     )
@@ -64,43 +66,45 @@ def folder(tmp_path: Path) -> Path:
     return path
 
 
-INSIDE = (SandboxLayer.BUBBLEWRAP, SandboxLayer.SECCOMP)
+BUBBLEWRAP_WITH_SECCOMP = (SandboxLayer.BUBBLEWRAP, SandboxLayer.SECCOMP)
 EXPECTED = {
     None: {"secret": "yes", "tcp": "yes", "udp": "yes", "exec": "yes"},
     SandboxLayer.BUBBLEWRAP: {"secret": "no", "escape": "no", "passwd": "no", "tcp": "no"},
     SandboxLayer.LANDLOCK: {"secret": "no", "escape": "no", "passwd": "no", "tcp": "no", "exec": "no"},
     SandboxLayer.SECCOMP: {"tcp": "no", "udp": "no", "exec": "no"},
-    INSIDE: {"secret": "no", "escape": "no", "passwd": "no", "tcp": "no", "udp": "no", "exec": "no"},
+    BUBBLEWRAP_WITH_SECCOMP: {"secret": "no", "escape": "no", "passwd": "no", "tcp": "no", "udp": "no", "exec": "no"},
     SandboxLayer.NETWORK_NAMESPACE: {"tcp": "no", "udp": "no"},
 }
 
 
-@pytest.mark.parametrize("wall", list(EXPECTED), ids=str)
-def test_each_wall_alone(wall: SandboxLayer | tuple[SandboxLayer, ...] | None, folder: Path, secret: Path) -> None:
-    walls = () if wall is None else wall if isinstance(wall, tuple) else (wall,)
+@pytest.mark.parametrize("layer", list(EXPECTED), ids=str)
+def test_each_layer_blocks_what_it_should(
+    layer: SandboxLayer | tuple[SandboxLayer, ...] | None, folder: Path, secret: Path
+) -> None:
+    walls = () if layer is None else layer if isinstance(layer, tuple) else (layer,)
     found = find_walls("/usr/bin/perl", bubblewrap=None if SandboxLayer.BUBBLEWRAP in walls else "/absent")
     if not set(walls) <= set(found.walls):
-        unavailable("walls", f"{wall} does not stand on this machine")
+        unavailable("walls", f"{layer} is not available on this machine")
     isolation = Sandbox(PYTHON, LAUNCHER, walls, found.bubblewrap)
-    with socket.create_server(("127.0.0.1", 0)) as listening, socket.socket(type=socket.SOCK_DGRAM) as hearing:
-        hearing.bind(listening.getsockname())
-        seen = tried(isolation, folder, secret, listening.getsockname()[1])
-        # What was sent on loopback is there when the sender has ended.
-        arrived = select.select([listening, hearing], [], [], 0)[0]
-    # Landlock knows nothing of UDP: that is why it does not stand alone.
-    assert arrived == {None: [listening, hearing], SandboxLayer.LANDLOCK: [hearing]}.get(wall, [])
-    assert {name: seen[name] for name in EXPECTED[wall]} == EXPECTED[wall]
+    with socket.create_server(("127.0.0.1", 0)) as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
+        udp.bind(tcp.getsockname())
+        seen = run_probe(isolation, folder, secret, tcp.getsockname()[1])
+        # Loopback traffic has arrived by the time that the sender has exited.
+        arrived = select.select([tcp, udp], [], [], 0)[0]
+    # Landlock does not restrict UDP, which is why it is combined with other layers.
+    assert arrived == {None: [tcp, udp], SandboxLayer.LANDLOCK: [udp]}.get(layer, [])
+    assert {name: seen[name] for name in EXPECTED[layer]} == EXPECTED[layer]
     assert seen["own"] == "yes" and (folder / "own").exists()
     assert secret.read_text() == "not yours"
     assert set(seen["env"].split(",")) <= {"LC_ALL", "PWD"}
 
 
-def test_all_smaller_walls_together(folder: Path, secret: Path) -> None:
+def test_the_layers_without_bubblewrap_block_everything_together(folder: Path, secret: Path) -> None:
     isolation = find_walls("/usr/bin/perl", bubblewrap="/absent")
     if SandboxLayer.LANDLOCK not in isolation.walls:
         unavailable("walls", "there is no Landlock on this machine")
-    with socket.create_server(("127.0.0.1", 0)) as listening:
-        seen = tried(isolation, folder, secret, listening.getsockname()[1])
+    with socket.create_server(("127.0.0.1", 0)) as tcp:
+        seen = run_probe(isolation, folder, secret, tcp.getsockname()[1])
     assert {name for name, found in seen.items() if found == "yes"} == {"own"}
 
 
@@ -113,13 +117,13 @@ int main(int count, char **paths) {
 }"""
 
 
-@pytest.mark.parametrize("wall", [SandboxLayer.BUBBLEWRAP, SandboxLayer.LANDLOCK], ids=str)
+@pytest.mark.parametrize("layer", [SandboxLayer.BUBBLEWRAP, SandboxLayer.LANDLOCK], ids=str)
 def test_a_program_reads_its_own_libraries_and_nothing_beside_them(
-    wall: SandboxLayer, folder: Path, tmp_path: Path
+    layer: SandboxLayer, folder: Path, tmp_path: Path
 ) -> None:
-    bubblewrap = None if wall is SandboxLayer.BUBBLEWRAP else "/absent"
-    if not shutil.which("gcc") or wall not in find_walls("/usr/bin/perl", bubblewrap=bubblewrap).walls:
-        unavailable("walls", f"there is no gcc, or {wall} does not stand on this machine")
+    bubblewrap = None if layer is SandboxLayer.BUBBLEWRAP else "/absent"
+    if not shutil.which("gcc") or layer not in find_walls("/usr/bin/perl", bubblewrap=bubblewrap).walls:
+        unavailable("walls", f"there is no gcc, or {layer} is not available on this machine")
     prefix, link = tmp_path / "my tools", tmp_path / "link"
     secrets = [prefix / "secret", prefix / "bin/secret", prefix / "lib/secret"]
     for secret in secrets:
@@ -132,33 +136,33 @@ def test_a_program_reads_its_own_libraries_and_nothing_beside_them(
         subprocess.run(["gcc", "-xc", "-", *options.split()], input=source, text=True, cwd=prefix, check=True)
     link.symlink_to(prefix / "bin/reader")
     isolation = find_walls(link, bubblewrap=bubblewrap)
-    assert wall in isolation.walls
+    assert layer in isolation.walls
     paths = [str(path) for path in (prefix / "lib/libown.so", *secrets)]
-    command = isolation.command(str(link), paths, folder=str(folder), limits=ROOMY)
+    command = isolation.command(str(link), paths, folder=str(folder), limits=GENEROUS)
     assert subprocess.check_output(command, cwd=folder, text=True, timeout=60).split() == ["reads", "no", "no", "no"]
 
 
 @pytest.mark.parametrize(
     "found", [found for found in found_tools() if found.ffmpeg.name == "ffmpeg"], ids=lambda found: found.name
 )
-def test_each_installed_ffmpeg_and_its_ffprobe_have_all_walls_of_the_machine(found: Found, folder: Path) -> None:
+def test_each_installed_ffmpeg_and_ffprobe_works_in_the_full_sandbox(found: Found, folder: Path) -> None:
     ability = probe(Settings(ffmpeg=str(found.ffmpeg)))
     assert ability.isolation.walls == find_walls("/usr/bin/perl").walls
-    command = ability.isolation.command(str(ability.tools.ffprobe), ["-version"], folder=str(folder), limits=ROOMY)
+    command = ability.isolation.command(str(ability.tools.ffprobe), ["-version"], folder=str(folder), limits=GENEROUS)
     assert subprocess.check_output(command, cwd=folder, timeout=60).startswith(b"ffprobe version")
 
 
-def test_a_wall_that_cannot_be_put_up_ends_the_command(folder: Path, tmp_path: Path) -> None:
-    nothing = tmp_path / "launcher.py"
+def test_the_command_does_not_run_if_a_layer_cannot_be_applied(folder: Path, tmp_path: Path) -> None:
+    broken_launcher = tmp_path / "launcher.py"
     source = Path(LAUNCHER).read_text()
-    nothing.write_text(source.replace("return max(0, int(_libc", "return 0 and max(0, int(_libc"))
-    isolation = Sandbox(PYTHON, str(nothing), (SandboxLayer.LANDLOCK,))
-    command = isolation.command("/bin/true", [], folder=str(folder), limits=ROOMY)
+    broken_launcher.write_text(source.replace("return max(0, int(_libc", "return 0 and max(0, int(_libc"))
+    isolation = Sandbox(PYTHON, str(broken_launcher), (SandboxLayer.LANDLOCK,))
+    command = isolation.command("/bin/true", [], folder=str(folder), limits=GENEROUS)
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False, timeout=60)
     assert done.returncode == 125 and "Landlock" in done.stderr
 
 
-def test_limits_hold(folder: Path) -> None:
+def test_cpu_and_file_size_limits_are_enforced(folder: Path) -> None:
     isolation = find_walls("/usr/bin/perl")
     limits = Limits(cpu_s=1, file_bytes=1000, memory_bytes=8 << 30)
     for script, number in (("while (1) {}", "9 24"), ('open(F, ">", "x"); $| = 1; print F "x" x 2000; close F;', "25")):
@@ -168,6 +172,6 @@ def test_limits_hold(folder: Path) -> None:
     assert (folder / "x").stat().st_size == 1000
 
 
-async def test_walls_are_found_without_a_program_of_ours(tmp_path: Path) -> None:
+async def test_a_missing_program_gets_no_layers(tmp_path: Path) -> None:
     found = await asyncio.to_thread(find_walls, tmp_path / "absent")
     assert found.walls == ()

@@ -1,4 +1,4 @@
-"""Waits between tries to reach something: they double up to a cap, differ from each other, and start anew."""
+"""Reconnect backoff: delays double up to a cap, have jitter, and reset after a success."""
 
 from random import Random
 
@@ -9,7 +9,7 @@ from rota.io.backoff import Backoff
 
 
 class Fixed(Random):
-    """A random source that always says the same."""
+    """A random source that always returns the same value."""
 
     def __init__(self, value: float) -> None:
         super().__init__()
@@ -30,7 +30,7 @@ def test_a_wait_is_at_least_a_tenth_of_its_bound() -> None:
     assert [round(wait, 9) for wait in waits] == [0.05, 0.1, 0.2, 0.3, 0.3]
 
 
-def test_after_a_success_it_starts_anew() -> None:
+def test_reset_starts_again_from_the_first_delay() -> None:
     backoff = Backoff(Fixed(1.0), first_s=0.5, cap_s=3.0)
     backoff.next_s()
     backoff.next_s()
@@ -40,13 +40,13 @@ def test_after_a_success_it_starts_anew() -> None:
 
 
 @given(st.integers(), st.floats(0.001, 10), st.floats(0.001, 3600), st.integers(1, 3000))
-def test_no_wait_is_nothing_or_more_than_the_cap(seed: int, first_s: float, cap_s: float, failures: int) -> None:
+def test_a_delay_is_never_zero_or_above_the_cap(seed: int, first_s: float, cap_s: float, failures: int) -> None:
     backoff = Backoff(Random(seed), first_s=first_s, cap_s=cap_s, failures=failures)
     for _ in range(3):
         assert 0.1 * min(first_s, cap_s) <= backoff.next_s() <= cap_s
 
 
-def test_two_programs_do_not_march_in_step() -> None:
+def test_different_seeds_give_different_delays() -> None:
     one, other = Backoff(Random(1)), Backoff(Random(2))
     assert [one.next_s() for _ in range(8)] != [other.next_s() for _ in range(8)]
 

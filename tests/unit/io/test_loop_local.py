@@ -1,4 +1,4 @@
-"""One thing for each event loop, stopped when that ends."""
+"""`LoopLocal`: one instance per event loop, stopped when the loop ends."""
 
 import asyncio
 import gc
@@ -10,8 +10,8 @@ import uvloop
 from rota.io.loop_local import LoopLocal
 
 
-class Thing:
-    """Notes in which loops it was made and stopped."""
+class Resource:
+    """Records the loops in which it was created and stopped."""
 
     def __init__(self) -> None:
         self.made_in = asyncio.get_running_loop()
@@ -22,46 +22,46 @@ class Thing:
         self.stopped_in.append(asyncio.get_running_loop())
 
 
-async def got(things: LoopLocal[Thing]) -> Thing:
-    assert things.get() is things.get()
+async def get_instance(local: LoopLocal[Resource]) -> Resource:
+    assert local.get() is local.get()
     assert len(asyncio.all_tasks()) == 1
-    return things.get()
+    return local.get()
 
 
 @pytest.mark.parametrize("run", [asyncio.run, uvloop.run])
-def test_each_loop_has_its_own_and_stops_it_at_its_end(run) -> None:
-    things = LoopLocal(Thing)
-    first, second = run(got(things)), run(got(things))
+def test_each_loop_gets_an_instance_that_is_stopped_when_the_loop_ends(run) -> None:
+    local = LoopLocal(Resource)
+    first, second = run(get_instance(local)), run(get_instance(local))
     assert first is not second
     assert (first.stopped_in, second.stopped_in) == ([first.made_in], [second.made_in])
-    assert things.of(first.made_in) is None
+    assert local.of(first.made_in) is None
 
 
-async def test_a_stop_is_for_its_own_loop_and_the_next_is_a_new_one() -> None:
-    things = LoopLocal(Thing)
-    ours = things.get()
-    await asyncio.to_thread(asyncio.run, things.stop())
-    assert things.of(ours.made_in) is ours and not ours.stopped_in
-    await asyncio.gather(things.stop(), things.stop())
+async def test_stop_affects_only_the_running_loop_and_the_next_get_creates_a_new_instance() -> None:
+    local = LoopLocal(Resource)
+    ours = local.get()
+    await asyncio.to_thread(asyncio.run, local.stop())
+    assert local.of(ours.made_in) is ours and not ours.stopped_in
+    await asyncio.gather(local.stop(), local.stop())
     assert ours.stopped_in == [ours.made_in]
-    assert things.get() is not ours
+    assert local.get() is not ours
 
 
-def test_that_of_a_loop_that_was_closed_by_hand_is_not_kept() -> None:
-    things, loop = LoopLocal(Thing), asyncio.new_event_loop()
-    loop.run_until_complete(got(things))
+def test_the_instance_of_a_loop_closed_without_shutdown_is_dropped() -> None:
+    local, loop = LoopLocal(Resource), asyncio.new_event_loop()
+    loop.run_until_complete(get_instance(local))
     loop.close()
-    asyncio.run(got(things))
-    assert things.of(loop) is None
+    asyncio.run(get_instance(local))
+    assert local.of(loop) is None
 
 
-def test_what_a_forked_process_has_inherited_is_neither_used_nor_stopped_nor_collected() -> None:
-    things = LoopLocal(Thing)
+def test_an_instance_inherited_by_a_fork_is_not_used_stopped_or_collected() -> None:
+    local = LoopLocal(Resource)
 
-    async def forked() -> "weakref.ref[Thing]":
-        parents = things.get()
-        things._disown()
-        assert things.get() is not parents
+    async def forked() -> "weakref.ref[Resource]":
+        parents = local.get()
+        local._disown()
+        assert local.get() is not parents
         return weakref.ref(parents)
 
     inherited = asyncio.run(forked())

@@ -1,4 +1,4 @@
-"""Folders of commands and sessions: own, empty, gone afterwards; and what the dead have left (S61, S82)."""
+"""Scratch folders: private, empty at the start, removed afterwards, and cleaned up after dead processes."""
 
 import asyncio
 import fcntl
@@ -11,8 +11,7 @@ import pytest
 from rota.io.scratch import LOCK, SETTLED_S, Scratch
 
 
-async def test_what_dead_processes_left_is_removed_and_what_live_ones_use_is_not(tmp_path: Path) -> None:
-    """S82."""
+async def test_folders_of_dead_processes_are_removed_and_those_of_live_ones_are_kept(tmp_path: Path) -> None:
     for name in ("runner-dead", "runner-live", "runner-unlocked", "commands-dead", "else"):
         (tmp_path / name / "1").mkdir(parents=True)
         (tmp_path / name / LOCK).touch()
@@ -23,11 +22,11 @@ async def test_what_dead_processes_left_is_removed_and_what_live_ones_use_is_not
         scratch = Scratch(tmp_path, prefix="runner-")
         own = scratch.open()
         assert scratch.open() == own
-        there = {path.name for path in tmp_path.iterdir()}
-        assert there == {"runner-live", "runner-unlocked", "commands-dead", "else", own.name}
+        names = {path.name for path in tmp_path.iterdir()}
+        assert names == {"runner-live", "runner-unlocked", "commands-dead", "else", own.name}
         other = Scratch(tmp_path, prefix="runner-")
         assert other.open() != own
-        assert own.is_dir(), "a live one's"
+        assert own.is_dir(), "its process is alive"
         await scratch.close()
         await other.close()
         await other.close()
@@ -35,7 +34,7 @@ async def test_what_dead_processes_left_is_removed_and_what_live_ones_use_is_not
     assert (tmp_path / "runner-live" / "1").is_dir()
 
 
-async def test_a_link_in_the_place_of_a_folder_never_serves_the_next(tmp_path: Path) -> None:
+async def test_a_folder_replaced_by_a_symlink_is_never_reused(tmp_path: Path) -> None:
     scratch = Scratch(tmp_path / "scratch")
     (tmp_path / "elsewhere").mkdir(0o700)
     first = scratch.take()
@@ -48,8 +47,8 @@ async def test_a_link_in_the_place_of_a_folder_never_serves_the_next(tmp_path: P
     assert not list((tmp_path / "scratch").iterdir())
 
 
-async def test_a_folder_that_cannot_be_removed_is_told_and_the_next_is_fresh(tmp_path: Path) -> None:
-    """S61: the removal is made to fail by a name that is no folder any more when it comes to it."""
+async def test_a_folder_that_cannot_be_removed_is_reported_and_the_next_is_fresh(tmp_path: Path) -> None:
+    """The removal fails because the folder has been replaced by a symlink."""
     left: list[str] = []
     scratch = Scratch(tmp_path, left=left.append)
     first = scratch.take()
@@ -65,7 +64,7 @@ async def test_a_folder_that_cannot_be_removed_is_told_and_the_next_is_fresh(tmp
     assert not folder.exists() or list(folder.iterdir())
 
 
-async def test_a_folder_that_nothing_was_done_to_is_not_listed_once_its_change_time_is_settled(
+async def test_an_untouched_folder_is_not_listed_once_its_ctime_has_settled(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now, listed = 0.0, 0
@@ -83,17 +82,17 @@ async def test_a_folder_that_nothing_was_done_to_is_not_listed_once_its_change_t
     scratch.give_back(folder)
     assert scratch.take() == folder
     scratch.give_back(folder)
-    assert listed == 2  # a change within the same tick of the file system's clock could not be told
+    assert listed == 2  # A change within the same tick of the file system's clock would be invisible.
     now += SETTLED_S * 2
     assert scratch.take() == folder
     scratch.give_back(folder)
     assert listed == 2
-    # What comes and goes leaves a mark, and what stays is found.
+    # A file that is created and deleted changes the ctime, and one that remains is found by the listing.
     assert scratch.take() == folder
     await later_than(os.stat(folder).st_ctime_ns, tmp_path / "probe")
-    passing = Path(folder) / "passing"
-    passing.touch()
-    passing.unlink()
+    temporary = Path(folder) / "passing"
+    temporary.touch()
+    temporary.unlink()
     scratch.give_back(folder)
     assert listed == 3
     now += SETTLED_S * 2
@@ -105,13 +104,13 @@ async def test_a_folder_that_nothing_was_done_to_is_not_listed_once_its_change_t
     await scratch.close()
 
 
-async def test_a_folder_that_somebody_has_removed_is_made_anew(tmp_path: Path) -> None:
-    """What cleans up temp folders removes those in which nothing was done for days."""
+async def test_a_folder_removed_from_outside_is_created_again(tmp_path: Path) -> None:
+    """Temp cleaners remove folders that have been idle for days."""
     scratch = Scratch(tmp_path / "scratch")
     spare, held = scratch.take(), scratch.take()
     scratch.give_back(spare)
     os.rmdir(spare)
-    assert scratch.take() not in (spare, held), "it was only removed by itself"
+    assert scratch.take() not in (spare, held), "the removed folder is not reused"
     first = scratch.open()
     shutil.rmtree(tmp_path / "scratch")
     scratch.give_back(held)
@@ -122,10 +121,10 @@ async def test_a_folder_that_somebody_has_removed_is_made_anew(tmp_path: Path) -
     assert not list((tmp_path / "scratch").iterdir())
 
 
-async def test_a_process_that_begins_at_the_same_time_is_not_taken_for_a_dead_one(
+async def test_a_process_survives_another_removing_its_folder_during_startup(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The folder of one is removed by the other between its making and its lock."""
+    """The other process removes the folder after it is created and before it is locked."""
     lock, others = fcntl.flock, [Scratch(tmp_path)]
 
     def late(descriptor: int, how: int) -> None:
@@ -143,18 +142,18 @@ async def test_a_process_that_begins_at_the_same_time_is_not_taken_for_a_dead_on
 
 
 @pytest.mark.parametrize("mode", [0o777, 0o770])
-async def test_a_temp_folder_to_which_others_write_is_refused(
+async def test_a_default_root_that_other_users_can_write_to_is_refused(
     mode: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("rota.io.scratch.tempfile.gettempdir", lambda: str(tmp_path))
     named = tmp_path / f"rota-scratch-{os.getuid()}"
     named.mkdir()
     named.chmod(mode)
-    with pytest.raises(OSError, match="others may write to it"):
+    with pytest.raises(OSError, match="other users can write to it"):
         Scratch(None).open()
     named.rmdir()
     named.symlink_to(tmp_path)
-    with pytest.raises(OSError, match="others may write to it"):
+    with pytest.raises(OSError, match="other users can write to it"):
         Scratch(None).take()
     named.unlink()
     scratch = Scratch(None)

@@ -1,4 +1,4 @@
-"""Coroutines for callers without asyncio."""
+"""Running coroutines for synchronous callers."""
 
 import asyncio
 import threading
@@ -15,40 +15,40 @@ WAIT_S = 30.0
 
 @pytest.fixture(autouse=True)
 def no_loop_before_or_after() -> Iterator[None]:
-    sync_bridge._Process.exits()
+    sync_bridge._Process.at_exit()
     yield
-    sync_bridge._Process.exits()
+    sync_bridge._Process.at_exit()
 
 
-async def its_thread() -> threading.Thread:
+async def loop_thread() -> threading.Thread:
     return threading.current_thread()
 
 
-def test_it_gives_and_raises_what_the_coroutine_does_with_the_callers_variables() -> None:
-    asked = ContextVar[int]("asked")
+def test_results_errors_and_context_variables_are_passed_through() -> None:
+    divisor = ContextVar[int]("asked")
 
     async def inverse() -> float:
-        return 1 / asked.get()
+        return 1 / divisor.get()
 
-    asked.set(4)
+    divisor.set(4)
     assert sync_bridge.wait_for(inverse()) == 0.25
-    asked.set(0)
+    divisor.set(0)
     with pytest.raises(ZeroDivisionError):
         sync_bridge.wait_for(inverse())
 
 
 def test_threads_share_one_loop_and_do_not_wait_for_each_other() -> None:
-    all_there = asyncio.Barrier(8)
+    barrier = asyncio.Barrier(8)
 
     async def meet() -> threading.Thread:
-        await asyncio.wait_for(all_there.wait(), WAIT_S)
+        await asyncio.wait_for(barrier.wait(), WAIT_S)
         return threading.current_thread()
 
     with ThreadPoolExecutor(8) as callers:
         assert len(set(callers.map(lambda _: sync_bridge.wait_for(meet()), range(8)))) == 1
 
 
-def test_the_loop_outlasts_a_long_call_and_ends_when_nobody_calls(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_loop_survives_a_long_call_and_shuts_down_when_idle(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sync_bridge, "IDLE_S", 0.001)
 
     async def long() -> threading.Thread:
@@ -58,18 +58,18 @@ def test_the_loop_outlasts_a_long_call_and_ends_when_nobody_calls(monkeypatch: p
     first = sync_bridge.wait_for(long())
     first.join(WAIT_S)
     assert not first.is_alive()
-    assert sync_bridge.wait_for(its_thread()) is not first
+    assert sync_bridge.wait_for(loop_thread()) is not first
 
 
-def test_the_end_of_the_process_does_not_wait_until_it_is_idle(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_process_exit_does_not_wait_for_the_idle_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sync_bridge, "IDLE_S", 3600.0)
     monkeypatch.setattr(sync_bridge, "EXIT_S", WAIT_S)
-    thread = sync_bridge.wait_for(its_thread())
-    sync_bridge._Process.exits()
+    thread = sync_bridge.wait_for(loop_thread())
+    sync_bridge._Process.at_exit()
     assert not thread.is_alive()
 
 
-def test_what_interrupts_the_caller_cancels_the_coroutine(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupting_the_caller_cancels_the_coroutine(monkeypatch: pytest.MonkeyPatch) -> None:
     begun, cancelled = threading.Event(), threading.Event()
 
     def interrupted(_future: Future[None]) -> None:

@@ -1,8 +1,8 @@
-"""Logs as events with fields, such as `job stalled  kind=build epoch=3`, with their secrets removed.
+"""Structured logging: events with fields, such as `job stalled  kind=build epoch=3`, with secrets redacted.
 
-An event goes to the program's structlog if that is configured, and otherwise to the `logging` logger of the same name.
-An event with an exception always goes through `logging`, where error trackers look for it. `rota.io.logs.output` writes
-what the program has no set-up for.
+An event goes to the application's structlog if that is configured, and otherwise to the `logging` logger of the same
+name. An event with an exception always passes through `logging`, where error trackers pick it up. `rota.io.logs.output`
+writes the events for which the application has configured no handler.
 """
 
 import contextlib
@@ -23,27 +23,28 @@ __all__ = [
 ]  # fmt: skip
 
 SILENT: Final = logging.Logger("rota.silent", level=logging.CRITICAL + 1)
-"""For a library that would log what passes through it, at a level that a program may turn on: headers and frames of
-websockets hold tokens and signatures (I10)."""
+"""A logger that discards everything, for libraries whose debug logs would leak secrets. For example, websockets logs
+headers and frames, which contain tokens and signatures.
+"""
 _ROTA: Final = logging.getLogger("rota")
 _UNWRITTEN: Final = logging.Logger("rota.unwritten")
 """Passes a record through `logging`, whose dispatch Sentry hooks, without writing it anywhere."""
 _UNWRITTEN.addHandler(logging.NullHandler())
 
 Sink = Callable[[str, int, str, Mapping[str, Any], ExcInfo | None], None]
-"""Takes the logger name, level, text, fields and exception of an event."""
+"""Receives the logger name, level, text, fields and exception of an event."""
 
 
 @dataclass(slots=True)
 class State:
-    """How this process logs.
+    """The logging configuration of this process.
 
     Attributes:
-        log_format: the format of Rota's own output; None in a process that the `rota` command did not start.
-        log_level: the configured level.
-        packages: the top-level packages of the user's program; None in a process without one.
-        output: Rota's own output, in a process without a user's program.
-        sink: takes every event in place of `deliver`, in a child process that logs through its worker.
+        log_format: The format of Rota's own output. None in a process that the `rota` command did not start.
+        log_level: The configured level.
+        packages: The application's top-level packages. None in a process that runs no application.
+        output: Rota's own output, in a process that runs no application.
+        sink: Receives every event in place of `deliver`, in a child process that logs through its worker.
     """
 
     log_format: str | None = None
@@ -57,35 +58,35 @@ state: Final = State()
 
 
 def setup(settings: Settings) -> None:
-    """Sets up logging for a command that runs no user's program, such as the gateway."""
+    """Sets up logging for a command that runs no application code, such as the gateway."""
     setup_as(settings.log_format, settings.log_level)
 
 
 def setup_as(log_format: str, log_level: str) -> None:
-    """The same as `setup`, by the names of a format and a level."""
-    from rota.io.logs import output as log_output  # noqa: PLC0415 - it loads structlog, which a program that logs elsewhere can spare
+    """Does the same as `setup`, given the names of a format and a level."""
+    from rota.io.logs.output import Output, install_for_command  # noqa: PLC0415 - structlog is slow to import
 
-    output = log_output.Output(log_format, getattr(logging, log_level.upper()))
+    output = Output(log_format, getattr(logging, log_level.upper()))
     state.log_format, state.log_level, state.packages, state.output = log_format, log_level, None, output
-    log_output.install_for_command(output)
+    install_for_command(output)
 
 
 def setup_for_program(log_format: str, log_level: str, *, packages: Collection[str]) -> None:
-    """Sets up logging around a user's program, after its import. The program's own set-up is left as it is.
+    """Sets up logging after an application has been imported, without changing its own configuration.
 
     Args:
-        log_format: the format of the lines that the program has no handler for.
-        log_level: the level of Rota's loggers and of the program's, where the program has set none.
-        packages: the program's top-level packages.
+        log_format: The format of the records for which the application has no handler.
+        log_level: The level of Rota's loggers and of the application's, unless the application has set one.
+        packages: The application's top-level packages.
     """
-    from rota.io.logs import output as log_output  # noqa: PLC0415 - as above
+    from rota.io.logs.output import Output, install_for_program  # noqa: PLC0415 - structlog is slow to import
 
     state.log_format, state.log_level, state.packages = log_format, log_level, tuple(packages)
-    log_output.install_for_program(log_output.Output(log_format, getattr(logging, log_level.upper())), packages)
+    install_for_program(Output(log_format, getattr(logging, log_level.upper())), packages)
 
 
 def log_settings() -> tuple[str | None, str]:
-    """Format and level that this program was set up with, for its child processes; None: it was not."""
+    """Returns the configured format and level, for child processes. The format is None if logging was not set up."""
     return state.log_format, state.log_level
 
 
@@ -138,18 +139,18 @@ def _to_structlog(  # noqa: PLR0917 - the parts of an event
 
 
 _RESERVED: Final = frozenset({"event", "level", "self"})
-"""Field names that get a trailing underscore, because a line or a logger's method has its own."""
+"""Field names that get a trailing underscore, because they clash with a key of the output or a logger argument."""
 
 
 @dataclass(frozen=True, slots=True)
 class Events:
-    """A logger of events with fields. It also takes `%` arguments, as the standard library's does, and never raises."""
+    """A logger of events with fields. Like the standard library's, it accepts `%` arguments. It never raises."""
 
     name: str
     fields: Mapping[str, Any] = field(default_factory=dict)
 
     def bind(self, **fields: Any) -> "Events":
-        """The same logger with more fields."""
+        """Returns a copy of this logger that adds these fields to every event."""
         return Events(self.name, {**self.fields, **fields})
 
     def log(self, level: int, event: Any, *args: Any, **fields: Any) -> None:
@@ -157,29 +158,29 @@ class Events:
         self._log(level, (event, *args), fields)
 
     def debug(self, /, *args: Any, **fields: Any) -> None:
-        """Logs a detail that helps to find a fault."""
+        """Logs an event at the DEBUG level."""
         self._log(logging.DEBUG, args, fields)
 
     def info(self, /, *args: Any, **fields: Any) -> None:
-        """Logs a normal event."""
+        """Logs an event at the INFO level."""
         self._log(logging.INFO, args, fields)
 
     def warning(self, /, *args: Any, **fields: Any) -> None:
-        """Logs something to look at when it repeats."""
+        """Logs an event at the WARNING level."""
         self._log(logging.WARNING, args, fields)
 
     warn = warning
 
     def error(self, /, *args: Any, **fields: Any) -> None:
-        """Logs that something did not work."""
+        """Logs an event at the ERROR level."""
         self._log(logging.ERROR, args, fields)
 
     def critical(self, /, *args: Any, **fields: Any) -> None:
-        """Logs that the process cannot go on."""
+        """Logs an event at the CRITICAL level."""
         self._log(logging.CRITICAL, args, fields)
 
     def exception(self, /, *args: Any, **fields: Any) -> None:
-        """Logs an error with its traceback, from an `except` block."""
+        """Logs an event at the ERROR level with the current traceback. Call it from an `except` block."""
         self._log(logging.ERROR, args, {"exc_info": True, **fields})
 
     def _log(self, level: int, args: tuple[Any, ...], fields: dict[str, Any]) -> None:
@@ -192,9 +193,9 @@ class Events:
                 event, fields = (event, {**fields, "arguments": args[1:]}) if text is None else (text, fields)
             self._emit(level, str(redacted(event)), fields)
         except Exception as error:
-            # A processor or a handler of the program has raised.
+            # One of the application's log processors or handlers raised an exception.
             with contextlib.suppress(Exception):
-                sys.stderr.write(f"{redacted(event)} (its line could not be made: {type(error).__name__})\n")
+                sys.stderr.write(f"{redacted(event)} (logging it failed: {type(error).__name__})\n")
 
     def _emit(self, level: int, event: str, fields: Mapping[str, Any]) -> None:
         merged = {**self.fields, **fields}
@@ -204,5 +205,5 @@ class Events:
 
 
 def get_logger(name: str) -> Events:
-    """A logger whose lines carry this name; it exists before `setup`, and follows it afterwards."""
+    """Returns a logger with this name. It may be created before `setup` is called."""
     return Events(name)

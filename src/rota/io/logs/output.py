@@ -1,7 +1,7 @@
-"""Rota's own log output: one line for each event on standard error, as text on a terminal and as JSON elsewhere.
+"""Rota's own log output: one line per event on standard error, as text on a terminal and as JSON elsewhere.
 
-It is a fallback. In a user's program it writes only the records for which the program has no handler, and it leaves
-structlog unconfigured, so that the program can set up either library at any time.
+It is a fallback. In an application it writes only the records for which there is no other handler, and it leaves
+structlog unconfigured, so that the application can set up either library at any time.
 """
 
 import contextlib
@@ -45,8 +45,8 @@ class Output:
     """Renders events and writes them to standard error. It is also a structlog processor that ends the chain.
 
     Args:
-        log_format: `text`, `json`, or `auto`.
-        level: the lowest level of the structlog events that it writes.
+        log_format: `text`, `json` or `auto`.
+        level: The lowest level of the structlog events that it writes.
     """
 
     def __init__(self, log_format: str, level: int) -> None:
@@ -67,10 +67,10 @@ class Output:
         self._lock = threading.RLock()
 
     def write(self, level: str, event: Mapping[str, Any]) -> None:
-        """Writes one line. If that fails, as on a full disk, the line is lost and the caller goes on."""
+        """Writes one line. If that fails, as on a full disk, the line is dropped without an error."""
         line: Any = {**job_fields(), **structlog.contextvars.get_contextvars(), **event, "level": level}
         line = self._stamp(None, level, line)
-        # As text before it is redacted, and without local variables: both may hold secrets.
+        # Format the traceback first so that it can be redacted, and omit local variables. Both may hold secrets.
         if exc_info := exc_info_of(line.pop("exc_info", None)):
             line["exception"] = traceback_text(exc_info)
         line = {str(key): redacted(value) for key, value in line.items()}
@@ -81,7 +81,7 @@ class Output:
             self._file.flush()
 
     def __call__(self, _logger: Any, method: str, event: MutableMapping[str, Any]) -> Any:
-        """Writes an event of structlog."""
+        """Writes a structlog event."""
         name = {"exception": "error", "warn": "warning", "fatal": "critical", "msg": "info"}.get(method, method)
         if logging.getLevelNamesMapping().get(name.upper(), logging.INFO) >= self.level:
             self.write(name, event)
@@ -98,11 +98,11 @@ def _printable(line: Mapping[str, Any]) -> dict[str, Any]:
 
 
 class OutputHandler(FallbackHandler):
-    """The root handler that writes the records for which the program has no handler.
+    """The root handler that writes the records for which the application has no handler.
 
     Args:
-        output: where they go.
-        packages: the program's top-level packages, which may be installed among its libraries.
+        output: Where to write them.
+        packages: The application's top-level packages, which may be installed among its libraries.
     """
 
     def __init__(self, output: Output, packages: Collection[str] = ()) -> None:
@@ -115,17 +115,17 @@ class OutputHandler(FallbackHandler):
         try:
             logger = logging.getLogger(record.name)
             library = _is_library(record.pathname, self._packages)
-            # Libraries log URLs, headers and bodies below warning.
+            # Below WARNING, libraries log URLs, headers and bodies, which may hold secrets.
             if library and record.levelno < logging.WARNING and not _has_level(logger):
                 return
-            if any(_takes(handler, record) for handler in handlers_of(logger)):
+            if any(_is_responsible(handler, record) for handler in handlers_of(logger)):
                 return
             self._output.write(record.levelname.lower(), _event_of(record, extra=not library))
         except Exception as error:
             report(record, error)
 
 
-def _takes(handler: logging.Handler, record: logging.LogRecord) -> bool:
+def _is_responsible(handler: logging.Handler, record: logging.LogRecord) -> bool:
     """Returns whether a handler of the program is responsible for a record.
 
     Django adds two handlers to every project, and without DEBUG neither writes a line: one sends mail, and the other
@@ -183,7 +183,7 @@ def install_for_program(output: Output, packages: Collection[str]) -> None:
     if not has_program_handler(logging.root):
         _install_root_handler(OutputHandler(output, packages), output.level)
     if not structlog.is_configured():
-        _take_structlog_defaults(output)
+        _hook_structlog_defaults(output)
 
 
 def _install_root_handler(handler: logging.Handler, level: int) -> None:
@@ -208,8 +208,8 @@ def _install_root_handler(handler: logging.Handler, level: int) -> None:
     logging.basicConfig = replace_fallback
 
 
-def _take_structlog_defaults(output: Output) -> None:
-    """Writes structlog's events for as long as it is not configured; `structlog.is_configured()` stays false."""
+def _hook_structlog_defaults(output: Output) -> None:
+    """Writes structlog's events until the application configures it. `structlog.is_configured()` stays false."""
 
     def unless_configured(logger: Any, method: str, event: MutableMapping[str, Any]) -> Any:
         if structlog.is_configured():

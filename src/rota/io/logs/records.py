@@ -1,4 +1,4 @@
-"""Rota's events as records of the standard library's `logging`, and the job that a record belongs to."""
+"""Converts Rota's events to `logging` records, and tracks the job to which a record belongs."""
 
 import contextlib
 import copy
@@ -23,16 +23,18 @@ _WRAPPERS: Final = frozenset({__name__, "rota.io.logs.log", "rota.worker.io.exec
 
 
 class EventMessage(str):
-    """The message of an event's record: `event key='value' …` for any formatter, with its parts for Rota's own."""
+    """A record's message. Other formatters see `event key='value' …`, and Rota's own reads `event` and `fields`."""
 
     event: str
     fields: Mapping[str, Any]
 
 
 class JobLogFilter(logging.Filter):
-    """Adds `job_id`, `kind` and `epoch` to each record, for use in a format such as `%(job_id)s %(message)s`.
+    """A `logging` filter that adds `job_id`, `kind` and `epoch` to each record.
 
-    Add it to a handler. The values are `-` outside a job; attributes that a record already has are kept.
+    Add it to a log handler to use them in a format such as `%(job_id)s %(message)s`. `kind` is the job type, and
+    `epoch` is the number of the job's lease. Outside a job the values are `-`. Attributes that a record already has are
+    kept.
     """
 
     def filter(self, record: logging.LogRecord) -> bool:
@@ -43,13 +45,13 @@ class JobLogFilter(logging.Filter):
 
 
 def job_fields() -> dict[str, Any]:
-    """Returns the id, kind and epoch of the job that runs in this context; nothing outside a job."""
+    """Returns the id, kind and epoch of the job that runs in this context, or an empty dict outside a job."""
     job = CURRENT_JOB.get()
     return {} if job is None else {"job_id": str(job.id), "kind": job.kind, "epoch": job.lease.epoch}
 
 
 def enter_job(job: Any) -> None:
-    """Marks what is logged in this context as a job's. Call it in a copy of the context: nothing resets it."""
+    """Attributes everything logged in this context to a job. Call it in a copy of the context: nothing resets it."""
     CURRENT_JOB.set(job)
     structlog = sys.modules.get("structlog")
     if structlog is not None and structlog.is_configured():
@@ -96,7 +98,7 @@ def all_loggers() -> list[logging.Logger]:
 
 
 def exc_info_of(given: Any) -> ExcInfo | None:
-    """Returns the exception that an `exc_info` argument stands for: itself, that of a tuple, or the current one."""
+    """Resolves an `exc_info` argument, which is an exception, a tuple, or true for the current exception."""
     if isinstance(given, tuple) and len(given) == 3 and isinstance(given[1], BaseException):
         return type(given[1]), given[1], given[2]
     error = given if isinstance(given, BaseException) else sys.exc_info()[1] if given else None
@@ -110,7 +112,7 @@ def traceback_of(error: BaseException) -> TracebackType | None:
 
 
 def traceback_text(exc_info: ExcInfo) -> str:
-    """Formats a traceback without local variables, whatever the exception's own methods do."""
+    """Formats a traceback without local variables, even if the exception's own methods raise."""
     try:
         return "".join(traceback.format_exception(*exc_info)).removesuffix("\n")
     except BaseException as error:
@@ -127,7 +129,7 @@ def redacted_traceback(exc_info: ExcInfo) -> str | None:
 def event_record(
     logger: logging.Logger, level: int, event: str, fields: Mapping[str, Any], exc_info: ExcInfo | None
 ) -> logging.LogRecord:
-    """Makes the record of an event whose text and fields are redacted. The fields also become its attributes."""
+    """Builds the record of an already redacted event. The fields also become attributes of the record."""
     message = EventMessage(" ".join([event, *(f"{key}={value!r}" for key, value in fields.items())]))
     message.event, message.fields = event, fields
     frame = _caller()
@@ -145,7 +147,7 @@ def event_record(
 
 
 def formatted(name: str, level: int, message: Any, args: tuple[Any, ...]) -> str | None:
-    """Applies `%` arguments as `logging` does. If they do not fit, reports that as it does and returns None."""
+    """Applies `%` arguments as `logging` does. If they do not fit, reports the error and returns None."""
     frame = _caller()
     record = logging.LogRecord(name, level, frame.f_code.co_filename, frame.f_lineno, message, args, None)
     try:
@@ -156,13 +158,13 @@ def formatted(name: str, level: int, message: Any, args: tuple[Any, ...]) -> str
 
 
 def report(record: logging.LogRecord, error: Exception) -> None:
-    """Has `logging` report a record that could not be written, without its secrets. Call it from `except`."""
-    shown = copy.copy(record)
-    shown.msg, shown.args = redacted(record.msg), redacted(record.args)
+    """Makes `logging` report a record that could not be written, with its secrets redacted. Call it from `except`."""
+    clean = copy.copy(record)
+    clean.msg, clean.args = redacted(record.msg), redacted(record.args)
     # The exception that the caller was handling would be printed unredacted.
     error.__suppress_context__ = True
-    with contextlib.suppress(ValueError):  # standard error is closed
-        _REPORTER.handleError(shown)
+    with contextlib.suppress(ValueError):  # Standard error is closed.
+        _REPORTER.handleError(clean)
 
 
 _REPORTER: Final = logging.Handler()

@@ -7,55 +7,56 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 _BREAKS: Final = re.compile(r"([\s\"'<>]+)")
-"""What an address ends at. Text is cut there first, so that a long line costs time in proportion to its length."""
+"""The characters that end a URL. Text is split at them first, so that redaction takes linear time."""
 CHARS_MAX: Final = 64 * 1024
-"""Characters of one value in a line: an error may quote a whole file."""
+"""The most characters logged of one value. An error message may quote a whole file."""
 PARTS_MAX: Final = 1000
-"""Parts of one value, those of its parts included."""
+"""The most elements logged of one value, including nested ones."""
 DEPTH_MAX: Final = 20
 NUMBER_MAX: Final = 1 << 64
-"""Python writes no larger number out than it likes, and JSON has no infinity."""
+"""Larger numbers are logged as text, because Python refuses to print huge integers and JSON has no infinity."""
 _KEYWORD: Final = re.compile(r"\b(\w*password\s*=\s*)('(?:\\.|[^'\\])*+'|(?:\\.|[^\s&])++)", re.IGNORECASE)
 
 
 def redact(text: str) -> str:
-    """Removes passwords, and the queries of addresses, which may be signatures or hold passwords (I10)."""
+    """Removes passwords and URL query strings, which may hold signatures or passwords."""
     if "://" in text:
-        text = "".join(_redacted_address(part) if "://" in part else part for part in _BREAKS.split(text))
+        text = "".join(_redact_url(part) if "://" in part else part for part in _BREAKS.split(text))
     return _KEYWORD.sub(r"\1…", text)
 
 
-def _redacted_address(address: str) -> str:
-    scheme, _, rest = address.partition("://")
-    # As far as the last @: a password that was not percent-encoded may hold anything.
-    account, at, place = rest.rpartition("@")
+def _redact_url(url: str) -> str:
+    scheme, _, rest = url.partition("://")
+    # Split at the last @, because a password that was not percent-encoded may contain one.
+    account, at, location = rest.rpartition("@")
     user, colon, _ = account.partition(":")
     if at and colon and "/" not in user:
-        rest = f"{user}:…@{place}"
+        rest = f"{user}:…@{location}"
     path, _, query = rest.partition("?")
     return f"{scheme}://{path}?…" if query else f"{scheme}://{rest}"
 
 
 def redacted(value: Any) -> Any:
-    """A value as it may be shown: numbers as they are, containers part by part, the rest as text without secrets.
+    """Returns a copy of a value that is safe to log. Numbers are kept, containers are redacted element by element, and
+    everything else becomes redacted text.
 
-    Long texts lose their middle, large containers their end. What cannot be shown says so: a line is no reason for its
-    job, or its worker, to fail.
+    Long texts lose their middle and large containers their end. A value that cannot be converted is replaced by a note,
+    because logging must never make a job or a worker fail.
     """
-    return _redacted(value, _Room(), depth=0)
+    return _redacted(value, _Budget(), depth=0)
 
 
 @dataclass(slots=True)
-class _Room:
-    """What is left for one value."""
+class _Budget:
+    """How much more of one value may be logged."""
 
     parts: int = PARTS_MAX
     chars: int = CHARS_MAX
 
 
-def _redacted(value: Any, room: _Room, *, depth: int) -> Any:
-    room.parts -= 1
-    if depth > DEPTH_MAX or room.parts < 0 or room.chars < 0:
+def _redacted(value: Any, budget: _Budget, *, depth: int) -> Any:
+    budget.parts -= 1
+    if depth > DEPTH_MAX or budget.parts < 0 or budget.chars < 0:
         return "…"
     try:
         match value:
@@ -64,23 +65,23 @@ def _redacted(value: Any, room: _Room, *, depth: int) -> Any:
             case int() | float() if abs(value) < NUMBER_MAX:
                 return value
             case Mapping():
-                some = itertools.islice(value.items(), room.parts + 1)
-                return {redact_whole(str(key)): _redacted(part, room, depth=depth + 1) for key, part in some}
+                some = itertools.islice(value.items(), budget.parts + 1)
+                return {redact_whole(str(key)): _redacted(part, budget, depth=depth + 1) for key, part in some}
             case list() | tuple():
-                return [_redacted(part, room, depth=depth + 1) for part in value[: room.parts + 1]]
+                return [_redacted(part, budget, depth=depth + 1) for part in value[: budget.parts + 1]]
             case _:
                 text = redact_whole(str(value))
-                room.chars -= len(text)
+                budget.chars -= len(text)
                 return text
     except Exception as error:
         return f"<{type(value).__name__} that cannot be shown: {type(error).__name__}>"
 
 
 def redact_whole(text: str) -> str:
-    """As `redact`, and a text of more than CHARS_MAX loses its middle."""
+    """Like `redact`, but also cuts the middle out of a text that is longer than `CHARS_MAX`."""
     if len(text) <= CHARS_MAX:
         return redact(text)
-    # Of each end more than is kept, and no part of a word: half a secret does not look like one.
+    # Redact more of each end than is kept, and drop partial words: half a secret would not be recognised.
     head, tail = text[:CHARS_MAX].rsplit(None, 1), text[-CHARS_MAX:].split(None, 1)
-    half = CHARS_MAX // 2 - 32  # with room for the note, so that a second pass changes nothing
+    half = CHARS_MAX // 2 - 32  # Leave room for the note, so that a second pass changes nothing.
     return f"{redact(head[0])[:half]} … of {len(text):,} characters … {redact(''.join(tail[1:]))[-half:]}"

@@ -1,4 +1,4 @@
-"""An exception of a child process, rebuilt in its parent with its type name, message, traceback and causes."""
+"""Carries an exception from a child process to its parent, with its type name, message, traceback and causes."""
 
 import contextlib
 import pickle
@@ -12,7 +12,7 @@ from rota.io.logs.records import traceback_of
 from rota.io.logs.redaction import CHARS_MAX
 
 CHAIN_MAX: Final = 10
-"""Exceptions that are kept of a chain of causes."""
+"""The most exceptions that are kept of a chain of causes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,12 +20,13 @@ class RemoteError:
     """An exception as plain data.
 
     Attributes:
-        module, name: those of its class.
-        message: its text.
-        pickled: the exception itself, if it can be pickled and is small.
-        frames: the module, file, line and function of each frame of its traceback.
-        cause: the exception before it.
-        explicit: it was raised `from` that one.
+        module: The module of its class.
+        name: The qualified name of its class.
+        message: Its text.
+        pickled: The exception itself, if it can be pickled and is small.
+        frames: The module, file, line and function of each frame of its traceback.
+        cause: The previous exception in the chain.
+        explicit: Whether it was raised `from` that one.
     """
 
     module: str
@@ -38,7 +39,7 @@ class RemoteError:
 
     @classmethod
     def of(cls, error: BaseException, entry: TracebackType | None, depth: int = 1) -> "RemoteError":
-        """Describes an exception with this traceback, whatever its own methods do."""
+        """Captures an exception and its traceback, even if the exception's own methods raise."""
         message, pickled = "<exception str() failed>", None
         with contextlib.suppress(BaseException):
             message = str(error)[:CHARS_MAX]
@@ -47,8 +48,8 @@ class RemoteError:
             (str(frame.f_globals.get("__name__")), frame.f_code.co_filename, line or 0, frame.f_code.co_name)
             for frame, line in traceback.walk_tb(entry)
         )
-        before = error.__cause__ if error.__suppress_context__ else error.__context__
-        cause = None if before is None or depth >= CHAIN_MAX else cls.of(before, traceback_of(before), depth + 1)
+        previous = error.__cause__ if error.__suppress_context__ else error.__context__
+        cause = None if previous is None or depth >= CHAIN_MAX else cls.of(previous, traceback_of(previous), depth + 1)
         kind = type(error)
         return cls(kind.__module__, kind.__qualname__, message, pickled, frames, cause, error.__cause__ is not None)
 
@@ -71,14 +72,14 @@ class RemoteError:
         if self.pickled is not None and self.module in sys.modules:
             with contextlib.suppress(Exception):
                 error = pickle.loads(self.pickled)  # noqa: S301 - from this process's own child
-                # A class whose constructor builds the message comes back with another one.
+                # If the constructor builds the message, unpickling produces a different one.
                 if isinstance(error, BaseException) and str(error) == self.message:
                     return error
         return None
 
 
 def _frame(module: str, file: str, line: int, function: str) -> FrameType:
-    """Returns a frame that names this place: Python creates frames only by running code."""
+    """Returns a frame with this source location. Python creates frames only by running code."""
     code = compile("current()", file, "eval").replace(co_name=function, co_firstlineno=line)
     frame: FrameType = eval(code, {"__name__": module, "__builtins__": {"current": sys._getframe}}, {})  # noqa: S307 - the constant above
     return frame

@@ -1,4 +1,4 @@
-"""Descriptors that arrive by a socket, kept from whatever this process starts."""
+"""Receives file descriptors over a Unix socket, and marks them close-on-exec."""
 
 import os
 import socket
@@ -7,26 +7,27 @@ from typing import Final
 
 _CLOSE_ON_EXEC: Final = getattr(socket, "MSG_CMSG_CLOEXEC", 0)
 COUNT_MAX: Final = 3
-_ROOM: Final = socket.CMSG_SPACE(COUNT_MAX * array("i").itemsize)
+_ANCILLARY_BYTES: Final = socket.CMSG_SPACE(COUNT_MAX * array("i").itemsize)
 
 
-def receive(wire: socket.socket, size: int) -> tuple[bytes, list[int]]:
-    """Receives up to `size` bytes, and descriptors if they come along, up to COUNT_MAX.
+def receive(sock: socket.socket, size: int) -> tuple[bytes, list[int]]:
+    """Receives up to `size` bytes, and up to `COUNT_MAX` file descriptors that were sent with them.
 
-    What arrives is inherited by new programs unless it is told otherwise: with a keeper's own socket a command could
-    say that it has ended. Where this process has too many files open, fewer arrive than were sent.
+    By default a received descriptor is inherited by new programs. A command that inherited its subreaper's socket could
+    forge its own exit message. Fewer descriptors arrive than were sent if this process has too many open files.
 
-    Raises: OSError as `socket.recvmsg`.
+    Raises:
+        OSError: As from `socket.recvmsg`.
     """
-    # Not by `socket.recv_fds`, which passes its flags over.
-    data, beside, _, _ = wire.recvmsg(size, _ROOM, _CLOSE_ON_EXEC)
-    if not beside:
+    # `socket.recv_fds` cannot be used, because it ignores its flags.
+    data, ancillary, _, _ = sock.recvmsg(size, _ANCILLARY_BYTES, _CLOSE_ON_EXEC)
+    if not ancillary:
         return data, []
-    found = array("i")
-    for level, kind, items in beside:
+    descriptors = array("i")
+    for level, kind, items in ancillary:
         if level == socket.SOL_SOCKET and kind == socket.SCM_RIGHTS:
-            found.frombytes(items[: len(items) - len(items) % found.itemsize])
+            descriptors.frombytes(items[: len(items) - len(items) % descriptors.itemsize])
     if not _CLOSE_ON_EXEC:
-        for descriptor in found:
+        for descriptor in descriptors:
             os.set_inheritable(descriptor, False)
-    return data, list(found)
+    return data, list(descriptors)

@@ -1,4 +1,4 @@
-"""For processes that end without the hooks of `atexit`, or are killed: what these would have written out."""
+"""Flushes buffered output in processes that may be killed, or that exit without running `atexit` hooks."""
 
 import contextlib
 import io
@@ -9,27 +9,27 @@ from typing import Final
 from rota.io import tracing
 
 AT_EXIT_S: Final = 2.0
-"""How long a process that ends waits for Sentry, which is that SDK's own default."""
+"""How long an exiting process waits for Sentry. This is the default of the Sentry SDK."""
 
 
 def by_lines() -> None:
-    """Has each printed line written at once, also to a file or a pipe: a process that is killed cannot `flush`."""
+    """Makes stdout line-buffered even if it is a file or a pipe, because a killed process cannot flush it."""
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)
 
 
 def flush(*, wait_s: float = tracing.EXPORT_S) -> None:
-    """Writes out what was printed or logged, and the spans and Sentry events that wait to be sent.
+    """Flushes stdout, stderr, log handlers, pending trace spans and pending Sentry events.
 
     Args:
-        wait_s: how long to wait for Sentry.
+        wait_s: How long to wait for Sentry.
     """
-    # The list that `logging.shutdown` uses. A child process goes on afterwards, so nothing is closed.
+    # `logging.shutdown` uses the same list. The handlers are not closed, because a child process keeps running.
     for reference in list(getattr(logging, "_handlerList", ())):
         with contextlib.suppress(Exception):
             reference().flush()
     for stream in (sys.stdout, sys.stderr):
-        # The disk may be full, and a handler may have closed them or taken them away.
+        # The disk may be full, and a job handler may have closed or removed the stream.
         with contextlib.suppress(AttributeError, OSError, ValueError):
             stream.flush()
     tracing.export()

@@ -1,27 +1,27 @@
-"""Garbage collection in a process of Rota's own, which makes thousands of objects a second and keeps almost none."""
+"""Tunes garbage collection for Rota's own processes, which create many objects and keep almost none."""
 
 import gc
 from typing import Final
 
 OBJECTS: Final = 50_000
-"""Between two collections: a batch of a thousand jobs makes tens of thousands, and keeps none."""
+"""The allocations between two collections. A batch of a thousand jobs creates tens of thousands of objects."""
 GENERATIONS: Final = (20, 20)
 
 
 def begin() -> None:
-    """For the beginning of a program's start, which loads modules and makes no garbage: a tenth of its time.
+    """Makes collections rare from here on. Call it first thing at startup.
 
-    Collections stay as rare for the rest of the process.
+    Importing modules creates no garbage, and collections would take a tenth of the startup time.
     """
     gc.freeze()
     gc.set_threshold(OBJECTS, *GENERATIONS)
 
 
 def settle(objects: int = OBJECTS) -> None:
-    """What is there now stays: it is not looked through at every collection. For the end of a program's start.
+    """Excludes all existing objects from future collections. Call it at the end of startup.
 
     Args:
-        objects: that are made between two collections.
+        objects: The allocations between two collections.
     """
     gc.collect()
     gc.freeze()

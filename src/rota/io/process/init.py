@@ -1,7 +1,7 @@
-"""What Rota does as process 1, as in a container without an init (Linux).
+"""Acts as init when Rota is process 1, as in a container that has no init of its own (Linux).
 
-Process 1 adopts every orphan and has to reap it. To wait for any child would take the exit status from `subprocess` or
-asyncio, so process 1 does nothing else, and the program runs in a child.
+Process 1 adopts every orphan and must reap it. Waiting for any child would steal exit statuses from `subprocess` and
+asyncio, so process 1 does nothing else and the program runs in a child.
 """
 
 import contextlib
@@ -12,17 +12,17 @@ from typing import NoReturn
 
 
 def fork_if_init() -> None:
-    """In process 1, returns in a child, while the parent reaps orphans, passes on signals, and ends with the child.
+    """If this is process 1, forks and returns in the child. Call it before any thread starts.
 
-    That also lets the warden kill a worker: process 1 ignores a SIGKILL from inside its namespace. Call it before any
-    thread starts.
+    The parent reaps orphans, forwards signals and exits with the child. This also lets the watchdog kill a worker,
+    because process 1 ignores a SIGKILL from inside its own namespace.
     """
     if sys.platform != "linux" or os.getpid() != 1:
         return
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
     if child := os.fork():
         _act_as_init(child)
-    # In a group of its own, which gets the terminal, the child receives a Ctrl-C once and not from its parent as well.
+    # Move to a new foreground process group, so that a Ctrl-C arrives once and is not also forwarded by the parent.
     group = os.getpgrp()
     os.setpgid(0, 0)
     with contextlib.suppress(OSError), open("/dev/tty", "rb", buffering=0) as terminal:
@@ -32,7 +32,7 @@ def fork_if_init() -> None:
 
 
 def _act_as_init(child: int) -> NoReturn:
-    # If it were ignored, the system would discard the child's exit status.
+    # If SIGCHLD were ignored, the kernel would discard the child's exit status.
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     while True:
         number = signal.sigwait(signal.valid_signals())

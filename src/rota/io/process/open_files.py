@@ -1,7 +1,7 @@
-"""How many files, and so how many connections, this process may have open.
+"""The limit on open files, which also limits the number of connections.
 
-Many systems start a program with a soft limit of 1,024, for the sake of old ones, and let it raise it: a server has to.
-It is for programs that start no others, which would inherit the limit.
+Many systems start a program with a soft limit of 1,024 for compatibility, so a server has to raise it. Do that only in
+a process that starts no other programs, because they would inherit the raised limit.
 """
 
 import contextlib
@@ -12,7 +12,7 @@ if sys.platform != "win32":
 
 
 def limit() -> int | None:
-    """How many files this process may have open now; None: as many as the system has."""
+    """Returns the current soft limit, or None if there is none."""
     if sys.platform == "win32":
         return None
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -20,10 +20,10 @@ def limit() -> int | None:
 
 
 def raise_limit() -> None:
-    """Raises the soft limit to the hard one, where that can be had."""
+    """Raises the soft limit to the hard limit if the system allows it."""
     if sys.platform == "win32":
         return
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft != hard:
-        with contextlib.suppress(OSError, ValueError):  # macOS names a hard limit that it does not give
+        with contextlib.suppress(OSError, ValueError):  # macOS reports a hard limit that it does not grant.
             resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))

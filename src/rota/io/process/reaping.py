@@ -1,6 +1,6 @@
-"""Reaps the orphans that a child subreaper adopts, which would otherwise stay in the process table as zombies (Linux).
+"""Reaps the orphans that a subreaper adopts, which would otherwise stay in the process table as zombies (Linux).
 
-To wait for any child would take the exit status from `subprocess` or asyncio, so children that the process may have
+Waiting for any child would steal exit statuses from `subprocess` and asyncio, so children that the process may have
 started itself are left alone.
 """
 
@@ -14,14 +14,14 @@ from typing import Final
 from rota.io.process.tree import children_of
 
 REAP_EVERY_S: Final = 0.5
-"""SIGCHLD belongs to the event loop, so a subreaper polls."""
+"""The polling interval. SIGCHLD cannot be used, because it belongs to the event loop."""
 
 
 async def reap_adopted(*, started: Callable[[], Collection[int]]) -> None:
-    """Reaps orphans until cancelled, in a subreaper whose children have sessions of their own.
+    """Reaps orphans until cancelled. The subreaper's own children must run in sessions of their own.
 
     Args:
-        started: returns the children that this process has started, and waits for itself.
+        started: Returns the children that this process started and waits for itself.
     """
     if sys.platform != "linux":
         return
@@ -32,8 +32,8 @@ async def reap_adopted(*, started: Callable[[], Collection[int]]) -> None:
         for pid in ended:
             with contextlib.suppress(ChildProcessError, ProcessLookupError):
                 session = os.getsid(pid)
-                # A child of this process is in its session or leads a new one. A daemon leads one too, so a leader is
-                # reaped if nobody has waited for it since the last round.
+                # A child started by this process is in its session or leads a new one. An orphaned daemon leads one
+                # too, so a session leader is reaped only if it is still a zombie in the next round.
                 if session != os.getsid(0) and (session != pid or pid in seen):
                     os.waitpid(pid, os.WNOHANG)  # noqa: ASYNC222 - does not block
         seen = ended
@@ -46,7 +46,7 @@ def _ended_children() -> set[int]:
 
 
 def _has_ended(id_type: int, pid: int) -> bool:
-    """Whether a child has ended; its exit status stays where it is."""
+    """Returns whether a child has exited, without reaping it."""
     try:
         return os.waitid(id_type, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
     except ChildProcessError:

@@ -1,8 +1,8 @@
-"""What a process that a program forks keeps of its parent's signals: nothing.
+"""Resets signal handling in processes that the application forks.
 
-An event loop hears signals through a pipe, which a forked process (`multiprocessing` forks by default on Linux) shares
-with its parent: a SIGTERM for the one, as `Pool` sends it, would be heard by the other as its own. And whoever ignores
-a signal has all ignore it that it starts. So a forked process begins with the system's own reactions, as any other.
+An event loop receives signals through a pipe, and a forked child shares that pipe with its parent (`multiprocessing`
+forks by default on Linux). A SIGTERM sent to the child, as `Pool` does, would then stop the parent too. A child would
+also inherit a handler that ignores signals. These hooks give it the default behaviour instead.
 """
 
 import os
@@ -10,43 +10,42 @@ import signal
 import threading
 from typing import Final
 
-HEARD: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
-"""The signals by which processes are told to stop."""
+STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
+"""The signals that request a shutdown."""
 
-
-_before: Final = threading.local()
-"""What each thread blocked before its fork."""
-_told: Final = threading.Event()
+_before_fork: Final = threading.local()
+"""The signal mask that each thread had before it forked."""
+_registered: Final = threading.Event()
 
 
 def hear_for_themselves() -> None:
-    """From now on, what this process forks hears signals for itself alone. Safe to repeat."""
-    if not _told.is_set():
-        _told.set()
-        os.register_at_fork(before=_hold, after_in_parent=_let_go, after_in_child=_begin)
+    """Makes every process forked from this one start with default signal handling. Safe to repeat."""
+    if not _registered.is_set():
+        _registered.set()
+        os.register_at_fork(before=_block, after_in_parent=_unblock, after_in_child=_reset_in_child)
 
 
 def take_no_notice() -> None:
-    """This process takes no notice of the signals that stop others; what it starts does. From the main thread."""
-    for number in HEARD:
+    """Ignores the stop signals in this process, but not in the processes that it starts. Call it in the main thread."""
+    for number in STOP_SIGNALS:
         signal.signal(number, lambda *_: None)
-        # A call of a library that was not written for it is not to be broken off.
+        # Restart interrupted system calls, because not every library handles EINTR.
         signal.siginterrupt(number, False)
     hear_for_themselves()
 
 
-def _hold() -> None:
-    # One that comes between the fork and its new life waits for that.
-    _before.mask = signal.pthread_sigmask(signal.SIG_BLOCK, HEARD)
+def _block() -> None:
+    # A signal that arrives right after the fork stays pending until the child has reset its handlers.
+    _before_fork.mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
 
 
-def _let_go() -> None:
-    signal.pthread_sigmask(signal.SIG_SETMASK, _before.mask)
+def _unblock() -> None:
+    signal.pthread_sigmask(signal.SIG_SETMASK, _before_fork.mask)
 
 
-def _begin() -> None:
+def _reset_in_child() -> None:
     signal.set_wakeup_fd(-1)
-    for number in HEARD:
+    for number in STOP_SIGNALS:
         if signal.getsignal(number) is not signal.SIG_IGN:
             signal.signal(number, signal.default_int_handler if number is signal.SIGINT else signal.SIG_DFL)
-    _let_go()
+    _unblock()

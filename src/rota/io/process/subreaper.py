@@ -76,16 +76,16 @@ def _reap(main: int) -> tuple[tuple[int, int] | None, bool]:
     Returns:
         The wait status and peak memory in KiB of `main`, or None if it is still running; and whether children remain.
     """
-    received: tuple[int, int] | None = None
+    main_exit: tuple[int, int] | None = None
     while True:
         try:
             pid, status, usage = os.wait4(-1, os.WNOHANG)
         except ChildProcessError:
-            return received, False
+            return main_exit, False
         if pid == 0:
-            return received, True
+            return main_exit, True
         if pid == main:
-            received = status, usage.ru_maxrss
+            main_exit = status, usage.ru_maxrss
 
 
 def ignore_signal(_number: int, _frame: FrameType | None) -> None:
@@ -197,7 +197,7 @@ class _CommandLoop:
         pipes: _OutputPipes | None = None
         try:
             if len(descriptors) != run.descriptors:
-                return CommandExited(None, error="the process that runs commands has too many files open")
+                return CommandExited(None, error="the subreaper process has too many files open")
             if descriptors:
                 actions = [(os.POSIX_SPAWN_DUP2, descriptor, number) for number, descriptor in enumerate(descriptors)]
             else:
@@ -254,8 +254,8 @@ class _CommandLoop:
         if self._pipes is not None and hasattr(signal, "sigtimedwait"):
             # Fast path: wait for the command or one of its orphans to exit. Messages from the owner can wait this long.
             signal.sigtimedwait(SIGCHLD_ONLY, HOLD_OUTPUT_S)
-            received, status, usage = os.wait4(pid, os.WNOHANG)
-            if received:
+            reaped, status, usage = os.wait4(pid, os.WNOHANG)
+            if reaped:
                 if reap_children():
                     kill_and_reap_descendants()
                 return status, usage.ru_maxrss

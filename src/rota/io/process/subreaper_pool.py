@@ -99,7 +99,7 @@ class Subreaper:
             sent = socket.send_fds(self._socket, [data], descriptors) if descriptors else self._socket.send(data)
         except OSError as error:
             self.close()
-            raise SubreaperDied(f"The process that runs commands cannot be reached: {error}") from None
+            raise SubreaperDied(f"The subreaper process cannot be reached: {error}") from None
         self._listener = listener
         if sent < len(data):
             self._send_task = self._loop.create_task(self._send_rest(data[sent:]))
@@ -143,7 +143,7 @@ class Subreaper:
         self._loop.remove_reader(self._socket)
         self._socket.close()
         self._close_descriptors()
-        error = SubreaperDied("The process that ran the command has ended, and the command with it")
+        error = SubreaperDied("The subreaper process exited, and the command with it")
         if not self.ready.done():
             self.ready.set_exception(error)
             self.ready.exception()  # Mark it as retrieved: there may be no waiter.
@@ -257,7 +257,7 @@ class SubreaperPool:
                 self._request_fork(theirs)
             except OSError as error:
                 ours.close()
-                raise SubreaperDied(f"No process can be started for a command: {error}") from None
+                raise SubreaperDied(f"No subreaper process can be started for the command: {error}") from None
         subreaper = Subreaper(ours, self._all.discard)
         self._all.add(subreaper)
         try:
@@ -265,7 +265,7 @@ class SubreaperPool:
                 await subreaper.ready
         except TimeoutError:
             subreaper.close()
-            raise SubreaperDied(f"A process for commands was not ready within {START_S_MAX:g} s") from None
+            raise SubreaperDied(f"The subreaper process was not ready within {START_S_MAX:g} s") from None
         except asyncio.CancelledError:
             # Otherwise it would stay alive without ever being used.
             subreaper.close()

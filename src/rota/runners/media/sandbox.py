@@ -1,11 +1,9 @@
-"""What stands around ffmpeg on a runner: the words for it, and the command that puts it there. Pure.
+"""Describes the sandbox in which a runner runs ffmpeg, and builds the command line that sets it up.
 
-The argv gate is the first wall and stands alone where a system has nothing else; these are the walls behind it. Either
-bubblewrap (a namespace with the programs, their libraries and the session's folder in it) with seccomp inside, or as
-much as there is of a network namespace, Landlock and seccomp. Limits of the process stand everywhere. What a runner
-has, it tells.
-
-Spec: runners, "Media session ops and argv validation".
+The argv gate is the first line of defence, and the only one on a system that supports no sandbox. The sandbox is either
+bubblewrap (namespaces that contain only the programs, their libraries and the session's folder) with seccomp inside, or
+whichever of a network namespace, Landlock and seccomp are available. Resource limits always apply. A runner reports its
+layers in its capabilities. See docs/guide/runner-machines.md.
 """
 
 import json
@@ -19,7 +17,7 @@ from typing import Final
 
 
 class SandboxLayer(StrEnum):
-    """One thing that stands around ffmpeg; the words of `capabilities.isolation`."""
+    """One isolation mechanism. The values appear in `capabilities.isolation`."""
 
     BUBBLEWRAP = "bubblewrap"
     NETWORK_NAMESPACE = "network-namespace"
@@ -37,21 +35,21 @@ SYSTEM_FOLDERS: Final = (
     "/etc/fonts",
     "/etc/alternatives",
 )
-"""Libraries and fonts: what a program of the system reads of it."""
+"""The libraries and fonts that a program installed on the system needs to read."""
 _LOADERS: Final = ("/lib64/ld-linux-x86-64.so.2", "/lib/ld-linux-aarch64.so.1", "/lib/ld-linux-armhf.so.3")
 _FONTS: Final = ("etc/fonts", "fonts", "share/fonts", "share/fontconfig")
-"""Where a fontconfig that came with a program looks, below the prefix of both."""
-_LISTED: Final = re.compile(r"^\t(?:(.+) => )?(/.+) \(0x[0-9a-f]+\)$", re.MULTILINE)
+"""Where a fontconfig that is bundled with a program searches, relative to their common prefix."""
+_LDD_LINE: Final = re.compile(r"^\t(?:(.+) => )?(/.+) \(0x[0-9a-f]+\)$", re.MULTILINE)
 _DEVICES: Final = ("/dev/null", "/dev/zero", "/dev/urandom")
 ENVIRONMENT: Final[Mapping[str, str]] = {"LC_ALL": "C"}
-"""All that ffmpeg sees of the environment: nothing names a proxy, a report, a library or a home."""
-INSIDE: Final = "/session"
-"""What the session's folder is called inside of bubblewrap."""
+"""ffmpeg's whole environment. It has no variable for a proxy, a report file, a library path or a home folder."""
+SESSION_MOUNT: Final = "/session"
+"""The path of the session's folder inside bubblewrap."""
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """What one process may use; `memory_bytes` is what it may map."""
+    """The resource limits of one process. `memory_bytes` limits its address space."""
 
     cpu_s: int
     file_bytes: int
@@ -61,12 +59,13 @@ class Limits:
 
 @dataclass(frozen=True, slots=True)
 class Installation:
-    """Where a program lies, and what it needs beyond SYSTEM_FOLDERS, as one of conda or below /opt does.
+    """A program's location and the files that it needs outside `SYSTEM_FOLDERS`, as when it is from conda or in /opt.
 
     Attributes:
-        path: of its file, without symbolic links: it may look for its libraries from there.
-        reads: its libraries, each by itself since anything may lie beside them, and the folders of its fonts.
-        loaders: its dynamic loader, if it has its own.
+        path: The program file with symlinks resolved, because it may find its libraries relative to that path.
+        reads: Its font folders and its libraries. Libraries are listed one by one, because their folders may hold
+            anything.
+        loaders: Its dynamic loader, if it has its own.
     """
 
     path: str
@@ -75,10 +74,10 @@ class Installation:
 
 
 def installation_of(path: str, listing: str) -> Installation:
-    """What the program at `path` needs, by what its loader lists in the form of ldd(1); other lines mean nothing."""
+    """Derives what a program needs from its loader's ldd(1)-style listing. Other lines are ignored."""
     own = [
         (name, file)
-        for name, file in _LISTED.findall(listing)
+        for name, file in _LDD_LINE.findall(listing)
         if not any(posixpath.normpath(file).startswith(f"{folder}/") for folder in SYSTEM_FOLDERS)
     ]
     libraries = [file for name, file in own if name]
@@ -88,14 +87,14 @@ def installation_of(path: str, listing: str) -> Installation:
 
 @dataclass(frozen=True, slots=True)
 class Sandbox:
-    """The walls of one machine.
+    """The sandbox that works on one machine.
 
     Attributes:
-        walls: those that were tried and stand.
-        bubblewrap: the program, if it is one of them.
-        python: the interpreter that runs `launcher`.
-        launcher: the program that sets limits and the smaller walls.
-        installations: of the programs that were tried, by the paths that `command` is given.
+        python: The interpreter that runs `launcher`.
+        launcher: The script that applies the resource limits and every layer except bubblewrap.
+        layers: The layers that were tested and work.
+        bubblewrap: The path of bubblewrap, if it is one of the layers.
+        installations: What each tested program needs, by the path that is passed to `command`.
     """
 
     python: str
@@ -105,16 +104,16 @@ class Sandbox:
     installations: Mapping[str, Installation] = field(default_factory=dict)
 
     def command(self, program: str, argv: Sequence[str], *, folder: str, limits: Limits) -> list[str]:
-        """The command that runs a program behind the walls.
+        """Returns the command line that runs a program in the sandbox.
 
         Args:
-            program: ffmpeg or ffprobe, by its absolute path.
-            argv: its arguments, whose paths are relative to the folder.
-            folder: the session's.
-            limits: of the process.
+            program: The absolute path of ffmpeg or ffprobe.
+            argv: Its arguments, with paths relative to the folder.
+            folder: The session's folder.
+            limits: The resource limits of the process.
         """
         installed = self.installations.get(program, Installation(program))
-        asked: dict[str, object] = {
+        options: dict[str, object] = {
             "env": dict(ENVIRONMENT),
             "limits": {
                 "core": 0, "cpu": limits.cpu_s, "file": limits.file_bytes, "files": limits.open_files,
@@ -122,28 +121,28 @@ class Sandbox:
             },
         }  # fmt: skip
         if SandboxLayer.BUBBLEWRAP in self.walls and self.bubblewrap is not None:
-            asked["seccomp"] = "inside" if SandboxLayer.SECCOMP in self.walls else None
-            command = [*self._bubblewrapped(self.bubblewrap, installed, folder), *argv]
+            options["seccomp"] = "inside" if SandboxLayer.SECCOMP in self.walls else None
+            command = [*self._bubblewrap_command(self.bubblewrap, installed, folder), *argv]
         else:
-            asked["netns"] = SandboxLayer.NETWORK_NAMESPACE in self.walls
-            asked["seccomp"] = SandboxLayer.SECCOMP in self.walls
+            options["netns"] = SandboxLayer.NETWORK_NAMESPACE in self.walls
+            options["seccomp"] = SandboxLayer.SECCOMP in self.walls
             if SandboxLayer.LANDLOCK in self.walls:
-                asked["landlock"] = {
+                options["landlock"] = {
                     "read": [*SYSTEM_FOLDERS, "/sys/devices/system/cpu", *_DEVICES, *installed.reads],
                     "execute": [program, *_LOADERS, *installed.loaders],
                     "write": [folder, "/dev/null"],
                 }
             command = [program, *argv]
-        return [self.python, "-I", "-S", self.launcher, json.dumps(asked), *command]
+        return [self.python, "-I", "-S", self.launcher, json.dumps(options), *command]
 
     @staticmethod
-    def _bubblewrapped(bubblewrap: str, installed: Installation, folder: str) -> list[str]:
+    def _bubblewrap_command(bubblewrap: str, installed: Installation, folder: str) -> list[str]:
         paths = (*SYSTEM_FOLDERS, installed.path, *installed.reads, *installed.loaders)
         shared = [word for path in paths for word in ("--ro-bind-try", path, posixpath.normpath(path))]
         return [
             bubblewrap, "--unshare-user", "--unshare-all", "--die-with-parent", "--new-session", "--cap-drop", "ALL",
-            "--proc", "/proc", "--dev", "/dev", *shared, "--bind", folder, INSIDE,
-            "--remount-ro", "/", "--chdir", INSIDE, "--clearenv",
+            "--proc", "/proc", "--dev", "/dev", *shared, "--bind", folder, SESSION_MOUNT,
+            "--remount-ro", "/", "--chdir", SESSION_MOUNT, "--clearenv",
             *(word for name, value in ENVIRONMENT.items() for word in ("--setenv", name, value)),
             "--", installed.path,
         ]  # fmt: skip

@@ -1,4 +1,4 @@
-"""Logs: one line for each event, and no secret in any."""
+"""Structured logging: one line per event, with no secrets."""
 
 import json
 import logging
@@ -16,8 +16,8 @@ from rota.settings import Settings
 
 
 @pytest.fixture(autouse=True)
-def unset() -> Iterator[None]:
-    """Leaves the process as it was."""
+def restore_logging() -> Iterator[None]:
+    """Restores the logging configuration after each test."""
     root = logging.getLogger()
     before = list(root.handlers), root.level
     yield
@@ -26,7 +26,7 @@ def unset() -> Iterator[None]:
 
 
 def lines(capsys: pytest.CaptureFixture[str]) -> list[dict[str, Any]]:
-    """What was logged, as JSON, by line."""
+    """Returns the logged lines, each parsed as JSON."""
     out, err = capsys.readouterr()
     assert out == ""
     return [json.loads(line) for line in err.splitlines()]
@@ -52,7 +52,7 @@ def lines(capsys: pytest.CaptureFixture[str]) -> list[dict[str, Any]]:
         ("host=db sslpassword = 'hunter2 and more' user=app", "host=db sslpassword = … user=app"),
     ],
 )
-def test_secrets_are_taken_out_and_the_rest_stays(text: str, shown: str) -> None:
+def test_secrets_are_redacted_and_the_rest_is_kept(text: str, shown: str) -> None:
     assert redact(text) == shown
 
 
@@ -60,18 +60,18 @@ def test_secrets_are_taken_out_and_the_rest_stays(text: str, shown: str) -> None
     "text",
     ["", "a plain line", "postgresql://app@db:5432/shop", "https://site/page#part", "who? me@home", "12:30 a:b@c"],
 )
-def test_what_has_no_secret_stays_as_it_is(text: str) -> None:
+def test_text_without_secrets_is_unchanged(text: str) -> None:
     assert redact(text) == text
 
 
-def test_a_long_line_is_redacted_in_no_time() -> None:
+def test_redacting_a_long_line_does_not_hang() -> None:
     # Quadratic time would show here as minutes.
     for text in ("a://" * 50_000, "a:" * 50_000 + "://", "x" * 500_000, "password " * 50_000, "a://b:?" * 50_000 + "@"):
         assert len(redact(text)) <= len(text)
 
 
 @pytest.mark.parametrize("log_format", ["json", "text"])
-def test_no_field_and_no_traceback_holds_a_secret(log_format: Any, capsys: pytest.CaptureFixture[str]) -> None:
+def test_fields_and_tracebacks_are_redacted(log_format: Any, capsys: pytest.CaptureFixture[str]) -> None:
     log.setup(Settings(log_format=log_format))
     address = "postgresql://app:hunter2@db/shop"
     try:
@@ -81,10 +81,10 @@ def test_no_field_and_no_traceback_holds_a_secret(log_format: Any, capsys: pytes
         log.get_logger("rota.test").warning(
             f"away: {address}", text=address, many=[address, {"deep": (address,)}], error=error, exc_info=error
         )
-    said = capsys.readouterr().err
-    assert "hunter2" not in said
-    assert said.replace("\\u2026", "…").count("app:…@db/shop") == 6
-    assert "ValueError: cannot reach" in said
+    output = capsys.readouterr().err
+    assert "hunter2" not in output
+    assert output.replace("\\u2026", "…").count("app:…@db/shop") == 6
+    assert "ValueError: cannot reach" in output
 
 
 # --- lines ---
@@ -101,7 +101,7 @@ def test_a_line_is_one_object_with_name_fields_level_and_time(capsys: pytest.Cap
     }  # fmt: skip
 
 
-def test_text_of_any_kind_stays_in_one_line(capsys: pytest.CaptureFixture[str]) -> None:
+def test_any_text_stays_on_one_json_line(capsys: pytest.CaptureFixture[str]) -> None:
     log.setup(Settings(log_format="json"))
     log.get_logger("rota.test").info("two\nlines", text="a\nb\u2028c\x1b[31m\0", more={"x\ny": {1, 2}})
     (line,) = lines(capsys)
@@ -121,7 +121,7 @@ def test_a_traceback_is_a_field(capsys: pytest.CaptureFixture[str]) -> None:
     assert line["exception"].splitlines()[-1] == "KeyError: 'k'"
 
 
-def test_the_level_of_the_settings_holds(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_configured_level_applies(capsys: pytest.CaptureFixture[str]) -> None:
     log.setup(Settings(log_format="json", log_level="warning"))
     logger = log.get_logger("rota.test")
     logger.debug("a")
@@ -131,7 +131,7 @@ def test_the_level_of_the_settings_holds(capsys: pytest.CaptureFixture[str]) -> 
     assert [line["event"] for line in lines(capsys)] == ["c", "d"]
 
 
-def test_a_logger_from_before_the_setup_follows_it(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_logger_created_before_setup_uses_the_setup(capsys: pytest.CaptureFixture[str]) -> None:
     logger = log.get_logger("rota.early")
     log.setup(Settings(log_format="json"))
     logger.info("later")
@@ -144,11 +144,11 @@ def test_without_a_terminal_auto_is_json_and_text_is_text_without_colour(capsys:
     assert [line["event"] for line in lines(capsys)] == ["one"]
     log.setup(Settings(log_format="text"))
     log.get_logger("rota.test").info("two", kind="build")
-    said = capsys.readouterr().err
-    assert "two" in said and "kind=build" in said and "\x1b" not in said
+    output = capsys.readouterr().err
+    assert "two" in output and "kind=build" in output and "\x1b" not in output
 
 
-def test_fields_that_were_bound_are_on_each_line(capsys: pytest.CaptureFixture[str]) -> None:
+def test_bound_fields_appear_on_every_line(capsys: pytest.CaptureFixture[str]) -> None:
     log.setup(Settings(log_format="json"))
     logger = log.get_logger("rota.test").bind(kind="build", epoch=3)
     logger.info("one", epoch=4)
@@ -158,7 +158,7 @@ def test_fields_that_were_bound_are_on_each_line(capsys: pytest.CaptureFixture[s
     ]  # fmt: skip
 
 
-def test_children_can_be_told_how_their_parent_logs() -> None:
+def test_the_log_settings_are_available_for_child_processes() -> None:
     log.setup(Settings(log_format="json", log_level="warning"))
     assert log.log_settings() == ("json", "warning")
 
@@ -194,14 +194,14 @@ def test_lines_of_other_libraries_have_the_same_form() -> None:
     assert second["event"] == "failed" and second["exception"].endswith("ZeroDivisionError: division by zero")
 
 
-def test_a_program_that_logs_in_its_own_way_goes_on_doing_so() -> None:
+def test_existing_root_handlers_are_kept() -> None:
     own = logging.NullHandler()
     logging.getLogger().handlers[:] = [own]
     log.setup(Settings())
     assert logging.getLogger().handlers == [own]
 
 
-def test_on_a_terminal_no_text_of_a_job_drives_it(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_text_format_escapes_control_characters(capsys: pytest.CaptureFixture[str]) -> None:
     log.setup_as("text", "info")
     odd = "\x1b[31mred\x9b2J\u202eX\nnext\x07"
     logger = log.get_logger("shop\x1bcart")
@@ -210,36 +210,36 @@ def test_on_a_terminal_no_text_of_a_job_drives_it(capsys: pytest.CaptureFixture[
         raise ValueError(odd)
     except ValueError:
         logger.exception("try failed")
-    said = capsys.readouterr().err
-    assert [char for char in said if not char.isprintable() and char != "\n"] == []
-    assert "ValueError: \\x1b[31mred\\x9b2J\\x202eX\nnext\\x07" in said, "a traceback keeps its lines"
+    output = capsys.readouterr().err
+    assert [char for char in output if not char.isprintable() and char != "\n"] == []
+    assert "ValueError: \\x1b[31mred\\x9b2J\\x202eX\nnext\\x07" in output, "a traceback keeps its lines"
 
 
-# --- what cannot be shown, and what is too much ---
+# --- unprintable and oversized values ---
 
 
-class Unsayable:
-    """Nobody gets a word out of it."""
+class Unprintable:
+    """An object whose `__str__` raises."""
 
     def __str__(self) -> str:
         raise LookupError("no name")
 
 
-def test_what_cannot_be_shown_says_so_and_the_line_is_there(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_value_that_cannot_be_converted_is_replaced_by_a_note(capsys: pytest.CaptureFixture[str]) -> None:
     log.setup(Settings(log_format="json"))
     endless: list[Any] = []
     endless.append(endless)
     log.get_logger("rota.test").info(
-        "odd", one=Unsayable(), many={"a": [1, Unsayable()], Unsayable(): 2}, big=10**5000, none=float("nan"),
+        "odd", one=Unprintable(), many={"a": [1, Unprintable()], Unprintable(): 2}, big=10**5000, none=float("nan"),
         endless=endless, wide=1 << 70,
     )  # fmt: skip
     _out, err = capsys.readouterr()
 
     def refuse(word: str) -> None:
-        raise AssertionError(f"{word} is no JSON")
+        raise AssertionError(f"{word} is not JSON")
 
     line = json.loads(err, parse_constant=refuse)
-    assert line["one"] == "<Unsayable that cannot be shown: LookupError>"
+    assert line["one"] == "<Unprintable that cannot be shown: LookupError>"
     assert line["many"] == "<dict that cannot be shown: LookupError>"
     assert line["big"] == "<int that cannot be shown: ValueError>"
     assert (line["none"], line["wide"]) == ("nan", str(1 << 70))
@@ -262,16 +262,16 @@ def test_a_line_has_a_bounded_length(capsys: pytest.CaptureFixture[str]) -> None
     assert len(json.dumps(line)) < 6 * log.CHARS_MAX
 
 
-def test_no_half_of_a_secret_stays_where_a_long_text_is_cut() -> None:
+def test_cutting_a_long_text_leaves_no_partial_secret() -> None:
     for length in range(log.CHARS_MAX // 2 - 40, log.CHARS_MAX // 2 + 5):
         for far in (length, log.CHARS_MAX // 2 + length):
             secret = "postgresql://app:hunter2@db/shop?key=hunter2"
             text = "x" * (far - 1) + " " + secret + " " + "y" * log.CHARS_MAX * 2
-            for said in (log.redact_whole(text), log.redact_whole(text[::-1].replace(secret[::-1], secret))):
-                assert "hunter" not in said
+            for output in (log.redact_whole(text), log.redact_whole(text[::-1].replace(secret[::-1], secret))):
+                assert "hunter" not in output
 
 
-def test_a_processor_of_the_programs_own_that_fails_is_no_fault_of_whoever_logs(
+def test_a_failing_structlog_processor_does_not_raise_to_the_caller(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     def fail(*_: Any) -> Any:
@@ -279,4 +279,4 @@ def test_a_processor_of_the_programs_own_that_fails_is_no_fault_of_whoever_logs(
 
     structlog.configure(processors=[fail])
     log.get_logger("rota.test").warning("lease ran out", job_id="1")
-    assert capsys.readouterr().err == "lease ran out (its line could not be made: KeyError)\n"
+    assert capsys.readouterr().err == "lease ran out (logging it failed: KeyError)\n"

@@ -1,4 +1,4 @@
-"""The limit of open files, in processes that begin with a low one."""
+"""Raising the limit on open files."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""What other processes of the same user may see of one that keeps itself private."""
+"""Hiding a process from other processes of the same user."""
 
 import subprocess
 import sys
@@ -8,11 +8,11 @@ import pytest
 PROGRAM = """
 import ctypes, os, subprocess, sys
 from rota.io.process.prctl import PR_SET_DUMPABLE, keep_private
-if os.geteuid() == 0:  # nothing is kept from root
+if os.geteuid() == 0:  # Nothing can be hidden from root.
     os.setgroups([])
     os.setgid(65534)
     os.setuid(65534)
-ctypes.CDLL(None).prctl(PR_SET_DUMPABLE, 1, 0, 0, 0)  # as after a start as this user
+ctypes.CDLL(None).prctl(PR_SET_DUMPABLE, 1, 0, 0, 0)  # As if it had been started by this user.
 if sys.argv[1] == "private":
     keep_private()
 found = subprocess.run(["/bin/cat", f"/proc/{os.getpid()}/environ"], cwd="/", capture_output=True)

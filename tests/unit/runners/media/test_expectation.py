@@ -1,4 +1,4 @@
-"""Published media against what was asked for."""
+"""Checking a runner's output against the expected media properties."""
 
 from typing import Any
 
@@ -22,7 +22,7 @@ PROBED = {
         Media(video=True, audio=True), Media(width=1280, height=720), Media(format="mp4"), Media(streams=2),
     ],
 )  # fmt: skip
-def test_what_fits(expected: Media) -> None:
+def test_matching_media_is_accepted(expected: Media) -> None:
     assert mismatch(expected, PROBED) is None
 
 
@@ -35,7 +35,7 @@ def test_what_fits(expected: Media) -> None:
         (Media(streams=1), "2 streams"),
     ],
 )  # fmt: skip
-def test_what_does_not_fit_is_named(expected: Media, word: str) -> None:
+def test_a_mismatch_is_described(expected: Media, word: str) -> None:
     assert word in str(mismatch(expected, PROBED))
 
 
@@ -47,7 +47,7 @@ def test_what_does_not_fit_is_named(expected: Media, word: str) -> None:
         {"format": {"duration": []}, "streams": [{"codec_type": "video", "codec_name": "h264", "width": "1280"}]},
     ],
 )  # fmt: skip
-def test_ffprobe_is_not_trusted_either(probed: dict[str, Any]) -> None:
+def test_malformed_ffprobe_output_is_a_mismatch(probed: dict[str, Any]) -> None:
     wrong = mismatch(Media(duration_s=10, video="h264", width=1280), probed)
     assert wrong is not None and wrong.isprintable()
 
@@ -61,10 +61,10 @@ def test_ffprobe_is_not_trusted_either(probed: dict[str, Any]) -> None:
         ([("0.0", "30.0")], "30 s"),
     ],
 )  # fmt: skip
-def test_a_container_does_not_say_how_long_its_streams_last(
+def test_stream_durations_are_checked_as_well_as_the_containers(
     streams: list[tuple[str | None, str | None]], wrong: str | None
 ) -> None:
-    told = [{"codec_type": "video", "start_time": start, "duration": length} for start, length in streams]
-    probed = {"format": {"duration": "10.0"}, "streams": told}
+    probed_streams = [{"codec_type": "video", "start_time": start, "duration": length} for start, length in streams]
+    probed = {"format": {"duration": "10.0"}, "streams": probed_streams}
     found = mismatch(Media(duration_s=10), probed)
     assert found is None if wrong is None else wrong in str(found)

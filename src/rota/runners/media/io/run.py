@@ -93,7 +93,7 @@ class ToolRunner:
                 long) or `internal_error` (the program cannot be started).
         """
         if any(len(word.encode()) > ARGUMENT_BYTES_MAX for word in argv) or sum(map(len, argv)) > ARGV_BYTES_MAX:
-            raise OpFailure(OpCode.ARGV_NOT_ALLOWED, "The command line is longer than a system takes.")
+            raise OpFailure(OpCode.ARGV_NOT_ALLOWED, "The command line exceeds the system's length limit.")
         left = await asyncio.to_thread(bytes_left)
         if left <= 0:
             raise _disk_full()
@@ -122,7 +122,7 @@ class ToolRunner:
             # If this runner had killed it, an error would have been raised above.
             raise OpFailure(
                 OpCode.OUT_OF_MEMORY,
-                f"The system has killed {tool}, as it does with what takes the most when memory runs out.",
+                f"The system killed {tool}, probably because the machine ran out of memory.",
             )
         return ToolExit(code, round((time.monotonic() - started_at) * 1000))
 
@@ -154,5 +154,5 @@ class ToolRunner:
 
 def _disk_full() -> OpFailure:
     return OpFailure(
-        OpCode.DISK_FULL, "The session has used the disk that it may use. Free some, or open another session."
+        OpCode.DISK_FULL, "The session has used up its disk quota. Delete some of its files, or open another session."
     )

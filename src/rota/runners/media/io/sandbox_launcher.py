@@ -1,10 +1,11 @@
-"""The program that becomes ffmpeg: first it gives up what ffmpeg does not need. Run as a script by a bare interpreter.
+"""A script that drops privileges and then executes ffmpeg. It imports nothing from Rota and nothing slow.
 
-It imports nothing of Rota and nothing that is slow. Its first argument is a JSON object, the rest is the command. In
-its order: limits of the process, no new privileges, a network namespace without a network, Landlock (only these files
-may be read, written or executed, no TCP), seccomp (no sockets, no other processes). Where the command is bubblewrap,
-which needs both itself, it is handed the filter and applies it last. What was asked for and cannot be had ends it: a
-command never runs with less around it than the runner has told its gateway.
+Its first argument is a JSON object of options, and the rest is the command. It applies, in this order: resource limits,
+no_new_privs, an empty network namespace, Landlock (only the listed files, and no TCP), and seccomp (no sockets and no
+new processes). Bubblewrap needs sockets and processes itself, so it is passed the seccomp filter and applies it last.
+
+If a requested layer cannot be applied, the script fails. A command never runs with less isolation than the runner has
+reported to its gateway.
 """
 
 import ctypes
@@ -20,14 +21,15 @@ FAILED = 125
 
 _CLONE_NEWUSER, _CLONE_NEWNET = 0x10000000, 0x40000000
 _PR_SET_NO_NEW_PRIVS, _PR_SET_SECCOMP, _SECCOMP_MODE_FILTER = 38, 22, 2
-_LANDLOCK_CREATE, _LANDLOCK_ADD, _LANDLOCK_RESTRICT = 444, 445, 446  # the same number on every architecture
+_LANDLOCK_CREATE, _LANDLOCK_ADD, _LANDLOCK_RESTRICT = 444, 445, 446  # The same on every architecture.
 _RULE_PATH_BENEATH = 1
 _EXECUTE, _WRITE, _READ, _LIST, _TRUNCATE = 1, 1 << 1, 1 << 2, 1 << 3, 1 << 14
 _REMOVE, _MAKE, _RENAME = 1 << 5, 1 << 8, 1 << 13
-_RIGHTS_OF_ABI = {1: (1 << 13) - 1, 2: (1 << 14) - 1, 3: (1 << 15) - 1, 4: (1 << 15) - 1}
+_RIGHTS_BY_ABI = {1: (1 << 13) - 1, 2: (1 << 14) - 1, 3: (1 << 15) - 1, 4: (1 << 15) - 1}
 _ALL_RIGHTS = (1 << 16) - 1
-# socket, socketpair, ptrace, io_uring_setup, process_vm_readv, process_vm_writev, bpf, userfaultfd, keyctl, unshare,
-# setns, mount; fork and vfork where there are any. Then clone and clone3.
+# For each machine type: its audit architecture, the forbidden system calls, and the numbers of clone and clone3.
+# Forbidden are socket, socketpair, ptrace, io_uring_setup, process_vm_readv, process_vm_writev, bpf, userfaultfd,
+# keyctl, unshare, setns and mount, and fork and vfork where they exist.
 _FORBIDDEN = {
     "x86_64": (0xC000003E, (41, 53, 101, 425, 310, 311, 321, 323, 250, 272, 308, 165, 57, 58), 56, 435),
     "aarch64": (0xC00000B7, (198, 199, 117, 425, 270, 271, 280, 282, 219, 97, 268, 40), 220, 435),
@@ -46,33 +48,33 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def main() -> None:
-    """Gives up, then becomes the command."""
-    asked, command = json.loads(sys.argv[1]), sys.argv[2:]
+    """Applies the sandbox, and replaces this process with the command."""
+    options, command = json.loads(sys.argv[1]), sys.argv[2:]
     try:
-        for name, value in asked["limits"].items():
+        for name, value in options["limits"].items():
             hard = resource.getrlimit(_LIMITS[name])[1]
-            most = value if hard == resource.RLIM_INFINITY else min(value, hard)
-            resource.setrlimit(_LIMITS[name], (most, most))
+            limit = value if hard == resource.RLIM_INFINITY else min(value, hard)
+            resource.setrlimit(_LIMITS[name], (limit, limit))
         for number in (signal.SIGXFSZ, signal.SIGPIPE):
-            signal.signal(number, signal.SIG_DFL)  # what Python ignores: the limit of a file has to end a command
-        _first_to_go()
+            signal.signal(number, signal.SIG_DFL)  # Python ignores them, but the file size limit must kill.
+        _raise_oom_score()
         _call(_libc.prctl, _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
-        if asked.get("netns"):
+        if options.get("netns"):
             _leave_network()
-        if asked.get("landlock"):
-            _landlock(asked["landlock"])
-        if asked.get("seccomp") == "inside":
-            command[1:1] = ["--seccomp", str(_handed(_filter()))]
-        elif asked.get("seccomp"):
+        if options.get("landlock"):
+            _landlock(options["landlock"])
+        if options.get("seccomp") == "inside":
+            command[1:1] = ["--seccomp", str(_pipe_with(_filter()))]
+        elif options.get("seccomp"):
             _seccomp()
-        os.execve(command[0], command, asked["env"])  # noqa: S606 - no shell is the point
+        os.execve(command[0], command, options["env"])  # noqa: S606 - no shell is the point
     except (OSError, ValueError, KeyError) as error:
         print(f"the command cannot be started: {error}", file=sys.stderr)
         sys.exit(FAILED)
 
 
 def landlock_abi() -> int:
-    """The version of Landlock that this system has; 0: none."""
+    """Returns the Landlock ABI version of this kernel, or 0 if it has no Landlock."""
     return max(0, int(_libc.syscall(_LANDLOCK_CREATE, None, 0, 1)))
 
 
@@ -95,11 +97,11 @@ def _leave_network() -> None:
             file.write(text)
 
 
-def _landlock(asked: "dict[str, list[str]]") -> None:
+def _landlock(options: "dict[str, list[str]]") -> None:
     abi = landlock_abi()
     if abi == 0:
-        raise OSError("Landlock is not there")
-    rights = _RIGHTS_OF_ABI.get(abi, _ALL_RIGHTS)
+        raise OSError("Landlock is not available")
+    rights = _RIGHTS_BY_ABI.get(abi, _ALL_RIGHTS)
     attributes = struct.pack("QQQ", rights, 3 if abi >= 4 else 0, 3 if abi >= 6 else 0)
     size = 24 if abi >= 6 else 16 if abi >= 4 else 8
     ruleset = _call(_libc.syscall, _LANDLOCK_CREATE, attributes, ctypes.c_size_t(size), 0)
@@ -108,29 +110,29 @@ def _landlock(asked: "dict[str, list[str]]") -> None:
         "execute": _READ | _EXECUTE,
         "write": _READ | _LIST | _WRITE | _TRUNCATE | _REMOVE | _MAKE | _RENAME,
     }
-    for kind, paths in asked.items():
+    for kind, paths in options.items():
         for path in paths:
             try:
-                at = os.open(path, os.O_PATH | os.O_CLOEXEC)
+                descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
             except FileNotFoundError:
                 continue
             allowed = granted[kind] & rights
             if not os.path.isdir(path):
                 allowed &= _EXECUTE | _WRITE | _READ | _TRUNCATE
-            rule = struct.pack("=Qi", allowed, at)
+            rule = struct.pack("=Qi", allowed, descriptor)
             _call(_libc.syscall, _LANDLOCK_ADD, ruleset, _RULE_PATH_BENEATH, rule, 0)
-            os.close(at)
+            os.close(descriptor)
     _call(_libc.syscall, _LANDLOCK_RESTRICT, ruleset, 0)
     os.close(ruleset)
 
 
-def _first_to_go() -> None:
-    """When memory runs out, the system takes this before anything else."""
+def _raise_oom_score() -> None:
+    """Makes this process the OOM killer's first choice."""
     try:
         with open("/proc/self/oom_score_adj", "w", encoding="ascii") as file:
             file.write("1000")
     except OSError:
-        pass  # it is a wish
+        pass  # Best effort.
 
 
 def _seccomp() -> None:
@@ -139,29 +141,37 @@ def _seccomp() -> None:
     _call(_libc.prctl, _PR_SET_SECCOMP, _SECCOMP_MODE_FILTER, program, 0, 0)
 
 
-def _handed(data: bytes) -> int:
-    """A descriptor that reads this, and stays open in the command."""
-    # A pipe holds so little at once; the Python of conda has no memfd_create.
-    reads, writes = os.pipe()
-    os.write(writes, data)
-    os.close(writes)
-    os.set_inheritable(reads, True)
-    return reads
+def _pipe_with(data: bytes) -> int:
+    """Returns an inheritable file descriptor from which `data` can be read."""
+    # The data fits in a pipe's buffer. conda's Python has no memfd_create.
+    read_end, write_end = os.pipe()
+    os.write(write_end, data)
+    os.close(write_end)
+    os.set_inheritable(read_end, True)
+    return read_end
 
 
 def _filter() -> bytes:
-    """A filter in the kernel's own small language: a foreign architecture dies, these calls are refused; a thread may
-    be made and a process not. What clone3 is asked for cannot be read here: it is said not to be there, and then the
-    C library calls clone."""
+    """Builds the seccomp BPF program.
+
+    It kills a process that uses a foreign architecture, refuses the forbidden calls, and allows `clone` only for
+    threads. A filter cannot read the flags of `clone3`, so that fails with ENOSYS and the C library falls back to
+    `clone`.
+    """
     architecture, numbers, clone, clone3 = _FORBIDDEN[os.uname().machine]
-    load, equal, above, has, answer = 0x20, 0x15, 0x35, 0x45, 0x06
+    load, equal, above, has_bits, ret = 0x20, 0x15, 0x35, 0x45, 0x06
     refuse, unknown, allow, kill = 0x00050001, 0x00050000 | _ENOSYS, 0x7FFF0000, 0x80000000  # EPERM, ENOSYS
-    steps = [(load, 0, 0, 4), (equal, 1, 0, architecture), (answer, 0, 0, kill), (load, 0, 0, 0)]
-    steps += [(equal, 0, 1, clone3), (answer, 0, 0, unknown)]
-    steps += [(equal, 0, 3, clone), (load, 0, 0, 16), (has, 0, len(numbers) + 3, _CLONE_THREAD), (answer, 0, 0, allow)]
-    steps += [(above, len(numbers) + 1, 0, 0x40000000)]  # x32: the same calls by other numbers
+    steps = [(load, 0, 0, 4), (equal, 1, 0, architecture), (ret, 0, 0, kill), (load, 0, 0, 0)]
+    steps += [(equal, 0, 1, clone3), (ret, 0, 0, unknown)]
+    steps += [
+        (equal, 0, 3, clone),
+        (load, 0, 0, 16),
+        (has_bits, 0, len(numbers) + 3, _CLONE_THREAD),
+        (ret, 0, 0, allow),
+    ]
+    steps += [(above, len(numbers) + 1, 0, 0x40000000)]  # The x32 ABI has the same calls under other numbers.
     steps += [(equal, len(numbers) - index, 0, number) for index, number in enumerate(numbers)]
-    steps += [(answer, 0, 0, allow), (answer, 0, 0, refuse)]
+    steps += [(ret, 0, 0, allow), (ret, 0, 0, refuse)]
     return b"".join(struct.pack("HBBI", *step) for step in steps)
 
 

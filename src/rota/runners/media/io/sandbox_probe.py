@@ -1,4 +1,4 @@
-"""Finds out which walls this machine can put around ffmpeg, by putting each around a small program and looking."""
+"""Detects which sandbox layers work on this machine, by running `ffmpeg -version` in each."""
 
 import os
 import shutil
@@ -12,59 +12,65 @@ from typing import Final
 from rota.runners.media.sandbox import Installation, Limits, Sandbox, SandboxLayer, installation_of
 
 LAUNCHER: Final = str(Path(__file__).with_name("sandbox_launcher.py"))
-TRY_S: Final = 20.0
+PROBE_TIMEOUT_S: Final = 20.0
 _LIMITS: Final = Limits(cpu_s=10, file_bytes=1 << 20, memory_bytes=4 << 30)
 
 
 def find_walls(program: Path | str, *others: Path | str, bubblewrap: str | None = None) -> Sandbox:
-    """The walls that stand on this machine; it runs programs: call it in a thread.
+    """Returns the strongest sandbox that works on this machine. It blocks, so call it in a thread.
 
     Args:
-        program: what is run behind them: it has to start with `-version`.
-        others: programs of the same build that run behind them, too.
-        bubblewrap: the program; None: the one on PATH.
+        program: The program to sandbox. It must accept `-version`.
+        others: Other programs of the same build that will run in the sandbox.
+        bubblewrap: The path of bubblewrap. By default it is searched on PATH.
 
-    Returns: bubblewrap, with seccomp if that stands inside of it, or each smaller wall that stands; none at all is
-        possible.
+    Returns:
+        Bubblewrap, with seccomp if that works inside it. Otherwise every other layer that works, which may be none.
     """
-    # Without the symbolic link of a virtual environment the interpreter finds its library by itself, and faster.
+    # Resolve a virtual environment's symlink: the interpreter then finds its standard library faster.
     python = os.path.realpath(sys.executable)
     plain = Sandbox(python, LAUNCHER)
     if sys.platform != "linux":
         return plain
-    plain = replace(plain, installations={str(each): _installation(each) for each in (program, *others)})
-    wrapped = bubblewrap if bubblewrap is not None else shutil.which("bwrap")
-    if wrapped is not None:
+    plain = replace(plain, installations={str(path): _installation(path) for path in (program, *others)})
+    bwrap = bubblewrap if bubblewrap is not None else shutil.which("bwrap")
+    if bwrap is not None:
         for walls in ((SandboxLayer.BUBBLEWRAP, SandboxLayer.SECCOMP), (SandboxLayer.BUBBLEWRAP,)):
-            whole = replace(plain, walls=walls, bubblewrap=os.path.abspath(wrapped))
-            if _stands(whole, program):
-                return whole
-    standing = [
-        wall
-        for wall in (SandboxLayer.NETWORK_NAMESPACE, SandboxLayer.LANDLOCK, SandboxLayer.SECCOMP)
-        if _stands(replace(plain, walls=(wall,)), program)
+            candidate = replace(plain, walls=walls, bubblewrap=os.path.abspath(bwrap))
+            if _works(candidate, program):
+                return candidate
+    working = [
+        layer
+        for layer in (SandboxLayer.NETWORK_NAMESPACE, SandboxLayer.LANDLOCK, SandboxLayer.SECCOMP)
+        if _works(replace(plain, walls=(layer,)), program)
     ]
-    return replace(plain, walls=tuple(standing))
+    return replace(plain, walls=tuple(working))
 
 
 def _installation(program: Path | str) -> Installation:
-    """Asks the program's own loader, as ldd(1) does; a static program says its version instead."""
+    """Has the program's loader list its libraries, as ldd(1) does. A static program prints its version instead."""
     try:
         listing = subprocess.run(  # noqa: S603 - a program of the settings
             [program, "-version"], env={"LD_TRACE_LOADED_OBJECTS": "1"}, stdin=subprocess.DEVNULL, capture_output=True,
-            timeout=TRY_S, check=False,
+            timeout=PROBE_TIMEOUT_S, check=False,
         ).stdout  # fmt: skip
     except (OSError, subprocess.SubprocessError):
         listing = b""
     return installation_of(os.path.realpath(program), os.fsdecode(listing))
 
 
-def _stands(isolation: Sandbox, program: Path | str) -> bool:
+def _works(sandbox: Sandbox, program: Path | str) -> bool:
     with tempfile.TemporaryDirectory(prefix="rota-wall-") as folder:
-        command = isolation.command(str(program), ["-version"], folder=folder, limits=_LIMITS)
+        command = sandbox.command(str(program), ["-version"], folder=folder, limits=_LIMITS)
         try:
             done = subprocess.run(  # noqa: S603 - our own launcher and a program of the settings
-                command, cwd=folder, env={}, stdin=subprocess.DEVNULL, capture_output=True, timeout=TRY_S, check=False
+                command,
+                cwd=folder,
+                env={},
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                timeout=PROBE_TIMEOUT_S,
+                check=False,
             )
         except (OSError, subprocess.SubprocessError):
             return False

@@ -1,7 +1,7 @@
-"""A session's folder as the argv gate sees it.
+"""Gives the argv gate a read-only view of a session's folder.
 
-Nothing is followed on the way: a link is shown as a link, and the gate decides. What is no regular file is shown as
-such and never opened, so that a pipe cannot hold the gate up.
+A symlink is reported as such and not followed, so that the gate can decide. Anything that is not a regular file is
+never opened, so that a FIFO cannot block the gate.
 """
 
 import os
@@ -15,29 +15,29 @@ NAMES_MAX = 100_000
 
 
 class SessionFolder:
-    """A view of a folder on disk; each look reads it anew."""
+    """A view of a folder on disk. Nothing is cached."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
 
     def entry(self, path: str) -> Entry | None:
-        """What a path names itself; None where there is nothing, or where a link stands on its way."""
+        """Describes a path without following a final symlink. Returns None if it does not exist."""
         real = self._folder / path
         try:
-            found = real.lstat()
+            status = real.lstat()
         except (OSError, ValueError):
             return None
-        if stat.S_ISLNK(found.st_mode):
+        if stat.S_ISLNK(status.st_mode):
             return Entry(kind="link", target=os.readlink(real))
-        if stat.S_ISDIR(found.st_mode):
+        if stat.S_ISDIR(status.st_mode):
             return Entry(kind="folder")
-        # A second name of a file may lie outside: neither read nor written here, nor by any other op.
-        if not stat.S_ISREG(found.st_mode) or found.st_nlink > 1:
+        # A file with several hard links may also be a file outside the session, so no op reads or writes it.
+        if not stat.S_ISREG(status.st_mode) or status.st_nlink > 1:
             return Entry(kind="other")
-        return Entry(kind="file", size=found.st_size, head=self._read(real, HEAD_BYTES))
+        return Entry(kind="file", size=status.st_size, head=self._read(real, HEAD_BYTES))
 
     def paths(self) -> Sequence[str]:
-        """All names below the folder that are no folders, at most `NAMES_MAX`."""
+        """Returns the relative paths of everything except folders, at most `NAMES_MAX` of them."""
         names: list[str] = []
         for folder, folders, files in os.walk(self._folder):
             links = [name for name in folders if os.path.islink(os.path.join(folder, name))]
@@ -47,7 +47,7 @@ class SessionFolder:
         return [name.replace(os.sep, "/") for name in names[:NAMES_MAX]]
 
     def text(self, path: str) -> str | None:
-        """The whole text of a file; None where it is too long or no UTF-8."""
+        """Returns the text of a file, or None if it is too long or is not UTF-8."""
         raw = self._read(self._folder / path, TEXT_BYTES_MAX + 1)
         if raw is None or len(raw) > TEXT_BYTES_MAX:
             return None
@@ -57,7 +57,7 @@ class SessionFolder:
             return None
 
     def probed(self, path: str) -> bytes | None:
-        """The first bytes of a file."""
+        """Returns the first `PROBED_BYTES` of a file."""
         return self._read(self._folder / path, PROBED_BYTES)
 
     @staticmethod

@@ -1,4 +1,4 @@
-"""A session's folder as the gate sees it."""
+"""The argv gate's view of a session's folder."""
 
 import os
 from pathlib import Path
@@ -7,7 +7,7 @@ from rota.runners.argv.files import HEAD_BYTES, TEXT_BYTES_MAX
 from rota.runners.media.io.session_folder import SessionFolder
 
 
-def test_each_kind_of_name_is_shown_as_what_it_is(tmp_path: Path) -> None:
+def test_files_folders_links_and_special_files_are_told_apart(tmp_path: Path) -> None:
     (tmp_path / "secret").write_text("s3cret")
     folder = tmp_path / "session"
     (folder / "in").mkdir(parents=True)
@@ -39,7 +39,7 @@ def test_each_kind_of_name_is_shown_as_what_it_is(tmp_path: Path) -> None:
     assert sorted(view.paths()) == ["away", "in/a.txt", "link", "pipe", "second"]
 
 
-def test_a_text_is_read_whole_or_not_at_all(tmp_path: Path) -> None:
+def test_text_returns_the_whole_file_or_none(tmp_path: Path) -> None:
     (tmp_path / "a").write_text("é")
     (tmp_path / "binary").write_bytes(b"\xff\xfe")
     (tmp_path / "long").write_bytes(b"x" * (TEXT_BYTES_MAX + 1))

@@ -30,7 +30,7 @@ def a_program(path: Path, *, mode: int = 0o755) -> Path:
 
 @pytest.fixture
 def no_tools(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
-    """A machine with nothing on PATH and no package; returns a folder from which packages are found."""
+    """Simulates a machine with an empty PATH and no packages, and returns the folder to put packages in."""
     packages = tmp_path / "packages"
     packages.mkdir()
     monkeypatch.setenv("PATH", str(tmp_path / "nothing"))
@@ -53,7 +53,9 @@ def a_package(packages: Path, *, mode: int = 0o755) -> Path:
 @pytest.mark.parametrize(
     "name", ["-y.mp4", "concat:a|b", "http://host/x", "subfile,,start,0,end,0,,:x", "a b.mp4", "ü"]
 )
-def test_a_name_is_neither_option_nor_protocol(name: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_file_name_cannot_be_an_option_or_a_protocol(
+    name: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     monkeypatch.chdir(tmp_path)
 
     assert file_url(tmp_path / "x" / name).startswith(f"file:{tmp_path}/x/")
@@ -73,17 +75,17 @@ def test_an_input_is_bound_to_one_file_of_a_self_contained_format() -> None:
     "name",
     ["hls", "dash", "concat", "concatf", "sdp", "rtsp", "rtp", "imf", "image2", "lavfi", "vobsub", "tty", "rawvideo"],
 )
-def test_formats_that_open_other_files_or_take_any_bytes_are_not_read(name: str) -> None:
+def test_formats_that_open_other_files_or_accept_any_bytes_are_not_allowed(name: str) -> None:
     assert name not in MEDIA_FORMATS.split(",")
 
 
-def test_an_output_has_its_format_from_us_not_from_its_name() -> None:
+def test_the_output_format_is_explicit_and_not_taken_from_the_name() -> None:
     assert output_args("/out/x.part", muxer="mp4") == [
         *("-protocol_whitelist", "file", "-f", "mp4", "file:/out/x.part"),
     ]
 
 
-def test_ffmpeg_asks_nothing_and_says_only_errors() -> None:
+def test_ffmpeg_is_non_interactive_and_logs_only_errors() -> None:
     argv = ffmpeg_argv(TOOLS, [*input_args("/in/a"), *output_args("/out/b", muxer="mp4")])
 
     assert argv == [
@@ -94,7 +96,7 @@ def test_ffmpeg_asks_nothing_and_says_only_errors() -> None:
     ]
 
 
-def test_progress_leaves_stdout_free_when_it_is_needed() -> None:
+def test_progress_can_be_disabled_to_keep_stdout_free() -> None:
     assert "-progress" not in ffmpeg_argv(TOOLS, [], report_progress=False)
 
 
@@ -116,7 +118,7 @@ def test_settings_come_before_path(no_tools: Path, tmp_path: Path, monkeypatch: 
     assert find_tools(str(tmp_path / "mine")) == mine
     assert find_tools(str(tmp_path / "mine" / "ffmpeg")) == mine
     assert find_tools() == Tools(ffmpeg=tmp_path / "bin/ffmpeg", ffprobe=tmp_path / "bin/ffprobe", source="PATH")
-    assert find_tools("ffmpeg").ffmpeg == tmp_path / "bin/ffmpeg"  # a bare name is looked up as a shell does
+    assert find_tools("ffmpeg").ffmpeg == tmp_path / "bin/ffmpeg"  # A bare name is searched on PATH.
 
 
 def test_settings_may_name_a_program_with_a_longer_name(no_tools: Path, tmp_path: Path) -> None:
@@ -126,7 +128,7 @@ def test_settings_may_name_a_program_with_a_longer_name(no_tools: Path, tmp_path
     assert find_tools(str(tmp_path / "ffmpeg-8.1")).ffprobe == tmp_path / "ffprobe-8.1"
 
 
-def test_wrong_settings_are_an_error_though_path_has_it(
+def test_an_invalid_setting_is_an_error_even_if_ffmpeg_is_on_path(
     no_tools: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     a_program(tmp_path / "bin" / "ffmpeg")
@@ -136,7 +138,7 @@ def test_wrong_settings_are_an_error_though_path_has_it(
     a_program(tmp_path / "still" / "ffprobe", mode=0o644)
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
 
-    for setting, reason in [("none", "there is no"), ("half", "half/ffprobe"), ("still", "may not be run")]:
+    for setting, reason in [("none", "there is no"), ("half", "half/ffprobe"), ("still", "is not executable")]:
         with pytest.raises(MediaError, match=f"ROTA_FFMPEG is .*{setting}.*{reason}"):
             find_tools(str(tmp_path / setting))
 
@@ -149,7 +151,9 @@ def test_the_package_is_used_without_importing_it(no_tools: Path) -> None:
     )
 
 
-def test_half_a_pair_on_path_is_not_used(no_tools: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ffmpeg_on_path_without_ffprobe_is_not_used(
+    no_tools: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     a_program(tmp_path / "bin" / "ffmpeg")
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
 
@@ -159,13 +163,13 @@ def test_half_a_pair_on_path_is_not_used(no_tools: Path, tmp_path: Path, monkeyp
     assert find_tools().source == "package"
 
 
-def test_a_missing_run_bit_is_set(no_tools: Path) -> None:
+def test_a_missing_execute_bit_is_set(no_tools: Path) -> None:
     a_package(no_tools, mode=0o644)
 
     assert find_tools().ffmpeg.stat().st_mode & 0o777 == 0o755
 
 
-def test_a_program_that_may_not_be_changed_is_copied_once(
+def test_a_program_that_cannot_be_made_executable_is_copied_once(
     no_tools: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     a_package(no_tools, mode=0o644)
@@ -202,7 +206,9 @@ def test_a_cache_that_others_can_write_is_refused(
         find_tools(cache_dir=cache)
 
 
-def test_a_machine_that_the_package_does_not_know(no_tools: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_package_is_not_used_on_an_unsupported_architecture(
+    no_tools: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     a_package(no_tools)
     monkeypatch.setattr(platform, "machine", lambda: "riscv64")
 
