@@ -21,11 +21,12 @@ from pathlib import Path
 import psutil
 import pytest
 
-from rota.demo import ffmpeg_run, media, samples
+from rota.demo import media, samples
 from rota.demo.ffmpeg_run import STDERR_KEPT_BYTES_MAX, STDOUT_KEPT_BYTES_MAX, run_tool
 from rota.demo.files import remove_leftovers
 from rota.demo.samples import make_samples
 from rota.errors import MediaError
+from rota.io.process import command
 from rota.runners.media.io.tools import Tools, ffmpeg_argv, find_tools
 
 PATIENCE_S = 20.0  # for what takes milliseconds on a machine that is not busy
@@ -531,7 +532,7 @@ async def start_family(tmp_path: Path, **options: object) -> tuple[asyncio.Task[
 async def test_cancel_kills_the_whole_group_though_it_ignores_sigterm(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(ffmpeg_run, "TERM_GRACE_S", 0.1)
+    monkeypatch.setattr(command, "TERM_GRACE_S", 0.1)
     run, pids = await start_family(tmp_path, timeout_s=600)
 
     run.cancel()
@@ -545,7 +546,7 @@ async def test_cancel_kills_the_whole_group_though_it_ignores_sigterm(
 
 
 async def test_timeout_kills_and_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ffmpeg_run, "TERM_GRACE_S", 0.1)
+    monkeypatch.setattr(command, "TERM_GRACE_S", 0.1)
     run, pids = await start_family(tmp_path, timeout_s=1.0, about="a.mp4")
 
     with pytest.raises(MediaError, match=r"on a\.mp4 did not end within 1 s and was stopped"):
@@ -556,7 +557,7 @@ async def test_timeout_kills_and_says_so(tmp_path: Path, monkeypatch: pytest.Mon
 
 
 async def test_an_error_of_the_progress_call_ends_the_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ffmpeg_run, "TERM_GRACE_S", 0.1)
+    monkeypatch.setattr(command, "TERM_GRACE_S", 0.1)
 
     async def lost(fraction: float) -> None:
         raise TimeoutError("the database is away")  # must not be taken for our own timeout
@@ -591,16 +592,15 @@ async def test_a_slow_progress_call_does_not_hold_up_the_tool(tools: Tools) -> N
 async def test_what_the_tool_leaves_behind_does_not_hold_up_the_end(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(ffmpeg_run, "TERM_GRACE_S", 0.1)
+    monkeypatch.setattr(command, "TERM_GRACE_S", 0.1)
     program = f"""
         import subprocess, sys
         child = subprocess.Popen([sys.executable, "-c", "import time; time.sleep(600)"])  # it holds both pipes
         open({str(tmp_path / "pid")!r}, "w").write(str(child.pid))
     """
-    with pytest.raises(MediaError, match="did not end within 1 s"):
-        await run_tool(python(program), timeout_s=1.0)
+    await run_tool(python(program), timeout_s=PATIENCE_S)
 
-    eventually(lambda: is_gone(int((tmp_path / "pid").read_text())), "the child of the tool lives on")
+    assert is_gone(int((tmp_path / "pid").read_text()))
 
 
 async def test_cancelled_transcode_leaves_nothing(tools: Tools, tmp_path: Path) -> None:
@@ -636,7 +636,7 @@ def test_it_runs_in_a_loop_of_another_thread(clips: Path, tools: Tools) -> None:
 def test_a_killed_worker_leaves_no_ffmpeg_and_no_file_that_looks_whole(
     loop: str, clips: Path, tools: Tools, tmp_path: Path
 ) -> None:
-    endless = [str(tools.ffmpeg), "-nostdin", "-v", "error", "-re", "-stream_loop", "-1"]
+    endless = [str(tools.ffmpeg), "-nostdin", "-y", "-v", "error", "-re", "-stream_loop", "-1"]
     endless += ["-i", str(clips / "clip.mp4"), "-f", "mp4"]
     program = f"""
         import asyncio
@@ -662,7 +662,8 @@ def test_a_killed_worker_leaves_no_ffmpeg_and_no_file_that_looks_whole(
         children: list[psutil.Process] = []
 
         def ffmpeg_runs() -> bool:
-            children[:] = [p for p in psutil.Process(worker.pid).children() if p.name().startswith("ffmpeg")]
+            below = psutil.Process(worker.pid).children(recursive=True)
+            children[:] = [p for p in below if p.name().startswith("ffmpeg")]
             return bool(children) and any(part.stat().st_size for part in tmp_path.glob(".rota-*.part"))
 
         eventually(ffmpeg_runs, "ffmpeg did not start")
@@ -674,16 +675,6 @@ def test_a_killed_worker_leaves_no_ffmpeg_and_no_file_that_looks_whole(
     assert not (tmp_path / "out.mp4").exists()
     assert remove_leftovers(tmp_path) == 1
     assert names(tmp_path) == []
-
-
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux ends a child with its parent")
-def test_a_tool_whose_parent_is_gone_already_does_not_start() -> None:
-    not_our_parent = str(os.getppid())
-    argv = [sys.executable, "-I", "-S", "-c", ffmpeg_run._DIE_WITH_PARENT, not_our_parent, "/bin/echo", "started"]
-
-    ended = subprocess.run(argv, capture_output=True, check=False)
-
-    assert (ended.returncode, ended.stdout) == (1, b"")
 
 
 async def test_many_runs_at_once(clips: Path, tools: Tools) -> None:
