@@ -91,8 +91,10 @@ def load(
         if value is not None:
             collected.values[name] = _RawValue(value, f"--{name.replace('_', '-')}")
 
-    values = {name: raw.checked(CHECKS[name], secret=name in SECRET) for name, raw in collected.values.items()}
-    settings = Settings(**(values | collected.tables), fallback_dsn=_fallback_dsn(environ))
+    values: dict[str, Any] = dict(collected.tables)
+    for name, raw in collected.values.items():
+        values[name] = raw.checked(CHECKS[name], secret=name in SECRET)
+    settings = Settings(**values, fallback_dsn=_fallback_dsn(environ))
     if settings.heartbeat_s > settings.lease_s / 2:
         raw = collected.values.get("heartbeat_s") or collected.values["lease_s"]
         raise raw.invalid(
