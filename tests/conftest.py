@@ -1,9 +1,9 @@
 """Fixtures for all tests: databases on real PostgreSQL servers.
 
-dsn            a fresh, empty database on the default server: the PostgreSQL that Rota itself would choose
-migrated_dsn   the same with Rota's schema
+dsn                         a fresh, empty database on the default server, the PostgreSQL that Rota itself would choose
+migrated_dsn                the same with Rota's schema
 any_dsn, any_migrated_dsn   the same on each major version of PostgreSQL that this machine has
-psql           runs SQL at an address and gives the rows as lines
+psql                        runs SQL on a DSN and returns the rows as lines
 """
 
 import asyncio
@@ -32,8 +32,8 @@ from tests.postgres_servers import (
 )
 from tests.quick import is_quick
 
-# A shell starts programs in the background with SIGINT ignored, nohup with SIGHUP ignored, and what they start inherits
-# that: the programs under test, which have to hear both. Nothing inherits a handler.
+# A shell starts background programs with SIGINT ignored, and nohup with SIGHUP ignored. The programs under test would
+# inherit that, but must receive both signals. A handler, unlike SIG_IGN, is not inherited.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
     signal.signal(signal.SIGHUP, lambda *_: None)
@@ -50,7 +50,7 @@ hypothesis.settings.load_profile("rota")
 
 HERE = Path(__file__).parent
 PROCESSES_MIN = 4
-"""Tests wait for programs and servers more than they work: few cores carry more processes than cores."""
+"""Tests mostly wait for programs and servers, so a machine with few cores can run more processes than it has cores."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -65,13 +65,13 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Leaves the order of files to `tests.order`: pytest-xdist's own is by the number of tests, long or not."""
+    """Leaves the order of files to `tests.order`. pytest-xdist would sort them by number of tests, not by duration."""
     config.option.loadscopereorder = False
 
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_auto_num_workers() -> int:
-    """How many processes `-n auto` is."""
+    """Returns the number of processes for `-n auto`."""
     return max(PROCESSES_MIN, psutil.cpu_count(logical=False) or 1)
 
 
@@ -90,18 +90,18 @@ def is_slow(item: pytest.Item) -> bool:
 
 
 def pytest_collection_finish() -> None:
-    """What thousands of tests are made of stays: the garbage collector need not look at it again and again."""
+    """Freezes the collected tests, so that the garbage collector does not scan these long-lived objects repeatedly."""
     gc.freeze()
 
 
 def prepare(dsn: str) -> None:
-    """Makes, in an empty database, what `migrated_dsn` starts with; called once per server, in the main thread."""
+    """Migrates the template database of `migrated_dsn`. It is called once per server, in the main thread."""
     asyncio.run(up(Target(dsn)))
 
 
 @pytest.fixture(scope="session")
 def fast_place() -> Iterator[Path]:
-    """A folder for this run, in memory where there is room; removed at the end."""
+    """A folder for this test run, in memory if there is room. It is deleted at the end."""
     with fast_folder() as place:
         yield place
 
@@ -130,7 +130,7 @@ def default_server(postgres_servers: PostgresServers) -> Server:
 
 @pytest.fixture(scope="session")
 def psql() -> Psql:
-    """Runs SQL at an address: `psql(dsn, "SELECT …")` gives the rows as lines."""
+    """Runs SQL: `psql(dsn, "SELECT …")` returns the rows as lines."""
     binaries = server_binaries(DEFAULT_SERVER)
     return lambda dsn, command: run_psql(binaries, dsn, command)
 
@@ -165,7 +165,7 @@ def any_migrated_dsn(server: Server) -> Iterator[str]:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """What a test logged may hold text that UTF-8 has no bytes for, and a process of pytest-xdist sends it as UTF-8."""
+    """Escapes lone surrogates in captured output, because pytest-xdist sends reports as UTF-8."""
     report = yield
     report.sections = [(name, text.encode(errors="backslashreplace").decode()) for name, text in report.sections]
     return report

@@ -1,4 +1,4 @@
-"""A real pgbouncer in transaction mode before a database of the tests."""
+"""Runs a real PgBouncer in transaction mode in front of a test database."""
 
 import os
 import shutil
@@ -15,12 +15,12 @@ from tests.postgres_servers import unavailable
 
 @contextmanager
 def pgbouncer(dsn: str, folder: Path, *, connections: int) -> Iterator[str]:
-    """Runs one for as long as the block, and gives its address.
+    """Runs PgBouncer during the block, and yields its DSN.
 
     Args:
-        dsn: the database, by its unix socket.
-        folder: where its files lie; it is made.
-        connections: how many it has to lend.
+        dsn: The database, addressed by its Unix socket.
+        folder: A folder to create for PgBouncer's files.
+        connections: The size of its pool of server connections.
     """
     program = shutil.which("pgbouncer") or "/usr/sbin/pgbouncer"
     if not Path(program).exists():
@@ -37,7 +37,7 @@ def pgbouncer(dsn: str, folder: Path, *, connections: int) -> Iterator[str]:
         f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nauth_type = any\npool_mode = transaction\n"
         f"default_pool_size = {connections}\nmax_client_conn = 100\nunix_socket_dir =\n"
     )
-    # It refuses to run as root; a user namespace makes root look like nobody to it, as for the servers of these tests.
+    # PgBouncer refuses to run as root. In a user namespace root appears as nobody, as for the test servers.
     as_nobody = ["unshare", "--user", "--map-user=65534", "--map-group=65534", "--"] if os.geteuid() == 0 else []
     with (folder / "log").open("w") as log:
         process = subprocess.Popen([*as_nobody, program, str(folder / "pooler.ini")], stdout=log, stderr=log)

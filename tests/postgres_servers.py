@@ -1,12 +1,13 @@
-"""The PostgreSQL servers that tests use, and their databases; `conftest.py` hands them out as fixtures.
+"""The PostgreSQL servers and databases of the tests. `conftest.py` provides them as fixtures.
 
-Servers start when first asked for, without fsync, and each test gets databases of its own. pytest makes fixtures in the
-main thread, where servers must be started.
+A server starts on first use, without fsync, and each test gets its own databases. pytest creates fixtures in the main
+thread, which is where servers must be started.
 
 There is one server for each major version on this machine, named like `postgres15`. The default server is the one that
 Rota itself would choose, so it may be of any version from 14 on.
 
-The environment variable ROTA_DEV_REQUIRE lists, by commas or spaces, what may not be skipped, such as `postgres15`.
+The variable ROTA_DEV_REQUIRE lists what must be available instead of being skipped, such as `postgres15`, separated by
+commas or spaces.
 """
 
 import itertools
@@ -39,19 +40,19 @@ ALL_SERVERS = tuple(
     dict.fromkeys([DEFAULT_SERVER, *BINARIES, *sorted(n for n in REQUIRED if n.startswith("postgres"))])
 )
 TEMPLATE = "migrated_template"
-MEMORY_BYTES_MIN = 2 << 30  # a run uses a few hundred MB; a container often has 64 MB there
+MEMORY_BYTES_MIN = 2 << 30  # a run uses a few hundred MB, and a container's /dev/shm often has only 64 MB
 
 
 @dataclass(slots=True)
 class Server:
-    """One running server, and the databases that tests made on it."""
+    """One running server, on which tests create databases."""
 
     name: str
     binaries: Path
     postgres: EmbeddedPostgres
     prepare: Prepare
     admin: psycopg.Connection[Any]
-    """Makes and drops databases: a new connection for each would cost as much again."""
+    """Creates and drops databases. A new connection each time would double the cost."""
     has_template: bool = False
     numbers: Iterator[int] = field(default_factory=itertools.count)
 
@@ -61,7 +62,7 @@ class Server:
         return major_of(self.binaries)
 
     def dsn_of(self, database: str) -> str:
-        """Gives the address of one database."""
+        """Returns the DSN of one database."""
         return urlunsplit(urlsplit(self.postgres.dsn)._replace(path=f"/{database}"))
 
     def psql(self, *commands: str) -> str:
@@ -69,18 +70,18 @@ class Server:
         return run_psql(self.binaries, self.postgres.dsn, *commands)
 
     def template(self) -> str:
-        """Names the database that `prepare` filled, and makes it when it is first asked for."""
+        """Returns the name of the template database, which `prepare` fills on first use."""
         if not self.has_template:
             self.psql(f"DROP DATABASE IF EXISTS {TEMPLATE} WITH (FORCE)")  # an earlier `prepare` may have failed
             self.psql(f"CREATE DATABASE {TEMPLATE} TEMPLATE template0")
             self.prepare(self.dsn_of(TEMPLATE))
-            self.psql(f"ALTER DATABASE {TEMPLATE} ALLOW_CONNECTIONS false")  # a copy needs that nobody is in it
+            self.psql(f"ALTER DATABASE {TEMPLATE} ALLOW_CONNECTIONS false")  # a database in use cannot be copied
             self.has_template = True
         return TEMPLATE
 
     @contextmanager
     def database(self, *, template: str = "template0") -> Iterator[str]:
-        """Makes a database, gives its address, and drops it at the end with whatever still uses it."""
+        """Creates a database and yields its DSN. Afterwards it drops the database, closing any open connections."""
         name = f"test_{next(self.numbers)}"
         strategy = "STRATEGY FILE_COPY" if self.major >= 15 else ""  # 14 has no other
         self.admin.execute(f"CREATE DATABASE {name} TEMPLATE {template} {strategy}")
@@ -93,24 +94,24 @@ class Server:
 class PostgresServers:
     """The servers of one test run, by name."""
 
-    def __init__(self, place: Path, *, prepare: Prepare) -> None:
-        self._place = place
+    def __init__(self, root: Path, *, prepare: Prepare) -> None:
+        self._root = root
         self._prepare = prepare
         self._running: dict[str, Server] = {}
 
     def get(self, name: str) -> Server:
-        """Gives a server, started if it does not run; skips or fails the test if the machine lacks it."""
+        """Returns a server, starting it if necessary. Skips or fails the test if the machine lacks that version."""
         if name not in self._running:
             binaries = server_binaries(name)
-            postgres = EmbeddedPostgres(self._place / name, binaries=binaries, fsync=False)
+            postgres = EmbeddedPostgres(self._root / name, binaries=binaries, fsync=False)
             postgres.start()
-            # Tests make the server read-only for a while.
+            # Some tests make the server read-only temporarily.
             admin = psycopg.connect(postgres.dsn, autocommit=True, options="-c default_transaction_read_only=off")
             self._running[name] = Server(name, binaries, postgres, self._prepare, admin)
         return self._running[name]
 
     def stop(self) -> None:
-        """Stops them all."""
+        """Stops all servers."""
         for server in self._running.values():
             server.admin.close()
             server.postgres.stop()
@@ -118,23 +119,23 @@ class PostgresServers:
 
 
 def server_binaries(name: str) -> Path:
-    """Finds a server's programs; skips the test where they may be missing, else fails it."""
+    """Returns the folder of a server's programs. If they are missing, skips or fails the test: see `unavailable`."""
     if not BINARIES:
-        find_binaries()  # raises, and says what to install
+        find_binaries()  # raises an error that says what to install
     if name not in BINARIES:
         unavailable(name, f"{name} is not on this machine, only {', '.join(BINARIES)}")
     return BINARIES[name]
 
 
 def unavailable(name: str, reason: str) -> None:
-    """Skips the test for a reason, or fails it where ROTA_DEV_REQUIRE has the name."""
+    """Skips the test with this reason, or fails it if ROTA_DEV_REQUIRE lists `name`."""
     if name in REQUIRED:
         pytest.fail(f"ROTA_DEV_REQUIRE asks for {name}: {reason}")
     pytest.skip(reason)
 
 
 def run_psql(binaries: Path, dsn: str, *commands: str) -> str:
-    """Runs SQL commands with psql, which needs no driver and no event loop; gives the rows as lines."""
+    """Runs SQL commands with psql, which needs no driver and no event loop, and returns the rows as lines."""
     options = [part for command in commands for part in ("-c", command)]
     command = [binaries / "psql", "-XqAt", "-v", "ON_ERROR_STOP=1", "-d", dsn, *options]
     done = subprocess.run(command, capture_output=True, text=True, check=False, env={}, timeout=60)
@@ -144,19 +145,19 @@ def run_psql(binaries: Path, dsn: str, *commands: str) -> str:
 
 @contextmanager
 def fast_folder() -> Iterator[Path]:
-    """Makes a folder for this run, in memory where there is room: a database is made there seven times faster.
+    """Creates a folder for this run, in memory if there is room, where creating a database is seven times faster.
 
-    Other users can reach into it. What a killed run left is removed by the next.
+    Other users can enter it. The next run deletes any folder that a killed run left behind.
     """
     memory = Path("/dev/shm")
-    roomy = memory.is_dir() and os.access(memory, os.W_OK) and shutil.disk_usage(memory).free > MEMORY_BYTES_MIN
-    base = memory if roomy else Path(tempfile.gettempdir())
-    for left in base.glob("rota-tests-*"):
-        if not psutil.pid_exists(int(left.name.rpartition("-")[2])):
-            shutil.rmtree(left, ignore_errors=True)  # another user's stays, another run may be faster
-    place = base / f"rota-tests-{os.getpid()}"
-    place.mkdir(0o711)
+    has_room = memory.is_dir() and os.access(memory, os.W_OK) and shutil.disk_usage(memory).free > MEMORY_BYTES_MIN
+    base = memory if has_room else Path(tempfile.gettempdir())
+    for stale in base.glob("rota-tests-*"):
+        if not psutil.pid_exists(int(stale.name.rpartition("-")[2])):
+            shutil.rmtree(stale, ignore_errors=True)  # it may be another user's, or another run may delete it first
+    root = base / f"rota-tests-{os.getpid()}"
+    root.mkdir(0o711)
     try:
-        yield place
+        yield root
     finally:
-        shutil.rmtree(place)
+        shutil.rmtree(root)

@@ -1,13 +1,6 @@
-"""What a user's program holds: its handlers, and the way to enqueue. The one module that knows all parts.
+"""`App`, the object that a program uses to declare handlers, enqueue jobs and create workers.
 
-Its kinds and passes are `declarations.py`'s; here are the database, the jobs, and what runs them.
-
-app = rota.App()
-
-@app.job(limit=4)
-async def thumbnail(ctx: rota.Context, job: Thumbnail) -> dict: ...
-
-await app.enqueue(thumbnail, Thumbnail("a.mp4"), conn=conn)
+This module wires the parts of Rota together. The decorators that declare handlers are in `declarations.py`.
 """
 
 import asyncio
@@ -49,22 +42,37 @@ from rota.worker.io.worker import Worker, WorkerOptions
 
 EMBEDDED = "embedded:"
 Then = NewJob | tuple[KindOrHandler, Any]
-"""What follows a batch: a job of `app.new`, or a kind and a payload."""
+"""The follow-up job of a batch: the result of `app.new`, or a `(kind, payload)` tuple."""
 P = ParamSpec("P")
 T = TypeVar("T")
 
 
 class App(Declarations):
-    """A program's handlers and its queue.
+    """A program's handlers and its job queue.
 
-    Nothing is opened until it is needed; `start` and `stop` may be called twice and in any order, and the app is an
-    async context manager that does both. Any thread, event loop or forked process may use it: each loop has connections
-    of its own, which are closed when it ends.
+    ```python
+    app = rota.App()
+
+
+    @app.job(limit=4)
+    async def thumbnail(ctx: rota.Context, job: Thumbnail) -> dict: ...
+
+
+    await app.enqueue(thumbnail, Thumbnail("a.mp4"))
+    ```
+
+    An app opens connections when it first needs them, so calling `start` is optional. `start` and `stop` may be called
+    repeatedly and in any order, and `async with app:` calls both. Any thread, event loop or forked process may use the
+    same app: each event loop gets its own connections, which are closed when the loop ends.
 
     Args:
-        dsn: the database; else ROTA_DSN or rota.toml. `embedded:FOLDER` runs a PostgreSQL of its own from a folder.
-        schema: where Rota's tables live.
-        settings: all settings, already read; else they are read when first needed.
+        dsn: The database, as a URL or a `key=value` string. `embedded:FOLDER` runs an embedded PostgreSQL from that
+            folder. The default is the setting `dsn`.
+        schema: The PostgreSQL schema that holds Rota's tables. The default is the setting `schema`.
+        settings: The complete settings. By default they are loaded from `rota.toml` and the environment on first use.
+
+    Attributes:
+        sync: Blocking versions of the methods, for code without asyncio: `app.sync.enqueue(...)`.
     """
 
     def __init__(self, *, dsn: str | None = None, schema: str | None = None, settings: Settings | None = None) -> None:
@@ -76,16 +84,18 @@ class App(Declarations):
         self._own_sessions = LoopLocal(self._new_sessions)
         self._sessions: Sessions | None = None
         self._own_desk = DatabaseBackend(self.database, target=lambda: self.target, schema=lambda: self.settings.schema)
-        self._desk: Backend = self._own_desk
+        self._backend: Backend = self._own_desk
         self.sync = SyncApp(self)
 
     # The database
 
     @property
     def target(self) -> Target:
-        """The database of this program; an embedded one is started first.
+        """The database that this app connects to. Reading this property starts an embedded database.
 
-        Raises: SettingsError, EmbeddedError.
+        Raises:
+            SettingsError: No database is set.
+            EmbeddedError: The embedded PostgreSQL cannot be started.
         """
         dsn = redirect.dsn() or self.settings.require_dsn()
         if dsn.startswith(EMBEDDED):
@@ -95,12 +105,15 @@ class App(Declarations):
         return Target(dsn, schema=self.settings.schema, pooler=self.settings.pooler)
 
     async def database(self) -> Database:
-        """The program's own pool for the running event loop, opened when first asked for.
+        """Returns the app's connection pool for the running event loop, and opens it on first use.
 
-        Raises: DatabaseAway, DatabaseError, SettingsError.
+        Raises:
+            DatabaseError: The database is unavailable or cannot be used.
+            SettingsError: No database is set, or
+        `use_queue` has replaced it.
         """
-        if self._desk is not self._own_desk:
-            raise SettingsError("The queue of this app is not in a database now: it was replaced with app.use_queue.")
+        if self._backend is not self._own_desk:
+            raise SettingsError("This app has no database while its queue is replaced by app.use_queue.")
         if redirect.before_use() and self._database.get().target != self.target:
             # The pool was opened before the test database took over.
             await self._database.stop()
@@ -109,18 +122,23 @@ class App(Declarations):
         return database
 
     async def store(self) -> Store:
-        """The queue itself, for tools."""
+        """Returns the low-level job store, for tools. Applications do not normally need it."""
         return Store(await self.database())
 
     async def start(self) -> None:
-        """Opens the database and checks that its schema is this program's.
+        """Connects to the database and checks that its schema matches this version of Rota.
 
-        Raises: DatabaseAway, DatabaseError, SchemaError, SettingsError.
+        Call this at startup to find configuration problems early.
+
+        Raises:
+            DatabaseError: The database is unavailable or cannot be used.
+            SchemaError: Rota's schema is missing or
+        has another version. | SettingsError: A setting is invalid, or no database is set.
         """
-        await self._desk.start()
+        await self._backend.start()
 
     async def stop(self) -> None:
-        """Closes what was opened in the running event loop, and an embedded database."""
+        """Closes the connections that were opened in the running event loop, and stops an embedded database."""
         for opened in (
             self._own_desk, self._exec_servers, self._own_exec_servers, self._sessions, self._own_sessions,
             self._database,
@@ -143,13 +161,18 @@ class App(Declarations):
         await self.stop()
 
     def use_queue(self, desk: Backend | None) -> Backend:
-        """Has jobs added to another queue than the database of the settings, as `rota.testing.in_memory` does; None
-        takes that back. Meanwhile nothing of the app reaches a database.
+        """Replaces the queue that this app sends its jobs to, as `rota.testing.in_memory` does.
 
-        Returns: what was used before.
+        While the queue is replaced, the app does not connect to a database.
+
+        Args:
+            desk: The backend to use. None restores the database.
+
+        Returns:
+            The previous backend.
         """
-        before, self._desk = self._desk, desk or self._own_desk
-        return before
+        previous, self._backend = self._backend, desk or self._own_desk
+        return previous
 
     # Enqueueing
 
@@ -167,73 +190,84 @@ class App(Declarations):
         max_tries: int | None = None,
         parent: JobId | None = None,
     ) -> Enqueued:
-        """Adds one job.
+        """Adds one job to the queue.
 
         Args:
-            kind: a handler of this app, or a kind by name (of this program or another).
-            payload: JSON values, a dataclass, a pydantic model, …; None for none.
-            conn: a connection of yours (asyncpg, psycopg, SQLAlchemy): the job is added in its transaction and exists
-                if and when that commits. Without it the job is committed when this returns.
-            priority: a whole number of 32 bits; within a kind, higher runs first.
-            tenant: whose work it is, at most 200 characters.
-            dedupe: `rota.open_key(…)` or one of its siblings; docs/guide/enqueueing.md has the table.
-            run_after: not before this time (with a time zone).
-            delay_s: not before so many seconds from now, 0 to a hundred years, by the database's clock; not together
-                with `run_after`.
-            max_tries: 1 to 1,000; else the kind's.
-            parent: the job that adds it as its child; `cancel(parent, children=True)` cancels it too.
+            kind: The kind (job type): a handler of this app, or a name. The name may belong to another program's
+                handler.
+            payload: The job's input: JSON values, a dataclass, a pydantic model or similar.
+            conn: Your own connection (asyncpg, psycopg or SQLAlchemy). The job is added in its transaction, and exists
+                only if that commits. Without `conn`, the job is committed when this call returns.
+            priority: A 32-bit integer. Within a kind, jobs with a higher priority run first.
+            tenant: The customer or organisation that the job belongs to, in at most 200 characters.
+            dedupe: A uniqueness (deduplication) key, from `rota.open_key` or another of the `*_key` functions. See
+                docs/guide/unique-jobs.md.
+            run_after: The earliest time at which the job may run. It must have a time zone.
+            delay_s: The same as a delay, from 0 seconds to a hundred years, by the database's clock. It cannot be
+                combined with `run_after`.
+            max_tries: The number of tries (attempts) before the job fails, 1 to 1,000. The default is the kind's.
+            parent: Makes the job a child of this job, so that `cancel(parent, children=True)` cancels it too.
 
-        Returns: `id`, and `created`: False if another job holds the key; `id` is then that job's.
+        Returns:
+            The job's `id`, and `created`. If another job holds the key, `created` is False and `id` is that job's.
 
-        Raises: PayloadError with the field's path; EnqueueError; without `conn` also DatabaseAway and its kin.
+        Raises:
+            PayloadError: The payload cannot be stored, or does not match the handler's type.
+            EnqueueError: Another argument is invalid.
+            SchemaError: Rota's schema is missing from the database.
+            DatabaseError: There is no `conn`, and the database is unavailable (`DatabaseAway`) or cannot be used.
         """
         job = self.new(
             kind, payload, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after, delay_s=delay_s,
             max_tries=max_tries, parent=parent,
         )  # fmt: skip
-        return await self._desk.enqueue(job, conn=conn)
+        return await self._backend.enqueue(job, conn=conn)
 
     async def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any = None) -> list[Enqueued]:
-        """Adds many jobs, all or none, much faster than one by one; make them with `app.new(…)`.
+        """Adds many jobs atomically. This is much faster than adding them one by one, and raises the same errors.
 
         Args:
-            jobs: what to add, of any kinds.
-            conn: as for `enqueue`.
+            jobs: The jobs, of any kinds, each built with `app.new`.
+            conn: Your own connection, as for `enqueue`.
 
-        Returns: for each job, in order, its id and whether it was created; if not, the id is of the job that holds
-            the key.
-
-        Raises: as `enqueue`.
+        Returns:
+            The `id` and `created` of each job, in order, as for `enqueue`.
         """
-        return await self._desk.enqueue_many(checked(jobs), conn=conn) if jobs else []
+        return await self._backend.enqueue_many(checked(jobs), conn=conn) if jobs else []
 
     async def enqueue_batch(
         self, jobs: Sequence[NewJob], *, then: Then | None = None, conn: Any = None
     ) -> EnqueuedBatch:
-        """Adds many jobs, all or none, as one batch: when all have ended, in whatever way, one more job follows.
+        """Adds many jobs atomically as one batch. When all have ended, successfully or not, a follow-up job runs.
 
         Args:
-            jobs: what to add; make them with `app.new(…)`. One whose key another job holds is not of the batch.
-            then: the follow-up: `(kind, payload)`, or a job of `app.new`. An object that is its payload gets a field
-                `batch` with the counts: `jobs`, `done`, `failed`, `cancelled`, `expired`.
-            conn: as for `enqueue`.
+            jobs: The jobs, each built with `app.new`. A job whose key another job holds does not join the batch.
+            then: The follow-up job (callback): `(kind, payload)`, or the result of `app.new`. If its payload is an
+                object, it gets a field `batch` with the counts `jobs`, `done`, `failed`, `cancelled` and `expired`.
+            conn: Your own connection, as for `enqueue`.
 
-        Returns: the batch's id, and for each job its id and whether it was created.
+        Returns:
+            The batch's ID, and the `id` and `created` of each job.
 
-        Raises: as `enqueue`; EnqueueError for a follow-up with a key or a time of its own.
+        Raises:
+            EnqueueError: The follow-up has a key or a start time. The errors of `enqueue` apply too.
         """
         follow_up = None if then is None else self._follow_up(then)
-        return await self._desk.enqueue_batch(checked(jobs), then=follow_up, conn=conn)
+        return await self._backend.enqueue_batch(checked(jobs), then=follow_up, conn=conn)
 
     @asynccontextmanager
     async def batch(self, *, then: Then | None = None, conn: Any = None) -> AsyncIterator[Batch]:
-        """Collects jobs and adds them as one batch at the end of the block; none if the block raises.
+        """Collects jobs in an `async with` block, and adds them as one batch when the block ends.
+
+        No job is added if the block raises an exception.
 
         Args:
-            then: the follow-up, as for `enqueue_batch`.
-            conn: as for `enqueue`.
+            then: The follow-up job, as for `enqueue_batch`.
+            conn: Your own connection, as for `enqueue`.
 
-        Yields: a Batch: `add(kind, payload, …)` takes what `app.new` takes; afterwards it has `id` and `jobs`.
+        Yields:
+            An object whose `add` method takes the arguments of `app.new`. After the block it has the attributes
+        `id` and `jobs`.
         """
         follow_up = None if then is None else self._follow_up(then)
         collected = Batch(self.new)
@@ -241,26 +275,29 @@ class App(Declarations):
         collected.added = await self.enqueue_batch(collected.waiting, then=follow_up, conn=conn)
 
     async def batch_status(self, batch_id: BatchId) -> BatchStatus:
-        """How a batch stands: its jobs by state, and its follow-up once it has ended.
+        """Returns the number of the batch's jobs in each state, and its follow-up job once all have ended.
 
-        Raises: BatchNotFound.
+        Raises:
+            BatchNotFound: No batch has this ID.
         """
-        return await (await self._desk.asked()).batch(batch_id_of(batch_id))
+        return await (await self._backend.asked()).batch(batch_id_of(batch_id))
 
     async def cancel(
         self, job_id: JobId, *, children: bool = False, reason: str = "Cancelled by the program"
     ) -> State | None:
-        """Cancels a job.
+        """Cancels a job. A queued job is cancelled at once; a running job is asked to stop.
 
         Args:
-            job_id: the job; it may have ended, where only its children are meant.
-            children: also the jobs that it added as its children, and theirs.
-            reason: kept with the jobs.
+            job_id: The job. To cancel only its children, it may be a job that has ended.
+            children: Also cancels the job's children and their descendants.
+            reason: The reason, which is stored with each cancelled job.
 
-        Returns: CANCELLED if it was queued, LEASED if its worker was asked to stop, None if it has ended.
+        Returns:
+            `State.CANCELLED` if the job was queued, `State.LEASED` if it is running and was asked to stop, or None
+        if it had already ended.
         """
         job_id = job_id_of(job_id)
-        return (await (await self._desk.asked()).cancel([job_id], children=children, reason=reason)).get(job_id)
+        return (await (await self._backend.asked()).cancel([job_id], children=children, reason=reason)).get(job_id)
 
     async def move(
         self,
@@ -270,62 +307,80 @@ class App(Declarations):
         run_after: datetime | None = None,
         delay_s: float | None = None,
     ) -> State | None:
-        """Gives a queued job another priority, another time, or both.
+        """Changes the priority or the start time of a queued job, or both.
 
         Args:
-            job_id: the job.
-            priority: the new one; None keeps it.
-            run_after: not before this time (with a time zone).
-            delay_s: not before so many seconds from now; 0 makes it due.
+            job_id: The job.
+            priority: The new priority. None keeps the current one.
+            run_after: The new earliest start time. It must have a time zone.
+            delay_s: The same in seconds from now. 0 makes the job due at once.
 
-        Returns: QUEUED if it was moved, LEASED if it runs and was left as it is, None if it has ended.
+        Returns:
+            `State.QUEUED` if the job was changed, `State.LEASED` if it is running and was left unchanged, or None
+        if it has ended.
 
-        Raises: EnqueueError for a priority or a time that is none.
+        Raises:
+            EnqueueError: The priority or the time is invalid.
         """
         if priority is not None:
             check_priority(priority)
         check_times(run_after, delay_s)
         job_id = job_id_of(job_id)
-        asked = await self._desk.asked()
-        return (await asked.move([job_id], priority=priority, run_after=run_after, delay_s=delay_s)).get(job_id)
+        queue = await self._backend.asked()
+        return (await queue.move([job_id], priority=priority, run_after=run_after, delay_s=delay_s)).get(job_id)
 
     async def result(self, job: JobId | Enqueued, *, timeout_s: float | None = None) -> Any:
-        """Waits until a job has ended, and gives its result.
+        """Waits for a job to end, and returns its result.
 
         Args:
-            job: its id, or what `enqueue` returned. An enqueue on a connection of yours has to be committed.
-            timeout_s: how long to wait at most; 0 only looks, None waits for as long as it takes.
+            job: The job's ID, or the value that `enqueue` returned. If you enqueued the job on your own connection,
+                commit first.
+            timeout_s: The longest time to wait. 0 checks once, and None waits indefinitely.
 
-        Returns: what the handler returned, as JSON values; None if that was nothing.
+        Returns:
+            The handler's return value, as JSON values.
 
-        Raises: JobFailed or JobCancelled with the reason; ResultTimeout; JobNotFound; DatabaseError.
+        Raises:
+            JobFailed: The job failed or expired.
+            JobCancelled: The job was cancelled.
+            ResultTimeout: The job
+        did not end in time. It is not cancelled. | JobNotFound: No job has this ID. | DatabaseError: The database
+        cannot be used.
         """
-        return await self._desk.result(job_id_of(job), timeout_s=timeout_s)
+        return await self._backend.result(job_id_of(job), timeout_s=timeout_s)
 
-    # Looking
+    # Monitoring
 
     async def position(self, job: JobId | Enqueued) -> Place | None:
-        """Where a job stands in line for slots of exec servers, whether its call waits there or no worker has claimed
-        it yet: `ahead` counts both, and `unclaimed` says how many of these are in the database only. The workers tell
-        of their calls every few seconds. Inside the handler, `run.position()` asks the exec servers at once.
+        """Returns a job's position in the queue for exec server slots.
 
-        Returns: None where its kind needs no exec server (`exec=…`), or it waits for none, or nobody knows.
+        This works both for a job whose exec call is waiting and for a job that no worker has claimed yet. `ahead`
+        counts the waiting calls and the unclaimed jobs that come first; `unclaimed` counts only the latter. Workers
+        report their calls every few seconds, so the position may be that old. Inside a handler, `run.position()`
+        queries the exec servers directly.
 
-        Raises: DatabaseAway and its kin.
+        Returns:
+            The position, or None if the kind declares no `exec` services, the job is not waiting for a slot, or
+        the position is unknown.
+
+        Raises:
+            DatabaseError: The database is unavailable or cannot be used.
         """
-        return await self._desk.position(job.id if isinstance(job, Enqueued) else job)
+        return await self._backend.position(job.id if isinstance(job, Enqueued) else job)
 
     async def admin_jobs(self, viewer: Viewer) -> dict[str, Any]:
-        """What an administrator sees, ready for JSON; whether somebody is one, the caller decides.
+        """Returns an overview of the queue for an admin page, as JSON values. The caller must check permissions.
 
         Args:
-            viewer: whose jobs: `rota.Viewer.of_tenant("acme")` or `rota.Viewer.everything()`. Jobs of other tenants are
-                neither in the rows nor in the counts.
+            viewer: Whose jobs to include: `rota.Viewer.of_tenant("acme")` or `rota.Viewer.everything()`. Jobs of other
+                tenants appear in neither the rows nor the counts.
 
-        Returns: `jobs`: how many there are by `kind` and `state`; `failed`: the 20 that failed last, newest first, each
-            error cut to 500 characters.
+        Returns:
+            A dict with `jobs`, the number of jobs by `kind` and `state`, and `failed`, the 20 most recently failed
+        jobs, newest first, with each error cut to 500 characters.
 
-        Raises: DatabaseAway and its kin.
+        Raises:
+            DatabaseError: The database is unavailable or cannot be used.
         """
         return (await MonitorQueries(await self.database()).overview(viewer)).plain()
 
@@ -333,61 +388,74 @@ class App(Declarations):
 
     @property
     def exec_servers(self) -> ExecServers:
-        """The exec servers of this program, for the running event loop. It connects to them when one is first needed.
+        """The client for the exec servers, in the running event loop. It connects on first use.
 
-        Raises: SettingsError if none is set.
+        Raises:
+            SettingsError: The setting `exec_addresses` is missing or invalid.
         """
         return self._own_exec_servers.get() if self._exec_servers is None else self._exec_servers
 
     def _new_exec_servers(self) -> ExecServers:
-        from rota.slots.client.io.from_settings import client_of  # noqa: PLC0415 - its HTTP and websockets cost a start
+        from rota.slots.client.io.from_settings import client_of  # noqa: PLC0415 - its HTTP libraries are slow to load
 
         return client_of(self.settings)
 
     def use_exec_servers(self, servers: ExecServers | None) -> ExecServers | None:
-        """Has commands run by something else than the exec servers of the settings, as tests do; None takes that
-        back.
+        """Replaces the client for the exec servers, for example with a fake in tests.
 
-        Returns: what was given before; None if nothing was.
+        Args:
+            servers: The replacement. None restores the exec servers of the settings.
+
+        Returns:
+            The previous replacement, or None.
         """
-        before, self._exec_servers = self._exec_servers, servers
-        return before
+        previous, self._exec_servers = self._exec_servers, servers
+        return previous
 
     def exec(
         self, service: str, args: Args = (), *, stdin: Stdin | None = None, **options: Unpack[Options]
     ) -> AbstractAsyncContextManager[Run]:
-        """Runs a declared command in a slot of an exec server, outside of any job; see `Context.exec`."""
+        """Runs a declared command on an exec server, outside any job. The arguments are those of `Context.exec`."""
         return self.exec_servers.exec(Call(service, args, stdin, **options))
 
     async def run(
         self, service: str, args: Args = (), *, input: Stdin | None = None, **options: Unpack[Options]
     ) -> Completed:
-        """Runs a command whole, for small work: `(await app.run("ocr", input=page)).output`; see `Context.run`."""
+        """Runs a command on an exec server and collects its output in memory, outside any job.
+
+        The arguments are those of `Context.run`. For example: `(await app.run("ocr", input=page)).output`.
+        """
         return await run_whole(self.exec_servers, Call(service, args, input, **options))
 
     # Sessions on runners
 
     @property
     def sessions(self) -> Sessions:
-        """The runners of this program, through its gateway, for the running event loop. It connects when first needed.
+        """The client that opens sessions on runners, in the running event loop. It connects to the gateway on first
+        use.
 
-        Raises: GatewayAbsent if none is set; SettingsError for a setting that cannot be used.
+        Raises:
+            GatewayAbsent: No gateway is set.
+            SettingsError: A gateway or object store setting is invalid.
         """
         return self._own_sessions.get() if self._sessions is None else self._sessions
 
     def _new_sessions(self) -> Sessions:
-        from rota.runners.client.io.from_settings import engine_of  # noqa: PLC0415 - as those of the exec servers
+        from rota.runners.client.io.from_settings import engine_of  # noqa: PLC0415 - slow to load
 
         return engine_of(self.settings)
 
     def use_sessions(self, sessions: Sessions | None) -> Sessions | None:
-        """Has sessions opened by something else than the gateway of the settings, as tests do; None takes that
-        back.
+        """Replaces the client that opens sessions, for example with a fake in tests.
 
-        Returns: what was given before; None if nothing was.
+        Args:
+            sessions: The replacement. None restores the gateway of the settings.
+
+        Returns:
+            The previous replacement, or None.
         """
-        before, self._sessions = self._sessions, sessions
-        return before
+        previous, self._sessions = self._sessions, sessions
+        return previous
 
     def session(
         self,
@@ -398,12 +466,17 @@ class App(Declarations):
         execution_id: str | None = None,
         **options: Unpack[SessionOptions],
     ) -> AbstractAsyncContextManager[Session]:
-        """Opens a session on a runner, outside of any job; see `Context.session`.
+        """Opens a session on a runner, outside any job.
+
+        No job supervises this session: if the program dies, the session ends when its idle timeout passes.
 
         Args:
-            job_type, target, tenant, options: as there.
-            execution_id: the workflow execution; one has one open session at a time. Else the session is one of its
-                own. No queue job watches over it: if this program dies, the session ends when it has been idle.
+            job_type: The type of the session, as for `Context.session`.
+            target: Whose runners may take the session, as for `Context.session`.
+            tenant: The organisation that the session is for.
+            execution_id: The workflow execution that the session belongs to. An execution can have one open session at
+                a time. By default the session gets a new execution.
+            **options: The options of `Context.session`.
         """
         return self.sessions.session(
             SessionRequest(
@@ -411,7 +484,7 @@ class App(Declarations):
             )
         )
 
-    # Holding back
+    # Pausing
 
     async def pause(
         self,
@@ -423,36 +496,45 @@ class App(Declarations):
         paused_by: str | None = None,
         for_s: float | None = None,
     ) -> None:
-        """Holds back the jobs of a kind (or a pass), of a tenant, or all, on all servers, within about a second.
-        Jobs that run go on. Pausing again replaces the note and the end.
+        """Pauses one kind, one tenant, or all jobs. All workers stop claiming these jobs within about a second.
+
+        Running jobs continue. Pausing the same thing again replaces the note and the end time. Give exactly one of
+        `kind`, `tenant` and `everything`.
 
         Args:
-            kind: a handler, or a kind by name; or give `tenant`, or `everything=True`.
-            note: why, for those who wonder.
-            paused_by: who; else the user and host of this process.
-            for_s: for how long, in seconds; None: until somebody resumes.
+            kind: A handler, or the name of a kind or of a pass (periodic task).
+            tenant: A tenant, whose jobs of all kinds are paused.
+            everything: Pauses all jobs.
+            note: The reason, which is shown to operators.
+            paused_by: Who paused it. The default is `user@host` of this process.
+            for_s: How long the pause lasts, in seconds. By default it lasts until `resume`.
 
-        Raises: EnqueueError if not exactly one thing is named, or a value is no good.
+        Raises:
+            EnqueueError: Not exactly one of the three is given, or a value is invalid.
         """
         scope, name = self._scope(kind, tenant, everything)
         check_pause(note=note, paused_by=paused_by, for_s=for_s)
-        asked = await self._desk.asked()
-        await asked.pause(scope, name, note=note, paused_by=paused_by or here(), for_s=for_s)
+        queue = await self._backend.asked()
+        await queue.pause(scope, name, note=note, paused_by=paused_by or here(), for_s=for_s)
 
     async def resume(
         self, kind: KindOrHandler | None = None, *, tenant: str | None = None, everything: bool = False
     ) -> Pause | None:
-        """Takes back a pause. Returns: the pause; None if that was not paused."""
+        """Ends the pause of one kind, one tenant, or all jobs. The arguments are those of `pause`.
+
+        Returns:
+            The pause that was ended, or None if there was no such pause.
+        """
         scope, name = self._scope(kind, tenant, everything)
-        return await (await self._desk.asked()).resume(scope, name)
+        return await (await self._backend.asked()).resume(scope, name)
 
     async def pauses(self) -> list[Pause]:
-        """What is held back now, with why, by whom and until when."""
-        return await (await self._desk.asked()).pauses()
+        """Returns the pauses in effect, each with its note, its author and its end time."""
+        return await (await self._backend.asked()).pauses()
 
     def _scope(self, kind: KindOrHandler | None, tenant: str | None, everything: bool) -> tuple[PauseScope, str]:
         if (kind is not None) + (tenant is not None) + everything != 1:
-            raise EnqueueError("Name one thing: a kind, tenant=…, or everything=True.")
+            raise EnqueueError("Give exactly one of kind, tenant=… and everything=True.")
         if everything:
             return PauseScope.ALL, ""
         scope, name = (PauseScope.TENANT, tenant) if kind is None else (PauseScope.KIND, self._name_of(kind))
@@ -461,21 +543,24 @@ class App(Declarations):
             raise EnqueueError(f"The name of a {scope.value} is empty.")
         return scope, name
 
-    # Working
+    # Workers
 
     def worker(self, *, ends_process: bool = False, metering: StatsRecorder | None = None) -> Worker:
-        """A worker for this app's handlers; `await worker.run()` works until `worker.stop()`.
+        """Creates a worker for this app's handlers. `await worker.run()` runs jobs until `worker.stop()` is called.
+
+        Use this to run a worker inside your own process. Otherwise use the command `rota worker`.
 
         Args:
-            ends_process: the process is the worker's own and ends right after `run`.
-            metering: counts what it does, for metrics.
+            ends_process: Set this if the process exists only for the worker, and exits as soon as `run` returns.
+            metering: Records the worker's statistics, for metrics.
 
-        Raises: SettingsError.
+        Raises:
+            SettingsError: The app has no handlers, or a handler or a setting is invalid.
         """
         if not self.handlers:
-            raise SettingsError("This app has no handlers: there is nothing to work on. Decorate one with @app.job.")
-        if self._desk is not self._own_desk:
-            raise SettingsError("The queue of this app is in memory now: run its jobs with `await queue.drain()`.")
+            raise SettingsError("This app has no handlers. Decorate a function with @app.job.")
+        if self._backend is not self._own_desk:
+            raise SettingsError("The queue of this app is in memory: run its jobs with `await queue.drain()`.")
         settings = self.settings
         worker = Worker(
             self.taken(),
@@ -497,22 +582,23 @@ class App(Declarations):
             sessions=lambda: self.sessions,
         )
         if metering is not None:
-            # Handlers may use exec servers without saying so by their kinds.
-            metering.exec_tally = lambda: self._exec_tally(worker.loop)
+            # A handler may use exec servers although its kind declares no services.
+            metering.exec_tally = lambda: self._exec_stats(worker.loop)
         self._bind_to_exec_servers(worker)
         return worker
 
-    def _exec_tally(self, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:
+    def _exec_stats(self, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:
         servers = self._exec_servers or (None if loop is None else self._own_exec_servers.of(loop))
         return None if servers is None else servers.tally()
 
     def _bind_to_exec_servers(self, worker: Worker) -> None:
-        """Kinds that need exec servers are claimed by the worker's share of what those have."""
+        """Limits the claims of kinds that need exec servers to this worker's share of the servers' slots."""
         services = {name: handler.kind.exec for name, handler in self.handlers.items() if handler.kind.exec}
         if not services:
             return
         if self._exec_servers is None:
-            # Bad settings show now; the worker's loop, which may not run yet, makes its own.
+            # Only to report invalid settings early. The worker's event loop, which may not run yet, gets its own
+            # client.
             self._new_exec_servers()
         for name in services:
 
@@ -525,34 +611,34 @@ class App(Declarations):
         worker.stands(lambda: self.exec_servers.standing(services))
 
 
-def _without_await(
-    word: Callable[Concatenate[App, P], Coroutine[Any, Any, T]],
+def _blocking(
+    method: Callable[Concatenate[App, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate["SyncApp", P], T]:
-    @wraps(word, assigned=("__name__", "__doc__"))
-    def waited(sync: "SyncApp", /, *args: P.args, **options: P.kwargs) -> T:
-        return sync._app._desk.wait_for(lambda: word(sync._app, *args, **options))
+    @wraps(method, assigned=("__name__", "__doc__"))
+    def call(sync: "SyncApp", /, *args: P.args, **options: P.kwargs) -> T:
+        return sync._app._backend.wait_for(lambda: method(sync._app, *args, **options))
 
-    return waited
+    return call
 
 
 class SyncApp:
-    """`app.sync`: the same words for programs without asyncio.
+    """The type of `app.sync`: blocking versions of the methods of `App`, for code without asyncio.
 
-    `conn` is a psycopg, SQLAlchemy or Django connection. What has none runs on connections of Rota's own, which all
-    threads share and which are closed a moment after the last call.
+    `conn` may be a psycopg, SQLAlchemy or Django connection. Calls without `conn` use Rota's own connections, which all
+    threads share and which are closed shortly after the last call.
     """
 
     def __init__(self, app: App) -> None:
         self._app = app
 
-    batch_status = _without_await(App.batch_status)
-    cancel = _without_await(App.cancel)
-    move = _without_await(App.move)
-    position = _without_await(App.position)
-    admin_jobs = _without_await(App.admin_jobs)
-    pause = _without_await(App.pause)
-    resume = _without_await(App.resume)
-    pauses = _without_await(App.pauses)
+    batch_status = _blocking(App.batch_status)
+    cancel = _blocking(App.cancel)
+    move = _blocking(App.move)
+    position = _blocking(App.position)
+    admin_jobs = _blocking(App.admin_jobs)
+    pause = _blocking(App.pause)
+    resume = _blocking(App.resume)
+    pauses = _blocking(App.pauses)
 
     def enqueue(
         self,
@@ -568,25 +654,27 @@ class SyncApp:
         max_tries: int | None = None,
         parent: JobId | None = None,
     ) -> Enqueued:
-        """Adds one job, in the transaction of `conn` or in one of its own; see `App.enqueue`."""
+        """Adds one job to the queue. See `App.enqueue`."""
         job = self._app.new(
             kind, payload, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after, delay_s=delay_s,
             max_tries=max_tries, parent=parent,
         )  # fmt: skip
-        return self._app._desk.enqueue_sync(job, conn=conn)
+        return self._app._backend.enqueue_sync(job, conn=conn)
 
     def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any = None) -> list[Enqueued]:
-        """Adds many jobs, all or none; see `App.enqueue_many`."""
-        return self._app._desk.enqueue_many_sync(checked(jobs), conn=conn) if jobs else []
+        """Adds many jobs atomically. See `App.enqueue_many`."""
+        return self._app._backend.enqueue_many_sync(checked(jobs), conn=conn) if jobs else []
 
     def enqueue_batch(self, jobs: Sequence[NewJob], *, then: Then | None = None, conn: Any = None) -> EnqueuedBatch:
-        """Adds many jobs as one batch; see `App.enqueue_batch`."""
+        """Adds many jobs atomically as one batch. See `App.enqueue_batch`."""
         follow_up = None if then is None else self._app._follow_up(then)
-        return self._app._desk.enqueue_batch_sync(checked(jobs), then=follow_up, conn=conn)
+        return self._app._backend.enqueue_batch_sync(checked(jobs), then=follow_up, conn=conn)
 
     def result(self, job: JobId | Enqueued, *, timeout_s: float | None = None) -> Any:
-        """Waits until a job has ended, and gives its result; see `App.result`.
+        """Blocks until a job has ended, and returns its result. See `App.result`.
 
-        Raises: as `App.result`; RotaError where an event loop runs in this thread, which this would block.
+        Raises:
+            RotaError: An event loop is running in this thread, and the call would block it. The errors of
+        `App.result` apply too.
         """
-        return self._app._desk.result_sync(job_id_of(job), timeout_s=timeout_s)
+        return self._app._backend.result_sync(job_id_of(job), timeout_s=timeout_s)

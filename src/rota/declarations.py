@@ -1,7 +1,7 @@
-"""What a program declares: the handlers of its kinds, its passes, and the settings that bound them.
+"""The decorators that declare a program's handlers and passes (periodic tasks).
 
-A decorator checks and notes what it is given; defaults, limits and types are put together when they are first needed,
-so that modules are imported without settings. It opens nothing: the database and all that runs is `App`'s.
+A decorator validates and records its arguments. They are combined with the settings on first use, so that a module with
+handlers can be imported without any settings. This module opens no connections: `App` adds those.
 """
 
 import inspect
@@ -41,26 +41,31 @@ KindOrHandler = str | Callable[..., Any]
 
 
 class Declarations:
-    """The handlers and passes of a program.
+    """The handlers and passes of a program. This is the base class of `App`.
 
     Args:
-        flags: settings that go before those of the file and the environment, as a command line gives them.
-        settings: all settings, already read; else they are read when first needed.
+        flags: Settings that override the file and the environment, as command-line flags do.
+        settings: The complete settings. If None, they are loaded on first use.
     """
 
     def __init__(self, flags: Mapping[str, Any], settings: Settings | None) -> None:
         self._flags = flags
-        self._given = settings
+        self._given_settings = settings
         self._functions: dict[str, tuple[Callable[..., Any], Mapping[str, Any]]] = {}
         self._kinds: dict[Callable[..., Any], str] = {}
         self._passes: dict[str, Declared] = {}
         self._payload_types: dict[str, PayloadType | None] = {}
 
     def override(self, **flags: Any) -> Self:
-        """Puts settings over those of the file and the environment, as a command line does; before the first use."""
+        """Overrides settings by name, as command-line flags do, and returns the app. Call it before the first use.
+
+        Values that are None are ignored.
+        """
         self._flags = {**self._flags, **{name: value for name, value in flags.items() if value is not None}}
-        if self._given is not None:
-            self._given = replace(self._given, **{name: value for name, value in flags.items() if value is not None})
+        if self._given_settings is not None:
+            self._given_settings = replace(
+                self._given_settings, **{name: value for name, value in flags.items() if value is not None}
+            )
         for cached in ("settings", "handlers"):
             self.__dict__.pop(cached, None)
         return self
@@ -116,37 +121,43 @@ class Declarations:
         keep_failed_s: float | None = None,
         role: str | None = None,
     ) -> Any:
-        """Makes a function the handler of a kind; the function itself stays as it is.
+        """Registers a function as the handler of a kind (job type, task name), and returns the function unchanged.
+
+        Use it as `@app.job`, or with options as `@app.job("send_email", max_tries=5)`. The defaults of `limit`,
+        `lease_s`, `heartbeat_s` and `max_tries` are the settings of the same names.
 
         Args:
-            name: the kind, 1 to 200 characters; else the function's name.
-            limit: jobs of this kind at once in one worker process, 0 (keeps it off) to 100,000. `"cpu"`: as many
-                as the process may use CPUs, shared with the other kinds that say so. Settings (ROTA_LIMIT_<KIND>) go
-                first.
-            fleet_limit: jobs of this kind at once on all servers together, 1 to 100,000. Settings
-                (ROTA_FLEET_LIMIT_<KIND>) go first.
-            tenant_limit: jobs of one tenant in this kind at once on all servers together, 1 to 100,000; tenants then
-                take turns.
-            fair: tenants take turns: one job of each that has any. Priority orders the jobs of one tenant.
-            rate: `rota.Rate(100, per_s=60)`: at most so many jobs start in any so many seconds, on all servers.
-            urgent_priority: with `limit="cpu"`: jobs of this priority and above may also take the quarter of the CPUs
-                that is kept for them.
-            lease_s: how long a job may go without progress, 1 to 86,400 seconds.
-            heartbeat_s: how often its progress is written, 0.1 seconds to half the lease.
-            max_tries: tries before it fails, 1 to 1,000.
-            retry: how long to wait after a failed try: `rota.Fixed(…)`, `rota.Exponential(…)`.
-            isolation: `process` runs a plain function in a child process that can be killed; `auto` runs an async one
-                in the event loop and a plain one in a thread.
-            exec: the services of exec servers that its jobs need. Jobs are claimed only while each is offered, and no
-                more than this worker's share of their slots.
-            ends_alone: each end is a commit of its own, not one of a batch: it is durable sooner, and costs more.
-            payload: the type to decode into; else the annotation of the second parameter.
-            keep_s: how long its ended jobs stay, 0 seconds to ten years; else as the settings say.
-            keep_failed_s: the same for its failed ones, which never go before the others.
-            role: the servers that take it, besides those with the role `all`; else `default`.
+            name: The name of the kind, 1 to 200 characters. The default is the function's name.
+            limit: The concurrency limit in one worker process, 0 to 100,000; 0 turns the kind off. `"cpu"` allows one
+                job per CPU that the process may use, shared with the other kinds that have `limit="cpu"`.
+                `ROTA_LIMIT_<KIND>` overrides it.
+            fleet_limit: The concurrency limit across all workers, 1 to 100,000. `ROTA_FLEET_LIMIT_<KIND>` overrides it.
+            tenant_limit: The concurrency limit of each tenant across all workers, 1 to 100,000. It implies `fair`.
+            fair: Serves tenants round-robin, one job each. Priority then orders the jobs within each tenant.
+            rate: A rate limit across all workers: `rota.Rate(100, per_s=60)` starts at most 100 jobs in any 60 seconds.
+            urgent_priority: With `limit="cpu"`, reserves a quarter of the CPUs for jobs of at least this priority.
+            lease_s: How long a job may run without reporting progress before it is stopped, 1 to 86,400 seconds.
+            heartbeat_s: How often a job's progress is written, from 0.1 seconds to half of the lease.
+            max_tries: The number of tries (attempts) before a job fails, 1 to 1,000.
+            retry: The backoff after a failed try: `rota.Fixed(...)` or `rota.Exponential(...)`. The default is a fixed
+                30 seconds.
+            isolation: Where the handler runs. `"auto"` runs an async function on the event loop and a plain function in
+                a thread. `"process"` runs a plain function in a child process, which can be killed.
+            exec: The exec server services that the jobs need. A worker claims these jobs only while every service is
+                offered, and only up to its share of their slots.
+            ends_alone: Commits each job's outcome in its own transaction instead of batching outcomes. The outcome is
+                durable sooner, at a higher cost per job.
+            payload: The type that the payload is decoded into. The default is the annotation of the handler's second
+                parameter.
+            keep_s: How long ended jobs are kept, from 0 seconds to ten years. The default is the setting `keep_days`.
+            keep_failed_s: How long failed jobs are kept. They are never deleted sooner than other jobs. The default is
+                the setting `keep_failed_days`.
+            role: The role (queue, worker group) of the workers that run this kind. Workers with the role `all` run it
+                too. The default is `default`.
 
-        Raises: SettingsError for an invalid option, or if two functions want the same kind. A function that does not
-            fit its options, and a conflict with the settings, show when a worker starts.
+        Raises:
+            SettingsError: An option is invalid, or the kind already has a handler. A function that does not fit its
+        options, or a conflict with the settings, is reported when a worker starts.
         """
         if name is not None and not isinstance(name, str):
             return self.job()(name)
@@ -157,9 +168,9 @@ class Declarations:
             kind = str(name or getattr(function, "__name__", ""))
             check_text("The name of a kind", kind)
             if not kind or len(kind) > 200:
-                raise SettingsError(f"{kind[:50]!r} is no name for a kind: give 1 to 200 characters.")
+                raise SettingsError(f"Invalid kind name {kind[:50]!r}: use 1 to 200 characters.")
             if kind in self._functions:
-                raise SettingsError(f"Two handlers want the kind {kind!r}. Give one of them another name.")
+                raise SettingsError(f"The kind {kind!r} has two handlers. Give one of them another name.")
             options = {
                 "limit": limit, "lease_s": lease_s, "heartbeat_s": heartbeat_s, "max_tries": max_tries,
                 "retry": retry, "isolation": isolation, "ends_alone": ends_alone, "payload_type": payload,
@@ -173,10 +184,10 @@ class Declarations:
                 warnings.warn(warning, stacklevel=_program_stacklevel())
             self._functions[kind] = (function, options)
             self._kinds[function] = kind
-            # So that a handler, also one in a child process, can name it by its function.
+            # This lets a handler, even in a child process, refer to the kind by its function.
             with suppress(AttributeError, TypeError):
                 setattr(function, KIND_NAME, kind)
-            # A method shows the attributes of its function, and takes none.
+            # A bound method exposes the attributes of its function, but they cannot be set on the method.
             with suppress(AttributeError, TypeError):
                 setattr(getattr(function, "__func__", function), PAYLOAD_TYPES, self._payload_type)
                 if payload is not Any:
@@ -187,7 +198,7 @@ class Declarations:
         return register
 
     def _declared(self, function: Callable[..., Any]) -> None:
-        """Notes one more handler; an adapter may do more."""
+        """Called for each new handler. The app for Django extends this."""
         self.__dict__.pop("handlers", None)
 
     def every(
@@ -202,39 +213,47 @@ class Declarations:
         first_after_s: float | None = None,
         **options: Any,
     ) -> Callable[[Function], Function]:
-        """Makes a function the handler of a pass: work that runs once in each interval, on all servers together.
+        """Registers a function as a pass (periodic task) that runs once per interval, across all workers.
+
+        The interval is the sum of `days`, `hours`, `minutes` and `seconds`, from 1 second to ten years. It is elapsed
+        time, so daylight saving time does not affect it.
 
         Args:
-            days, hours, minutes, seconds: the interval, of elapsed time: 1 second to ten years in all.
-            name: of the pass, and the kind of its runs; else the function's name.
-            priority: of its runs.
-            first_after_s: when it runs for the first time after it is new, 0 seconds to ten years; else after one
+            days: Days of the interval.
+            hours: Hours of the interval.
+            minutes: Minutes of the interval.
+            seconds: Seconds of the interval.
+            name: The name of the pass, which is also the kind of its jobs. The default is the function's name.
+            priority: The priority of its jobs.
+            first_after_s: The delay before the first run of a new pass, from 0 seconds to ten years. The default is one
                 interval.
-            options: as for `job`; `limit` is 1 unless given.
+            **options: The options of `job`. `limit` defaults to 1.
 
-        Raises: SettingsError for an interval that cannot work; as `job`.
+        Raises:
+            SettingsError: The interval or an option is invalid.
         """
         parts = {"days": days, "hours": hours, "minutes": minutes, "seconds": seconds}
         for part, value in parts.items():
             if not is_number(value, 0, INTERVAL_S_MAX):
-                raise SettingsError(f"A pass with {part}={value!r} cannot be: give a number.")
+                raise SettingsError(f"Invalid {part}={value!r} for a pass: use a number, for at most ten years.")
         interval_s = days * 86_400 + hours * 3600 + minutes * 60 + seconds
         return self._pass(Every(interval_s), name, options, priority=priority, first_after_s=first_after_s)
 
     def cron(
         self, line: str, *, tz: str = "UTC", name: str | None = None, priority: int = 0, **options: Any
     ) -> Callable[[Function], Function]:
-        """Makes a function the handler of a pass by a cron line, by the clocks of a time zone.
+        """Registers a function as a pass (periodic task) that runs on a cron schedule, once across all workers.
 
         Args:
-            line: minute, hour, day, month and weekday, such as `0 3 * * *`; with six fields, seconds come first. Or a
-                nickname such as `@daily`.
-            tz: a time zone such as `Europe/Berlin`.
-            name: of the pass, and the kind of its runs; else the function's name.
-            priority: of its runs.
-            options: as for `job`; `limit` is 1 unless given.
+            line: A cron expression: minute, hour, day, month and weekday, such as `0 3 * * *`. With six fields, the
+                first is the second. Nicknames such as `@daily` work too.
+            tz: The time zone of the schedule, such as `Europe/Berlin`.
+            name: The name of the pass, which is also the kind of its jobs. The default is the function's name.
+            priority: The priority of its jobs.
+            **options: The options of `job`. `limit` defaults to 1.
 
-        Raises: SettingsError for a line or a time zone that is none; as `job`.
+        Raises:
+            SettingsError: The cron expression, the time zone or an option is invalid.
         """
         return self._pass(cron_schedule(line, tz), name, options, priority=priority)
 
@@ -251,55 +270,57 @@ class Declarations:
             kind = str(name or getattr(function, "__name__", ""))
             check_schedule(schedule, name=kind)
             if not is_number(priority, -PRIORITY_MAX, PRIORITY_MAX, whole=True):
-                raise SettingsError(f"The pass {kind!r} has priority={priority!r}: give a whole number of 32 bits.")
+                raise SettingsError(f"The pass {kind!r} has priority={priority!r}: use a 32-bit integer.")
             if first_after_s is not None and not is_number(first_after_s, 0, INTERVAL_S_MAX):
-                raise SettingsError(f"The pass {kind!r} has first_after_s={first_after_s!r}: give 0 seconds or more.")
+                raise SettingsError(f"The pass {kind!r} has first_after_s={first_after_s!r}: use 0 seconds or more.")
             self.job(kind, **{"limit": 1, **options})(function)
             self._passes[kind] = Declared(str(schedule), priority, first_after_s)
             return function
 
         return register
 
-    # What comes of it
+    # Declarations combined with the settings
 
     @cached_property
     def settings(self) -> Settings:
-        """The settings of this program, read once.
+        """The app's settings, loaded on first use.
 
-        Raises: SettingsError that names the setting and its source.
+        Raises:
+            SettingsError: A setting is unknown or invalid.
         """
-        return self._given or settings_module.load(flags=self._flags)
+        return self._given_settings or settings_module.load(flags=self._flags)
 
     @cached_property
     def handlers(self) -> dict[str, Handler]:
-        """The handlers by kind, with defaults and limits from the settings.
+        """The handlers by kind, with the defaults and limits of the settings applied.
 
-        Raises: SettingsError that names the kind, or the limit that names no kind.
+        Raises:
+            SettingsError: A handler is invalid, or a limit is set for a kind that has no handler.
         """
         settings = self.settings
         handlers = {}
         for name, (function, options) in self._functions.items():
-            own = {key: value for key, value in options.items() if value is not None}
-            lease_s = own.get("lease_s", settings.lease_s)
+            overrides = {key: value for key, value in options.items() if value is not None}
+            lease_s = overrides.get("lease_s", settings.lease_s)
             limit, fleet = (settings_module.limit_of(settings, name, table=table) for table in LIMIT_TABLES)
             if limit is not None:
-                own.pop("urgent_priority", None)
-                own["limit"] = limit
-            if own.get("limit") == "cpu":
-                own |= {"limit": cpu_count(), "cpu_bound": True}
+                overrides.pop("urgent_priority", None)
+                overrides["limit"] = limit
+            if overrides.get("limit") == "cpu":
+                overrides |= {"limit": cpu_count(), "cpu_bound": True}
             if fleet is not None:
-                own["limits"] = replace(own["limits"], fleet=fleet)
+                overrides["limits"] = replace(overrides["limits"], fleet=fleet)
             kind = Kind(
                 name=name,
                 runs_pass=name in self._passes,
                 **{
-                    "limit": EXEC_LIMIT if own.get("exec") else settings.limit,
+                    "limit": EXEC_LIMIT if overrides.get("exec") else settings.limit,
                     "lease_s": lease_s,
-                    # A short lease brings its heartbeat with it, unless the kind says otherwise.
+                    # A short lease gets a shorter heartbeat interval, unless the kind sets one.
                     "heartbeat_s": min(settings.heartbeat_s, lease_s / 3) if is_number(lease_s, 1, inf) else 0,
                     "max_tries": settings.max_tries,
                     "retry": Fixed(),
-                    **own,
+                    **overrides,
                 },
             )
             handlers[name] = make_handler(function, kind=kind)
@@ -311,13 +332,14 @@ class Declarations:
 
     @property
     def passes(self) -> Mapping[str, Declared]:
-        """The passes of this program, by name."""
+        """The declared passes (periodic tasks), by name."""
         return self._passes
 
     def taken(self) -> dict[str, Handler]:
-        """The handlers of the kinds that this server takes by its role.
+        """Returns the handlers of the kinds that this process runs, given its `role` setting.
 
-        Raises: SettingsError for settings, handlers or roles that are no good.
+        Raises:
+            SettingsError: A setting, a handler or a role is invalid.
         """
         roles = {name: handler.kind.role for name, handler in self.handlers.items()}
         taken = kinds_of(self.settings.role, kinds=roles, table=self.settings.roles)
@@ -336,7 +358,10 @@ class Declarations:
         max_tries: int | None = None,
         parent: JobId | None = None,
     ) -> NewJob:
-        """Describes a job to add, checked but not sent; for `enqueue_many`. See `enqueue` for the arguments."""
+        """Builds and validates a job without enqueueing it, for `enqueue_many` and batches.
+
+        The arguments are those of `enqueue`.
+        """
         name = self._name_of(kind)
         if max_tries is None and name in self._functions:
             max_tries = self._functions[name][1]["max_tries"]
@@ -352,13 +377,13 @@ class Declarations:
         job = then if isinstance(then, NewJob) else self.new(*then)
         if job.dedupe is not None or job.run_after is not None or job.delay_s is not None:
             raise EnqueueError(
-                "The follow-up of a batch has no key and no time of its own: it runs when all have ended."
+                "The follow-up of a batch cannot have a key or a start time: it runs when all jobs have ended."
             )
         payload_type = self._payload_type(job.kind)
         return job if payload_type is None else structs.replace(job, payload=payload_type.for_batch(job.payload))
 
     def _payload_type(self, kind: str) -> PayloadType | None:
-        """What the handler of a kind takes; None for a kind of another program. Needs no settings."""
+        """Returns the payload type of a kind's handler, or None for another program's kind. It needs no settings."""
         if kind not in self._payload_types and kind in self._functions:
             function, options = self._functions[kind]
             try:
@@ -376,7 +401,7 @@ class Declarations:
         if name is None:
             shown = getattr(kind, "__name__", repr(kind))
             raise EnqueueError(
-                f"{shown} is no handler of this app. Decorate it with @app.job, or give the kind's name."
+                f"{shown} is not a handler of this app. Decorate it with @app.job, or pass the kind's name."
             )
         return name
 
@@ -386,14 +411,11 @@ def _given_type(options: Mapping[str, Any]) -> Any:
 
 
 def _check_options(kind: str, options: Mapping[str, Any]) -> None:
-    """Refuses options that no settings could make valid.
-
-    Raises: SettingsError that names the kind and the option.
-    """
+    """Raises `SettingsError`, naming the kind and the option, for options that no settings could make valid."""
     given = {name: value for name, value in options.items() if value is not None}
     if given.get("limit") == "cpu":
         given |= {"limit": 1, "cpu_bound": True}
-    # The settings supply whichever of the two is left out, so the most permissive value stands in for it.
+    # The settings supply a missing lease_s or heartbeat_s, so the most permissive value is assumed for it.
     Kind(name=kind, **{"lease_s": 86_400, "heartbeat_s": 0.1, **given}).check()
     try:
         decoder(_given_type(options))
@@ -405,7 +427,7 @@ def _check_options(kind: str, options: Mapping[str, Any]) -> None:
 
 
 def _program_stacklevel() -> int:
-    """The `stacklevel` with which the caller's warning points at the program's line, outside of this module."""
+    """Returns the `stacklevel` that makes the caller's warning point at the first line outside this module."""
     level, frame = 0, inspect.currentframe()
     while frame is not None and frame.f_globals is globals():
         level, frame = level + 1, frame.f_back

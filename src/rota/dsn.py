@@ -113,7 +113,7 @@ _HOST_AND_PORT: Final = re.compile(r"(?:\[([^\]]+)\]|([^\[\]:]*))(?::([^:]*))?")
 _KEYWORD_PAIR: Final = re.compile(
     r"([^=\s]+)\s*=\s*(?:'((?:\\.|[^'\\])*+)'|(?!')((?:\\.|[^\s\\])*+)\\?)\s*", re.DOTALL | re.ASCII
 )
-_ENCODE: Final = "percent-encode characters such as / ? & @ in a password"
+_ENCODING_ADVICE: Final = "percent-encode characters such as / ? & @ in a password"
 
 
 class DsnError(ValueError):
@@ -125,9 +125,9 @@ class Host:
     """One server to try.
 
     Attributes:
-        address: the host name, IP address or socket folder to connect to.
-        port: its port.
-        name: what the certificate and the password file call it; differs from `address` with `hostaddr`.
+        address: The host name, IP address or socket folder to connect to.
+        port: Its port.
+        name: The name used for the certificate and the password file. It differs from `address` if `hostaddr` is set.
     """
 
     address: str
@@ -153,7 +153,8 @@ def parse(dsn: str) -> dict[str, str]:
 
     A query parameter that libpq does not know is kept: asyncpg sends it to the server as a setting.
 
-    Raises: DsnError.
+    Raises:
+        DsnError: The connection string is malformed.
     """
     text = _trimmed(dsn)
     if not is_for_postgres(text):
@@ -168,7 +169,8 @@ def parse(dsn: str) -> dict[str, str]:
 def parse_service(text: str, name: str) -> dict[str, str] | None:
     """Returns the parameters of one service in the text of a pg_service.conf, or None if it is not there.
 
-    Raises: DsnError.
+    Raises:
+        DsnError: A line of the service is not a connection parameter.
     """
     found: dict[str, str] | None = None
     for number, line in enumerate(map(str.strip, text.split("\n")), 1):
@@ -212,17 +214,18 @@ def from_variables(environ: Mapping[str, str]) -> dict[str, str]:
 def checked(parameters: Mapping[str, str]) -> dict[str, str]:
     """Validates the parameters from all sources. The result spells choices as libpq does and always has an `sslmode`.
 
-    Raises: DsnError.
+    Raises:
+        DsnError: A value is invalid, or two parameters conflict.
     """
     result = dict(parameters)
     for key in _CHOICES.keys() & result.keys():
         spelled = {choice.lower(): choice for choice in _CHOICES[key]}.get(result[key].lower().replace("_", "-"))
         if spelled is None:
-            raise DsnError(f"{_named(key)} must be one of {', '.join(_CHOICES[key])}")
+            raise DsnError(f"{_with_variable(key)} must be one of {', '.join(_CHOICES[key])}")
         result[key] = spelled
     for key in _INTEGERS:
         if key in result and not re.fullmatch(r"\s*[+-]?[0-9]{1,9}\s*", result[key]):
-            raise DsnError(f"{_named(key)} must be a whole number")
+            raise DsnError(f"{_with_variable(key)} must be a whole number")
     system_roots = result.get("sslrootcert") == "system"
     mode = result.setdefault("sslmode", "verify-full" if system_roots else "prefer")
     if system_roots and mode != "verify-full":
@@ -237,7 +240,8 @@ def checked(parameters: Mapping[str, str]) -> dict[str, str]:
 def hosts_of(parameters: Mapping[str, str]) -> list[Host]:
     """Returns the servers to try, in order.
 
-    Raises: DsnError.
+    Raises:
+        DsnError: A host or port is invalid, or their lists differ in length.
     """
     names, addresses, ports = (
         [part.strip() for part in parameters[key].split(",")] if key in parameters else []
@@ -254,7 +258,7 @@ def hosts_of(parameters: Mapping[str, str]) -> list[Host]:
             # asyncpg and SQLAlchemy allow host=name:port.
             name, port = found[1] or found[2], found[3] or port
         if port and not (re.fullmatch("[0-9]{1,5}", port) and 0 < int(port) < 65_536):
-            raise DsnError(f"{_named('port')} must be a number from 1 to 65535; {_ENCODE}")
+            raise DsnError(f"{_with_variable('port')} must be a number from 1 to 65535; {_ENCODING_ADVICE}")
         if name.startswith("@"):
             raise DsnError("asyncpg cannot connect to an abstract Unix socket; use a socket folder or TCP")
         number = int(port or DEFAULT_PORT)
@@ -281,7 +285,7 @@ def server_settings(parameters: Mapping[str, str], *, own: Mapping[str, str]) ->
     """Returns the parameters that go to the server. `client_encoding` does not: asyncpg needs UTF-8.
 
     Args:
-        parameters: those of the connection.
+        parameters: The connection parameters.
         own: Rota's session settings, which override all but the user's application name.
     """
     found = {key: value for key, value in parameters.items() if key not in VARIABLES or key == "options"} | dict(own)
@@ -304,8 +308,8 @@ def show(dsn: str, defaults: Mapping[str, str] | None = None) -> str:
     """Returns the servers and the database as a URL without user, password or query, for logs and messages.
 
     Args:
-        dsn: the connection string, valid or not.
-        defaults: the parameters from the service file and the PG* variables.
+        dsn: The connection string, valid or not.
+        defaults: The parameters from the service file and the PG* variables.
     """
     if not is_for_postgres(dsn):
         return "an address that is not postgresql://…"
@@ -316,10 +320,10 @@ def show(dsn: str, defaults: Mapping[str, str] | None = None) -> str:
         hosts = hosts_of(parameters)
     except DsnError:
         return "postgresql://…"
-    place = ",".join(dict.fromkeys(_show_host(host, with_port="port" in parameters) for host in hosts))
+    servers_shown = ",".join(dict.fromkeys(_show_host(host, with_port="port" in parameters) for host in hosts))
     if "host" not in parameters and "hostaddr" not in parameters:
-        place = "local socket"
-    return f"postgresql://{place}" + (f"/{parameters['dbname']}" if "dbname" in parameters else "")
+        servers_shown = "local socket"
+    return f"postgresql://{servers_shown}" + (f"/{parameters['dbname']}" if "dbname" in parameters else "")
 
 
 def _may_have_unencoded_password(rest: str) -> bool:
@@ -335,7 +339,7 @@ def _show_host(host: Host, *, with_port: bool) -> str:
 
 
 def _trimmed(dsn: str) -> str:
-    """`docker run --env-file` keeps the quotes around a value."""
+    """Removes whitespace and the quotes that `docker run --env-file` leaves around a value."""
     text = dsn.strip()
     return text[1:-1].strip() if len(text) > 1 and text[0] == text[-1] and text[0] in "'\"" else text
 
@@ -349,7 +353,7 @@ def _url_pairs(rest: str, *, sqlalchemy: bool) -> list[tuple[str, str]]:
     hosts, ports = [], []
     for server in servers.split(","):
         if (found := _HOST_AND_PORT.fullmatch(server)) is None:
-            raise DsnError(f"the host is invalid; put an IPv6 address in brackets, and {_ENCODE}")
+            raise DsnError(f"the host is invalid; put an IPv6 address in brackets, and {_ENCODING_ADVICE}")
         hosts.append(found[1] or found[2])
         ports.append(found[3] or "")
     written = {
@@ -368,7 +372,7 @@ def _query_pairs(query: str, *, sqlalchemy: bool) -> list[tuple[str, str]]:
         key, equals, value = item.partition("=")
         key = _decoded(key)
         if not equals or not re.fullmatch(r"[\w.$]+", key):
-            raise DsnError(f"the query is not a list of name=value; {_ENCODE}")
+            raise DsnError(f"the query is not a list of name=value; {_ENCODING_ADVICE}")
         if key.lower() in VARIABLES:
             key = key.lower()
         # libpq keeps a plus sign, and Python's urlencode writes one for a space. Only options commonly has spaces.
@@ -420,5 +424,5 @@ def _unescaped(text: str) -> str:
     return re.sub(r"\\(.)", r"\1", text, flags=re.DOTALL)
 
 
-def _named(key: str) -> str:
+def _with_variable(key: str) -> str:
     return f"{key} (or {VARIABLES[key]})" if VARIABLES[key] else key

@@ -1,8 +1,8 @@
-"""Durations as people say them. Pure; what a program reads is the number."""
+"""Formats durations for people. Machine-readable output carries the numbers instead."""
 
 
 def duration(seconds: float) -> str:
-    """3 s, 4 min, 2 h, 5 d."""
+    """Formats a duration in a suitable unit: `3 s`, `4 min`, `2 h`, `5 d`."""
     size = abs(seconds)
     if size < 120:
         return f"{size:.0f} s"
@@ -14,12 +14,12 @@ def duration(seconds: float) -> str:
 
 
 def measured(seconds: float) -> str:
-    """A time that something took: 0.3 s, and from 10 s on as `duration`."""
+    """Formats a measured time like `duration`, but with one decimal below 10 seconds: `0.3 s`."""
     return f"{seconds:.1f} s" if abs(seconds) < 9.95 else duration(seconds)
 
 
 def span(low_s: float, high_s: float) -> str:
-    """An estimate, from and to: 3 to 5 min, 100 s to 3 min; about 61 s where both read alike."""
+    """Formats a range: `3 to 5 min`, `100 s to 3 min`, or `about 61 s` if both ends round to the same text."""
     low, high = duration(low_s), duration(high_s)
     number, _, unit = low.partition(" ")
     if low == high:

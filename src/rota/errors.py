@@ -146,7 +146,7 @@ class EmbeddedError(RotaError):
 
 
 class ExecError(RotaError):
-    """A command on an exec server did not succeed. The base class of the errors of `ctx.exec` and `ctx.stream`."""
+    """A command on an exec server did not succeed. The base class of the errors of `ctx.exec` and `ctx.run`."""
 
 
 class NoSlot(NotNow, ExecError):
@@ -176,7 +176,7 @@ class ExecFailed(ExecError):
     If this propagates from a handler, the try fails and the job is retried as usual.
 
     Attributes:
-        receipt: How the command ended, with its exit status and the end of its stderr.
+        receipt: How the command ended, with its exit status and the most relevant line of its stderr.
     """
 
     def __init__(self, message: str, *, receipt: Any) -> None:

@@ -1,20 +1,16 @@
-"""Tells loopback and private addresses from public ones."""
+"""Recognizes host names and addresses that are local to this machine."""
 
 import ipaddress
 
 
 def is_here(host: str) -> bool:
-    """Whether a name or an IP address means this machine.
-
-    Args:
-        host: without brackets, in lower case.
-    """
+    """Whether a host name or IP address, in lower case and without brackets, is this machine's loopback."""
     found = _address_of(host)
     return found.is_loopback if found is not None else host == "localhost" or host.endswith(".localhost")
 
 
 def is_near(host: str) -> bool:
-    """Whether it means this machine or what only this machine can reach, such as the metadata of a cloud's machine."""
+    """Whether the host is loopback, unspecified or link-local, such as the metadata service of a cloud machine."""
     found = _address_of(host)
     return is_here(host) or (found is not None and (found.is_link_local or found.is_unspecified))
 

@@ -1,4 +1,4 @@
-"""Names for the values that travel through every layer, so that one cannot be taken for another."""
+"""Distinct types for the IDs that every layer uses, and functions that generate and shorten them."""
 
 import os
 from collections import Counter
@@ -7,21 +7,21 @@ from typing import Final, NewType
 from uuid import UUID
 
 JobId = NewType("JobId", UUID)
-"""The id of a job: a uuid v7, so ids sort by the time at which jobs were added."""
+"""The ID of a job. It is a version 7 UUID, so IDs sort by the time at which the jobs were enqueued."""
 
 SHORT_ID: Final = 18
-"""The characters of an id that hold its time. Jobs of concurrent batches can share them: see `shortened`."""
+"""The length of an ID's timestamp prefix. Jobs that were enqueued concurrently can share it: see `shortened`."""
 _PREFIX_LENGTHS: Final = (SHORT_ID, 23, 36)
 
 BatchId = NewType("BatchId", UUID)
-"""The id of a batch: jobs that were added together, with one follow-up when all have ended."""
+"""The ID of a batch: jobs that were enqueued together, with a follow-up job that runs when all have ended."""
 
 Holder = NewType("Holder", str)
-"""Who holds leases: one process start, `host:pid:random`. Never a host name alone, which a namesake could bear."""
+"""The name under which one run of a process holds leases: `host:pid:random`. A host name alone is not unique."""
 
 
 def new_holder(*, host: str, pid: int) -> Holder:
-    """Names this process start. A restart under the same host name and pid gets another name."""
+    """Returns a new holder name. A restarted process gets a different one, even with the same host name and PID."""
     return Holder(f"{host[:100]}:{pid}:{os.urandom(4).hex()}")
 
 
@@ -32,14 +32,14 @@ def shortened(ids: Collection[JobId], *, others: Iterable[JobId]) -> dict[JobId,
 
 
 def uuid_v7s(count: int, *, unix_us: int, random_bits: int | None = None) -> list[UUID]:
-    """Makes `count` ids (RFC 9562, version 7) that sort in the order of the list.
+    """Generates `count` version 7 UUIDs (RFC 9562) that sort in the order of the list.
+
+    They share their random half, which is safe because their timestamps differ.
 
     Args:
-        count: how many, 0 or more.
-        unix_us: microseconds since 1970; each id stands one microsecond after the one before.
-        random_bits: 62 of them; None takes them from the system.
-
-    Returns: the ids. They share their random half, which is safe because their times differ.
+        count: How many IDs to generate, 0 or more.
+        unix_us: The timestamp of the first ID, in microseconds since 1970. Each further ID is one microsecond later.
+        random_bits: The 62 random bits. By default they come from the operating system.
     """
     tail = 0x8000_0000_0000_0000 | (int.from_bytes(os.urandom(8), "big") >> 2 if random_bits is None else random_bits)
     ids = []

@@ -17,10 +17,10 @@ def is_service_link(variable: str, environ: Mapping[str, str], *, could_be_setti
     """Whether a container platform injected this variable.
 
     Args:
-        variable: its name.
-        environ: the whole environment.
-        could_be_setting: whether Rota reads this name too, as it does `ROTA_LIMIT_SERVICE_PORT` for a kind called
-            `service_port`. Then a matching name alone is not enough.
+        variable: The variable's name.
+        environ: The whole environment.
+        could_be_setting: Whether Rota reads this name too, as it does `ROTA_LIMIT_SERVICE_PORT` for a kind called
+            `service_port`. In that case a matching name alone is not enough.
     """
     value = environ[variable]
     if variable.endswith("_PORT") and _ADDRESS.match(value):

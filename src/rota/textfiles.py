@@ -11,7 +11,7 @@ FILE_BYTES_MAX: Final = 16 * 1024**2
 TOML_DEPTH_MAX: Final = 32
 
 # The mark of UTF-32 LE begins with that of UTF-16 LE, so it comes first.
-_MARKS: Final = (
+_BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"),
@@ -31,17 +31,15 @@ class TextFileError(ValueError):
 
 
 def read_text(path: str | os.PathLike[str], *, bytes_max: int = FILE_BYTES_MAX, errors: str = "strict") -> str:
-    """Returns the content of a file or a pipe, decoded by `decode`.
-
-    Raises: as `read_bytes` and `decode`.
-    """
+    """Returns the content of a file or a pipe as text. See `read_bytes` and `decode` for the errors."""
     return decode(read_bytes(path, bytes_max=bytes_max), errors=errors)
 
 
 def read_bytes(path: str | os.PathLike[str], *, bytes_max: int = FILE_BYTES_MAX) -> bytes:
     """Returns the content of a file or a pipe.
 
-    Raises: TextFileError; its `__cause__` is the OSError, if there was one.
+    Raises:
+        TextFileError: The file is unreadable or too large. Its `__cause__` is the `OSError`, if there was one.
     """
     try:
         with open(path, "rb") as file:
@@ -60,10 +58,11 @@ def decode(data: bytes, *, errors: str = "strict") -> str:
     """Decodes UTF-8, UTF-16 or UTF-32. The result has no byte order mark, and its lines end with `\\n`.
 
     Args:
-        data: the content of a file.
-        errors: as for `bytes.decode`; `replace` suits a format in which only ASCII counts.
+        data: The content of a file.
+        errors: As for `bytes.decode`. `replace` suits a format in which only ASCII is significant.
 
-    Raises: TextFileError for any other encoding, because a guess could change a password or a path.
+    Raises:
+        TextFileError: The data has another encoding. It is not guessed, as that could change a password or a path.
     """
     encoding = encoding_of(data)
     try:
@@ -78,7 +77,8 @@ def decode(data: bytes, *, errors: str = "strict") -> str:
 def parse_toml(text: str) -> dict[str, Any]:
     """Parses TOML that is nested at most `TOML_DEPTH_MAX` deep.
 
-    Raises: TextFileError.
+    Raises:
+        TextFileError: The text is not valid TOML, or exceeds a limit.
     """
     if _too_deep(text):
         raise TextFileError(f"it is nested deeper than the limit of {TOML_DEPTH_MAX} levels")
@@ -93,10 +93,10 @@ def parse_toml(text: str) -> dict[str, Any]:
 
 def encoding_of(data: bytes) -> str:
     """Returns the encoding of text that begins with these bytes. Four are enough."""
-    for mark, encoding in _MARKS:
+    for mark, encoding in _BYTE_ORDER_MARKS:
         if data.startswith(mark):
             return encoding
-    # Without a mark, UTF-16 shows by its first character, which is ASCII in every format that Rota reads.
+    # Without a mark, UTF-16 is detected by its first character, which is ASCII in every format that Rota reads.
     if len(data) >= 2 and (data[0] == 0) != (data[1] == 0):
         return "utf-16-be" if data[0] == 0 else "utf-16-le"
     return "utf-8"

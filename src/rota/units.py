@@ -9,7 +9,7 @@ MINUTE_S: Final = 60
 DAY_S: Final = 86_400
 MIB: Final = 1024**2
 TEXT_LENGTH_MAX: Final = 100
-"""No duration or size is longer, and Python refuses to convert integers of thousands of digits."""
+"""No valid duration or size is longer than this, and Python refuses to convert integers of thousands of digits."""
 
 _SECONDS: Final = {
     name: seconds
@@ -44,10 +44,11 @@ def parse_duration(text: str, *, unit_s: float = 1) -> float:
     """Parses `30s`, `500ms`, `1h30m`, `2 hours`, `7d`, ISO 8601 such as `PT5M`, or a plain number.
 
     Args:
-        text: the duration, in any case.
-        unit_s: the unit of the result and of a plain number, in seconds: `DAY_S` for a setting in days.
+        text: The duration, in any letter case.
+        unit_s: The unit of the result and of a plain number, in seconds: `DAY_S` for a setting in days.
 
-    Raises: ValueError that says what to write. The caller checks the range; a plain number may be negative.
+    Raises:
+        ValueError: The text is not a duration. The caller checks the range; a plain number may be negative.
     """
     if (number := _plain_number(text)) is not None:
         return number
@@ -69,10 +70,11 @@ def parse_size(text: str, *, unit_bytes: int = 1) -> int:
     A `B` may follow either.
 
     Args:
-        text: the size, in any case.
-        unit_bytes: the unit of the result, which is rounded up, and of a plain number: `MIB` for a setting in MiB.
+        text: The size, in any letter case.
+        unit_bytes: The unit of the result, which is rounded up, and of a plain number: `MIB` for a setting in MiB.
 
-    Raises: ValueError that says what to write. The caller checks the range; a plain number may be negative.
+    Raises:
+        ValueError: The text is not a size. The caller checks the range; a plain number may be negative.
     """
     lowered = text.strip().lower()
     if len(lowered) <= TEXT_LENGTH_MAX:
@@ -84,10 +86,7 @@ def parse_size(text: str, *, unit_bytes: int = 1) -> int:
 
 
 def parse_boolean(text: str) -> bool:
-    """Parses true, yes, on, 1 and their opposites, in any case.
-
-    Raises: ValueError that says what to write.
-    """
+    """Parses true, yes, on, 1 and their opposites, in any letter case. Raises `ValueError` for anything else."""
     word = text.strip().lower()
     if word not in _TRUE and word not in _FALSE:
         raise ValueError("use true or false")

@@ -1,4 +1,4 @@
-"""A certificate authority of a test's own, and a server's certificate from it."""
+"""Creates a certificate authority for a test, and a server certificate that it has signed."""
 
 import ssl
 from datetime import UTC, datetime, timedelta
@@ -12,7 +12,7 @@ from cryptography.x509.oid import NameOID
 
 
 def make_authority(folder: Path) -> tuple[Path, ssl.SSLContext]:
-    """The file of its certificate, and the context of a server at 127.0.0.1 and localhost."""
+    """Returns the path of the CA certificate, and a TLS context for a server at 127.0.0.1 and localhost."""
     ca_key, key = ec.generate_private_key(ec.SECP256R1()), ec.generate_private_key(ec.SECP256R1())
     ca_name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "test authority")])
     ca = _certificate(ca_name, ca_name, ca_key.public_key(), ca_key, authority=True)
@@ -38,7 +38,7 @@ def _certificate(
     authority: bool,
 ) -> x509.Certificate:
     now = datetime.now(UTC)
-    made = (
+    builder = (
         x509.CertificateBuilder()
         .subject_name(subject)
         .issuer_name(issuer)
@@ -51,13 +51,13 @@ def _certificate(
         .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False)
     )
     if authority:
-        # Python asks for it since 3.13.
+        # Python 3.13 and later require this extension.
         usage = x509.KeyUsage(
             digital_signature=False, content_commitment=False, key_encipherment=False, data_encipherment=False,
             key_agreement=False, key_cert_sign=True, crl_sign=True, encipher_only=False, decipher_only=False,
         )  # fmt: skip
-        made = made.add_extension(usage, critical=True)
+        builder = builder.add_extension(usage, critical=True)
     else:
         names = [x509.DNSName("localhost"), x509.IPAddress(ip_address("127.0.0.1"))]
-        made = made.add_extension(x509.SubjectAlternativeName(names), critical=False)
-    return made.sign(signer, hashes.SHA256())
+        builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
+    return builder.sign(signer, hashes.SHA256())

@@ -1,4 +1,4 @@
-"""Fixtures for tests with real servers beside PostgreSQL."""
+"""Fixtures for real servers other than PostgreSQL."""
 
 from collections.abc import Iterator
 
@@ -9,7 +9,7 @@ from tests.integration.object_stands import S3Server
 
 @pytest.fixture(scope="session")
 def s3_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
-    """An S3-compatible server with one bucket, started when it is first asked for."""
+    """An S3-compatible server with one bucket, started on first use."""
     server = S3Server(tmp_path_factory.mktemp("s3"))
     try:
         yield server

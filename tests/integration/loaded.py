@@ -1,8 +1,9 @@
-"""The `rota` command, forked from a process that has loaded it: imports are most of what a program of a test costs.
+"""Starts the `rota` command by forking a process that has already imported it, because imports dominate its cost.
 
-Each is a child of the tests like any other, with its session, folder, environment, outputs and exit status, and has
-loaded what its command would. Only what /proc says of its arguments and environment is that of the process it came
-from. What depends on a fresh interpreter (what is imported, encodings, pipes) is tested by `programs.run`.
+The new process is an ordinary child of the test process, with its own session, folder, environment, output and exit
+status, and has imported what its command would. Only the arguments and environment that /proc shows are those of the
+preloaded process. Anything that depends on a fresh interpreter (imports, encodings, pipes) is tested with
+`programs.run`.
 """
 
 import atexit
@@ -22,8 +23,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 ENTRIES = {"rota.cli.main": "main", "tests.faults.rota_program": "run"}
-"""The modules that can be run so, and their functions."""
-SHORT = (
+"""The modules that can be started this way, and their entry functions."""
+SHORT_LIVED = (
     "rota.cli.queue.jobs",
     "rota.cli.queue.why",
     "rota.cli.queue.passes",
@@ -31,24 +32,26 @@ SHORT = (
     "rota.cli.queue.admin",
     "rota.cli.doctor",
 )
-LOADS = {
-    **dict.fromkeys(("jobs", "passes", "pause", "resume", "admin", "doctor", "migrate"), (*SHORT, "rota.cli.migrate")),
+PRELOADS = {
+    **dict.fromkeys(
+        ("jobs", "passes", "pause", "resume", "admin", "doctor", "migrate"), (*SHORT_LIVED, "rota.cli.migrate")
+    ),
     **{
         module.rpartition(".")[2]: (f"rota.cli.{module}", "structlog", "uvloop")
         for module in ("worker", "slots.execserver", "runners.gateway", "runners.runner")
     },
     "exec": ("rota.cli.slots.exec",),
 }
-"""The commands, and what each loads."""
-OWN = ("ROTA_", "FAULTS_", "PYTEST_")
-"""Variables that no import reads."""
+"""The commands that are preloaded, and the modules that each one imports."""
+PER_TEST_PREFIXES = ("ROTA_", "FAULTS_", "PYTEST_")
+"""Prefixes of the variables that no import reads, which may therefore differ from the preloaded process's."""
 PR_SET_CHILD_SUBREAPER, PR_GET_CHILD_SUBREAPER = 36, 37
 
 _one_at_a_time = threading.Lock()
 
 
 class Forked:
-    """A child process, as far as the tests use a Popen."""
+    """A forked child process, with the methods of `Popen` that the tests use."""
 
     def __init__(self, pid: int) -> None:
         self.pid = pid
@@ -62,9 +65,9 @@ class Forked:
             return self.returncode
 
     def wait(self, timeout: float | None = None) -> int:
-        began = time.monotonic()
+        started_at = time.monotonic()
         while (status := self.poll()) is None:
-            if timeout is not None and time.monotonic() - began > timeout:
+            if timeout is not None and time.monotonic() - started_at > timeout:
                 raise subprocess.TimeoutExpired(f"process {self.pid}", timeout)
             time.sleep(0.01)
         return status
@@ -83,24 +86,27 @@ Process = Forked | subprocess.Popen[bytes]
 def start(
     argv: Sequence[str | Path], *, folder: Path, environ: Mapping[str, str], output: Path, errors: Path
 ) -> Process:
-    """Starts a program in a session of its own, without input; one of LOADS is loaded already.
+    """Starts a program in its own session, without input. A command in `PRELOADS` is forked from a preloaded process.
 
     Args:
-        argv: what to run.
-        folder: its working folder.
-        environ: all of its environment.
-        output, errors: files that are written anew; they may be one.
+        argv: The command.
+        folder: Its working folder.
+        environ: Its whole environment.
+        output: The file for its standard output, which is truncated first.
+        errors: The same for its standard error. It may be the same file.
     """
     for path in (output, errors):
         path.write_bytes(b"")
     match [str(word) for word in argv]:
-        case [sys.executable, "-P", "-m", module, command, *args] if module in ENTRIES and command in LOADS:
-            common = tuple(sorted((name, value) for name, value in environ.items() if not name.startswith(OWN)))
+        case [sys.executable, "-P", "-m", module, command, *args] if module in ENTRIES and command in PRELOADS:
+            common = tuple(
+                sorted((name, value) for name, value in environ.items() if not name.startswith(PER_TEST_PREFIXES))
+            )
             if _may_share(common):
                 with _one_at_a_time, _adopting():
-                    parent = _parent((module, *LOADS[command]), common)
-                    order = [[command, *args], str(folder), dict(environ), str(output), str(errors)]
-                    print(json.dumps(order), file=parent.stdin, flush=True)
+                    parent = _preloaded_process((module, *PRELOADS[command]), common)
+                    request = [[command, *args], str(folder), dict(environ), str(output), str(errors)]
+                    print(json.dumps(request), file=parent.stdin, flush=True)
                     return Forked(int(parent.stdout.readline()))
     with output.open("ab") as out, errors.open("ab") as err:
         return subprocess.Popen(
@@ -109,14 +115,16 @@ def start(
 
 
 def _may_share(environ: Sequence[tuple[str, str]]) -> bool:
-    """A parent that has a test's folder in its environment, or is below `nohup` for it, would serve that test alone."""
-    own = any("/pytest-of-" in value for _, value in environ) or signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
-    return sys.platform == "linux" and not own
+    """Whether a preloaded process could be reused: not if it has one test's folder in its environment, or its
+    `nohup`.
+    """
+    per_test = any("/pytest-of-" in value for _, value in environ) or signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
+    return sys.platform == "linux" and not per_test
 
 
 @contextmanager
 def _adopting() -> Iterator[None]:
-    """Meanwhile, what loses its parent below this process becomes its child."""
+    """Makes this process a subreaper during the block, so that it adopts orphaned descendants."""
     prctl, before = ctypes.CDLL(None).prctl, ctypes.c_int()
     prctl(PR_GET_CHILD_SUBREAPER, ctypes.byref(before), 0, 0, 0)
     prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
@@ -127,15 +135,15 @@ def _adopting() -> Iterator[None]:
 
 
 @functools.cache
-def _parent(modules: tuple[str, ...], environ: tuple[tuple[str, str], ...]) -> subprocess.Popen[str]:
-    """It ends with its input, so also when the tests are killed."""
+def _preloaded_process(modules: tuple[str, ...], environ: tuple[tuple[str, str], ...]) -> subprocess.Popen[str]:
+    """Starts a preloaded process. It exits when its input closes, and so even if the tests are killed."""
     parent = subprocess.Popen(
         [sys.executable, "-P", __file__, *modules], env=dict(environ), cwd="/", text=True, stdin=subprocess.PIPE,
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
     )  # fmt: skip
     atexit.register(parent.communicate)
-    if (said := parent.stdout.readline()) != "loaded\n":
-        raise AssertionError(f"{modules} cannot be loaded: {said}{parent.communicate()[0]}")
+    if (first_line := parent.stdout.readline()) != "loaded\n":
+        raise AssertionError(f"{modules} cannot be loaded: {first_line}{parent.communicate()[0]}")
     return parent
 
 
@@ -143,30 +151,32 @@ def _serve(modules: Sequence[str]) -> None:
     import typer
 
     entry, *_ = map(importlib.import_module, modules)
-    # Typer loads more of itself with the first options that it reads.
+    # Typer imports more of itself when it first reads a command's options.
     typer.main.get_command(sys.modules["rota.cli.main"].app)
     gc.freeze()
     print("loaded", flush=True)
     while line := sys.stdin.readline():
-        told, tells = os.pipe()
-        if between := os.fork():
-            os.close(tells)
-            os.waitpid(between, 0)
-            with open(told) as pid:
+        pid_reader, pid_writer = os.pipe()
+        if intermediate := os.fork():
+            os.close(pid_writer)
+            os.waitpid(intermediate, 0)
+            with open(pid_reader) as pid:
                 print(pid.read(), flush=True)
             continue
-        os.close(told)
-        _become(*json.loads(line), tells=tells)
+        os.close(pid_reader)
+        _set_up_child(*json.loads(line), pid_writer=pid_writer)
         getattr(entry, ENTRIES[modules[0]])()
         return
 
 
-def _become(args: list[str], folder: str, environ: dict[str, str], output: str, errors: str, *, tells: int) -> None:
-    """Forks once more and ends, so that the tests adopt what goes on; that says its process id when it is in place."""
-    between = os.getpid()
+def _set_up_child(
+    args: list[str], folder: str, environ: dict[str, str], output: str, errors: str, *, pid_writer: int
+) -> None:
+    """Forks again and exits, so that the test process adopts the child. The child reports its PID when it is set up."""
+    intermediate = os.getpid()
     if os.fork():
         os._exit(0)
-    while os.getppid() == between:
+    while os.getppid() == intermediate:
         os.sched_yield()
     os.setsid()
     for number, path in enumerate((os.devnull, output, errors)):
@@ -176,7 +186,7 @@ def _become(args: list[str], folder: str, environ: dict[str, str], output: str, 
     os.chdir(folder)
     os.environ.update(environ)
     sys.argv = ["rota", *args]
-    with open(tells, "w") as pid:
+    with open(pid_writer, "w") as pid:
         pid.write(str(os.getpid()))
 
 

@@ -1,6 +1,6 @@
-"""Real programs as tests use them: started with a clean environment, waited for, and never left running.
+"""Helpers that run real programs with a clean environment, wait for them, and never leave them running.
 
-What a program prints goes to files, so that it can be read while the program runs.
+A program's output goes to files, so that it can be read while the program runs.
 """
 
 import os
@@ -26,18 +26,18 @@ ROTA = (sys.executable, "-P", "-m", "rota.cli.main")
 
 
 def until(condition: Callable[[], Any], what: str, *, timeout_s: float = WAIT_S) -> Any:
-    """Waits until a condition gives something true, and gives that; fails with `what` if it takes too long."""
-    give_up_at = time.monotonic() + timeout_s
+    """Polls until `condition` returns a true value, and returns that. On a timeout it fails with `what`."""
+    deadline = time.monotonic() + timeout_s
     while not (found := condition()):
-        assert time.monotonic() < give_up_at, f"not within {timeout_s:g} s: {what}"
+        assert time.monotonic() < deadline, f"not within {timeout_s:g} s: {what}"
         time.sleep(0.02)
     return found
 
 
 def clean_environment(more: Mapping[str, str] | None = None) -> dict[str, str]:
-    """The environment of the tests without what Rota or PostgreSQL would read there; warnings are errors.
+    """Returns this environment without the variables of Rota, PostgreSQL and Python, and with warnings as errors.
 
-    The system's certificates would be read by each process that imports aiohttp: a tenth of a second of CPU.
+    It also hides the system's certificates, which cost every process that imports aiohttp a tenth of a second to load.
     """
     left = ("ROTA_", "PG", "PYTHON", "SSL_CERT_")
     kept = {name: value for name, value in os.environ.items() if not name.startswith(left)}
@@ -47,7 +47,7 @@ def clean_environment(more: Mapping[str, str] | None = None) -> dict[str, str]:
 
 @dataclass(slots=True)
 class Program:
-    """A program that runs, or ran."""
+    """A program that is running or has exited."""
 
     popen: loaded.Process
     output: Path
@@ -59,12 +59,12 @@ class Program:
 
     @property
     def out(self) -> str:
-        """What it printed so far."""
+        """Its standard output so far."""
         return self.output.read_text(encoding="utf-8", errors="replace")
 
     @property
     def err(self) -> str:
-        """What it said on standard error so far."""
+        """Its standard error so far."""
         return self.errors.read_text(encoding="utf-8", errors="replace")
 
     def signal(self, number: signal.Signals) -> None:
@@ -72,20 +72,20 @@ class Program:
         self.popen.send_signal(number)
 
     def says(self, text: str, *, count: int = 1) -> str:
-        """Waits until it has said this so many times, and gives all that it said."""
+        """Waits until the program has printed `text` at least `count` times, and returns all its output."""
 
-        def said() -> bool:
+        def printed() -> bool:
             if self.popen.poll() is not None and (self.out + self.err).count(text) < count:
                 raise AssertionError(
-                    f"it ended with {self.popen.returncode} before it said {text!r}: {self.out}{self.err}"
+                    f"it exited with {self.popen.returncode} before it printed {text!r}: {self.out}{self.err}"
                 )
             return (self.out + self.err).count(text) >= count
 
-        until(said, f"{text!r} in {self.output.parent}")
+        until(printed, f"{text!r} in {self.output.parent}")
         return self.out + self.err
 
     def status(self, *, timeout_s: float = WAIT_S) -> int:
-        """Waits for its end, and gives its exit status."""
+        """Waits for the program to exit, and returns its exit status."""
         return self.popen.wait(timeout_s)
 
 
@@ -93,13 +93,13 @@ class Program:
 def running(
     argv: Sequence[str | Path], *, folder: Path, environ: Mapping[str, str] | None = None, name: str = "program"
 ) -> Iterator[Program]:
-    """Runs a program in a folder; at the end it is killed if it still runs, with all that it started.
+    """Runs a program in the background. At the end of the block it is killed, with all its descendants.
 
     Args:
-        argv: what to run.
-        folder: its working folder.
-        environ: added to a clean environment.
-        name: of the files beside the folder that take what it prints.
+        argv: The command.
+        folder: Its working folder.
+        environ: Variables to add to a clean environment.
+        name: Names the files, beside the folder, that receive its output.
     """
     output, errors = (folder.with_name(f"{folder.name}-{name}.{end}") for end in ("out", "err"))
     popen = loaded.start(argv, folder=folder, environ=clean_environment(environ), output=output, errors=errors)
@@ -107,9 +107,9 @@ def running(
         yield Program(popen, output, errors)
     finally:
         if popen.poll() is None:
-            below = psutil.Process(popen.pid).children(recursive=True)
+            descendants = psutil.Process(popen.pid).children(recursive=True)
             popen.kill()
-            for process in below:
+            for process in descendants:
                 with suppress(psutil.NoSuchProcess):
                     process.kill()
         popen.wait()
@@ -117,7 +117,7 @@ def running(
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """How a program ended."""
+    """The exit status and the output of a finished program."""
 
     status: int
     out: str
@@ -132,7 +132,7 @@ def run(
     timeout_s: float = WAIT_S,
     stdin: str = "",
 ) -> Done:
-    """Runs a program to its end; its output goes through a pipe. `stdin`: what a person types."""
+    """Runs a program to completion, with `stdin` as its input and its output going through pipes."""
     done = subprocess.run(
         argv, cwd=folder, env=clean_environment(environ), input=stdin.encode(), capture_output=True, check=False,
         timeout=timeout_s,
@@ -141,7 +141,7 @@ def run(
 
 
 def run_rota(args: Sequence[str], *, folder: Path, environ: Mapping[str, str]) -> Done:
-    """Runs the `rota` command to its end; one that is told only Rota's own settings is loaded already."""
+    """Runs the `rota` command to completion. If `environ` has only Rota's settings, a preloaded process is forked."""
     if not all(name.startswith("ROTA_") for name in environ):
         return run([*ROTA, *args], folder=folder, environ=environ)
     with tempfile.TemporaryDirectory() as outputs:
@@ -155,7 +155,7 @@ def run_rota(args: Sequence[str], *, folder: Path, environ: Mapping[str, str]) -
 
 
 def lives(pid: int) -> bool:
-    """Whether a process runs; one that has ended and was not looked after by its parent does not."""
+    """Whether a process is running. A zombie is not."""
     try:
         return psutil.Process(pid).status() != psutil.STATUS_ZOMBIE
     except psutil.NoSuchProcess:
@@ -163,7 +163,7 @@ def lives(pid: int) -> bool:
 
 
 def mentioning(folder: Path) -> list[str]:
-    """The processes that have to do with a folder: by their command, their environment or their working folder."""
+    """Lists the processes whose command line, environment or working folder mentions this folder."""
     names = {str(folder), quote(str(folder), safe="")}
     found = []
     for process in psutil.process_iter():
@@ -172,16 +172,16 @@ def mentioning(folder: Path) -> list[str]:
         with suppress(psutil.NoSuchProcess, psutil.AccessDenied):
             if process.status() == psutil.STATUS_ZOMBIE:
                 continue
-            told = [*process.cmdline(), process.cwd()]
+            texts = [*process.cmdline(), process.cwd()]
             with suppress(psutil.AccessDenied):
-                told += process.environ().values()
-            if any(name in text for text in told for name in names):
+                texts += process.environ().values()
+            if any(name in text for text in texts for name in names):
                 found.append(f"{process.pid} {' '.join(process.cmdline())}")
     return found
 
 
 def nothing_runs(folder: Path, *, timeout_s: float = WAIT_S) -> None:
-    """Waits until no process has to do with a folder."""
+    """Waits until no process mentions this folder, and fails with a list of those that remain."""
     left: list[str] = []
 
     def gone() -> bool:

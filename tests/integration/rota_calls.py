@@ -1,4 +1,4 @@
-"""The `rota` command in a folder with a program, on a database of its own: for tests that call it as a person does."""
+"""Helpers for tests that run the `rota` command in a folder with a program, on a fresh database."""
 
 import asyncio
 import json
@@ -21,7 +21,7 @@ from tests.integration.programs import (
     running,
 )
 
-Answer = TypeVar("Answer")
+T = TypeVar("T")
 
 SHOP = """
 import os
@@ -43,46 +43,46 @@ def forever(ctx):
 
 @dataclass(frozen=True, slots=True)
 class Rota:
-    """The command in a folder, with a database in its environment."""
+    """Runs the `rota` command in a folder, with `ROTA_DSN` set."""
 
     folder: Path
     dsn: str
 
     def __call__(self, *args: str, environ: Mapping[str, str] | None = None) -> Done:
-        """Runs it to its end."""
+        """Runs the command to completion."""
         return run_rota(args, folder=self.folder, environ={"ROTA_DSN": self.dsn, **(environ or {})})
 
     def each(self, *calls: tuple[str, ...]) -> list[Done]:
-        """Runs several at once."""
+        """Runs several commands concurrently."""
         with ThreadPoolExecutor(4) as pool:
             return list(pool.map(lambda args: self(*args), calls))
 
     def json(self, *args: str) -> Any:
-        """What it prints with `--json`."""
+        """Runs the command with `--json`, and returns the parsed output."""
         done = self(*args, "--json")
         assert done.err == ""
         return json.loads(done.out)
 
     def start(self, *args: str, environ: Mapping[str, str] | None = None, name: str = "rota") -> Any:
-        """Runs it until the block ends."""
+        """Returns a context manager that runs the command in the background."""
         environ = {"ROTA_DSN": self.dsn, **(environ or {})}
         return running([*ROTA, *args], folder=self.folder, environ=environ, name=name)
 
 
 @contextmanager
 def shop_in(parent: Path, program: str) -> Iterator[Path]:
-    """A working folder with this `shop.py`; the test fails if anything runs there at its end."""
-    place = parent / "shop"
-    place.mkdir()
-    (place / "shop.py").write_text(program)
-    yield place
-    nothing_runs(place)
+    """Creates a working folder with this `shop.py`. The test fails if a process is still running there afterwards."""
+    working_folder = parent / "shop"
+    working_folder.mkdir()
+    (working_folder / "shop.py").write_text(program)
+    yield working_folder
+    nothing_runs(working_folder)
 
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Iterator[Path]:
-    with shop_in(tmp_path, SHOP) as place:
-        yield place
+    with shop_in(tmp_path, SHOP) as working_folder:
+        yield working_folder
 
 
 @pytest.fixture
@@ -90,25 +90,25 @@ def rota(folder: Path, migrated_dsn: str) -> Rota:
     return Rota(folder, migrated_dsn)
 
 
-def at(dsn: str, work: Callable[[Store], Awaitable[Answer]]) -> Answer:
-    """Works on the queue in this process."""
+def at(dsn: str, work: Callable[[Store], Awaitable[T]]) -> T:
+    """Runs a coroutine function with a `Store` on this database, in this process."""
 
-    async def go() -> Answer:
+    async def run() -> T:
         database = Database(Target(dsn))
         try:
             return await work(Store(database))
         finally:
             await database.stop()
 
-    return asyncio.run(go())
+    return asyncio.run(run())
 
 
 def refused(done: Done, *words: str, status: int) -> None:
-    """Holds for a refusal: one sentence or two on standard error, nothing else."""
+    """Asserts that the command failed with this status and one line on standard error that contains all `words`."""
     assert (done.status, done.out) == (status, ""), done
     assert "Traceback" not in done.err
     lines = done.err.splitlines()
-    said = lines[0].removeprefix("rota: ") if lines and lines[0].startswith("rota: ") else done.err
+    message = lines[0].removeprefix("rota: ") if lines and lines[0].startswith("rota: ") else done.err
     assert len(lines) == 1 or lines[0].startswith("Usage: "), done.err
     for word in words:
-        assert word in said, f"{word!r} in {said!r}"
+        assert word in message, f"{word!r} in {message!r}"

@@ -1,4 +1,4 @@
-"""Durations in words."""
+"""Formatting durations for people."""
 
 import pytest
 
@@ -12,7 +12,7 @@ from rota.durations import duration, measured, span
         (172_800, "2 d"), (3650 * 86_400, "3650 d"), (-30, "30 s"),
     ],
 )  # fmt: skip
-def test_a_duration_has_two_digits_or_so(seconds: float, words: str) -> None:
+def test_a_duration_is_rounded_to_a_suitable_unit(seconds: float, words: str) -> None:
     assert duration(seconds) == words
 
 

@@ -1,4 +1,4 @@
-"""Ids: version 7 as RFC 9562 has it, in the order of the list; and names of holders."""
+"""Job IDs are ordered version 7 UUIDs (RFC 9562), and holder names are unique."""
 
 from itertools import pairwise
 from uuid import RFC_4122, UUID
@@ -13,7 +13,7 @@ NOW_US = 1_790_000_000_123_456
 
 
 @given(st.integers(0, 200), st.integers(0, 2**48 * 1000 - 1000), st.integers(0, 2**62 - 1))
-def test_ids_are_version_7_and_rise(count: int, unix_us: int, random_bits: int) -> None:
+def test_ids_are_version_7_and_increase(count: int, unix_us: int, random_bits: int) -> None:
     ids = uuid_v7s(count, unix_us=unix_us, random_bits=random_bits)
     assert len(ids) == count
     assert all(earlier < later for earlier, later in pairwise(ids))
@@ -40,14 +40,14 @@ def test_the_random_half_is_new_each_time() -> None:
     assert len(tails) == 100
 
 
-def test_an_id_of_the_rfc() -> None:
+def test_the_example_of_the_rfc_is_reproduced() -> None:
     """The example of RFC 9562, A.6: 2022-02-22 19:22:22 UTC, whose bits after the milliseconds are random there."""
     (made,) = uuid_v7s(1, unix_us=1_645_557_742_000_000, random_bits=0x18C4DC0C0C07398F)
     assert made == UUID("017F22E2-79B0-7000-98C4-DC0C0C07398F")
 
 
 @pytest.mark.parametrize("host", ["web-1", "h" * 300])
-def test_a_holder_is_one_process_start(host: str) -> None:
+def test_each_holder_name_is_unique_and_short(host: str) -> None:
     first, second = new_holder(host=host, pid=7), new_holder(host=host, pid=7)
     assert first != second
     assert first.startswith(f"{host[:100]}:7:")

@@ -1,4 +1,4 @@
-"""The one reader of text files, and the limits of TOML files."""
+"""Decoding text files, and the limits on TOML files."""
 
 import pytest
 

@@ -1,1 +1,4 @@
-"""The command line: one file for each group of commands; no rules, only words, tables and exit statuses."""
+"""The `rota` command. Start with `main`, which lists the commands.
+
+Modules here parse arguments, print results and set exit statuses. The rules live in the packages that they call.
+"""

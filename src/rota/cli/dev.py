@@ -1,4 +1,4 @@
-"""`rota dev`: a database, its schema and the workers of a program in one process tree, for a laptop."""
+"""`rota dev`: runs an embedded database, its migrations and a program's workers, for local development."""
 
 import asyncio
 import contextlib
@@ -25,22 +25,26 @@ DEFAULT_FOLDER = ".rota"
 def dev(
     program: Annotated[
         str | None,
-        typer.Argument(help="Your rota.App, as shop:app or shop.py; without it, the database alone", metavar="APP"),
+        typer.Argument(
+            help="Your rota.App, as shop:app or shop.py. Without it, only the database runs.", metavar="APP"
+        ),
     ] = None,
-    processes: Annotated[int, typer.Option("--processes", min=1, max=64, help="Worker processes.", metavar="N")] = 1,
-    folder: Annotated[Path, typer.Option("--folder", help="Where the database lives.", metavar="DIR")] = Path(
+    processes: Annotated[
+        int, typer.Option("--processes", min=1, max=64, help="The number of worker processes.", metavar="N")
+    ] = 1,
+    folder: Annotated[Path, typer.Option("--folder", help="The database's data folder.", metavar="DIR")] = Path(
         DEFAULT_FOLDER
     ),
     dsn: Annotated[
-        str | None, typer.Option("--dsn", help="Use this database in place of an embedded one.", metavar="DSN")
+        str | None, typer.Option("--dsn", help="Use this database instead of an embedded one.", metavar="DSN")
     ] = None,
 ) -> None:
-    """Start an embedded PostgreSQL, bring its schema up to date, and run the workers of a program. Ctrl-C ends all."""
+    """Start an embedded PostgreSQL, apply the migrations, and run a program's workers. Ctrl-C stops everything."""
     address = read_settings(dsn=dsn).dsn or f"{EMBEDDED}{folder}"
     app = App(dsn=address)
     if program is not None:
         app = load_app(program, dsn=address)
-        # Faults of the program show before a database is started.
+        # Report errors in the program before a database is started.
         app.taken()
     setup_logging(app, program)
     sys.exit(run(_run(app, address=address, program=program, processes=processes)))
@@ -57,7 +61,7 @@ async def _run(app: App, *, address: str, program: str | None, processes: int) -
         for step in await migrate.up(target):
             out.print(f"applied {step.number:04}_{step.name}")
         if shared:
-            out.print("The database of this folder was started by another program, and ends with it.", soft_wrap=True)
+            out.print("Another process started the database in this folder, and stops it on exit.", soft_wrap=True)
         out.print(f"database: {target.shown}" if secrets_in(target.dsn) else f"ROTA_DSN='{target.dsn}'", soft_wrap=True)
         if program is not None:
             folder = stack.enter_context(meters_folder(app.settings))

@@ -1,4 +1,4 @@
-"""`rota doctor`: what is wrong with the database and with the workers, and what to do about it."""
+"""`rota doctor`: checks the database, the workers and the runners, and prints advice for each problem."""
 
 import asyncio
 from dataclasses import asdict
@@ -16,7 +16,7 @@ from rota.queue.monitor.io.health import read_fleet, read_health
 from rota.runners.monitor.health import examine_runners
 from rota.runners.monitor.io.status import read_runners
 
-MARKS: Final = {
+LEVEL_LABELS: Final = {
     Level.OK: ("ok", "green"),
     Level.NOTE: ("note", "cyan"),
     Level.WARNING: ("warning", "bold yellow"),
@@ -26,14 +26,17 @@ INDENT: Final = 24
 
 
 def doctor(dsn: Dsn = None, schema: Schema = None, as_json: Json = False) -> None:
-    """Look at the database and the workers; each finding says what to do. Status 1 if there is one."""
+    """Check the database and the workers, and suggest a fix for each problem.
+
+    Exits with status 1 if there is a warning or a problem.
+    """
 
     async def run() -> list[Check]:
         program = App(settings=read_settings(dsn=dsn, schema=schema))
         try:
             database = await program.database()
             health = await read_health(database)
-            # What is behind in its schema cannot be asked for its servers, and a standby does not have them.
+            # The workers cannot be queried in an outdated schema, and a standby does not have their rows.
             if health.missing or health.in_recovery:
                 return examine(health)
             runners = await read_runners(database, program.settings)
@@ -52,13 +55,13 @@ def doctor(dsn: Dsn = None, schema: Schema = None, as_json: Json = False) -> Non
 
 
 def plain(checks: list[Check]) -> dict[str, Any]:
-    """The checks as JSON values."""
+    """Returns the checks as JSON values."""
     return {"ok": not has_findings(checks), "checks": [asdict(check) for check in checks]}
 
 
 def show(check: Check) -> None:
-    """One check: how bad, about what, in words, and below it what to do."""
-    word, style = MARKS[check.level]
-    terminal.print_hanging(Text.assemble((f"{word:<9}", style), check.about), check.words, indent=INDENT)
+    """Prints one check: its level, subject and finding, with the advice below."""
+    label, style = LEVEL_LABELS[check.level]
+    terminal.print_hanging(Text.assemble((f"{label:<9}", style), check.about), check.words, indent=INDENT)
     if check.advice is not None:
         terminal.print_hanging(Text(), Text.assemble(("→ ", "dim"), terminal.plain(check.advice)), indent=INDENT)

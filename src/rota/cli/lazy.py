@@ -1,7 +1,7 @@
-"""Commands that are loaded when they are called.
+"""Imports the module of a command only when that command is run.
 
-A command line that imports all of its commands makes each wait for the libraries of the others: `rota jobs list` for an
-HTTP server, a runner for the drivers of a database.
+Otherwise every command would wait for the libraries of all others: `rota jobs list` would import an HTTP server, and a
+runner would import the database drivers.
 """
 
 from collections.abc import Mapping
@@ -16,14 +16,14 @@ from typer.main import get_group
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """Where a command stands.
+    """Where a command is defined, and how to list it without importing it.
 
     Attributes:
-        module: its module in `rota.cli`.
-        attribute: its function there, or the Typer of a group.
-        help: what a list of commands says of it.
-        takes_unknown_options: options that it does not know are words for what it runs.
-        adds: commands of other modules that stand in this group.
+        module: Its module, relative to `rota.cli`.
+        attribute: The name of its function in that module, or of the `Typer` of a command group.
+        help: Its one-line description in a list of commands.
+        takes_unknown_options: Whether unknown options are passed on to the program that the command runs.
+        adds: Subcommands of this group that are defined in other modules.
     """
 
     module: str
@@ -33,17 +33,17 @@ class Entry:
     adds: Mapping[str, "Entry"] = field(default_factory=dict)
 
     def load(self, name: str) -> Any:
-        """Imports it, and makes what typer calls by this name: a command of click, which typer has a copy of."""
+        """Imports the command, and returns it as a command object of typer's bundled copy of click."""
         found = getattr(import_module(f"rota.cli.{self.module}"), self.attribute)
-        holder = typer.Typer(rich_markup_mode=None)
+        parent = typer.Typer(rich_markup_mode=None)
         if not isinstance(found, typer.Typer):
-            # `-h`, too, is an argument for what such a command runs.
-            passing_on = {"ignore_unknown_options": True, "help_option_names": ["--help"]}
-            settings = passing_on if self.takes_unknown_options else None
-            holder.command(name, short_help=self.help, context_settings=settings)(found)
-            return get_group(holder).commands[name]
-        holder.add_typer(found, name=name, short_help=self.help)
-        group = get_group(holder).commands[name]
+            # Such a command also passes `-h` on to the program that it runs.
+            pass_through = {"ignore_unknown_options": True, "help_option_names": ["--help"]}
+            settings = pass_through if self.takes_unknown_options else None
+            parent.command(name, short_help=self.help, context_settings=settings)(found)
+            return get_group(parent).commands[name]
+        parent.add_typer(found, name=name, short_help=self.help)
+        group = get_group(parent).commands[name]
         assert isinstance(group, TyperGroup), "a Typer in another one is a group"
         if self.adds:
             group.commands = _LazyCommands(self.adds, own=group.commands)
@@ -51,11 +51,11 @@ class Entry:
 
 
 class _LazyCommands(dict[str, Any]):
-    """Commands by name. Their names are there; whoever asks for one has it loaded."""
+    """A dict of commands by name. It has all keys from the start, and imports a command when its value is read."""
 
     def __init__(self, entries: Mapping[str, Entry], *, own: Mapping[str, Any] | None = None) -> None:
         self._entries = entries
-        # Lists of names, and what a mistyped one might have meant, need no more.
+        # The keys are enough to list the commands and to suggest one for a misspelled name.
         super().__init__({**(own or {}), **dict.fromkeys(entries)})
 
     def __getitem__(self, name: str) -> Any:
@@ -65,7 +65,7 @@ class _LazyCommands(dict[str, Any]):
         return found
 
     def get(self, name: str, default: Any = None) -> Any:
-        return self[name] if name in self else default  # noqa: SIM401 - the dict's own gives what is not loaded
+        return self[name] if name in self else default  # noqa: SIM401 - dict.get would not import the command
 
     def values(self) -> Any:
         return [self[name] for name in self]
@@ -75,7 +75,7 @@ class _LazyCommands(dict[str, Any]):
 
 
 class LazyGroup(TyperGroup):
-    """A group of the commands in `entries`."""
+    """A command group whose commands are the `entries` of a subclass."""
 
     entries: ClassVar[Mapping[str, Entry]] = {}
 

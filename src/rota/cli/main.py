@@ -1,6 +1,6 @@
-"""The `rota` command: puts the groups together, and turns what goes wrong into one sentence and an exit status.
+"""The entry point of the `rota` command: lists the commands, and turns an error into a message and an exit status.
 
-Exit statuses: 0 fine, 1 it did not work, 2 it was called or set up wrongly, 130 interrupted.
+The exit status is 0 for success, 1 for a failure, 2 for a usage or configuration error, and 130 after an interrupt.
 """
 
 import io
@@ -23,46 +23,46 @@ from rota.io.terminal import discard, write
 from rota.version import __version__
 
 COMMANDS: Final = {
-    "worker": Entry("worker", "worker", "Run the jobs of a program until a signal stops it."),
-    "dev": Entry("dev", "dev", "Run a program on an embedded PostgreSQL."),
-    "top": Entry("queue.top", "top", "Show the queue as it is now."),
-    "doctor": Entry("doctor", "doctor", "Say what is wrong with the database and the workers."),
-    "pause": Entry("queue.pause", "pause", "Hold back a kind, a tenant or all; list what is paused."),
-    "resume": Entry("queue.pause", "resume", "Let paused work go on."),
+    "worker": Entry("worker", "worker", "Run a program's jobs until a signal stops it."),
+    "dev": Entry("dev", "dev", "Run a program's workers on an embedded PostgreSQL."),
+    "top": Entry("queue.top", "top", "Show a live view of the queue and the workers."),
+    "doctor": Entry("doctor", "doctor", "Check the database and the workers for problems."),
+    "pause": Entry("queue.pause", "pause", "Pause a kind, a tenant or all jobs, or list the pauses."),
+    "resume": Entry("queue.pause", "resume", "Resume a paused kind, a paused tenant or all jobs."),
     "exec": Entry(
-        "slots.exec", "exec_command", "Run a declared command in a slot of an exec server.", takes_unknown_options=True
+        "slots.exec", "exec_command", "Run a declared command on an exec server.", takes_unknown_options=True
     ),
-    "slots": Entry("slots.status", "slots", "Show exec servers, who waits for them, and what runs."),
-    "execserver": Entry("slots.execserver", "execserver", "Run declared commands for others, in slots."),
-    "gateway": Entry("runners.gateway", "gateway", "Give runners their work: they dial in here."),
+    "slots": Entry("slots.status", "slots", "Show the exec servers and their running and waiting calls."),
+    "execserver": Entry("slots.execserver", "execserver", "Start an exec server, which runs commands for workers."),
+    "gateway": Entry("runners.gateway", "gateway", "Start a gateway, which assigns jobs to runners."),
     "jobs": Entry(
-        "queue.jobs", "app", "Look at jobs, and put them right.",
-        adds={"why": Entry("queue.why", "why", "Say what holds a job, and what would open it.")},
+        "queue.jobs", "app", "List, inspect, retry, cancel and reschedule jobs.",
+        adds={"why": Entry("queue.why", "why", "Explain why a job is not running, and how to unblock it.")},
     ),
-    "passes": Entry("queue.passes", "app", "Look at passes, run them now, hold them back."),
-    "admin": Entry("queue.admin", "app", "The queue as an administrator sees it."),
-    "migrate": Entry("migrate", "app", "Bring the schema up to date."),
-    "config": Entry("slots.execserver", "config_app", "Configuration files."),
+    "passes": Entry("queue.passes", "app", "List, run and pause passes (periodic tasks)."),
+    "admin": Entry("queue.admin", "app", "Show the overview that the admin endpoint returns."),
+    "migrate": Entry("migrate", "app", "Create or upgrade Rota's database schema."),
+    "config": Entry("slots.execserver", "config_app", "Check an exec server's configuration file."),
     "runner": Entry(
-        "runners.runner", "app", "A runner: this machine works for a gateway, which it dials.",
+        "runners.runner", "app", "Run this machine as a runner, or manage runners.",
         adds={
             "check-argv": Entry(
-                "runners.check_argv", "check_argv", "Show what the argv gate makes of command lines.",
+                "runners.check_argv", "check_argv", "Check ffmpeg command lines against the argv gate.",
                 takes_unknown_options=True,
             ),
-            "code": Entry("runners.devices", "code", "Make a one-time code that pairs one device."),
-            "list": Entry("runners.devices", "list_devices", "Show the paired devices."),
-            "rename": Entry("runners.devices", "rename", "Give a device another name."),
-            "revoke": Entry("runners.devices", "revoke", "Revoke a device for ever."),
-            "credential": Entry("runners.devices", "credential", "Make a secret for workers of the pool."),
-            "disable": Entry("runners.devices", "disable", "Cut an organisation off."),
-            "enable": Entry("runners.devices", "enable", "Let a disabled organisation use runners again."),
-            "audit": Entry("runners.devices", "audit", "Show what happened to an organisation's devices and jobs."),
+            "code": Entry("runners.devices", "code", "Create a one-time code that pairs one device."),
+            "list": Entry("runners.devices", "list_devices", "List the paired devices."),
+            "rename": Entry("runners.devices", "rename", "Rename a device."),
+            "revoke": Entry("runners.devices", "revoke", "Revoke a device permanently."),
+            "credential": Entry("runners.devices", "credential", "Create a secret for the runners of the pool."),
+            "disable": Entry("runners.devices", "disable", "Disable runners for an organisation."),
+            "enable": Entry("runners.devices", "enable", "Enable runners for a disabled organisation."),
+            "audit": Entry("runners.devices", "audit", "Show the audit trail of an organisation."),
         },
     ),
-    "demo": Entry("demo", "app", "Run real work on media files in front of you."),
+    "demo": Entry("demo", "app", "Run a demonstration that processes media files."),
 }  # fmt: skip
-"""What `rota` can do, in the order of its help. Each is loaded when it is called: none pays for the others."""
+"""The commands, in the order of `rota --help`. Each is imported only when it is run."""
 
 
 class _Root(LazyGroup):
@@ -72,7 +72,7 @@ class _Root(LazyGroup):
 app = typer.Typer(
     name="rota",
     cls=_Root,
-    help="Background work for services that already run PostgreSQL.",
+    help="Background jobs for services that already run PostgreSQL.",
     no_args_is_help=True,
     pretty_exceptions_enable=False,
     add_completion=False,
@@ -81,8 +81,8 @@ app = typer.Typer(
 )
 
 
-def _version(asked: bool) -> None:
-    if asked:
+def _version(requested: bool) -> None:
+    if requested:
         write(f"rota {__version__}\n")
         raise typer.Exit
 
@@ -93,7 +93,7 @@ def _root(
         bool, typer.Option("--version", callback=_version, is_eager=True, help="Print the version.")
     ] = False,
 ) -> None:
-    """Background work for services that already run PostgreSQL."""
+    """Background jobs for services that already run PostgreSQL."""
 
 
 def main() -> None:
@@ -102,9 +102,9 @@ def main() -> None:
     gc_tuning.begin()
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
-            # A terminal that cannot show a character is no reason to end.
+            # A character that the terminal cannot display must not crash the command.
             stream.reconfigure(errors="backslashreplace")
-    as_json = _asks_for_json(sys.argv[1:])
+    as_json = _wants_json(sys.argv[1:])
     try:
         # In standalone mode, typer prints usage errors itself, as text.
         sys.exit(app(standalone_mode=not as_json) or 0)
@@ -116,8 +116,8 @@ def main() -> None:
         _fail(error, as_json=as_json)
 
 
-def _asks_for_json(args: Sequence[str]) -> bool:
-    """Whether `--json` is among the options. The parser cannot be asked: a usage error stops it early."""
+def _wants_json(args: Sequence[str]) -> bool:
+    """Whether `--json` is among the options. This does not use the parser, because a usage error stops it early."""
     words = list(itertools.takewhile(lambda word: word != "--", args))
     return "--json" in words and not (words[0] in COMMANDS and COMMANDS[words[0]].takes_unknown_options)
 
@@ -129,7 +129,7 @@ def _fail(error: Exception, *, as_json: bool) -> NoReturn:
         trace = error.traceback if isinstance(error, ProgramImportError) else None
     elif isinstance(error, DatabaseAway) and isinstance(error.__cause__, OSError):
         # Nothing listens at the address. A server that refuses the connection gives its own reason.
-        message += " Is it running, and is its address (ROTA_DSN) right?"
+        message += " Check that it is running and that ROTA_DSN is correct."
     elif isinstance(error, OSError):
         discard()
         message += "."

@@ -1,4 +1,4 @@
-"""`rota migrate`: what the schema is, and bringing it up to date."""
+"""`rota migrate`: shows and applies the migrations of Rota's schema."""
 
 import asyncio
 from typing import Annotated
@@ -11,7 +11,7 @@ from rota.io.postgres import migrate as migrations
 from rota.io.terminal import out, print_json, print_table, write
 
 app = typer.Typer(
-    help="Bring the schema up to date.",
+    help="Create or upgrade Rota's database schema. Without a subcommand, this runs `up`.",
     invoke_without_command=True,
     rich_markup_mode=None,
 )
@@ -20,11 +20,11 @@ app = typer.Typer(
 @app.callback()
 def migrate(
     context: typer.Context,
-    sql: Annotated[bool, typer.Option("--sql", help="Print the whole schema as SQL, and do nothing.")] = False,
+    sql: Annotated[bool, typer.Option("--sql", help="Print all migrations as SQL instead of applying them.")] = False,
     schema: Schema = None,
     dsn: Dsn = None,
 ) -> None:
-    """Bring the schema up to date; without a subcommand, as `up`."""
+    """Create or upgrade Rota's database schema. Without a subcommand, this runs `up`."""
     if sql:
         write(migrations.script(read_settings(schema=schema).schema))
         raise typer.Exit
@@ -32,29 +32,29 @@ def migrate(
         up(context, dsn=dsn, schema=schema)
 
 
-@app.command(short_help="Apply what is missing.")
+@app.command(short_help="Apply the pending migrations.")
 def up(context: typer.Context, dsn: Dsn = None, schema: Schema = None, as_json: Json = False) -> None:
-    """Apply what is missing. Safe while other processes do the same."""
+    """Apply the pending migrations. It is safe to run this from several processes at once."""
 
     async def run(program: App) -> None:
         try:
-            done = await migrations.up(program.target)
+            applied = await migrations.up(program.target)
         finally:
             await program.stop()
         if as_json:
-            print_json({"applied": [{"number": step.number, "name": step.name} for step in done]})
+            print_json({"applied": [{"number": step.number, "name": step.name} for step in applied]})
             return
-        for step in done:
+        for step in applied:
             out.print(f"applied {step.number:04}_{step.name}")
-        if not done:
+        if not applied:
             out.print("The schema is up to date.")
 
     asyncio.run(run(_app(context, dsn=dsn, schema=schema)))
 
 
-@app.command(short_help="Show what is applied and what is missing.")
+@app.command(short_help="List the applied and the pending migrations.")
 def status(context: typer.Context, dsn: Dsn = None, schema: Schema = None, as_json: Json = False) -> None:
-    """Show what is applied and what is missing."""
+    """List the applied and the pending migrations."""
 
     async def run(program: App) -> None:
         try:
@@ -65,23 +65,26 @@ def status(context: typer.Context, dsn: Dsn = None, schema: Schema = None, as_js
             print_json(
                 {
                     "applied": [
-                        {"number": s.number, "name": s.name, "at": s.applied_at.isoformat(), "by": s.by}
-                        for s in applied
+                        {"number": step.number, "name": step.name, "at": step.applied_at.isoformat(), "by": step.by}
+                        for step in applied
                     ],
-                    "missing": [{"number": s.number, "name": s.name} for s in missing],
+                    "missing": [{"number": step.number, "name": step.name} for step in missing],
                 }
             )
             return
         print_table(
             ("migration", "applied", "by"),
-            [(f"{s.number:04}_{s.name}", f"{s.applied_at:%Y-%m-%d %H:%M}", f"Rota {s.by}") for s in applied]
-            + [(f"{s.number:04}_{s.name}", "missing", "run: rota migrate up") for s in missing],
+            [
+                (f"{step.number:04}_{step.name}", f"{step.applied_at:%Y-%m-%d %H:%M}", f"Rota {step.by}")
+                for step in applied
+            ]
+            + [(f"{step.number:04}_{step.name}", "missing", "run: rota migrate up") for step in missing],
         )
 
     asyncio.run(run(_app(context, dsn=dsn, schema=schema)))
 
 
 def _app(context: typer.Context, **flags: str | None) -> App:
-    """The program of a command, whose options may also stand before it: `rota migrate --dsn … status`."""
-    before = context.parent.params if context.parent is not None else {}
-    return App(settings=read_settings(**{name: value or before.get(name) for name, value in flags.items()}))
+    """Builds the app for a subcommand, whose options may also precede it: `rota migrate --dsn … status`."""
+    parent_options = context.parent.params if context.parent is not None else {}
+    return App(settings=read_settings(**{name: value or parent_options.get(name) for name, value in flags.items()}))

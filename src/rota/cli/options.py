@@ -1,4 +1,4 @@
-"""Options that several commands share, and how a command gets its settings and its program."""
+"""Options that several commands share, and the loading of a command's settings and app."""
 
 from math import inf
 from typing import Annotated, Any
@@ -14,11 +14,15 @@ from rota.units import parse_duration
 Dsn = Annotated[
     str | None,
     typer.Option(
-        "--dsn", help="The database, or embedded:FOLDER. Else ROTA_DSN, rota.toml, DATABASE_URL or PG*.", metavar="DSN"
+        "--dsn",
+        help="The database URL, or embedded:FOLDER. Default: ROTA_DSN, rota.toml, DATABASE_URL or the PG* variables.",
+        metavar="DSN",
     ),
 ]
-Schema = Annotated[str | None, typer.Option("--schema", help="Where Rota's tables live (rota).", metavar="NAME")]
-Json = Annotated[bool, typer.Option("--json", help="Print JSON.")]
+Schema = Annotated[
+    str | None, typer.Option("--schema", help="The schema of Rota's tables. Default: rota.", metavar="NAME")
+]
+Json = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 
 
 def duration_option(name: str, *, help: str, low: float = 0, high: float = inf, unit_s: float = 1) -> Any:
@@ -38,14 +42,15 @@ def duration_option(name: str, *, help: str, low: float = 0, high: float = inf, 
 
 
 def read_settings(**flags: Any) -> Settings:
-    """The settings of this command."""
+    """Loads the settings, with the command's flags overriding the file and the environment."""
     return settings_module.load(flags=flags)
 
 
 def load_app(name: str, **flags: Any) -> App:
     """Imports the program that `name` gives, as `shop:app` or `shop.py:app`, and applies the flags to its app.
 
-    Raises: SettingsError if it cannot be found or imported.
+    Raises:
+        SettingsError: The program cannot be found or imported.
     """
     found = import_app(name, App)
     given = {key: value for key, value in flags.items() if value is not None}

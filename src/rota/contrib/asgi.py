@@ -1,6 +1,6 @@
-"""The admin endpoint for ASGI programs: Starlette, FastAPI and what is built on them.
+"""A read-only admin endpoint for Starlette, FastAPI and frameworks built on them.
 
-It reads and never writes, and it knows no users: a function of the program says who may see what.
+It has no authentication of its own: a function that you supply decides who may see which jobs.
 """
 
 from collections.abc import Awaitable, Callable
@@ -12,19 +12,20 @@ from rota.app import App
 from rota.queue.monitor.overview import Viewer
 
 HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"}
-"""What jobs hold is the viewer's alone, and is never anything but data."""
+"""Job data must not be cached for other users, and a browser must never interpret it as anything but JSON."""
 
 
 def admin_jobs(
     app: App, viewer_of: Callable[[Request], Awaitable[Viewer | None]]
 ) -> Callable[[Request], Awaitable[Response]]:
-    """An endpoint with the jobs by kind and state and the last failures; see `App.admin_jobs` for what it answers.
+    """Creates an endpoint that returns the job counts and the recent failures, as `App.admin_jobs` does.
 
     Args:
-        app: the program.
-        viewer_of: says whose jobs the sender of a request may see; None refuses with 403.
+        app: Your app.
+        viewer_of: Returns the `Viewer` for a request, or None to reject the request with status 403.
 
-    Returns: the endpoint, for a GET route.
+    Returns:
+        The endpoint, to be added as a GET route.
     """
 
     async def endpoint(request: Request) -> Response:

@@ -1,0 +1,1 @@
+"""Protocols for what a handler can ask of exec servers (`commands`) and of runners (`sessions`)."""

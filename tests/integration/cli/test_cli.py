@@ -1,4 +1,4 @@
-"""The `rota` command as a person calls it: itself, `migrate`, and each refusal in one sentence."""
+"""The `rota` command itself, `rota migrate`, and the one-line error messages of all commands."""
 
 import json
 import re
@@ -32,7 +32,7 @@ def test_version_help_and_no_command(rota: Rota) -> None:
     refused(unknown, "No such command 'work'", status=2)
 
 
-def test_a_terminal_that_cannot_show_a_character_is_no_reason_to_end(rota: Rota, psql: Psql) -> None:
+def test_a_character_that_the_terminal_cannot_show_is_escaped(rota: Rota, psql: Psql) -> None:
     psql(rota.dsn, "SELECT rota.enqueue('größe', '{\"name\": \"größe\"}')")
     listed = rota("jobs", "list", environ={"PYTHONIOENCODING": "ascii"})
     assert (listed.status, listed.err) == (0, "")
@@ -53,13 +53,13 @@ def test_migrations_are_shown_applied_and_shown_again(folder: Path, dsn: str) ->
     assert first.out.startswith("applied 0001_jobs\n") and again.out == "The schema is up to date.\n"
     assert (first.status, again.status, first.err, again.err) == (0, 0, "", "")
     assert rota.json("migrate", "up") == {"applied": []}
-    there = rota.json("migrate", "status")
-    assert there["missing"] == [] and there["applied"][0]["by"] == __version__
-    assert set(there["applied"][0]) == {"number", "name", "at", "by"}
+    applied = rota.json("migrate", "status")
+    assert applied["missing"] == [] and applied["applied"][0]["by"] == __version__
+    assert set(applied["applied"][0]) == {"number", "name", "at", "by"}
     assert f"Rota {__version__}" in rota("migrate", "status").out
 
 
-def test_the_schema_as_sql_is_the_schema(folder: Path, dsn: str, psql: Psql) -> None:
+def test_the_sql_script_creates_the_whole_schema(folder: Path, dsn: str, psql: Psql) -> None:
     rota = Rota(folder, dsn)
     script = rota("migrate", "--sql", environ={"ROTA_SCHEMA": "jobs_here", "ROTA_DSN": "postgresql://nowhere.invalid"})
     assert (script.status, script.err) == (0, "")
@@ -69,7 +69,7 @@ def test_the_schema_as_sql_is_the_schema(folder: Path, dsn: str, psql: Psql) -> 
     assert (listed.status, listed.out) == (0, "No jobs yet.\n")
 
 
-def test_options_may_stand_before_the_subcommand(folder: Path, dsn: str) -> None:
+def test_options_may_precede_the_subcommand(folder: Path, dsn: str) -> None:
     rota = Rota(folder, "postgresql://127.0.0.1:1/elsewhere")
     done = rota("migrate", "--dsn", dsn, "--schema", "mine", "up")
     assert (done.status, done.err) == (0, "")
@@ -77,12 +77,12 @@ def test_options_may_stand_before_the_subcommand(folder: Path, dsn: str) -> None
     assert rota.json("migrate", "--dsn", dsn, "--schema", "ours", "up")["applied"][0] == {"number": 1, "name": "jobs"}
 
 
-# --- refusals ---
+# --- errors ---
 
 SECRET = "hunter2"
 
 
-def test_addresses_that_cannot_be_used_are_refused_and_not_shown(rota: Rota) -> None:
+def test_an_unusable_dsn_is_reported_without_its_password(rota: Rota) -> None:
     base, _, query = rota.dsn.partition("?")
     database = base.rpartition("/")[2]
     cases = [
@@ -90,21 +90,21 @@ def test_addresses_that_cannot_be_used_are_refused_and_not_shown(rota: Rota) -> 
             f"postgresql://app:{SECRET}@127.0.0.1:1/shop",
             1,
             "The database at postgresql://127.0.0.1:1/shop does not answer: [Errno 111] Connect call failed "
-            "('127.0.0.1', 1). Is it running, and is its address (ROTA_DSN) right?",
+            "('127.0.0.1', 1). Check that it is running and that ROTA_DSN is correct.",
         ),
         (f"postgresql://app:{SECRET}@nowhere.invalid/shop", 1, "does not answer"),
         (f"postgresql://rota:{SECRET}@/nothing?{query}", 1, "nothing does not exist. Create it, or correct ROTA_DSN."),
         (f"postgresql://nobody:{SECRET}@/{database}?{query}", 1, "refuses this user or password"),
-        (f"postgresql://app:{SECRET}/x@db/shop", 2, "The database's address (ROTA_DSN) is no good"),
-        (f"mysql://app:{SECRET}@db/shop", 2, "The database's address (ROTA_DSN) is no good"),
-        (f"host=db password='{SECRET}", 2, "The database's address (ROTA_DSN) is no good"),
+        (f"postgresql://app:{SECRET}/x@db/shop", 2, "Invalid database address in ROTA_DSN"),
+        (f"mysql://app:{SECRET}@db/shop", 2, "Invalid database address in ROTA_DSN"),
+        (f"host=db password='{SECRET}", 2, "Invalid database address in ROTA_DSN"),
         (" ", 2, "No database is set."),
         ("embedded:/dev/null/there", 1, "/dev/null/there"),
     ]
     with ThreadPoolExecutor(4) as pool:
         answers = list(pool.map(lambda case: rota("jobs", "list", environ={"ROTA_DSN": case[0]}), cases))
-    for (_, status, said), done in zip(cases, answers, strict=True):
-        refused(done, said, status=status)
+    for (_, status, message), done in zip(cases, answers, strict=True):
+        refused(done, message, status=status)
         assert SECRET not in done.err
 
 
@@ -114,7 +114,7 @@ def test_without_a_database_each_command_says_how_to_name_one(rota: Rota) -> Non
         refused(done, "No database is set. Set ROTA_DSN=postgresql://", status=2)
 
 
-def test_schemas_that_are_missing_not_ours_or_newer_are_refused(folder: Path, dsn: str, psql: Psql) -> None:
+def test_a_missing_foreign_or_newer_schema_is_reported(folder: Path, dsn: str, psql: Psql) -> None:
     psql(dsn, "CREATE SCHEMA theirs; CREATE TABLE theirs.migrations (version text)")
     rota = Rota(folder, dsn)
     jobs, worker, theirs, both = rota.each(
@@ -133,7 +133,7 @@ def test_schemas_that_are_missing_not_ours_or_newer_are_refused(folder: Path, ds
         refused(done, "is newer than this program", "9999_from_tomorrow (by Rota 9.9)", "Run the newer Rota.", status=1)
 
 
-def test_a_user_who_may_not_make_the_schema_is_told_what_to_do(folder: Path, dsn: str, psql: Psql) -> None:
+def test_a_user_who_may_not_create_the_schema_gets_advice(folder: Path, dsn: str, psql: Psql) -> None:
     psql(dsn, "DO $$ BEGIN CREATE ROLE rota_test_guest LOGIN; EXCEPTION WHEN duplicate_object THEN END $$")
     rota = Rota(folder, dsn.replace("postgresql://rota@", "postgresql://rota_test_guest@"))
     try:
@@ -142,7 +142,7 @@ def test_a_user_who_may_not_make_the_schema_is_told_what_to_do(folder: Path, dsn
         psql(dsn, "DROP ROLE rota_test_guest")
 
 
-def test_options_that_make_no_sense_are_refused(rota: Rota) -> None:
+def test_invalid_options_are_rejected(rota: Rota) -> None:
     cases: list[tuple[tuple[str, ...], str]] = [
         (("--state", "sleeping"), "Invalid value for '--state'"),
         (("--older", "soon"), "--older: 'soon' is no age: use a duration such as 30s"),
@@ -150,22 +150,22 @@ def test_options_that_make_no_sense_are_refused(rota: Rota) -> None:
         (("--limit", "0"), "Invalid value for '--limit'"),
         (("--limit", "10001"), "Invalid value for '--limit'"),
         (("--limit", "few"), "Invalid value for '--limit'"),
-        (("--after", "last"), "'last' is no job id"),
+        (("--after", "last"), "Invalid job id 'last'"),
         (("--schema", "Rota"), "Invalid --schema 'Rota': use up to 41 lower-case letters"),
         (("--schema", "pg_x"), "Invalid --schema 'pg_x'"),
         (("--colour", "red"), "No such option: --colour"),
         (("more",), "unexpected extra argument"),
     ]
-    for (_, said), done in zip(cases, rota.each(*(("jobs", "list", *options) for options, _ in cases)), strict=True):
-        refused(done, said, status=2)
+    for (_, message), done in zip(cases, rota.each(*(("jobs", "list", *options) for options, _ in cases)), strict=True):
+        refused(done, message, status=2)
 
 
-def test_text_that_no_job_can_have_is_refused(rota: Rota) -> None:
+def test_text_that_cannot_be_stored_is_rejected(rota: Rota) -> None:
     for options in (("--tenant", "\udcff"), ("--kind", "\udcff")):
         refused(rota("jobs", "list", *options), f"{options[0]} cannot be stored", "lone surrogate", status=1)
 
 
-def test_settings_that_make_no_sense_are_refused_by_every_command(rota: Rota) -> None:
+def test_every_command_rejects_invalid_settings(rota: Rota) -> None:
     (rota.folder / "rota.toml").write_text("poll = 3")
     (rota.folder / "empty.toml").touch()
     cases: list[tuple[tuple[str, ...], dict[str, str], str]] = [
@@ -185,17 +185,17 @@ def test_settings_that_make_no_sense_are_refused_by_every_command(rota: Rota) ->
         (
             ("migrate", "status"),
             {"ROTA_CONFIG": "gone.toml"},
-            "ROTA_CONFIG names gone.toml, and there is no such file.",
+            "ROTA_CONFIG names gone.toml, but there is no such file.",
         ),
     ]
     with ThreadPoolExecutor(4) as pool:
         answers = pool.map(lambda case: rota(*case[0], environ={"ROTA_CONFIG": "empty.toml", **case[1]}), cases)
-        for (_, _, said), done in zip(cases, answers, strict=True):
-            refused(done, said, status=2)
+        for (_, _, message), done in zip(cases, answers, strict=True):
+            refused(done, message, status=2)
     refused(rota("jobs", "list"), f"Unknown setting poll in {rota.folder / 'rota.toml'}.", status=2)
 
 
-def test_a_full_disk_is_said_in_one_sentence(rota: Rota) -> None:
+def test_a_full_disk_is_reported_in_one_line(rota: Rota) -> None:
     with open("/dev/full", "wb") as full:
         done = subprocess.run(
             [*ROTA, "jobs", "list"], cwd=rota.folder, env=clean_environment({"ROTA_DSN": rota.dsn}), stdout=full,
@@ -205,7 +205,7 @@ def test_a_full_disk_is_said_in_one_sentence(rota: Rota) -> None:
 
 
 @pytest.mark.parametrize("args", [("jobs", "list"), ("jobs", "list", "--json"), ("migrate", "--sql")])
-def test_a_reader_that_has_enough_ends_it_well(rota: Rota, psql: Psql, args: tuple[str, ...]) -> None:
+def test_a_closed_pipe_is_not_an_error(rota: Rota, psql: Psql, args: tuple[str, ...]) -> None:
     psql(rota.dsn, "SELECT count(rota.enqueue('page', '{}')) FROM generate_series(1, 3000)")
     limit = ("--limit", "3000") if args[0] == "jobs" else ()
     program = subprocess.Popen(
@@ -216,5 +216,5 @@ def test_a_reader_that_has_enough_ends_it_well(rota: Rota, psql: Psql, args: tup
     with program:
         first = program.stdout.read(1)
         program.stdout.close()
-        said = program.stderr.read()
-    assert first and (program.returncode, said) == (0, b"")
+        message = program.stderr.read()
+    assert first and (program.returncode, message) == (0, b"")

@@ -1,4 +1,4 @@
-"""`rota passes`, `rota pause`, `rota resume` and roles, as a person calls them."""
+"""The commands `rota passes`, `rota pause` and `rota resume`, and workers with roles."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -46,8 +46,8 @@ if "--supervised" in sys.argv and os.path.exists("hang"):
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Iterator[Path]:
-    with shop_in(tmp_path, SHOP) as place:
-        yield place
+    with shop_in(tmp_path, SHOP) as working_folder:
+        yield working_folder
 
 
 def state_of(rota: Rota, psql: Psql, job: str) -> str:
@@ -56,7 +56,7 @@ def state_of(rota: Rota, psql: Psql, job: str) -> str:
 
 @contextmanager
 def builder(rota: Rota, psql: Psql) -> Iterator[None]:
-    """A worker of one role, once the passes of the code are known."""
+    """Runs a worker with the role `builds`, and waits until it has registered the program's passes."""
     with rota.start("worker", "shop:app", "--role", "builds"):
         until(lambda: psql(rota.dsn, "SELECT count(*) FROM rota.passes") == "2", "both passes of the code")
         yield
@@ -79,28 +79,28 @@ def test_passes_are_listed_and_run(rota: Rota, psql: Psql) -> None:
     refused(rota("passes", "run", "sweep", "weep"), "There is no pass 'weep'.", status=1)
 
 
-def test_passes_are_held_back_and_go_on(rota: Rota, psql: Psql) -> None:
+def test_passes_are_paused_and_resumed(rota: Rota, psql: Psql) -> None:
     with builder(rota, psql):
         paused = rota("passes", "pause", "sweep", "nightly", "--note", "Moving house", "--for", "2h")
         assert (paused.status, paused.out) == (0, "sweep is paused.\nnightly is paused.\n")
         listed = rota("passes", "list").out.splitlines()
-        assert "paused, no live server takes it" in listed[1] and listed[2].endswith("paused")
-        (held,) = rota.json("passes", "pause", "sweep", "--note", "Moving house again")
-        assert (held["scope"], held["name"], held["note"], held["until"]) == (
+        assert "paused, no live worker runs it" in listed[1] and listed[2].endswith("paused")
+        (pause,) = rota.json("passes", "pause", "sweep", "--note", "Moving house again")
+        assert (pause["scope"], pause["name"], pause["note"], pause["until"]) == (
             "kind", "sweep", "Moving house again", None,
         )  # fmt: skip
         assert rota.json("passes", "resume", "sweep") == [{"pass": "sweep", "was_paused": True}]
         again = rota("passes", "resume", "sweep", "nightly")
-        assert (again.status, again.out) == (1, "sweep was not paused.\nnightly goes on.\n")
+        assert (again.status, again.out) == (1, "sweep was not paused.\nnightly is resumed.\n")
     refused(rota("passes", "pause", "sweep", "--for", "soon"), "--for: 'soon' is no age", status=2)
 
 
-def test_passes_of_a_database_are_shown_without_their_program(rota: Rota) -> None:
+def test_passes_are_listed_without_a_running_worker(rota: Rota) -> None:
     due_at = datetime.now(UTC) + timedelta(hours=1)
     at(rota.dsn, lambda store: store.put_pass(PutPass("hourly", Declared("every 3600 s"), due_at, None)))
     (row,) = rota.json("passes", "list")
     assert (row["name"], row["taken"], row["open"]["state"]) == ("hourly", False, "queued")
-    assert "no live server takes it" in rota("passes", "list").out
+    assert "no live worker runs it" in rota("passes", "list").out
 
 
 def test_pausing_and_resuming(rota: Rota, psql: Psql) -> None:
@@ -113,22 +113,22 @@ def test_pausing_and_resuming(rota: Rota, psql: Psql) -> None:
         ("all", ""), ("kind", "mail"), ("tenant", "acme"),
     ]  # fmt: skip
     assert everything[1]["until"] is not None and everything[2]["until"] is None and "@" in everything[1]["paused_by"]
-    assert rota("resume", "--all").out.startswith("all work goes on; it was paused by ")
+    assert rota("resume", "--all").out.startswith("Resumed all work, which ")
     assert rota("resume", "--tenant", "acme").status == 0
     job = psql(rota.dsn, "SELECT id FROM rota.enqueue('mail')")
     with rota.start("worker", "shop:app") as worker:
         worker.says("worker started")
-        until(lambda: psql(rota.dsn, "SELECT count(*) FROM rota.servers") == "1", "a worker that has looked")
+        until(lambda: psql(rota.dsn, "SELECT count(*) FROM rota.servers") == "1", "a registered worker")
         assert state_of(rota, psql, job) == "queued"
         assert rota.json("resume", "mail")["note"] == "Provider is down"
         until(lambda: state_of(rota, psql, job) == "done", "the job")
     nothing = rota("resume", "mail")
-    assert (nothing.status, nothing.out) == (1, "That was not paused. `rota pause` lists what is.\n")
+    assert (nothing.status, nothing.out) == (1, "That was not paused. `rota pause` lists the pauses.\n")
     for wrong in (("pause", "mail", "--all"), ("pause", "--note", "why"), ("resume",), ("resume", "mail", "--all")):
-        refused(rota(*wrong), "Name one thing: a kind, --tenant T, or --all.", status=2)
+        refused(rota(*wrong), "Give exactly one of a kind, --tenant T and --all.", status=2)
 
 
-def test_servers_by_role(rota: Rota, psql: Psql) -> None:
+def test_a_worker_runs_only_the_kinds_of_its_role(rota: Rota, psql: Psql) -> None:
     refused(rota("worker", "shop:app", "--role", "bulids"), "'bulids'. Its roles: all, builds, default.", status=2)
     jobs = {kind: psql(rota.dsn, f"SELECT id FROM rota.enqueue('{kind}')") for kind in ("mail", "build")}
     with rota.start("worker", "shop:app", environ={"ROTA_ROLE": "builds"}):
@@ -140,10 +140,9 @@ def test_servers_by_role(rota: Rota, psql: Psql) -> None:
 
 
 def test_a_worker_that_hangs_at_its_start_is_replaced(rota: Rota, psql: Psql) -> None:
-    """S23."""
     (rota.folder / "hang").touch()
     job = psql(rota.dsn, "SELECT id FROM rota.enqueue('mail')")
-    # One that is well starts in less, on a busy machine too.
+    # A healthy worker starts in less time, even on a busy machine.
     with rota.start("worker", "shop:app", environ={"ROTA_START_S": "12"}) as worker:
         worker.says("a process was not ready in time and is replaced")
         until(lambda: state_of(rota, psql, job) == "done", "the job")

@@ -1,4 +1,4 @@
-"""`rota jobs show` with tries and log lines, and `rota jobs retry` of many: as a person calls them."""
+"""`rota jobs show` with tries and log records, and `rota jobs retry --failed`."""
 
 import pytest
 
@@ -22,8 +22,8 @@ async def _claim(store: Store, *, holder: Holder = HOLDER, lease_s: float = 60) 
     return {job.id: job.lease for job in claimed}
 
 
-async def one_with_a_past(store: Store) -> JobId:
-    """A job with five runs: given back, snoozed, lost (its holder went on), killed, and one that goes on."""
+async def job_with_history(store: Store) -> JobId:
+    """Creates a job with five runs: given back, snoozed, lost (its worker kept running), killed, and still running."""
     job_id = (await store.enqueue(NewJob("mail"))).id
     await store.release([Release((await _claim(store))[job_id])])
     await store.release([Release((await _claim(store))[job_id], wait_s=0, how=TryEnd.SNOOZED, reason="closed\x1b[2J")])
@@ -44,14 +44,18 @@ async def one_with_a_past(store: Store) -> JobId:
 
 
 def test_a_job_is_shown_with_its_tries(rota: Rota) -> None:
-    job_id = at(rota.dsn, one_with_a_past)
+    job_id = at(rota.dsn, job_with_history)
     shown = rota("jobs", "show", str(job_id)).out
     table = shown.partition("epoch  started")[2].splitlines()[1:]
     assert [" ".join(line.split()[5:]) for line in table[:2]] == [
         "given back web-1:7:aa",
         r"snoozed web-1:7:aa closed\x1b[2J",
     ]
-    assert "lease lost" in table[2] and " s beside another run. The lease ran out: web-1:7:aa wrote nothing" in table[2]
+    assert (
+        "lease lost" in table[2]
+        and "overlapped another run by " in table[2]
+        and " s. The lease ran out: web-1:7:aa" in table[2]
+    )
     assert "killed" in table[3] and table[3].endswith("It took too long")
     assert len(table) == 4 and "\x1b" not in shown and "began" not in shown
     (whole,) = rota.json("jobs", "show", str(job_id))
@@ -59,12 +63,12 @@ def test_a_job_is_shown_with_its_tries(rota: Rota) -> None:
         (1, "given_back"), (2, "snoozed"), (3, "lost"), (4, "killed")
     ]  # fmt: skip
     assert whole["tries_kept"][2]["overlap_s"] > 0
-    assert whole["id"] == str(job_id), "S17: an id is text, which every client of JSON can hold"
+    assert whole["id"] == str(job_id), "an id is a string, which every JSON client can represent"
     assert "logs" not in whole
 
 
 def test_a_job_is_shown_with_its_log(rota: Rota) -> None:
-    job_id = at(rota.dsn, one_with_a_past)
+    job_id = at(rota.dsn, job_with_history)
     shown = rota("jobs", "show", str(job_id), "--logs").out
     lines = shown.splitlines()[-5:]
     assert [line[13:] for line in lines[:3]] == [
@@ -78,7 +82,7 @@ def test_a_job_is_shown_with_its_log(rota: Rota) -> None:
     assert whole["logs"][0]["fields"] == {"file": "a.mp4", "size": 7}
 
 
-def test_a_job_that_simply_succeeded_has_no_history(rota: Rota) -> None:
+def test_a_job_that_succeeded_at_once_has_no_history(rota: Rota) -> None:
     async def simple(store: Store) -> JobId:
         job_id = (await store.enqueue(NewJob("mail"))).id
         await store.finish([Finish((await _claim(store))[job_id], Outcome.DONE)])
@@ -86,7 +90,7 @@ def test_a_job_that_simply_succeeded_has_no_history(rota: Rota) -> None:
 
     job_id = at(rota.dsn, simple)
     assert "epoch  started" not in rota("jobs", "show", str(job_id)).out
-    assert rota("jobs", "show", str(job_id), "--logs").out.endswith("Its handler has logged nothing that is kept.\n")
+    assert rota("jobs", "show", str(job_id), "--logs").out.endswith("No log records are stored for this job.\n")
 
 
 @pytest.mark.parametrize(
@@ -101,15 +105,15 @@ def test_a_job_that_simply_succeeded_has_no_history(rota: Rota) -> None:
         ('{"fraction": "odd", "text": 5}', None),
     ],
 )
-def test_progress_in_words(stored: str | None, words: str | None) -> None:
+def test_progress_is_formatted(stored: str | None, words: str | None) -> None:
     assert history.progress(stored) == words
 
 
-# Retries of many
+# Retrying many jobs
 
 
-async def six_failed(store: Store) -> list[JobId]:
-    """Four failed jobs of the kind mail, the last with a key that another job holds by now, and one of another kind."""
+async def five_failed_jobs(store: Store) -> list[JobId]:
+    """Creates four failed `mail` jobs and one of another kind. A new job holds the key of the last `mail` job."""
     keys = [None, None, open_key("free"), open_key("held")]
     added = [(await store.enqueue(NewJob("mail", dedupe=key))).id for key in keys]
     other = (await store.enqueue(NewJob("other"))).id
@@ -124,26 +128,26 @@ async def states(store: Store) -> list[State]:
 
 
 def test_failed_jobs_of_a_kind_run_again(rota: Rota) -> None:
-    ids = at(rota.dsn, six_failed)
+    ids = at(rota.dsn, five_failed_jobs)
     call = ("jobs", "retry", "--failed", "--kind", "mail", "--since", "2h")
-    unasked = rota(*call)
-    assert (unasked.status, "mail: 4 failed" in unasked.out) == (2, True)
-    assert "4 failed jobs would run again: add --yes to retry them." in unasked.err
+    unconfirmed = rota(*call)
+    assert (unconfirmed.status, "mail: 4 failed" in unconfirmed.out) == (2, True)
+    assert "4 failed jobs would run again: add --yes to retry them." in unconfirmed.err
     assert at(rota.dsn, states).count(State.FAILED) == 5
     done = rota(*call, "--yes")
     assert done.status == 1, "one of them stays as it is"
     assert done.out.splitlines()[:2] == ["mail: 4 failed", "3 queued"]
-    assert done.out.splitlines()[2].startswith(f"{ids[3]} was left as it is: job ")
+    assert done.out.splitlines()[2].startswith(f"{ids[3]} was not retried: job ")
     assert at(rota.dsn, states) == [*[State.QUEUED] * 3, State.FAILED, State.FAILED, State.QUEUED]
     assert rota.json("jobs", "retry", "--failed", "--kind", "other", "--yes") == {
         "failed": {"other": 1}, "queued": 1, "held": []
     }  # fmt: skip
     nothing = rota("jobs", "retry", "--failed", "--kind", "other")
-    assert (nothing.status, nothing.out) == (0, "No failed jobs like that.\n")
+    assert (nothing.status, nothing.out) == (0, "No matching failed jobs.\n")
 
 
 @pytest.mark.parametrize(("answer", "status", "left"), [("y\n", 0, 0), ("n\n", 1, 2)])
-def test_a_person_is_asked_first(rota: Rota, answer: str, status: int, left: int) -> None:
+def test_a_bulk_retry_asks_for_confirmation(rota: Rota, answer: str, status: int, left: int) -> None:
     async def two(store: Store) -> None:
         await store.enqueue_many([NewJob("mail")] * 2)
         await store.finish([Finish(lease, Outcome.FAILED) for lease in (await _claim(store)).values()])
@@ -154,13 +158,13 @@ def test_a_person_is_asked_first(rota: Rota, answer: str, status: int, left: int
     assert at(rota.dsn, states).count(State.FAILED) == left
 
 
-def test_what_is_retried_is_said_in_one_way(rota: Rota) -> None:
-    refused(rota("jobs", "retry"), "Give the ids of jobs, or --failed", status=2)
-    refused(rota("jobs", "retry", "0197c0de", "--failed"), "and not both", status=2)
+def test_retry_rejects_conflicting_or_incomplete_options(rota: Rota) -> None:
+    refused(rota("jobs", "retry"), "Give either job ids or --failed", status=2)
+    refused(rota("jobs", "retry", "0197c0de", "--failed"), "Give either job ids or --failed", status=2)
     refused(rota("jobs", "retry", "--kind", "mail"), "add --failed", status=2)
     refused(rota("jobs", "retry", "--failed", "--since", "soon"), "--since: 'soon' is no age", status=2)
 
 
-def test_json_is_not_asked(rota: Rota) -> None:
-    at(rota.dsn, six_failed)
+def test_a_bulk_retry_with_json_requires_yes(rota: Rota) -> None:
+    at(rota.dsn, five_failed_jobs)
     refused(rota("jobs", "retry", "--failed", "--json"), "5 failed jobs would run again: add --yes", status=2)

@@ -4,7 +4,7 @@ import json
 import re
 from datetime import datetime
 
-from tests.integration.cli.test_cli_jobs import on_terminal, shown_ids, six
+from tests.integration.cli.test_cli_jobs import add_sample_jobs, on_terminal, shown_ids
 from tests.integration.programs import ROTA, until
 from tests.integration.rota_calls import Rota, at, folder, refused, rota
 from tests.postgres_servers import Psql
@@ -25,7 +25,7 @@ def test_pausing_an_unknown_kind_warns_and_pauses(rota: Rota, psql: Psql):
 
 
 def test_kinds_of_workers_and_of_jobs_in_any_state_get_no_warning(rota: Rota):
-    at(rota.dsn, six)
+    at(rota.dsn, add_sample_jobs)
     with rota.start("worker", "shop:app", "--alone") as worker:
         worker.says("worker started")
         until(lambda: rota.json("top")["servers"], "the worker's registration")
@@ -54,7 +54,7 @@ def test_a_misspelled_pass_gets_a_suggestion(rota: Rota):
 
 
 def test_states_are_accepted_by_their_usual_names(rota: Rota):
-    ids = at(rota.dsn, six)
+    ids = at(rota.dsn, add_sample_jobs)
     expected = {
         "running": [ids.leased],
         "FAILED": [ids.failed],

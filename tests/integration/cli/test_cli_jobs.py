@@ -1,4 +1,4 @@
-"""`rota jobs`: jobs are found, shown, put back, cancelled and moved, as a person does it."""
+"""`rota jobs`: listing, showing, retrying, cancelling and moving jobs."""
 
 import contextlib
 import json
@@ -31,7 +31,7 @@ HOLDER = Holder("there:7:ab12")
 
 
 @dataclass(frozen=True, slots=True)
-class Six:
+class SampleJobs:
     """One job in each state, oldest first."""
 
     queued: JobId
@@ -42,15 +42,15 @@ class Six:
     waiting: JobId
 
 
-async def six(store: Store) -> Six:
-    """Adds them, hours apart, with kinds and tenants of their own."""
+async def add_sample_jobs(store: Store) -> SampleJobs:
+    """Enqueues the six jobs hours apart, with different kinds and tenants."""
     now = datetime.now(UTC)
 
     async def add(kind: str, hours: float, **values: Any) -> JobId:
         added = await store.enqueue(NewJob(kind, **values), now=now - timedelta(hours=hours))
         return added.id
 
-    ids = Six(
+    ids = SampleJobs(
         await add("resize", 50, tenant="acme", priority=3, payload='{"path": "a.mp4"}'),
         await add("build", 40, tenant="acme"),
         await add("mail", 30, tenant="globex"),
@@ -77,7 +77,7 @@ def shown_ids(answer: Any) -> list[JobId]:
 
 
 def test_jobs_are_found_by_kind_state_tenant_and_age(rota: Rota) -> None:
-    ids = at(rota.dsn, six)
+    ids = at(rota.dsn, add_sample_jobs)
     newest_first = [ids.waiting, ids.cancelled, ids.failed, ids.done, ids.leased, ids.queued]
     expected: dict[tuple[str, ...], list[JobId]] = {
         (): newest_first,
@@ -103,12 +103,12 @@ def test_jobs_are_found_by_kind_state_tenant_and_age(rota: Rota) -> None:
         assert shown_ids(json.loads(done.out)) == wanted, options
 
 
-def test_a_list_is_a_table_of_one_line_each(rota: Rota) -> None:
-    ids = at(rota.dsn, six)
+def test_a_list_has_one_line_per_job(rota: Rota) -> None:
+    ids = at(rota.dsn, add_sample_jobs)
     done = rota("jobs", "list")
     assert (done.status, done.err) == (0, "")
     head, *lines = done.out.splitlines()
-    assert head.split() == ["id", "kind", "state", "tries", "added", "about"]
+    assert head.split() == ["id", "kind", "state", "tries", "added", "details"]
     cells = [line.split(maxsplit=4) for line in lines]
     assert [cell[:4] for cell in cells] == [
         [str(ids.waiting), "later", "queued", "0/–"],
@@ -118,19 +118,19 @@ def test_a_list_is_a_table_of_one_line_each(rota: Rota) -> None:
         [str(ids.leased), "build", "leased", "1/3"],
         [str(ids.queued), "resize", "queued", "0/–"],
     ]
-    about = [cell[4] for cell in cells]
-    assert about[0] == "60 min ago  due in 3 h"
-    assert about[1] == "10 h ago    not wanted"
-    assert about[2] == "20 h ago    disk \\x1b[31mfull\\x1b[0m <b>&[red] second line"
-    assert about[3].startswith("30 h ago    took ")
-    assert about[4].startswith(f"40 h ago    on {HOLDER}, last progress ")
-    assert about[5] == "2 d ago"
+    details = [cell[4] for cell in cells]
+    assert details[0] == "60 min ago  due in 3 h"
+    assert details[1] == "10 h ago    not wanted"
+    assert details[2] == "20 h ago    disk \\x1b[31mfull\\x1b[0m <b>&[red] second line"
+    assert details[3].startswith("30 h ago    took ")
+    assert details[4].startswith(f"40 h ago    on {HOLDER}, last progress ")
+    assert details[5] == "2 d ago"
     empty, none = rota.each(("jobs", "list", "--kind", "nothing"), ("jobs", "list", "--schema", "rota", "--tenant", ""))
-    assert (empty.out, none.out) == ("No jobs like that.\n", "No jobs like that.\n")
+    assert (empty.out, none.out) == ("No matching jobs.\n", "No matching jobs.\n")
 
 
-def test_the_json_of_a_list_and_of_one_job(rota: Rota) -> None:
-    ids = at(rota.dsn, six)
+def test_list_and_show_print_json(rota: Rota) -> None:
+    ids = at(rota.dsn, add_sample_jobs)
     listed = rota.json("jobs", "list", "--state", "done")
     assert set(listed) == {"jobs", "next"} and listed["next"] is None
     (short,) = listed["jobs"]
@@ -151,8 +151,8 @@ def test_the_json_of_a_list_and_of_one_job(rota: Rota) -> None:
     assert (failed["dedupe_key"], failed["dedupe_scope"]) == ("scan:1", "open")
 
 
-def test_a_value_that_python_cannot_read_keeps_no_job_from_being_shown(rota: Rota, psql: Psql) -> None:
-    """PostgreSQL takes it from whoever speaks SQL."""
+def test_a_job_is_shown_even_if_python_cannot_parse_its_payload(rota: Rota, psql: Psql) -> None:
+    """PostgreSQL accepts such payloads from the SQL function."""
     digits, deep = '{"n": ' + "9" * 6000 + "}", "[" * 2000 + "]" * 2000
     values = f"(1, '{digits}'::jsonb), (2, '{deep}'), (3, '3')"
     ids = psql(
@@ -163,22 +163,22 @@ def test_a_value_that_python_cannot_read_keeps_no_job_from_being_shown(rota: Rot
     assert len(rota.json("jobs", "list", "--kind", "odd")["jobs"]) == 3
 
 
-def test_pages_follow_each_other_while_jobs_come_and_go(rota: Rota) -> None:
+def test_paging_is_stable_while_jobs_are_added_and_deleted(rota: Rota) -> None:
     async def add(store: Store) -> list[JobId]:
         return [new.id for new in await store.enqueue_many([NewJob("page") for _ in range(9)])]
 
-    def gone(*ids: JobId) -> Callable[[Store], Awaitable[Any]]:
-        async def go(store: Store) -> None:
+    def delete(*ids: JobId) -> Callable[[Store], Awaitable[Any]]:
+        async def work(store: Store) -> None:
             await store.cancel(ids)
             await store.prune(Rule(None, False, 0))
 
-        return go
+        return work
 
     old = at(rota.dsn, add)[::-1]
     first = rota.json("jobs", "list", "--limit", "3")
     assert shown_ids(first) == old[:3] and first["next"] == str(old[2])
     new = at(rota.dsn, add)
-    at(rota.dsn, gone(old[2], old[4], new[0]))
+    at(rota.dsn, delete(old[2], old[4], new[0]))
     second = rota.json("jobs", "list", "--limit", "3", "--after", first["next"])
     assert shown_ids(second) == [old[3], old[5], old[6]], "the job it goes on from is gone, and one of the page"
     third = rota.json("jobs", "list", "--limit", "3", "--after", second["next"])
@@ -189,7 +189,7 @@ def test_pages_follow_each_other_while_jobs_come_and_go(rota: Rota) -> None:
     assert last == {"jobs": [], "next": None}
 
 
-def test_the_table_says_how_to_see_more(rota: Rota, psql: Psql) -> None:
+def test_a_full_page_prints_the_option_for_the_next(rota: Rota, psql: Psql) -> None:
     psql(rota.dsn, "SELECT count(rota.enqueue('page')) FROM generate_series(1, 25)")
     lines = rota("jobs", "list").out.splitlines()
     assert len(lines) == 22 and lines[-1].startswith("More: --after ")
@@ -197,7 +197,7 @@ def test_the_table_says_how_to_see_more(rota: Rota, psql: Psql) -> None:
     assert len(rest) == 6 and not rest[-1].startswith("More")
 
 
-def test_what_a_person_copies_stays_whole_on_a_narrow_terminal(rota: Rota, psql: Psql) -> None:
+def test_ids_are_not_wrapped_on_a_narrow_terminal(rota: Rota, psql: Psql) -> None:
     psql(rota.dsn, "SELECT count(rota.enqueue('page')) FROM generate_series(1, 2)")
     listed = on_terminal([*ROTA, "jobs", "list", "--limit", "1"], rota, columns=30).splitlines()
     more = next(line for line in listed if "--after" in line)
@@ -206,7 +206,7 @@ def test_what_a_person_copies_stays_whole_on_a_narrow_terminal(rota: Rota, psql:
 
 
 def on_terminal(argv: list[str | Path], rota: Rota, *, columns: int) -> str:
-    """What a command shows on a terminal of this width."""
+    """Returns what a command prints on a terminal of this width."""
     ours, theirs = os.openpty()
     with os.fdopen(ours, "rb", buffering=0) as screen:
         termios.tcsetwinsize(theirs, (24, columns))
@@ -214,7 +214,7 @@ def on_terminal(argv: list[str | Path], rota: Rota, *, columns: int) -> str:
         with subprocess.Popen(argv, cwd=rota.folder, env=environ, stdout=theirs, stderr=theirs) as program:
             os.close(theirs)
             shown = b""
-            with contextlib.suppress(OSError):  # Linux says that the last one has closed the terminal
+            with contextlib.suppress(OSError):  # Linux raises EIO when the other end has closed the terminal
                 while part := screen.read(65_536):
                     shown += part
         assert program.returncode == 0, shown
@@ -225,7 +225,7 @@ def on_terminal(argv: list[str | Path], rota: Rota, *, columns: int) -> str:
 
 
 def test_a_job_is_shown_by_its_id_or_its_first_digits(rota: Rota) -> None:
-    ids = at(rota.dsn, six)
+    ids = at(rota.dsn, add_sample_jobs)
     text = str(ids.failed)
     forms = [text, text[:18], text[:13], text.replace("-", "").upper(), f" {text[:20]}"]
     shown = rota.each(*(("jobs", "show", form) for form in forms))
@@ -240,7 +240,7 @@ def test_a_job_is_shown_by_its_id_or_its_first_digits(rota: Rota) -> None:
     assert [part.split()[0] for part in both] == [str(ids.queued), str(ids.done)]
 
 
-def test_digits_of_more_than_one_job_and_of_none_are_refused(rota: Rota, psql: Psql) -> None:
+def test_an_ambiguous_unknown_or_invalid_id_is_rejected(rota: Rota, psql: Psql) -> None:
     psql(
         rota.dsn,
         "SELECT rota.enqueue('twin', at => ('2026-01-01 00:00:00.00000' || n)::timestamptz) "
@@ -257,20 +257,20 @@ def test_digits_of_more_than_one_job_and_of_none_are_refused(rota: Rota, psql: P
     refused(ambiguous, f"More than one job begins with {prefix}, such as {both}: give more digits.", status=2)
     refused(none, "There is no job 00000000.", status=1)
     refused(whole, "There is no job", status=1)
-    refused(short, "'0123456' is no job id: give the id, or at least its first 8 digits.", status=2)
-    refused(long, "is no job id", status=2)
-    refused(letters, "'not-an-id' is no job id", status=2)
+    refused(short, "Invalid job id '0123456': give the id, or at least its first 8 digits.", status=2)
+    refused(long, "Invalid job id", status=2)
+    refused(letters, "Invalid job id 'not-an-id'", status=2)
 
 
 # --- jobs retry and cancel ---
 
 
-def test_retry_puts_back_what_can_be_put_back_and_says_so_by_its_status(rota: Rota) -> None:
-    ids = at(rota.dsn, six)
+def test_retry_requeues_eligible_jobs_and_exits_with_1_for_others(rota: Rota) -> None:
+    ids = at(rota.dsn, add_sample_jobs)
     for name, status, words in (
         ("failed", 0, "is queued"), ("failed", 0, "is queued"), ("cancelled", 0, "is queued"),
         ("waiting", 0, "is queued"), ("done", 1, "is done; enqueue a new job to do it again"),
-        ("leased", 1, "runs now; it was left alone"),
+        ("leased", 1, "is running and was not changed"),
     ):  # fmt: skip
         done = rota("jobs", "retry", str(getattr(ids, name)))
         assert (done.status, done.out, done.err) == (status, f"{getattr(ids, name)} {words}\n", ""), name
@@ -284,23 +284,23 @@ def test_retry_puts_back_what_can_be_put_back_and_says_so_by_its_status(rota: Ro
     ]
 
 
-def test_a_job_whose_key_another_holds_is_not_put_back(rota: Rota) -> None:
-    ids = at(rota.dsn, six)
+def test_a_job_whose_key_another_job_holds_is_not_retried(rota: Rota) -> None:
+    ids = at(rota.dsn, add_sample_jobs)
     holder = at(rota.dsn, lambda store: store.enqueue(NewJob("scan", dedupe=open_key("scan:1")))).id
     done = rota("jobs", "retry", str(ids.failed))
-    assert (done.status, done.out) == (1, f"{ids.failed} was left as it is: job {holder} holds its key\n")
+    assert (done.status, done.out) == (1, f"{ids.failed} was not retried: job {holder} holds its key\n")
     assert rota.json("jobs", "retry", str(ids.failed))[0]["holder"] == str(holder)
 
 
-def test_cancel_ends_a_queued_job_asks_a_running_one_and_finds_others_ended(rota: Rota) -> None:
-    ids = at(rota.dsn, six)
+def test_cancel_handles_queued_running_and_ended_jobs(rota: Rota) -> None:
+    ids = at(rota.dsn, add_sample_jobs)
     queued, leased, ended = rota.each(
         ("jobs", "cancel", str(ids.queued), "--reason", "no longer"), ("jobs", "cancel", str(ids.leased)),
         ("jobs", "cancel", str(ids.done)),
     )  # fmt: skip
     assert (queued.status, queued.out) == (0, f"{ids.queued} is cancelled\n")
-    assert (leased.status, leased.out) == (0, f"{ids.leased} runs on {HOLDER}, which was asked to stop it\n")
-    assert (ended.status, ended.out) == (1, f"{ids.done} has ended before: done\n")
+    assert (leased.status, leased.out) == (0, f"{ids.leased} is running on {HOLDER}, which was asked to stop it\n")
+    assert (ended.status, ended.out) == (1, f"{ids.done} has already ended: done\n")
     (shown, asked) = rota.json("jobs", "show", str(ids.queued), str(ids.leased))
     assert (shown["state"], shown["last_error"]) == ("cancelled", "no longer")
     assert asked["state"] == "leased" and asked["cancel_asked_at"] is not None
@@ -311,7 +311,7 @@ def test_cancel_ends_a_queued_job_asks_a_running_one_and_finds_others_ended(rota
 
 
 def test_cancel_with_children_counts_them(rota: Rota) -> None:
-    ids = at(rota.dsn, six)
+    ids = at(rota.dsn, add_sample_jobs)
 
     async def add_children(store: Store) -> JobId:
         await store.enqueue(NewJob("child", parent_id=ids.done))
@@ -326,17 +326,17 @@ def test_cancel_with_children_counts_them(rota: Rota) -> None:
     assert re.search(rf"^parent +{ids.done}$", rota("jobs", "show", str(child)).out, re.MULTILINE)
 
 
-def test_move_changes_what_is_queued_and_says_so_by_its_status(rota: Rota) -> None:
-    ids = at(rota.dsn, six)
+def test_move_changes_queued_jobs_and_exits_with_1_for_others(rota: Rota) -> None:
+    ids = at(rota.dsn, add_sample_jobs)
     moved, later, leased, ended, nothing, no_age = rota.each(
         ("jobs", "move", str(ids.queued), "--priority", "50"), ("jobs", "move", str(ids.waiting), "--after", "0s"),
         ("jobs", "move", str(ids.leased), "--priority", "1"), ("jobs", "move", str(ids.done), "--priority", "1"),
         ("jobs", "move", str(ids.queued)), ("jobs", "move", str(ids.queued), "--after", "soon"),
     )  # fmt: skip
-    assert (moved.status, moved.out) == (0, f"{ids.queued} is moved\n")
-    assert (later.status, later.out) == (0, f"{ids.waiting} is moved\n")
-    assert (leased.status, leased.out) == (1, f"{ids.leased} runs on {HOLDER}; it was left alone\n")
-    assert (ended.status, ended.out) == (1, f"{ids.done} has ended before: done\n")
+    assert (moved.status, moved.out) == (0, f"{ids.queued} was moved\n")
+    assert (later.status, later.out) == (0, f"{ids.waiting} was moved\n")
+    assert (leased.status, leased.out) == (1, f"{ids.leased} is running on {HOLDER} and was not changed\n")
+    assert (ended.status, ended.out) == (1, f"{ids.done} has already ended: done\n")
     refused(nothing, "Nothing to change: give --priority, --after, or both.", status=2)
     refused(no_age, "--after: 'soon' is no age", status=2)
     (queued, waiting) = rota.json("jobs", "show", str(ids.queued), str(ids.waiting))
@@ -345,6 +345,6 @@ def test_move_changes_what_is_queued_and_says_so_by_its_status(rota: Rota) -> No
 
 
 def test_one_bad_id_among_good_ones_changes_nothing(rota: Rota) -> None:
-    ids = at(rota.dsn, six)
+    ids = at(rota.dsn, add_sample_jobs)
     refused(rota("jobs", "cancel", str(ids.queued), "00000000"), "There is no job 00000000", status=1)
     assert rota.json("jobs", "show", str(ids.queued))[0]["state"] == "queued"

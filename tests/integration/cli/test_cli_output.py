@@ -2,7 +2,7 @@
 
 import json
 
-from tests.integration.cli.test_cli_jobs import six
+from tests.integration.cli.test_cli_jobs import add_sample_jobs
 from tests.integration.rota_calls import Rota, at, folder, refused, rota
 from tests.postgres_servers import Psql
 
@@ -12,7 +12,7 @@ __all__ = ["folder", "rota"]  # fixtures
 def test_with_json_an_error_is_one_object_on_standard_error(rota: Rota):
     cases = [
         (("jobs", "show", "00000000"), "JobNotFound", 1, "There is no job 00000000."),
-        (("jobs", "show", "x"), "SettingsError", 2, "'x' is no job id"),
+        (("jobs", "show", "x"), "SettingsError", 2, "Invalid job id 'x'"),
         (("jobs", "show"), "UsageError", 2, "Missing argument"),
         (("jobs", "list", "--colour"), "UsageError", 2, "--colour"),
         (("jobs", "list", "--state", "asleep"), "UsageError", 2, "Invalid value for '--state'"),
@@ -30,12 +30,12 @@ def test_with_json_an_error_is_one_object_on_standard_error(rota: Rota):
 
 
 def test_json_after_two_dashes_is_an_argument(rota: Rota):
-    refused(rota("jobs", "show", "--", "--json"), "'--json' is no job id", status=2)
+    refused(rota("jobs", "show", "--", "--json"), "Invalid job id '--json'", status=2)
     assert rota("jobs", "show", "--", "--json").err.startswith("rota: ")
 
 
 def test_piped_lines_have_no_trailing_spaces_and_no_colour(rota: Rota):
-    ids = at(rota.dsn, six)
+    ids = at(rota.dsn, add_sample_jobs)
     rota("pause", "resize")
     for done in rota.each(
         ("jobs", "list"), ("jobs", "show", str(ids.failed), str(ids.done), "--logs"), ("jobs", "why", str(ids.queued)),

@@ -48,12 +48,12 @@ def test_programs_that_cannot_be_run_are_refused(rota: Rota) -> None:
         ("shop:other", "shop:other is no rota.App. shop:app is one."),
         ("shop:hello", "shop:hello is no rota.App but a function."),
         ("shop:app.job", "shop:app.job is no rota.App but a method."),
-        ("twice:app", "Two handlers want the kind 'a'."),
+        ("twice:app", "The kind 'a' has two handlers."),
         ("shape:app", "The handler of kind 'f' takes (a, b, c); it may take (ctx, payload), (ctx) or nothing."),
         ("empty:app", "This app has no handlers"),
     ]  # fmt: skip
-    for (_, said), done in zip(cases, rota.each(*(("worker", name) for name, _ in cases)), strict=True):
-        refused(done, said, status=2)
+    for (_, message), done in zip(cases, rota.each(*(("worker", name) for name, _ in cases)), strict=True):
+        refused(done, message, status=2)
     refused(rota("worker", "shop:app", "--processes", "0"), "Invalid value for '--processes'", status=2)
     refused(rota("dev", "shop:other"), "shop:other is no rota.App.", status=2)
 
@@ -67,10 +67,10 @@ def test_a_child_process_adds_jobs_to_the_database_of_its_worker(rota: Rota, psq
     psql(rota.dsn, "SELECT rota.enqueue('first')")
     with rota.start(
         "worker", "apart:app", "--dsn", rota.dsn, *options, environ={"ROTA_DSN": "postgresql://[::1]:1"}
-    ) as it:
+    ) as worker:
         until(lambda: psql(rota.dsn, "SELECT state FROM rota.ended_jobs"), "the first has ended")
-        it.signal(signal.SIGTERM)
-        assert it.status() == 0
+        worker.signal(signal.SIGTERM)
+        assert worker.status() == 0
     assert psql(rota.dsn, "SELECT kind, state FROM rota.jobs ORDER BY id") == "first|done\nsecond|queued"
 
 
@@ -78,7 +78,7 @@ def job_of(rota: Rota, job_id: Any) -> Any:
     return at(rota.dsn, lambda store: store.show(JobId(UUID(str(job_id)))))[0]
 
 
-def test_a_worker_runs_jobs_until_a_signal_ends_it_well(rota: Rota, psql: Psql) -> None:
+def test_a_worker_runs_jobs_and_exits_cleanly_on_a_signal(rota: Rota, psql: Psql) -> None:
     first = psql(rota.dsn, "SELECT id FROM rota.enqueue('hello', '{\"name\": \"first\"}')")
     with rota.start("worker", "shop:app") as worker:
         until(lambda: job_of(rota, first).state is State.DONE, "the job that was there")
@@ -93,7 +93,7 @@ def test_a_worker_runs_jobs_until_a_signal_ends_it_well(rota: Rota, psql: Psql) 
         assert worker.out == ""
 
 
-def test_several_workers_share_the_work_and_end_together(rota: Rota, psql: Psql) -> None:
+def test_several_worker_processes_share_the_jobs_and_stop_together(rota: Rota, psql: Psql) -> None:
     with rota.start("worker", "shop:app", "--processes", "3", environ={"ROTA_LIMIT": "1"}) as worker:
         worker.says("worker started", count=3)
         psql(rota.dsn, "SELECT count(rota.enqueue('hello', '{\"name\": \"x\"}')) FROM generate_series(1, 300)")
@@ -105,7 +105,7 @@ def test_several_workers_share_the_work_and_end_together(rota: Rota, psql: Psql)
     assert not any(lives(int(pid)) for pid in pids)
 
 
-def test_a_job_that_does_not_end_is_given_back_after_the_grace(rota: Rota, psql: Psql) -> None:
+def test_a_job_that_outlasts_the_grace_period_is_given_back(rota: Rota, psql: Psql) -> None:
     job_id = psql(rota.dsn, "SELECT id FROM rota.enqueue('forever')")
     with rota.start("worker", "shop:app", "--alone", environ={"ROTA_STOP_GRACE_S": "0.2"}) as worker:
         until(lambda: job_of(rota, job_id).state is State.LEASED, "the job runs")
@@ -114,7 +114,7 @@ def test_a_job_that_does_not_end_is_given_back_after_the_grace(rota: Rota, psql:
     assert (job_of(rota, job_id).state, job_of(rota, job_id).tries) == (State.QUEUED, 0)
 
 
-def test_the_database_that_is_named_goes_before_the_programs_own(rota: Rota, psql: Psql) -> None:
+def test_the_dsn_option_overrides_the_programs_dsn(rota: Rota, psql: Psql) -> None:
     (rota.folder / "shop.py").write_text(SHOP.replace("rota.App()", "rota.App(dsn='postgresql://127.0.0.1:1/own')"))
     job_id = psql(rota.dsn, "SELECT id FROM rota.enqueue('hello', '{\"name\": \"x\"}')")
     with rota.start("worker", "shop:app", "--dsn", rota.dsn) as worker:
@@ -123,11 +123,11 @@ def test_the_database_that_is_named_goes_before_the_programs_own(rota: Rota, psq
         assert worker.status() == 0
 
 
-def test_a_worker_waits_for_a_database_that_is_away(folder: Path) -> None:
+def test_a_worker_waits_for_an_unavailable_database(folder: Path) -> None:
     rota = Rota(folder, f"postgresql://app:{SECRET}@127.0.0.1:1/shop")
     with rota.start("worker", "shop:app") as worker:
-        said = worker.says("does not answer", count=2)
-        assert "rota: The database at postgresql://127.0.0.1:1/shop does not answer" in said
+        message = worker.says("does not answer", count=2)
+        assert "rota: The database at postgresql://127.0.0.1:1/shop does not answer" in message
         worker.signal(signal.SIGTERM)
         assert worker.status() == 0
         assert "Traceback" not in worker.err and SECRET not in worker.err
@@ -136,8 +136,8 @@ def test_a_worker_waits_for_a_database_that_is_away(folder: Path) -> None:
 # --- dev ---
 
 
-def dsn_said_by(program: Program) -> str:
-    """The address that `rota dev` prints."""
+def printed_dsn(program: Program) -> str:
+    """Returns the DSN that `rota dev` prints."""
     program.says("ROTA_DSN='")
     until(lambda: program.out.endswith("'\n"), "the whole line")
     return program.out.partition("ROTA_DSN='")[2].partition("'")[0]
@@ -150,7 +150,7 @@ def dev(folder: Path, *args: str, name: str = "dev") -> Any:
 def test_dev_runs_a_database_and_a_program_until_ctrl_c(folder: Path, psql: Psql) -> None:
     (folder / "shop.py").write_text(SHOP.replace("rota.App()", "rota.App(dsn='postgresql://127.0.0.1:1/own')"))
     with dev(folder, "shop:app") as program:
-        dsn = dsn_said_by(program)
+        dsn = printed_dsn(program)
         job_id = psql(dsn, "SELECT id FROM rota.enqueue('hello', '{\"name\": \"x\"}')")
         until(lambda: psql(dsn, f"SELECT state FROM rota.jobs WHERE id = '{job_id}'") == "done", "the job")
         program.signal(signal.SIGINT)
@@ -164,14 +164,14 @@ def test_dev_runs_a_database_and_a_program_until_ctrl_c(folder: Path, psql: Psql
     nothing_runs(folder)
 
     with dev(folder, name="alone") as alone, running([*ROTA, "jobs", "list"], folder=folder) as unnamed:
-        assert psql(dsn_said_by(alone), "SELECT count(*) FROM rota.jobs") == "1", "what was there is there again"
+        assert psql(printed_dsn(alone), "SELECT count(*) FROM rota.jobs") == "1", "what was there is there again"
         assert unnamed.status() == 2
         with dev(folder, name="second") as second:
             assert second.status() == 0
-            assert dsn_said_by(second) == dsn_said_by(alone)
-            assert "was started by another program, and ends with it" in second.out
+            assert printed_dsn(second) == printed_dsn(alone)
+            assert "Another process started the database in this folder" in second.out
         with dev(folder, "shop:app", name="third") as third:
-            job_id = psql(dsn_said_by(third), "SELECT id FROM rota.enqueue('hello', '{\"name\": \"x\"}')")
+            job_id = psql(printed_dsn(third), "SELECT id FROM rota.enqueue('hello', '{\"name\": \"x\"}')")
             until(lambda: psql(dsn, f"SELECT state FROM rota.jobs WHERE id = '{job_id}'") == "done", "the job")
             third.signal(signal.SIGTERM)
             assert third.status() == 0
@@ -180,7 +180,7 @@ def test_dev_runs_a_database_and_a_program_until_ctrl_c(folder: Path, psql: Psql
     nothing_runs(folder)
 
 
-def test_dev_leaves_nothing_even_when_it_is_killed(folder: Path, psql: Psql) -> None:
+def test_dev_leaves_no_process_behind_even_when_killed(folder: Path, psql: Psql) -> None:
     with dev(folder, "shop:app", "--processes", "2") as program:
         program.says("worker started", count=2)
         program.signal(signal.SIGKILL)
@@ -188,19 +188,23 @@ def test_dev_leaves_nothing_even_when_it_is_killed(folder: Path, psql: Psql) -> 
         nothing_runs(folder)
 
 
-def test_dev_on_a_database_that_is_named_starts_none(rota: Rota) -> None:
+def test_dev_with_a_dsn_starts_no_embedded_database(rota: Rota) -> None:
     with running([*ROTA, "dev", "shop:app", "--dsn", rota.dsn], folder=rota.folder) as program:
         program.says("worker started")
-        assert dsn_said_by(program) == rota.dsn
+        assert printed_dsn(program) == rota.dsn
         program.signal(signal.SIGINT)
         assert program.status() == 0
     assert not (rota.folder / ".rota").exists()
 
 
 @pytest.mark.parametrize("streams", ["<&- >&- 2>&-", "2>/dev/full"], ids=["closed", "full"])
-async def test_a_worker_works_without_its_streams(migrated_dsn: str, tmp_path: Path, streams: str) -> None:
-    """A supervisor may close them, and the disk of the log may be full: sockets must not take their numbers, and a
-    line that cannot be written ends no worker."""
+async def test_a_worker_runs_with_closed_or_full_standard_streams(
+    migrated_dsn: str, tmp_path: Path, streams: str
+) -> None:
+    """A supervisor may close the streams, and the log's disk may be full.
+
+    Sockets must not reuse the streams' descriptors, and a log line that cannot be written must not stop the worker.
+    """
     (tmp_path / "shop.py").write_text(SHOP, encoding="utf-8")
     database = Database(Target(migrated_dsn), size=1)
     store = Store(database)
@@ -212,6 +216,6 @@ async def test_a_worker_works_without_its_streams(migrated_dsn: str, tmp_path: P
             while (await store.show(job.id))[0].state is not State.DONE:
                 await asyncio.sleep(0.05)
         worker.popen.send_signal(signal.SIGTERM)
-        # Python itself says 120 where it cannot write the rest of a stream at its end.
+        # Python exits with 120 if it cannot flush a standard stream.
         assert await asyncio.to_thread(worker.popen.wait, 30) in {0, 120}
     await database.stop()

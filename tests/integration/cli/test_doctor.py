@@ -1,4 +1,4 @@
-"""`rota doctor` on real databases: what it reads is what is there, and its status tells."""
+"""`rota doctor` on real databases: the facts that it reads, its output and its exit status."""
 
 import json
 from pathlib import Path
@@ -25,7 +25,7 @@ def doctor(folder: Path, dsn: str, *args: str) -> Done:
     return run_rota(["doctor", *args], folder=folder, environ={"ROTA_DSN": dsn})
 
 
-async def test_a_fresh_database_is_well(any_migrated_dsn: str) -> None:
+async def test_a_fresh_database_is_healthy(any_migrated_dsn: str) -> None:
     health = await health_of(any_migrated_dsn)
     assert health.version_num >= 140_000 and str(health.version_num // 10_000) in health.version
     assert (health.in_recovery, health.shares_sessions, list(health.missing)) == (False, False, [])
@@ -49,13 +49,13 @@ async def test_a_session_with_an_open_snapshot_is_named(migrated_dsn: str) -> No
         await reader.close()
 
 
-async def test_what_a_database_sets_for_itself_is_seen(migrated_dsn: str, psql: Psql) -> None:
+async def test_a_per_database_setting_is_read(migrated_dsn: str, psql: Psql) -> None:
     name = migrated_dsn.partition("?")[0].rpartition("/")[2]
     psql(migrated_dsn, f'ALTER DATABASE "{name}" SET synchronous_commit = on')
     assert (await health_of(migrated_dsn)).synchronous_commit == "on"
 
 
-async def test_rows_that_row_level_security_hides_are_seen(any_migrated_dsn: str) -> None:
+async def test_row_level_security_is_detected(any_migrated_dsn: str) -> None:
     database = Database(Target(any_migrated_dsn), size=1)
     user = "blind_" + any_migrated_dsn.partition("?")[0].rpartition("/")[2]
     for command in (
@@ -74,38 +74,38 @@ async def test_rows_that_row_level_security_hides_are_seen(any_migrated_dsn: str
         await database.stop()
 
 
-def test_the_command_gives_a_line_for_each_thing(tmp_path: Path, migrated_dsn: str) -> None:
+def test_the_command_prints_a_line_for_each_check(tmp_path: Path, migrated_dsn: str) -> None:
     done = doctor(tmp_path, migrated_dsn)
     assert done.err == ""
-    said = json.loads(doctor(tmp_path, migrated_dsn, "--json").out)
-    assert {"about", "level", "words", "advice"} == set(said["checks"][0])
-    # The servers of the tests run without fsync, which the doctor does not overlook.
-    found = {check["words"].partition(":")[0] for check in said["checks"] if check["level"] not in ("ok", "note")}
+    report = json.loads(doctor(tmp_path, migrated_dsn, "--json").out)
+    assert {"about", "level", "words", "advice"} == set(report["checks"][0])
+    # The test servers run without fsync, which the command reports.
+    found = {check["words"].partition(":")[0] for check in report["checks"] if check["level"] not in ("ok", "note")}
     assert {"fsync is off", "synchronous_commit is off"} <= found
-    assert (done.status, said["ok"]) == (1, False)
+    assert (done.status, report["ok"]) == (1, False)
     assert [line.split()[1] for line in done.out.splitlines() if line.startswith("ok ")][:3] == [
         "database", "schema", "pooler"
     ]  # fmt: skip
 
 
-def test_a_finding_says_what_to_do_and_the_status_is_1(tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:
+def test_a_finding_prints_advice_and_exits_with_1(tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:
     psql(migrated_dsn, "DELETE FROM rota.migrations WHERE number = (SELECT max(number) FROM rota.migrations)")
     done = doctor(tmp_path, migrated_dsn)
     assert (done.status, done.err) == (1, "")
     lines = done.out.splitlines()
-    (number,) = [place for place, line in enumerate(lines) if line.startswith("problem  schema")]
+    (number,) = [index for index, line in enumerate(lines) if line.startswith("problem  schema")]
     assert "lacks 00" in lines[number] and lines[number + 1].strip() == "→ Run: rota migrate up"
     assert json.loads(doctor(tmp_path, migrated_dsn, "--json").out)["ok"] is False
 
 
 @pytest.mark.parametrize("before", ["", "CREATE SCHEMA rota"])
-def test_a_database_without_the_schema_is_no_traceback(tmp_path: Path, dsn: str, psql: Psql, before: str) -> None:
+def test_a_missing_schema_is_reported_without_a_traceback(tmp_path: Path, dsn: str, psql: Psql, before: str) -> None:
     if before:
         psql(dsn, before)
     done = doctor(tmp_path, dsn)
     assert (done.status, done.err) == (1, "") and "lacks 0001_jobs" in done.out
 
 
-def test_a_database_that_is_away_is_one_sentence(tmp_path: Path) -> None:
+def test_an_unavailable_database_is_reported_in_one_line(tmp_path: Path) -> None:
     done = doctor(tmp_path, "postgresql://127.0.0.1:1/shop")
     assert (done.status, done.out) == (1, "") and len(done.err.splitlines()) == 1

@@ -1,4 +1,4 @@
-"""`rota top` as a person calls it: live on a terminal until Ctrl-C, and once elsewhere."""
+"""`rota top` refreshes on a terminal until Ctrl-C, and prints once elsewhere."""
 
 import json
 import os
@@ -24,35 +24,35 @@ def test_without_a_terminal_it_is_printed_once(tmp_path: Path, migrated_dsn: str
         assert (done.status, done.err) == (0, "")
         lines = done.out.splitlines()
         assert lines[0].startswith("rota top  postgresql://") and lines[0].endswith(" UTC")
-        assert lines[1:3] == ["0 running, 1,234 waiting, 0 servers", "nobody takes: film"]
+        assert lines[1:3] == ["0 running, 1,234 waiting, 0 workers", "no worker runs: film"]
         assert lines[4].split()[:4] == ["film", "0", "1,234", "·"]
     done = run([*ROTA, "top", "--json"], folder=tmp_path, environ={"ROTA_DSN": migrated_dsn})
-    said = json.loads(done.out)
-    assert (said["due"], said["kinds"][0]["kind"], said["kinds"][0]["due"]) == (1234, "film", 1234)
+    report = json.loads(done.out)
+    assert (report["due"], report["kinds"][0]["kind"], report["kinds"][0]["due"]) == (1234, "film", 1234)
 
 
-def test_a_live_worker_is_seen_by_the_view_the_doctor_and_why(tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:
+def test_a_live_worker_appears_in_top_doctor_and_why(tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:
     (tmp_path / "shop.py").write_text("import rota\napp = rota.App()\n@app.job(limit=4)\ndef film(ctx): ...\n")
     lost = psql(migrated_dsn, "SELECT id FROM rota.enqueue('flim')")
     environ = {"ROTA_DSN": migrated_dsn}
     with running([*ROTA, "worker", "shop:app", "--alone"], folder=tmp_path, environ=environ) as worker:
         worker.says("worker started")
 
-        def answer(*args: str) -> Any:
+        def json_of(*args: str) -> Any:
             return json.loads(run([*ROTA, *args, "--json"], folder=tmp_path, environ=environ).out)
 
-        (server,) = until(lambda: answer("top")["servers"], "the worker says that it is there")
+        (server,) = until(lambda: json_of("top")["servers"], "the worker says that it is there")
         assert (server["kinds"], server["running"], server["draining"]) == ({"film": 4}, {}, False)
-        said = {(check["about"], check["level"]): check["words"] for check in answer("doctor")["checks"]}
-        assert said["servers", "ok"] == "1 live" and "takes the kind flim" in said["kinds", "warning"]
-        (gate,) = answer("jobs", "why", lost)["gates"]
-        assert gate["words"] == "No live server takes kind flim. Is it a slip for film?"
+        report = {(check["about"], check["level"]): check["words"] for check in json_of("doctor")["checks"]}
+        assert report["servers", "ok"] == "1 live" and "runs the kind flim" in report["kinds", "warning"]
+        (blocker,) = json_of("jobs", "why", lost)["gates"]
+        assert blocker["words"] == "No live worker runs kind flim. Did you mean film?"
         worker.signal(signal.SIGTERM)
         assert worker.status() == 0
-        assert answer("top")["servers"] == [], "one that stops takes its row away"
+        assert json_of("top")["servers"] == [], "one that stops takes its row away"
 
 
-def test_on_a_terminal_it_goes_on_until_ctrl_c(tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:
+def test_on_a_terminal_it_refreshes_until_ctrl_c(tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:
     ours, theirs = pty.openpty()
     program = subprocess.Popen(
         [*ROTA, "top", "--every", "0.5"], cwd=tmp_path, stdin=theirs, stdout=theirs, stderr=theirs,
@@ -72,8 +72,8 @@ def test_on_a_terminal_it_goes_on_until_ctrl_c(tmp_path: Path, migrated_dsn: str
 
 
 def shown_until(terminal: int, words: str) -> None:
-    """Reads what a terminal shows until it shows these words."""
-    seen, give_up_at = "", time.monotonic() + WAIT_S
+    """Reads from a terminal until this text appears."""
+    seen, deadline = "", time.monotonic() + WAIT_S
     while words not in seen:
-        assert time.monotonic() < give_up_at, f"{words!r} is not in {seen!r}"
+        assert time.monotonic() < deadline, f"{words!r} is not in {seen!r}"
         seen += re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", os.read(terminal, 65536).decode(errors="replace"))

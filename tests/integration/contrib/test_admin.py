@@ -1,4 +1,4 @@
-"""The admin endpoint: an administrator sees its tenant's jobs and the deployment's, and nobody else any (S95)."""
+"""The admin endpoint shows an administrator only its tenant's jobs and those without a tenant, and others nothing."""
 
 from collections.abc import AsyncIterator
 from typing import Any
@@ -15,16 +15,16 @@ from rota.errors import SettingsError
 from rota.ids import Holder
 from rota.queue.job import ClaimRequest, Finish, Outcome
 
-WHO = {"ann": rota.Viewer.of_tenant("a"), "root": rota.Viewer.everything()}
+VIEWERS = {"ann": rota.Viewer.of_tenant("a"), "root": rota.Viewer.everything()}
 
 
 async def viewer_of(request: Request) -> rota.Viewer | None:
-    return WHO.get(request.headers.get("x-user", ""))
+    return VIEWERS.get(request.headers.get("x-user", ""))
 
 
 @pytest.fixture
 async def client(migrated_dsn: str) -> AsyncIterator[httpx.AsyncClient]:
-    """A service with the endpoint, over jobs of tenants a and b and of the deployment."""
+    """A client of a service with the endpoint. There are jobs of the tenants a and b, and one without a tenant."""
     async with rota.App(settings=rota.Settings(dsn=migrated_dsn)) as app:
         store = await app.store()
         for tenant in ("a", "b", None):
@@ -40,16 +40,17 @@ async def client(migrated_dsn: str) -> AsyncIterator[httpx.AsyncClient]:
 
 
 async def seen_by(client: httpx.AsyncClient, user: str) -> dict[str, Any]:
-    answer = await client.get("/api/admin/jobs", headers={"x-user": user})
-    assert answer.status_code == 200
+    response = await client.get("/api/admin/jobs", headers={"x-user": user})
+    assert response.status_code == 200
     assert (
-        answer.headers["content-type"] == "application/json" and answer.headers["x-content-type-options"] == "nosniff"
+        response.headers["content-type"] == "application/json"
+        and response.headers["x-content-type-options"] == "nosniff"
     )
-    seen: dict[str, Any] = answer.json()
+    seen: dict[str, Any] = response.json()
     return seen
 
 
-async def test_an_administrator_sees_its_tenants_jobs_and_the_deployments_alone_S95(client: httpx.AsyncClient) -> None:
+async def test_a_tenants_administrator_sees_no_jobs_of_other_tenants(client: httpx.AsyncClient) -> None:
     seen = await seen_by(client, "ann")
     assert seen["jobs"] == [{"kind": "film", "state": "failed", "count": 2}]
     assert [failure["tenant"] for failure in seen["failed"]] == [None, "a"]
@@ -57,7 +58,7 @@ async def test_an_administrator_sees_its_tenants_jobs_and_the_deployments_alone_
     assert all(len(failure["error"]) == 500 for failure in seen["failed"])
 
 
-async def test_who_may_see_everything_does(client: httpx.AsyncClient) -> None:
+async def test_a_viewer_of_everything_sees_all_jobs(client: httpx.AsyncClient) -> None:
     seen = await seen_by(client, "root")
     assert {(one["kind"], one["state"], one["count"]) for one in seen["jobs"]} == {
         ("film", "failed", 3), ("only of b", "queued", 1)
@@ -65,17 +66,17 @@ async def test_who_may_see_everything_does(client: httpx.AsyncClient) -> None:
     assert [failure["tenant"] for failure in seen["failed"]] == [None, "b", "a"]
 
 
-async def test_nobody_else_sees_anything_S95(client: httpx.AsyncClient) -> None:
+async def test_other_users_are_rejected(client: httpx.AsyncClient) -> None:
     for user in ("", "bob"):
-        answer = await client.get("/api/admin/jobs", headers={"x-user": user})
-        assert answer.status_code == 403 and "film" not in answer.text
+        response = await client.get("/api/admin/jobs", headers={"x-user": user})
+        assert response.status_code == 403 and "film" not in response.text
 
 
-async def test_it_only_reads(client: httpx.AsyncClient) -> None:
+async def test_the_endpoint_is_read_only(client: httpx.AsyncClient) -> None:
     assert (await client.post("/api/admin/jobs", headers={"x-user": "root"})).status_code == 405
 
 
 @pytest.mark.parametrize("tenant", [None, ""])
-def test_a_viewer_without_a_tenant_is_nobody(tenant: Any) -> None:
-    with pytest.raises(SettingsError, match="give the tenant"):
+def test_a_tenant_viewer_requires_a_tenant(tenant: Any) -> None:
+    with pytest.raises(SettingsError, match="pass a tenant"):
         rota.Viewer.of_tenant(tenant)

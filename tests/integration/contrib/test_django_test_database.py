@@ -103,11 +103,11 @@ def test_djangos_options_reach_the_connection_unless_they_are_for_its_driver(sho
         "options": "-c work_mem=7MB -c statement_timeout=1s", "client_encoding": "UTF8",
         "pool": {"min_size": 1}, "isolation_level": 4, "server_side_binding": True, "prepare_threshold": 3,
     }  # fmt: skip
-    ask = (
+    show_settings = (
         "import asyncio; from shop.jobs import app\n"
         "names = ['work_mem', 'statement_timeout', 'transaction_isolation']\n"
         "async def main(): print(*[(await (await app.database()).fetch(f'SHOW {n}'))[0][0] for n in names], sep=',')\n"
         "asyncio.run(main())"
     )
     database = environment(shop, OPTIONS=options, CONN_MAX_AGE=0)["SHOP_DATABASE"]
-    assert run(shop, "-c", ask, SHOP_DATABASE=database).strip() == "7MB,30s,read committed"
+    assert run(shop, "-c", show_settings, SHOP_DATABASE=database).strip() == "7MB,30s,read committed"

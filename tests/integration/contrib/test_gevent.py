@@ -26,7 +26,7 @@ WAIT_S = 120
 
 @contextmanager
 def gunicorn(dsn: str, site: str, options: list[str], log: Path) -> Iterator[Callable[[str], str]]:
-    """One gevent worker. Gives a function that returns a page."""
+    """Runs one gevent worker, and yields a function that fetches a page."""
     with socket.create_server(("127.0.0.1", 0)) as listener, log.open("w") as file:
         port = listener.getsockname()[1]
         argv = ["-k", "gevent", "--timeout", "0", "--bind", f"fd://{listener.fileno()}", *options, site]
@@ -59,7 +59,7 @@ def gunicorn(dsn: str, site: str, options: list[str], log: Path) -> Iterator[Cal
         pytest.param("flask", ["--preload"], id="flask, preload"),
     ],
 )
-def test_requests_go_on_while_others_wait_for_results(shop: str, psql, tmp_path: Path, framework, options) -> None:
+def test_requests_are_served_while_others_wait_for_results(shop: str, psql, tmp_path: Path, framework, options) -> None:
     others = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'rota'"
     site = f"gevent_sites:{framework}_site"
     with ThreadPoolExecutor(24) as clients, gunicorn(shop, site, options, tmp_path / "log") as get:

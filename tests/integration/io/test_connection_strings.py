@@ -45,8 +45,8 @@ class TcpServer:
     binaries: Path
 
     def url(self, query="", *, user="app", hosts=None):
-        place = hosts or f"127.0.0.1:{self.port}"
-        return f"postgresql://{user}:{quote(PASSWORD, safe='')}@{place}/postgres?{query}"
+        address = hosts or f"127.0.0.1:{self.port}"
+        return f"postgresql://{user}:{quote(PASSWORD, safe='')}@{address}/postgres?{query}"
 
 
 @contextlib.contextmanager
@@ -108,12 +108,12 @@ def no_tls(fast_place):
 def home(tmp_path, monkeypatch):
     for name in [name for name in os.environ if name.startswith("PG")]:
         monkeypatch.delenv(name)
-    monkeypatch.setattr(postgres, "_reached", set(), raising=False)
+    monkeypatch.setattr(postgres, "_connected_dsns", set())
     monkeypatch.setenv("HOME", str(tmp_path))
     return tmp_path
 
 
-async def ask(dsn, query=USES_TLS):
+async def query_value(dsn, query=USES_TLS):
     """Runs a query on a single connection and through a pool."""
     conn, database = await connect(Target(dsn)), Database(Target(dsn))
     try:
@@ -146,14 +146,14 @@ async def test_what_psql_accepts_connects_in_the_same_way(tls, home):
     ):
         command = [tls.binaries / "psql", "-XAtw", "-d", dsn, "-c", USES_TLS]
         theirs = subprocess.run(command, capture_output=True, check=True, env={"HOME": str(home)}, timeout=120).stdout
-        assert await ask(dsn) is (theirs == b"t\n"), dsn
-    assert await ask(tls.url("ssl=require").replace("postgresql", "postgresql+asyncpg")) is True
+        assert await query_value(dsn) is (theirs == b"t\n"), dsn
+    assert await query_value(tls.url("ssl=require").replace("postgresql", "postgresql+asyncpg")) is True
 
 
 async def test_options_and_the_application_name_reach_the_server(tls):
     dsn = tls.url("options=-c%20work_mem%3D7MB%20-c%20jit%3Don&application_name=shop&search_path=mine")
     names = ("work_mem", "application_name", "search_path", "jit")
-    assert [await ask(dsn, f"SHOW {name}") for name in names] == ["7MB", "shop", "mine", "off"]
+    assert [await query_value(dsn, f"SHOW {name}") for name in names] == ["7MB", "shop", "mine", "off"]
 
 
 async def test_keepalive_parameters_reach_the_socket(tls):
@@ -177,26 +177,26 @@ async def test_a_host_that_refuses_or_never_answers_is_skipped(tls):
 
 
 async def test_tls_is_preferred_and_its_absence_is_explained(no_tls):
-    assert await ask(no_tls.url()) is False
+    assert await query_value(no_tls.url()) is False
     with pytest.raises(DatabaseError, match="does not offer TLS") as caught:
-        await ask(no_tls.url("sslmode=require"))
+        await query_value(no_tls.url("sslmode=require"))
     assert not isinstance(caught.value, DatabaseAway)
 
 
 @pytest.mark.parametrize("runner", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
-def test_the_certificate_is_checked_against_host_when_hostaddr_is_dialled(tls, runner):
+def test_the_certificate_is_checked_against_host_when_connecting_to_hostaddr(tls, runner):
     query = f"hostaddr=127.0.0.1&sslrootcert={tls.folder}/ca.pem&sslmode=verify-"
-    assert runner(ask(tls.url(query + "full", hosts=f"localhost:{tls.port}"))) is True
-    assert runner(ask(tls.url(query + "ca", hosts=f"other.invalid:{tls.port}"))) is True
+    assert runner(query_value(tls.url(query + "full", hosts=f"localhost:{tls.port}"))) is True
+    assert runner(query_value(tls.url(query + "ca", hosts=f"other.invalid:{tls.port}"))) is True
     with pytest.raises(DatabaseError, match="not trusted: Hostname mismatch"):
-        runner(ask(tls.url(query + "full", hosts=f"other.invalid:{tls.port}")))
+        runner(query_value(tls.url(query + "full", hosts=f"other.invalid:{tls.port}")))
 
 
 async def test_sslrootcert_system_uses_the_certificates_of_the_system(tls, monkeypatch):
     with pytest.raises(DatabaseError, match="is not trusted"):
-        await ask(tls.url("sslrootcert=system"))
+        await query_value(tls.url("sslrootcert=system"))
     monkeypatch.setenv("SSL_CERT_FILE", str(tls.folder / "ca.pem"))
-    assert await ask(tls.url("sslrootcert=system")) is True
+    assert await query_value(tls.url("sslrootcert=system")) is True
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
@@ -208,11 +208,11 @@ async def test_certificates_service_and_password_files_work_in_any_encoding(tls,
 
     ca, cert, key = (save(name, (tls.folder / name).read_text()) for name in ("ca.pem", "server.pem", "server.key"))
     dsn = tls.url(f"sslmode=verify-full&sslrootcert={ca}&sslcert={cert}&sslkey={key}", user="gateway")
-    assert await ask(dsn, "SELECT current_user") == "gateway"
+    assert await query_value(dsn, "SELECT current_user") == "gateway"
 
     save(".pg_service.conf", f"[shop]\nhost=127.0.0.1\nport={tls.port}\nuser=app\ndbname=postgres\n")
     save(".pgpass", f"127.0.0.1:{tls.port}:*:app:" + PASSWORD.replace("\\", "\\\\").replace(":", "\\:") + "\n")
-    assert await ask("service=shop", "SELECT current_user") == "app"
+    assert await query_value("service=shop", "SELECT current_user") == "app"
     assert Target("service=shop").shown == f"postgresql://127.0.0.1:{tls.port}/postgres"
 
     serving = HttpServer("The server", ListenAddress(tls_cert=cert, tls_key=key))
@@ -231,12 +231,12 @@ async def test_certificates_service_and_password_files_work_in_any_encoding(tls,
 
 async def test_an_inaccessible_home_folder_does_not_stop_a_connection(tls, home):
     dsns = tls.url(), tls.url("sslmode=require"), tls.url(user="plain").replace(quote(PASSWORD, safe=""), "")
-    expected = [await ask(dsn) for dsn in dsns]
+    expected = [await query_value(dsn) for dsn in dsns]
     user = os.geteuid()
     home.chmod(0)
     os.seteuid(user or NOBODY)
     try:
-        assert [await ask(dsn) for dsn in dsns] == expected
+        assert [await query_value(dsn) for dsn in dsns] == expected
     finally:
         os.seteuid(user)
         home.chmod(0o700)
@@ -255,7 +255,7 @@ async def test_an_inaccessible_home_folder_does_not_stop_a_connection(tls, home)
         ("options=nonsense", "refuses the options"),
     ],
 )
-async def test_a_local_fault_is_reported_as_what_it_is(tls, home, query, message):
+async def test_a_local_configuration_error_is_a_settings_error(tls, home, query, message):
     target = Target(tls.url(query.format(home=home, folder=tls.folder)))
     for opening in (lambda: connect(target), Database(target).start):
         with pytest.raises(SettingsError, match=message) as caught:
@@ -265,22 +265,22 @@ async def test_a_local_fault_is_reported_as_what_it_is(tls, home, query, message
 
 async def test_refusals_of_the_server_and_a_missing_socket_are_explained(tls, home):
     with pytest.raises(DatabaseError, match="refuses this user or password"):
-        await ask(tls.url("password=wrong"))
+        await query_value(tls.url("password=wrong"))
     with pytest.raises(DatabaseError, match=r"no pg_hba\.conf entry .* no encryption"):
-        await ask(tls.url("sslmode=disable", user="secure"))
+        await query_value(tls.url("sslmode=disable", user="secure"))
     with pytest.raises(DatabaseAway, match="matches target_session_attrs"):
-        await ask(tls.url("target_session_attrs=standby"))
+        await query_value(tls.url("target_session_attrs=standby"))
     with pytest.raises(DatabaseAway, match=f"{home}/.s.PGSQL.{tls.port}"):
-        await ask(tls.url(f"host={home}"))
+        await query_value(tls.url(f"host={home}"))
 
 
 async def test_a_file_that_disappears_after_the_start_is_a_reason_to_retry(tls, home):
     ca = Path(shutil.copy(tls.folder / "ca.pem", home))
     dsn = tls.url(f"sslmode=verify-full&sslrootcert={ca}")
-    await ask(dsn)
+    await query_value(dsn)
     ca.unlink()
     with pytest.raises(DatabaseAway, match="No such file"):
-        await ask(dsn)
+        await query_value(dsn)
 
 
 def test_commands_fall_back_to_database_url_and_warn_once_about_what_is_not_enforced(tls, home):
@@ -289,7 +289,7 @@ def test_commands_fall_back_to_database_url_and_warn_once_about_what_is_not_enfo
     assert done.status == 0, done.err
     assert (done.err.count("channel_binding"), done.err.count("require_auth")) == (1, 1)
     assert "hunter2" not in done.out + done.err
-    assert asyncio.run(ask(tls.url(), "SELECT count(*) FROM by_url.jobs")) == 0
+    assert asyncio.run(query_value(tls.url(), "SELECT count(*) FROM by_url.jobs")) == 0
 
     done = run([*ROTA, "jobs", "list"], folder=home, environ={"DATABASE_URL": tls.url("password=wrong")})
     assert "Check DATABASE_URL" in done.err
@@ -302,7 +302,7 @@ def test_commands_fall_back_to_the_pg_variables(tls, home):
     }  # fmt: skip
     done = run([*ROTA, "migrate", "up", "--schema", "by_variables"], folder=home, environ=environ)
     assert done.status == 0, done.err
-    assert asyncio.run(ask(tls.url(), "SELECT count(*) FROM by_variables.jobs")) == 0
+    assert asyncio.run(query_value(tls.url(), "SELECT count(*) FROM by_variables.jobs")) == 0
 
 
 def test_rota_dev_does_not_touch_the_database_of_database_url(tls, home, fast_place):
@@ -311,4 +311,4 @@ def test_rota_dev_does_not_touch_the_database_of_database_url(tls, home, fast_pl
         program.says("ROTA_DSN=")
         program.popen.terminate()
         assert program.status() == 0
-    assert asyncio.run(ask(tls.url(), "SELECT to_regnamespace('rota') IS NULL"))
+    assert asyncio.run(query_value(tls.url(), "SELECT to_regnamespace('rota') IS NULL"))

@@ -1,4 +1,4 @@
-"""The pool of connections: one that is at hand is lent again without the pool, and nobody waits in vain."""
+"""The connection pool on a real server: reuse, waiting, broken connections, session settings and read-only servers."""
 
 import asyncio
 import shutil
@@ -24,23 +24,21 @@ async def pid(database: Database) -> int:
     return int((await database.fetch(PID))[0]["pid"])
 
 
-async def test_the_connection_at_hand_is_used_again(dsn: str) -> None:
+async def test_an_idle_connection_is_reused(dsn: str) -> None:
     database = Database(Target(dsn), size=3)
     await database.start()
     assert len({await pid(database) for _ in range(10)}) == 1
     await database.stop()
 
 
-async def test_a_connection_that_is_cancelled_in_the_making_is_closed(
-    dsn: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_connection_is_closed_if_connecting_is_cancelled(dsn: str, monkeypatch: pytest.MonkeyPatch) -> None:
     opened: asyncio.Future[postgres.Connection] = asyncio.Future()
 
     async def unanswered(conn: postgres.Connection, target: Target) -> None:
         opened.set_result(conn)
         await asyncio.Future()
 
-    monkeypatch.setattr(postgres, "_lift_limits", unanswered)
+    monkeypatch.setattr(postgres, "_disable_transaction_timeout", unanswered)
     connecting = asyncio.create_task(postgres.connect(Target(dsn)))
     conn = await opened
     connecting.cancel()
@@ -48,7 +46,7 @@ async def test_a_connection_that_is_cancelled_in_the_making_is_closed(
     assert conn.is_closed()
 
 
-async def test_who_has_to_wait_gets_the_next_connection(dsn: str) -> None:
+async def test_waiting_callers_get_the_next_free_connection(dsn: str) -> None:
     database = Database(Target(dsn), size=1)
     await database.start()
     async with asyncio.timeout(30):
@@ -70,7 +68,7 @@ async def test_a_cancelled_statement_leaves_a_connection_that_works(dsn: str) ->
     await database.stop()
 
 
-async def test_a_connection_that_broke_is_not_lent_for_long(dsn: str) -> None:
+async def test_a_broken_connection_is_replaced(dsn: str) -> None:
     database = Database(Target(dsn), size=2)
     await database.start()
     first = await pid(database)
@@ -88,37 +86,37 @@ async def test_a_connection_that_broke_is_not_lent_for_long(dsn: str) -> None:
     await database.stop()
 
 
-async def test_a_stop_closes_those_at_hand(dsn: str) -> None:
+async def test_stop_closes_idle_connections(dsn: str) -> None:
     database = Database(Target(dsn, application="at hand"), size=2)
     await database.start()
     await asyncio.gather(pid(database), pid(database))
     await database.stop()
-    watch = Database(Target(dsn), size=1)
+    observer = Database(Target(dsn), size=1)
     async with asyncio.timeout(30):
-        while await watch.fetch("SELECT FROM pg_stat_activity WHERE application_name = 'at hand'"):
+        while await observer.fetch("SELECT FROM pg_stat_activity WHERE application_name = 'at hand'"):
             await asyncio.sleep(0.01)
-    await watch.stop()
+    await observer.stop()
 
 
-async def test_a_connection_that_the_server_ended_while_at_hand_costs_no_error(dsn: str) -> None:
-    """As after a restart of the database, or with an idle limit: the pool has taken it back without a word."""
+async def test_an_idle_connection_that_the_server_closed_causes_no_error(dsn: str) -> None:
+    """This happens after a database restart or an idle timeout. asyncpg's pool reclaims the connection silently."""
     database = Database(Target(dsn, application="ended"), size=2)
     await database.start()
     first = await pid(database)
-    watch = Database(Target(dsn), size=1)
-    await watch.fetch("SELECT pg_terminate_backend($1)", first)
+    observer = Database(Target(dsn), size=1)
+    await observer.fetch("SELECT pg_terminate_backend($1)", first)
     lent = database._lender.idle[0]
     async with asyncio.timeout(30):
         while lent._con is not None:
             await asyncio.sleep(0.01)
     assert await pid(database) != first
     await database.stop()
-    await watch.stop()
+    await observer.stop()
 
 
 @pytest.mark.parametrize("pooler", ["none", "transaction"])
-async def test_what_somebody_set_for_the_role_or_the_database_changes_nothing(any_dsn: str, pooler: Pooler) -> None:
-    """Under a stricter isolation two enqueues with one key would not wait for each other, and one would be refused."""
+async def test_defaults_of_the_role_or_the_database_are_overridden(any_dsn: str, pooler: Pooler) -> None:
+    """Under a stricter isolation level, one of two enqueues with the same key would fail instead of waiting."""
     name = any_dsn.partition("?")[0].rpartition("/")[2]
     target = Target(any_dsn, pooler=pooler)
     database = Database(target, size=3)
@@ -153,7 +151,7 @@ async def test_what_somebody_set_for_the_role_or_the_database_changes_nothing(an
         ("ROLE {user} IN DATABASE {name}", "for this user in this database"),
     ],
 )
-async def test_a_user_who_may_not_write_is_no_failover(dsn: str, psql: Psql, whose: str, words: str) -> None:
+async def test_a_read_only_user_is_not_reported_as_a_failover(dsn: str, psql: Psql, whose: str, words: str) -> None:
     name = dsn.partition("?")[0].rpartition("/")[2]
     user = f"reader_of_{name}"
     psql(dsn, f"CREATE ROLE {user} LOGIN; GRANT CREATE ON DATABASE {name} TO {user}")
@@ -172,10 +170,12 @@ async def test_a_user_who_may_not_write_is_no_failover(dsn: str, psql: Psql, who
         psql(dsn, f"DROP OWNED BY {user}; DROP ROLE {user}")
 
 
-def test_a_standby_is_said_to_be_one(tmp_path: Path) -> None:
+def test_a_standby_is_reported_as_such(tmp_path: Path) -> None:
     with EmbeddedPostgres(tmp_path / "pg", fsync=False) as server:
         asyncio.run(migrate.up(Target(server.dsn)))
-    (signal,) = [path.with_name("standby.signal") for path in (tmp_path / "pg").rglob("PG_VERSION") if _is_top(path)]
+    (signal,) = [
+        path.with_name("standby.signal") for path in (tmp_path / "pg").rglob("PG_VERSION") if _is_data_directory(path)
+    ]
     signal.touch()
     shutil.chown(signal, *_owner(signal.parent))
 
@@ -193,24 +193,22 @@ def test_a_standby_is_said_to_be_one(tmp_path: Path) -> None:
     with EmbeddedPostgres(tmp_path / "pg", fsync=False) as server:
         asyncio.run(write_and_read(server.dsn))
         done = run([*ROTA, "doctor"], folder=tmp_path, environ={"ROTA_DSN": server.dsn})
-        assert done.status == 1 and "is a standby: it takes no writes" in done.out and not done.err
+        assert done.status == 1 and "is a standby and accepts no writes" in done.out and not done.err
 
 
-def _is_top(path: Path) -> bool:
+def _is_data_directory(path: Path) -> bool:
     return path.with_name("postgresql.conf").exists()
 
 
 def _owner(path: Path) -> tuple[int, int]:
-    about = path.stat()
-    return about.st_uid, about.st_gid
+    status = path.stat()
+    return status.st_uid, status.st_gid
 
 
 @pytest.mark.parametrize(
     ("query", "named"), [("no_such_setting=3", "no_such_setting"), ("timezone=Mars/Olympus", "Mars/Olympus")]
 )
-async def test_a_parameter_that_the_database_refuses_is_said_to_be_of_the_address(
-    dsn: str, query: str, named: str
-) -> None:
+async def test_a_parameter_that_the_server_rejects_is_attributed_to_the_dsn(dsn: str, query: str, named: str) -> None:
     database = Database(Target(dsn + ("&" if "?" in dsn else "?") + query))
     with pytest.raises(SettingsError, match=r"refuses a parameter of its address \(ROTA_DSN\): .*" + named):
         await database.start()

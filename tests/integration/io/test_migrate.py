@@ -1,4 +1,4 @@
-"""Migrations on a real PostgreSQL: many processes at once, other versions, other schemas, other means."""
+"""Migrations on a real PostgreSQL: concurrency, version mismatches, other schemas, and the SQL script."""
 
 import asyncio
 from collections.abc import Callable
@@ -17,7 +17,7 @@ from tests.postgres_servers import Server, run_psql
 
 HOLDER = Holder("here:1:aa")
 
-# Everything that a schema holds, with what it is made of.
+# Lists every object in a schema, with its definition.
 CONTENT = """
     SELECT 'relation ' || c.relname || ' ' || c.relkind::text || c.relpersistence::text
            || coalesce(' ' || c.reloptions::text, '')
@@ -71,7 +71,7 @@ async def test_many_processes_migrate_at_once(any_dsn: str) -> None:
     assert await up(target) == []
 
 
-async def test_status_before_anything(dsn: str) -> None:
+async def test_an_empty_database_has_all_migrations_pending(dsn: str) -> None:
     applied, missing = await status(Target(dsn))
     assert (applied, [step.number for step in missing]) == ([], [step.number for step in migrations("rota")])
 
@@ -84,12 +84,12 @@ async def test_an_older_program_stops_at_a_newer_schema(dsn: str) -> None:
     target = Target(dsn)
     await up(target)
     await execute(target, "INSERT INTO rota.migrations (number, name, applied_by) VALUES (9999, 'moons', '99.0')")
-    for act in (up, status, require_current):
+    for operation in (up, status, require_current):
         with pytest.raises(SchemaError, match=r"newer than this program: it has 9999_moons \(by Rota 99\.0\)"):
-            await act(target)
+            await operation(target)
 
 
-async def test_an_older_schema_is_refused_with_the_way_out(dsn: str, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_older_schema_is_rejected_with_advice(dsn: str, monkeypatch: pytest.MonkeyPatch) -> None:
     await up(Target(dsn))
     steps = migrations("rota")
     monkeypatch.setattr(
@@ -101,7 +101,7 @@ async def test_an_older_schema_is_refused_with_the_way_out(dsn: str, monkeypatch
     await require_current(Target(dsn))
 
 
-async def test_the_script_makes_what_up_makes(any_dsn: str, server: Server, tmp_path: Path) -> None:
+async def test_the_script_creates_the_same_schema_as_up(any_dsn: str, server: Server, tmp_path: Path) -> None:
     await up(Target(any_dsn))
     by_up = await content(Target(any_dsn))
     with server.database() as other:
@@ -113,7 +113,7 @@ async def test_the_script_makes_what_up_makes(any_dsn: str, server: Server, tmp_
     assert len(by_up) > 50
 
 
-async def test_another_schema_holds_the_same_and_works_beside(any_dsn: str) -> None:
+async def test_a_second_schema_is_identical_and_independent(any_dsn: str) -> None:
     first, second = Target(any_dsn), Target(any_dsn, schema="jobs_2")
     await up(first)
     await up(second)
@@ -139,7 +139,7 @@ async def test_schemas_migrate_at_the_same_time(dsn: str) -> None:
 
 
 @pytest.mark.parametrize("schema", ["Rota", "pg_rota", "1st", "a-b", 'a"b', "", "x" * 42])
-async def test_a_schema_name_that_needs_thought_is_refused(schema: str) -> None:
+async def test_an_unsafe_schema_name_is_rejected(schema: str) -> None:
     with pytest.raises(SettingsError):
         migrations(schema)
 
@@ -148,7 +148,7 @@ async def test_a_missing_schema_is_named(dsn: str) -> None:
     database = Database(Target(dsn))
     try:
         store = Store(database)
-        for act in (
+        for operation in (
             store.enqueue(NewJob("work")),
             store.claim([ClaimRequest("work", 1, 60.0, 3)], holder=HOLDER),
             store.poll(["work"], holder=HOLDER),
@@ -156,25 +156,25 @@ async def test_a_missing_schema_is_named(dsn: str) -> None:
             with pytest.raises(
                 SchemaError, match=r"The schema 'rota' in .* is missing or incomplete. Run: rota migrate up"
             ):
-                await act
+                await operation
         with pytest.raises(SchemaError, match=r"does not exist yet. Run: rota migrate up"):
             await require_current(database.target)
     finally:
         await database.stop()
 
 
-async def test_who_may_not_create_is_told_what_to_do(dsn: str, psql: Callable[[str, str], str]) -> None:
+async def test_a_user_without_the_create_privilege_gets_advice(dsn: str, psql: Callable[[str, str], str]) -> None:
     psql(dsn, "CREATE ROLE test_poor")
     try:
-        poor = Target(f"{dsn}{'&' if '?' in dsn else '?'}options=-c%20role%3Dtest_poor")
+        unprivileged = Target(f"{dsn}{'&' if '?' in dsn else '?'}options=-c%20role%3Dtest_poor")
         with pytest.raises(DatabaseError, match=r"may not .* the schema 'rota'.*rota migrate --sql") as caught:
-            await up(poor)
+            await up(unprivileged)
         assert not isinstance(caught.value, DatabaseAway | SchemaError)
     finally:
         psql(dsn, "DROP ROLE test_poor")
 
 
-async def test_a_failed_step_leaves_nothing(dsn: str, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_failed_migration_is_rolled_back_completely(dsn: str, monkeypatch: pytest.MonkeyPatch) -> None:
     steps = migrations("rota")
     broken = Migration(len(steps) + 1, "broken", "CREATE TABLE rota.half (id integer); SELECT 1 / 0;")
     with monkeypatch.context() as patch:
@@ -186,13 +186,13 @@ async def test_a_failed_step_leaves_nothing(dsn: str, monkeypatch: pytest.Monkey
     await up(Target(dsn))
 
 
-async def test_a_database_that_cannot_hold_every_text_is_refused(default_server: Server) -> None:
-    """In LATIN1 the error of a job may not be written, and the job would run again for ever."""
+async def test_a_database_whose_encoding_cannot_store_all_text_is_rejected(default_server: Server) -> None:
+    """In LATIN1 a job's error may be impossible to store, and the job would then be retried forever."""
     name = "latin"
     default_server.psql(f"CREATE DATABASE {name} TEMPLATE template0 ENCODING 'LATIN1' LC_COLLATE 'C' LC_CTYPE 'C'")
     try:
-        for ask in (up, status, require_current):
+        for operation in (up, status, require_current):
             with pytest.raises(DatabaseError, match=r"has the encoding LATIN1.* created with ENCODING 'UTF8'"):
-                await ask(Target(default_server.dsn_of(name)))
+                await operation(Target(default_server.dsn_of(name)))
     finally:
         default_server.psql(f"DROP DATABASE {name} WITH (FORCE)")

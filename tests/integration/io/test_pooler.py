@@ -1,4 +1,4 @@
-"""Behind a real pgbouncer in transaction mode (S12): it works when told so, and says what to set when not."""
+"""Behind a real PgBouncer in transaction mode, Rota works if `pooler` is set, and asks for that setting if not."""
 
 import asyncio
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ JOBS = 300
 
 @pytest.fixture
 def pooled(migrated_dsn: str, tmp_path: Path) -> Iterator[str]:
-    """The address of a pgbouncer before a fresh database with Rota's schema; it lends two connections."""
+    """The DSN of a PgBouncer with two server connections, in front of a fresh database with Rota's schema."""
     with pgbouncer(migrated_dsn, tmp_path / "pooler", connections=2) as dsn:
         yield dsn
 
@@ -65,25 +65,27 @@ async def test_two_workers_share_the_work(pooled: str) -> None:
     assert sorted(runs) == list(range(JOBS + 1))
 
 
-async def test_without_the_setting_it_says_which(pooled: str) -> None:
+async def test_without_the_setting_the_error_names_it(pooled: str) -> None:
     app = rota.App(settings=Settings(dsn=pooled))
     with pytest.raises(rota.SettingsError, match="Set ROTA_POOLER=transaction"):
         await app.start()
     await app.stop()
 
 
-async def test_the_doctor_notices_the_pooler_and_whether_rota_was_told(pooled: str) -> None:
+async def test_the_doctor_detects_the_pooler_and_checks_the_setting(pooled: str) -> None:
     async with rota.App(settings=Settings(dsn=pooled, pooler="transaction")) as app:
         health = await read_health(await app.database())
     assert health.shares_sessions
     assert [check.level for check in examine(health) if check.about == "pooler"] == ["ok"]
-    untold = [check for check in examine(replace(health, pooler="none")) if check.about == "pooler"]
-    assert untold[0].level == "problem" and "ROTA_POOLER=transaction" in (untold[0].advice or "")
+    unconfigured = [check for check in examine(replace(health, pooler="none")) if check.about == "pooler"]
+    assert unconfigured[0].level == "problem" and "ROTA_POOLER=transaction" in (unconfigured[0].advice or "")
 
 
 @pytest.mark.parametrize("pooler", ["none", "transaction"])
 @pytest.mark.parametrize("count", [2, 1000], ids=["by a statement", "by COPY"])
-async def test_adding_many_has_rotas_limits_and_errors(pooled: str, migrated_dsn: str, psql, pooler, count) -> None:
+async def test_a_bulk_enqueue_uses_rotas_timeouts_and_errors(
+    pooled: str, migrated_dsn: str, psql, pooler, count
+) -> None:
     psql(
         migrated_dsn,
         "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS "

@@ -1,4 +1,4 @@
-"""Migrating a schema that an administrator has made, and one that was restored without its data."""
+"""Migrating a schema that an administrator has created, and one that was restored without its data."""
 
 import subprocess
 from collections.abc import Iterator
@@ -71,9 +71,9 @@ async def test_a_structure_only_restore_is_diagnosed_and_the_advice_works(any_mi
 
     with server.database() as copy:
         restore(copy, "--schema-only")
-        for act in (status, up, require_current):
+        for operation in (status, up, require_current):
             with pytest.raises(SchemaError, match=r"structure-only restore.* --data-only --table=rota\.migrations"):
-                await act(Target(copy))
+                await operation(Target(copy))
         by_script = subprocess.run(
             [server.binaries / "psql", "-X", copy], input=script("rota"), text=True, check=False, capture_output=True
         )

@@ -77,7 +77,7 @@ def output_of(argv, folder, **environ):
 
 @contextmanager
 def serving(command: str, folder: Path, **environ: str) -> Iterator[str]:
-    """Runs a server on a free port, gives its address, and expects it to stop cleanly."""
+    """Runs a server on a free port, yields its address, and asserts that it stops cleanly."""
     address = folder / "address"
     argv = [*ROTA, command, "--port", "0", "--address-file", str(address)]
     with running(argv, folder=folder, environ=environ, name=command) as server:

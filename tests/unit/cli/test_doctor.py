@@ -1,4 +1,4 @@
-"""How checks look, and what the status says of them."""
+"""The output and the exit status of `rota doctor`."""
 
 import json
 from collections.abc import Callable
@@ -11,17 +11,17 @@ from rota.cli import doctor as module
 from rota.io import terminal
 from rota.queue.monitor.health import Check, Health, Level
 
-FULL = Check(
+WARNING = Check(
     "vacuum", Level.WARNING, "session 77 holds a snapshot for 7 min", "End it: SELECT pg_terminate_backend(77)"
 )
 FINE = Check("clock", Level.OK, "within 2 ms")
 
-Shown = Callable[..., list[str]]
+RunDoctor = Callable[..., list[str]]
 
 
 @pytest.fixture
-def doctor(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Shown:
-    """Runs the command over these checks, on a terminal of this width, and gives its lines and its status."""
+def doctor(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> RunDoctor:
+    """Runs the command with these checks on a terminal of this width. Returns its lines, followed by its status."""
 
     async def nothing(*_: object) -> Health:
         return Health(180_000, "18.0")
@@ -45,15 +45,15 @@ def doctor(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) 
     return run
 
 
-def test_the_status_is_1_only_where_something_has_to_be_done(doctor: Shown) -> None:
+def test_the_status_is_1_only_for_a_warning_or_a_problem(doctor: RunDoctor) -> None:
     assert doctor(FINE) == ["ok       clock          within 2 ms", "0"]
     assert doctor(FINE, Check("pooler", Level.NOTE, "set", "unset it"))[-1] == "0"
-    assert doctor(FINE, FULL)[-1] == "1"
+    assert doctor(FINE, WARNING)[-1] == "1"
     assert doctor(Check("schema", Level.PROBLEM, "lacks 0002", "Run: rota migrate up"))[-1] == "1"
 
 
 @pytest.mark.parametrize("width", [60, 80, 120])
-def test_what_is_long_goes_on_below_its_own_text(doctor: Shown, width: int) -> None:
+def test_long_text_wraps_with_a_hanging_indent(doctor: RunDoctor, width: int) -> None:
     long = Check("vacuum", Level.PROBLEM, "words " * 30, "advice " * 30)
     *lines, _ = doctor(long, width=width)
     assert max(map(len, lines)) <= width
@@ -62,11 +62,11 @@ def test_what_is_long_goes_on_below_its_own_text(doctor: Shown, width: int) -> N
     assert [line for line in lines if "→ advice" in line]
 
 
-def test_it_is_json_too(doctor: Shown) -> None:
-    *lines, status = doctor(FULL, as_json=True)
-    said = json.loads("\n".join(lines))
-    assert said == {
+def test_the_checks_are_available_as_json(doctor: RunDoctor) -> None:
+    *lines, status = doctor(WARNING, as_json=True)
+    report = json.loads("\n".join(lines))
+    assert report == {
         "ok": False,
-        "checks": [{"about": "vacuum", "level": "warning", "words": FULL.words, "advice": FULL.advice}],
+        "checks": [{"about": "vacuum", "level": "warning", "words": WARNING.words, "advice": WARNING.advice}],
     }
     assert status == "1"

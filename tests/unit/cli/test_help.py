@@ -1,4 +1,4 @@
-"""What the lists of commands say on a terminal, also on a narrow one."""
+"""The help of the commands, including on narrow terminals."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -11,20 +11,20 @@ from rota.cli.main import app
 
 
 def groups(command: Any, *words: str) -> Iterator[tuple[str, ...]]:
-    """The words that lead to a group, and to all groups below it."""
-    below: dict[str, Any] | None = getattr(command, "commands", None)
-    if below is not None:
+    """Yields the argument path of this command group and of every group below it."""
+    subcommands: dict[str, Any] | None = getattr(command, "commands", None)
+    if subcommands is not None:
         yield words
-        for name, one in below.items():
+        for name, one in subcommands.items():
             yield from groups(one, *words, name)
 
 
 def commands(command: Any, *words: str) -> Iterator[tuple[str, Any]]:
-    """The words that lead to a command that does something, and the command."""
-    below: dict[str, Any] | None = getattr(command, "commands", None)
-    if below is None:
+    """Yields the argument path and the object of every command that is not a group."""
+    subcommands: dict[str, Any] | None = getattr(command, "commands", None)
+    if subcommands is None:
         yield " ".join(words), command
-    for name, one in (below or {}).items():
+    for name, one in (subcommands or {}).items():
         yield from commands(one, *words, name)
 
 
@@ -33,8 +33,8 @@ COMMANDS = dict(commands(get_command(app)))
 WITHOUT_JSON = {
     "worker", "dev", "execserver", "gateway", "runner run",  # they run until a signal stops them, and log
     "exec",  # its output is the command's
-    "runner check-argv",  # it speaks JSON lines
-    "demo media", "demo runners",  # for the eye
+    "runner check-argv",  # it always prints JSON lines
+    "demo media", "demo runners",  # their output is only for people
 }  # fmt: skip
 
 
@@ -52,13 +52,13 @@ def test_no_sentence_in_a_list_of_commands_is_cut(words: tuple[str, ...], width:
     assert [line for line in listed.splitlines() if line.rstrip(" │").endswith(("...", "…"))] == []
 
 
-def test_each_command_that_tells_something_tells_it_as_json_too() -> None:
-    told = {words for words, one in COMMANDS.items() if any("--json" in option.opts for option in one.params)}
-    assert told == set(COMMANDS) - WITHOUT_JSON
+def test_every_command_that_reports_something_has_a_json_option() -> None:
+    with_json = {words for words, one in COMMANDS.items() if any("--json" in option.opts for option in one.params)}
+    assert with_json == set(COMMANDS) - WITHOUT_JSON
 
 
 @pytest.mark.parametrize("words", COMMANDS)
-def test_each_option_with_a_value_says_in_a_word_what_it_is(words: str) -> None:
+def test_every_option_that_takes_a_value_has_a_metavar(words: str) -> None:
     for option in COMMANDS[words].params:
         if not (option.hidden or getattr(option, "is_flag", False)):
             assert option.metavar, option.name

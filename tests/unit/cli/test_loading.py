@@ -1,4 +1,4 @@
-"""What a command loads, and what it leaves to others."""
+"""Each command imports only the libraries that it needs."""
 
 import subprocess
 import sys
@@ -11,7 +11,7 @@ HEAVY = {
     "aiohttp", "cryptography", "jinja2", "jwt", "obstore", "prometheus_client", "sqlalchemy", "starlette", "uvicorn",
     "websockets",
 }  # fmt: skip
-"""Libraries that serve HTTP, speak to gateways or stores, or sign: most programs that add jobs need none of them."""
+"""Libraries for HTTP, gateways, object stores and signatures. Most programs that enqueue jobs need none of them."""
 LOADED = """
 import sys
 {statement}
@@ -27,7 +27,7 @@ with contextlib.suppress(SystemExit), contextlib.redirect_stdout(io.StringIO()):
 
 
 def loaded(statement: str) -> set[str]:
-    """The modules that a fresh interpreter has after this."""
+    """Returns the modules that a fresh interpreter has imported after running this code."""
     code = LOADED.format(statement=statement)
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, timeout=60)
     return set(done.stdout.split())
@@ -37,13 +37,13 @@ def rota(*words: str) -> set[str]:
     return loaded(ROTA.format(words=", ".join(map(repr, words))))
 
 
-def test_a_program_that_adds_jobs_loads_no_server_and_no_client_of_one() -> None:
+def test_creating_an_app_imports_no_heavy_library() -> None:
     modules = loaded("import rota; rota.App(settings=rota.Settings(dsn='postgresql://localhost/none'))")
     assert "asyncpg" in modules
     assert modules & (HEAVY | {"rich", "structlog", "typer"}) == set()
 
 
-def test_the_list_of_commands_loads_none_of_them() -> None:
+def test_the_list_of_commands_imports_no_command() -> None:
     modules = rota("--help")
     assert "rota.cli.main" in modules
     assert modules & HEAVY == set()
@@ -57,7 +57,7 @@ def test_a_command_does_not_load_what_others_need(words: tuple[str, ...]) -> Non
     assert modules & HEAVY == set()
 
 
-def test_a_command_of_another_module_in_a_group_is_loaded_alone() -> None:
+def test_a_subcommand_does_not_import_the_modules_of_its_siblings() -> None:
     modules = rota("runner", "check-argv", "--help")
     assert "rota.cli.runners.check_argv" in modules
     assert "rota.cli.runners.devices" not in modules

@@ -1,4 +1,4 @@
-"""`rota admin`: the queue as an administrator sees it."""
+"""`rota admin`: prints the overview that the admin endpoint returns."""
 
 import asyncio
 from typing import Annotated
@@ -17,7 +17,7 @@ from rota.queue.monitor.overview import EVERYTHING, Overview, Viewer
 from rota.queue.payloads.codec import check_text
 
 app = typer.Typer(
-    help="The queue as an administrator sees it.",
+    help="Show the overview that the admin endpoint returns.",
     no_args_is_help=True,
     rich_markup_mode=None,
 )
@@ -25,22 +25,20 @@ app = typer.Typer(
 
 @app.callback()
 def _root() -> None:
-    """The queue as an administrator sees it."""
+    """Show the overview that the admin endpoint returns."""
 
 
-@app.command(short_help="Show the jobs by kind and state, and the last 20 that failed.")
+@app.command(short_help="Count jobs by kind and state, and list recent failures.")
 def jobs(
     tenant: Annotated[
         str | None,
-        typer.Option(
-            "--tenant", help="As an administrator of this tenant: its jobs and the deployment's.", metavar="T"
-        ),
+        typer.Option("--tenant", help="Include only this tenant's jobs and the jobs without a tenant.", metavar="T"),
     ] = None,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Show the jobs by kind and state, and the last 20 that failed."""
+    """Count the jobs by kind and state, and list the 20 that failed most recently."""
     check_text("--tenant", tenant)
     viewer = EVERYTHING if tenant is None else Viewer.of_tenant(tenant)
 
@@ -48,7 +46,7 @@ def jobs(
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
             database = await program.database()
             overview = await MonitorQueries(database).overview(viewer)
-            return overview, await job_ids.for_list(database, [one.id for one in overview.failed])
+            return overview, await job_ids.for_list(database, [entry.id for entry in overview.failed])
 
     overview, ids = asyncio.run(run())
     if as_json:
@@ -57,12 +55,12 @@ def jobs(
     if not overview.counts:
         terminal.out.print("No jobs yet.")
         return
-    kinds = sorted({one.kind for one in overview.counts})
-    numbers = {(one.kind, one.state): one.count for one in overview.counts}
-    states = [state for state in State if any((kind, state) in numbers for kind in kinds)]
+    kinds = sorted({entry.kind for entry in overview.counts})
+    counts = {(entry.kind, entry.state): entry.count for entry in overview.counts}
+    states = [state for state in State if any((kind, state) in counts for kind in kinds)]
     terminal.print_table(
         ("kind", *states),
-        [(kind, *(_number(numbers.get((kind, state), 0)) for state in states)) for kind in kinds],
+        [(kind, *(_count_cell(counts.get((kind, state), 0)) for state in states)) for kind in kinds],
         right=tuple(states),
     )
     if overview.failed:
@@ -71,14 +69,14 @@ def jobs(
             ("failed", "id", "kind", "tenant", "tries", "error"),
             [
                 (
-                    f"{one.finished_at:%Y-%m-%d %H:%M}", ids[one.id], one.kind, one.tenant or "",
-                    str(one.tries), terminal.plain(one.error),
+                    f"{entry.finished_at:%Y-%m-%d %H:%M}", ids[entry.id], entry.kind, entry.tenant or "",
+                    str(entry.tries), terminal.plain(entry.error),
                 )
-                for one in overview.failed
+                for entry in overview.failed
             ],
             right=("tries",), whole=("id",),
         )  # fmt: skip
 
 
-def _number(count: int) -> Text:
+def _count_cell(count: int) -> Text:
     return Text(f"{count:,}" if count else "·", style="" if count else "dim")

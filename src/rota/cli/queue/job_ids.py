@@ -27,7 +27,7 @@ async def find(store: Store, text: str) -> JobRow:
     """Returns the one job whose id is, or begins with, `text`."""
     rows = await store.show(*id_range(text), limit=2)
     if not rows:
-        raise JobNotFound(f"There is no job {text}. It may have ended longer ago than its retention.")
+        raise JobNotFound(f"There is no job {text}. It may have been deleted after its retention period.")
     if len(rows) > 1:
         examples = " and ".join(str(row.id) for row in rows)
         raise SettingsError(f"More than one job begins with {text}, such as {examples}: give more digits.")
@@ -38,5 +38,5 @@ def id_range(text: str) -> tuple[JobId, JobId]:
     """Returns the lowest and the highest id that begin with `text`, which may be quoted as `jq` prints it."""
     digits = text.strip().strip("\"'{}").lower().replace("-", "")
     if not re.fullmatch(rf"[0-9a-f]{{{PREFIX_DIGITS_MIN},32}}", digits):
-        raise SettingsError(f"{text!r} is no job id: give the id, or at least its first {PREFIX_DIGITS_MIN} digits.")
+        raise SettingsError(f"Invalid job id {text!r}: give the id, or at least its first {PREFIX_DIGITS_MIN} digits.")
     return JobId(UUID(digits.ljust(32, "0"))), JobId(UUID(digits.ljust(32, "f")))

@@ -1,4 +1,4 @@
-"""`rota jobs`: look at jobs, and put them right."""
+"""`rota jobs`: lists, shows, retries, cancels and reschedules jobs."""
 
 import asyncio
 import dataclasses
@@ -24,7 +24,7 @@ from rota.queue.payloads.codec import check_text, readable
 from rota.text import visible
 
 app = typer.Typer(
-    help="Look at jobs, and put them right.",
+    help="List, inspect, retry, cancel and reschedule jobs.",
     no_args_is_help=True,
     rich_markup_mode=None,
 )
@@ -42,26 +42,26 @@ def _run(work: Callable[[Store], Awaitable[None]], *, dsn: str | None, schema: s
 @app.command("list")
 def list_jobs(  # noqa: PLR0917 - the options of a command
     kind: Annotated[
-        list[str] | None, typer.Option("--kind", help="Only this kind; may be repeated.", metavar="KIND")
+        list[str] | None, typer.Option("--kind", help="Only jobs of this kind. May be repeated.", metavar="KIND")
     ] = None,
     state: Annotated[
         list[str] | None,
         typer.Option(
             "--state",
-            help=f"Only these states, with commas: {', '.join(State)}. running means leased.",
+            help=f"Only jobs in these states, comma-separated: {', '.join(State)}. running is an alias of leased.",
             metavar="STATE",
         ),
     ] = None,
-    tenant: Annotated[str | None, typer.Option("--tenant", help="Only this tenant.", metavar="T")] = None,
+    tenant: Annotated[str | None, typer.Option("--tenant", help="Only jobs of this tenant.", metavar="T")] = None,
     older: Annotated[
-        str | None, typer.Option("--older", help="Added longer ago than this: 90s, 15m, 2h, 3d.", metavar="AGE")
+        str | None, typer.Option("--older", help="Only jobs older than this: 90s, 15m, 2h, 3d.", metavar="AGE")
     ] = None,
     newer: Annotated[
-        str | None, typer.Option("--newer", "--since", help="Added within this time.", metavar="AGE")
+        str | None, typer.Option("--newer", "--since", help="Only jobs newer than this.", metavar="AGE")
     ] = None,
-    limit: Annotated[int, typer.Option("--limit", min=1, max=10_000, help="How many at most.", metavar="N")] = 20,
+    limit: Annotated[int, typer.Option("--limit", min=1, max=10_000, help="The page size.", metavar="N")] = 20,
     after: Annotated[
-        str | None, typer.Option("--after", help="Go on below this job: the next page.", metavar="ID")
+        str | None, typer.Option("--after", help="Show the next page, starting after this job.", metavar="ID")
     ] = None,
     as_json: Json = False,
     dsn: Dsn = None,
@@ -71,38 +71,38 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
     for name in kind or ():
         check_text("--kind", name)
     check_text("--tenant", tenant)
-    wanted = JobFilter(
+    job_filter = JobFilter(
         kinds=tuple(kind) if kind else None,
         states=parse_states(state) if state else None,
         tenant=tenant,
-        older_s=_age(older, "--older"),
-        newer_s=_age(newer, "--newer"),
+        older_s=_parse_age(older, "--older"),
+        newer_s=_parse_age(newer, "--newer"),
     )
-    # Not looked up: the job may be gone by now, and its page goes on all the same.
+    # The job is not looked up, so paging continues even if it has been deleted.
     below = None if after is None else job_ids.id_range(after)[0]
 
     async def work(store: Store) -> None:
-        rows = await store.page(wanted, limit=limit + 1, below=below)
+        rows = await store.page(job_filter, limit=limit + 1, below=below)
         more, rows = len(rows) > limit, rows[:limit]
         listed = {row.kind for row in rows}
         await warn_about_unknown_kinds(
-            store.database, (one for one in kind or () if one not in listed), as_json=as_json
+            store.database, (name for name in kind or () if name not in listed), as_json=as_json
         )
         if as_json:
             terminal.print_json(
-                {"jobs": [_plain(row, whole=False) for row in rows], "next": str(rows[-1].id) if more else None}
+                {"jobs": [_as_json(row, whole=False) for row in rows], "next": str(rows[-1].id) if more else None}
             )
             return
         if not rows:
-            terminal.out.print("No jobs" + (" like that." if wanted != JobFilter() or after else " yet."))
+            terminal.out.print("No matching jobs." if job_filter != JobFilter() or after else "No jobs yet.")
             return
         ids = await job_ids.for_list(store.database, [row.id for row in rows])
         terminal.print_table(
-            ("id", "kind", "state", "tries", "added", "about"),
+            ("id", "kind", "state", "tries", "added", "details"),
             [
                 (
                     ids[row.id], row.kind, terminal.state(row.state), f"{row.tries}/{row.max_tries or '–'}",
-                    terminal.between(row.created_at, row.now), _about(row),
+                    terminal.between(row.created_at, row.now), _details(row),
                 )
                 for row in rows
             ],
@@ -114,68 +114,70 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
     _run(work, dsn=dsn, schema=schema)
 
 
-@app.command(short_help="Show jobs whole, with their tries and logs.")
+@app.command(short_help="Show jobs in full, with their tries and logs.")
 def show(
     ids: Ids,
-    logs: Annotated[bool, typer.Option("--logs", help="Also what their handlers logged.")] = False,
+    logs: Annotated[bool, typer.Option("--logs", help="Also show what the handlers logged.")] = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Show jobs whole, with the tries of those that did not simply succeed."""
+    """Show jobs in full. Tries (attempts) are listed for every job that did not succeed on its first run."""
 
     async def work(store: Store) -> None:
         rows = [await find(store, job_id) for job_id in ids]
         tries = await store.tries({row.id for row in rows})
-        lines = await store.logs({row.id for row in rows}) if logs else None
+        records = await store.logs({row.id for row in rows}) if logs else None
         if as_json:
-            terminal.print_json([history.plain(_plain(row, whole=True), row, tries, lines) for row in rows])
+            terminal.print_json([history.plain(_as_json(row, whole=True), row, tries, records) for row in rows])
             return
         for number, row in enumerate(rows):
             if number:
                 terminal.out.print()
             _print_job(row)
             history.print_tries(row, tries)
-            if lines is not None:
-                history.print_lines(row, lines)
+            if records is not None:
+                history.print_log(row, records)
 
     _run(work, dsn=dsn, schema=schema)
 
 
-@app.command(short_help="Run ended jobs again, one by one or many at once.")
+@app.command(short_help="Run failed or cancelled jobs again.")
 def retry(  # noqa: PLR0917 - the options of a command
     ids: Annotated[
         list[str] | None, typer.Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")
     ] = None,
     kind: Annotated[
-        list[str] | None, typer.Option("--kind", help="Failed jobs of this kind; may be repeated.", metavar="KIND")
+        list[str] | None,
+        typer.Option("--kind", help="With --failed: only jobs of this kind. May be repeated.", metavar="KIND"),
     ] = None,
-    failed: Annotated[bool, typer.Option("--failed", help="All failed jobs, in place of ids.")] = False,
+    failed: Annotated[bool, typer.Option("--failed", help="Retry all failed jobs instead of given ids.")] = False,
     since: Annotated[
-        str | None, typer.Option("--since", help="Failed within this time: 90s, 15m, 2h, 3d.", metavar="AGE")
+        str | None,
+        typer.Option("--since", help="With --failed: only jobs that failed within 90s, 15m, 2h, 3d.", metavar="AGE"),
     ] = None,
-    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask before many are retried.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Run ended jobs again, with their tries at 0; a queued job that waits for its time becomes due.
+    """Run failed or cancelled jobs again, with their tries reset to 0. A job scheduled for later becomes due at once.
 
-    With --failed, --kind or --since: all failed jobs like that, after their number was shown and you have agreed.
+    With --failed, this counts the matching failed jobs and asks for confirmation before it retries them.
     """
     many = failed or bool(kind) or since is not None
     if many == bool(ids):
-        raise SettingsError("Give the ids of jobs, or --failed with --kind or --since, and not both.")
+        raise SettingsError("Give either job ids or --failed, which --kind and --since can narrow down.")
     if many and not failed:
-        raise SettingsError("Only failed jobs are retried by --kind and --since: add --failed.")
+        raise SettingsError("--kind and --since select failed jobs only: add --failed.")
     for name in kind or ():
         check_text("--kind", name)
-    since_s = _age(since, "--since")
+    since_s = _parse_age(since, "--since")
 
     async def work(store: Store) -> None:
         if kind:
             with_failures = await store.failed_count(kinds=kind, since_s=None)
-            others = (one for one in kind if one not in with_failures)
+            others = (name for name in kind if name not in with_failures)
             await warn_about_unknown_kinds(store.database, others, as_json=as_json)
         await (
             retries.retry_many(store, kinds=kind or None, since_s=since_s, yes=yes, as_json=as_json)
@@ -186,18 +188,18 @@ def retry(  # noqa: PLR0917 - the options of a command
     _run(work, dsn=dsn, schema=schema)
 
 
-@app.command(short_help="Cancel jobs, queued or running.")
+@app.command(short_help="Cancel queued or running jobs.")
 def cancel(  # noqa: PLR0917 - the options of a command
     ids: Ids,
     reason: Annotated[
-        str, typer.Option("--reason", help="Kept with the job.", metavar="TEXT")
+        str, typer.Option("--reason", help="The reason, which is stored with the job.", metavar="TEXT")
     ] = "Cancelled by an operator",
-    children: Annotated[bool, typer.Option("--children", help="Also what the jobs added as their children.")] = False,
+    children: Annotated[bool, typer.Option("--children", help="Also cancel the jobs' descendants.")] = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Cancel jobs: a queued one at once, a running one as soon as its worker answers."""
+    """Cancel jobs. A queued job is cancelled at once; a running job is cancelled when its worker has stopped it."""
 
     check_text("--reason", reason)
 
@@ -213,17 +215,17 @@ def cancel(  # noqa: PLR0917 - the options of a command
             )
         for row in found:
             state = states.get(row.id)
-            words = {
+            outcome = {
                 State.CANCELLED: "is cancelled",
-                State.LEASED: f"runs on {row.leased_by}, which was asked to stop it",
-                None: f"has ended before: {row.state}",
+                State.LEASED: f"is running on {row.leased_by}, which was asked to stop it",
+                None: f"has already ended: {row.state}",
             }[state]
             if not as_json:
-                terminal.out.print(terminal.plain(f"{row.id} {words}"), soft_wrap=True)
+                terminal.out.print(terminal.plain(f"{row.id} {outcome}"), soft_wrap=True)
         if others and not as_json:
-            told = Counter(others.values())
+            counts = Counter(others.values())
             terminal.out.print(
-                f"Their children: {told[State.CANCELLED]} cancelled, {told[State.LEASED]} running and asked to stop"
+                f"Their children: {counts[State.CANCELLED]} cancelled, {counts[State.LEASED]} running and asked to stop"
             )
         if any(row.id not in states for row in found) and not others:
             raise typer.Exit(1)
@@ -231,7 +233,7 @@ def cancel(  # noqa: PLR0917 - the options of a command
     _run(work, dsn=dsn, schema=schema)
 
 
-@app.command(short_help="Give queued jobs another priority or time.")
+@app.command(short_help="Change the priority or start time of queued jobs.")
 def move(  # noqa: PLR0917 - the options of a command
     ids: Ids,
     priority: Annotated[
@@ -239,18 +241,18 @@ def move(  # noqa: PLR0917 - the options of a command
     ] = None,
     after: Annotated[
         str | None,
-        typer.Option("--after", help="Not before so long from now: 90s, 15m, 2h, 3d; 0s makes it due.", metavar="TIME"),
+        typer.Option("--after", help="The new delay from now: 90s, 15m, 2h, 3d. 0s means at once.", metavar="TIME"),
     ] = None,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Move queued jobs in the line: another priority, another time, or both."""
+    """Change the priority or the start time of queued jobs, or both."""
     if priority is None and after is None:
         raise SettingsError("Nothing to change: give --priority, --after, or both.")
     if priority is not None:
         check_priority(priority)
-    delay_s = _age(after, "--after")
+    delay_s = _parse_age(after, "--after")
     check_times(None, delay_s)
 
     async def work(store: Store) -> None:
@@ -259,25 +261,25 @@ def move(  # noqa: PLR0917 - the options of a command
         if as_json:
             terminal.print_json([{"id": str(row.id), "state": states.get(row.id, row.state)} for row in found])
         for row in found:
-            words = {
-                State.QUEUED: "is moved",
-                State.LEASED: f"runs on {row.leased_by}; it was left alone",
-                None: f"has ended before: {row.state}",
+            outcome = {
+                State.QUEUED: "was moved",
+                State.LEASED: f"is running on {row.leased_by} and was not changed",
+                None: f"has already ended: {row.state}",
             }[states.get(row.id)]
             if not as_json:
-                terminal.out.print(terminal.plain(f"{row.id} {words}"), soft_wrap=True)
+                terminal.out.print(terminal.plain(f"{row.id} {outcome}"), soft_wrap=True)
         if any(states.get(row.id) is not State.QUEUED for row in found):
             raise typer.Exit(1)
 
     _run(work, dsn=dsn, schema=schema)
 
 
-def _about(row: JobRow) -> Text:
-    """The one thing to know about a job in a list."""
+def _details(row: JobRow) -> Text:
+    """Returns the most useful detail about a job in its state, for the last column of a list."""
     if row.state is State.LEASED:
-        said = history.progress(row.progress, facts=False)
-        moved = terminal.between(row.heartbeat_at, row.now)
-        return terminal.plain(f"{said + ', ' if said else ''}on {row.leased_by}, last progress {moved}")
+        progress = history.progress(row.progress, facts=False)
+        reported = terminal.between(row.heartbeat_at, row.now)
+        return terminal.plain(f"{progress + ', ' if progress else ''}on {row.leased_by}, last progress {reported}")
     if row.state is State.QUEUED and row.run_after > row.now:
         due = f"due {terminal.between(row.run_after, row.now)}"
         return terminal.plain(due if row.last_error is None else f"{due}; {row.last_error}")
@@ -301,11 +303,11 @@ def _print_job(row: JobRow) -> None:
             ("ended", _time(row.finished_at, row)),
             ("parent", None if row.parent_id is None else str(row.parent_id)),
             ("batch", None if row.batch_id is None else str(row.batch_id)),
-            ("holder", row.leased_by),
+            ("worker", row.leased_by),
             ("lease until", _time(row.lease_until, row)),
             ("epoch", str(row.lease_epoch) if row.lease_epoch else None),
             ("last progress", _time(row.heartbeat_at, row)),
-            ("cancel asked", _time(row.cancel_asked_at, row)),
+            ("cancel requested", _time(row.cancel_asked_at, row)),
             ("key", f"{row.dedupe_key} ({row.dedupe_scope})" if row.dedupe_key else None),
             ("error", row.last_error),
             ("progress", history.progress(row.progress)),
@@ -316,7 +318,7 @@ def _print_job(row: JobRow) -> None:
 
 
 def _json_text(stored: str | None) -> Text | None:
-    """Unlike `terminal.plain`, keeps the spaces inside strings."""
+    """Formats stored JSON for the terminal. Unlike `terminal.plain`, this keeps the spaces inside strings."""
     return None if stored is None else Text(visible(stored))
 
 
@@ -324,7 +326,7 @@ def _time(when: Any, row: JobRow) -> str | None:
     return None if when is None else f"{when:%Y-%m-%d %H:%M:%S} UTC ({terminal.between(when, row.now)})"
 
 
-def _plain(row: JobRow, *, whole: bool) -> dict[str, Any]:
+def _as_json(row: JobRow, *, whole: bool) -> dict[str, Any]:
     values = dataclasses.asdict(row)
     for name in ("progress", "payload", "result"):
         if values[name] is not None:
@@ -340,7 +342,7 @@ def _plain(row: JobRow, *, whole: bool) -> dict[str, Any]:
     return values
 
 
-def _age(text: str | None, option: str) -> float | None:
+def _parse_age(text: str | None, option: str) -> float | None:
     try:
         return None if text is None else terminal.parse_age(text)
     except ValueError as error:

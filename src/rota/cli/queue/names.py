@@ -25,7 +25,8 @@ _STATES: Final = {word: state for state, words in _SYNONYMS.items() for word in 
 def parse_states(values: Iterable[str]) -> tuple[State, ...]:
     """Reads the values of `--state`: names or synonyms of states, in any case, separated by commas.
 
-    Raises: typer.BadParameter for an unknown word.
+    Raises:
+        typer.BadParameter: A word is not a state.
     """
     states = []
     for value in values:
@@ -49,7 +50,7 @@ def suggestion(name: str, known: Iterable[str]) -> str:
 
 
 async def warn_about_unknown_kinds(database: Database, kinds: Iterable[str], *, as_json: bool) -> None:
-    """Warns about each kind that is not in use. That is no error: its worker may not be deployed yet."""
+    """Warns about each kind that is not in use. This is not an error, because its worker may not be deployed yet."""
     if not (given := dict.fromkeys(kinds)):
         return
     known = await MonitorQueries(database).known_kinds()

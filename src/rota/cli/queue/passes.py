@@ -1,4 +1,4 @@
-"""`rota passes`: the work that comes by the clock: look at it, run it now, hold it back."""
+"""`rota passes`: lists, runs, pauses and resumes passes (periodic tasks)."""
 
 from typing import Annotated, Any
 
@@ -8,7 +8,7 @@ from rich.text import Text
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema
 from rota.cli.queue.names import suggestion
-from rota.cli.queue.pause import For, Note, plain, seconds, with_program
+from rota.cli.queue.pause import For, Note, parse_for, plain, with_app
 from rota.errors import JobNotFound
 from rota.io import terminal
 from rota.queue.job import State
@@ -16,7 +16,7 @@ from rota.queue.pause import PauseScope
 from rota.queue.periodic import PassRow
 
 app = typer.Typer(
-    help="Look at passes, run them now, hold them back.",
+    help="List, run and pause passes (periodic tasks).",
     no_args_is_help=True,
     rich_markup_mode=None,
 )
@@ -25,120 +25,122 @@ Names = Annotated[list[str], typer.Argument(help="Names of passes.", metavar="PA
 
 @app.command("list", short_help="List the passes, with the next run of each.")
 def list_passes(as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
-    """List the passes that live code has, with the next run of each."""
+    """List the passes (periodic tasks) that running workers declare, with the next run of each."""
 
     async def work(program: App) -> None:
         store = await program.store()
         rows = [row for row in await store.passes() if row.removed_at is None]
         orphans = {orphan.kind for orphan in await store.orphan_kinds()}
         if as_json:
-            terminal.print_json([_plain(row, orphan=row.name in orphans) for row in rows])
+            terminal.print_json([_as_json(row, orphan=row.name in orphans) for row in rows])
         elif not rows:
-            terminal.out.print("No passes. A worker adds those of its program: see @app.every and @app.cron.")
+            terminal.out.print("No passes. A worker registers those that @app.every and @app.cron declare.")
         else:
             terminal.print_table(
-                ("pass", "schedule", "next run", "about"),
-                [(row.name, row.schedule, _next(row), _about(row, orphan=row.name in orphans)) for row in rows],
+                ("pass", "schedule", "next run", "details"),
+                [(row.name, row.schedule, _next_run(row), _details(row, orphan=row.name in orphans)) for row in rows],
                 whole=("pass",),
             )
 
-    with_program(work, dsn=dsn, schema=schema)
+    with_app(work, dsn=dsn, schema=schema)
 
 
 @app.command(short_help="Run passes now.")
 def run(names: Names, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
-    """Run passes now. The runs that their schedules name still come."""
+    """Run passes now, in addition to their scheduled runs."""
 
     async def work(program: App) -> None:
         store = await program.store()
-        await _require(program, names)
-        answers = [(name, await store.run_pass(name)) for name in names]
+        await _require_passes(program, names)
+        runs = [(name, await store.run_pass(name)) for name in names]
         if as_json:
             terminal.print_json(
-                [{"pass": name, "id": str(run[0]), "state": run[1].value} for name, run in answers if run is not None]
+                [{"pass": name, "id": str(run[0]), "state": run[1].value} for name, run in runs if run is not None]
             )
             return
-        for name, run in answers:
+        for name, run in runs:
             if run is not None:
-                says = "runs already" if run[1] is State.LEASED else "is due now"
-                terminal.out.print(terminal.plain(f"{name} {says}: job {run[0]}"), soft_wrap=True)
+                status = "is already running" if run[1] is State.LEASED else "is due now"
+                terminal.out.print(terminal.plain(f"{name} {status}: job {run[0]}"), soft_wrap=True)
 
-    with_program(work, dsn=dsn, schema=schema)
+    with_app(work, dsn=dsn, schema=schema)
 
 
-@app.command(short_help="Hold passes back.")
+@app.command(short_help="Pause passes.")
 def pause(  # noqa: PLR0917 - the options of a command
     names: Names,
     note: Note = None,
-    span: For = None,
+    duration: For = None,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Hold passes back, as `rota pause` does with a kind; a run whose time comes meanwhile waits."""
-    for_s = seconds(span)
+    """Pause passes, as `rota pause` does for a kind. A run that becomes due waits until the pause ends."""
+    for_s = parse_for(duration)
 
     async def work(program: App) -> None:
-        await _require(program, names)
+        await _require_passes(program, names)
         for name in names:
             await program.pause(name, note=note, for_s=for_s)
             if not as_json:
                 terminal.out.print(terminal.plain(f"{name} is paused."))
         if as_json:
-            held = [held for held in await program.pauses() if held.scope is PauseScope.KIND and held.name in names]
-            terminal.print_json([plain(pause) for pause in held])
+            paused = [
+                paused for paused in await program.pauses() if paused.scope is PauseScope.KIND and paused.name in names
+            ]
+            terminal.print_json([plain(pause) for pause in paused])
 
-    with_program(work, dsn=dsn, schema=schema)
+    with_app(work, dsn=dsn, schema=schema)
 
 
-@app.command(short_help="Let passes go on.")
+@app.command(short_help="Resume paused passes.")
 def resume(names: Names, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
-    """Let passes go on; a run that has become due starts at once, and only one."""
+    """Resume paused passes. If runs were missed during the pause, one run starts at once."""
 
     async def work(program: App) -> None:
-        await _require(program, names)
+        await _require_passes(program, names)
         ended = [(name, await program.resume(name)) for name in names]
         if as_json:
-            terminal.print_json([{"pass": name, "was_paused": before is not None} for name, before in ended])
-        for name, before in () if as_json else ended:
-            terminal.out.print(terminal.plain(f"{name} goes on." if before else f"{name} was not paused."))
-        if not all(before for _, before in ended):
+            terminal.print_json([{"pass": name, "was_paused": ended_pause is not None} for name, ended_pause in ended])
+        for name, ended_pause in () if as_json else ended:
+            terminal.out.print(terminal.plain(f"{name} is resumed." if ended_pause else f"{name} was not paused."))
+        if not all(ended_pause for _, ended_pause in ended):
             raise typer.Exit(1)
 
-    with_program(work, dsn=dsn, schema=schema)
+    with_app(work, dsn=dsn, schema=schema)
 
 
-async def _require(program: App, names: list[str]) -> None:
-    """Before anything is changed."""
+async def _require_passes(program: App, names: list[str]) -> None:
+    """Checks that every name is a pass, so that a misspelled one stops the command before it changes anything."""
     known = {row.name for row in await (await program.store()).passes() if row.removed_at is None}
     for name in names:
         if name not in known:
-            raise JobNotFound(f"There is no pass {name!r}.{suggestion(name, known)} `rota passes list` names them.")
+            raise JobNotFound(f"There is no pass {name!r}.{suggestion(name, known)} See `rota passes list`.")
 
 
-def _next(row: PassRow) -> str | Text:
+def _next_run(row: PassRow) -> str | Text:
     if row.open_state == "leased":
-        return Text("runs now", style="bold blue")
+        return Text("running", style="bold blue")
     when = row.due_at if row.open_run_after is None else row.open_run_after
     return f"{terminal.between(when, row.now)}, {when:%Y-%m-%d %H:%M:%S} UTC"
 
 
-def _about(row: PassRow, *, orphan: bool) -> str:
-    facts = []
+def _details(row: PassRow, *, orphan: bool) -> str:
+    details = []
     if row.paused:
-        facts.append("paused")
+        details.append("paused")
     if row.missing_since is not None:
-        facts.append("no live server has it in its code")
+        details.append("no live worker declares it")
     elif orphan:
-        facts.append("no live server takes it")
+        details.append("no live worker runs it")
     if row.extra:
-        facts.append("an extra run is open")
+        details.append("a manual run is queued or running")
     if row.open_tries:
-        facts.append(f"{row.open_tries} tries")
-    return ", ".join(facts)
+        details.append(f"{row.open_tries} tries")
+    return ", ".join(details)
 
 
-def _plain(row: PassRow, *, orphan: bool) -> dict[str, Any]:
+def _as_json(row: PassRow, *, orphan: bool) -> dict[str, Any]:
     return {
         "name": row.name,
         "schedule": row.schedule,

@@ -1,4 +1,4 @@
-"""`rota pause` and `rota resume`: hold back a kind, a tenant, or all work, and let it go on."""
+"""`rota pause` and `rota resume`: stop and restart the claiming of a kind, a tenant, or all jobs."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -13,13 +13,13 @@ from rota.errors import SettingsError
 from rota.io import terminal
 from rota.queue.pause import Pause, PauseScope
 
-Kind = Annotated[str | None, typer.Argument(help="The kind, or the name of a pass.", metavar="KIND")]
-Tenant = Annotated[str | None, typer.Option("--tenant", help="A tenant's jobs, of all kinds.", metavar="T")]
+Kind = Annotated[str | None, typer.Argument(help="A kind (job type), or the name of a pass.", metavar="KIND")]
+Tenant = Annotated[str | None, typer.Option("--tenant", help="This tenant's jobs, of all kinds.", metavar="T")]
 All = Annotated[bool, typer.Option("--all", help="All jobs.")]
-Note = Annotated[str | None, typer.Option("--note", help="Why, for those who wonder.", metavar="TEXT")]
+Note = Annotated[str | None, typer.Option("--note", help="The reason, which is shown with the pause.", metavar="TEXT")]
 For = Annotated[
     str | None,
-    typer.Option("--for", help="For how long: 90s, 15m, 2h, 3d. Else until `rota resume`.", metavar="TIME"),
+    typer.Option("--for", help="How long to pause: 90s, 15m, 2h, 3d. Default: until resumed.", metavar="TIME"),
 ]
 
 
@@ -28,37 +28,46 @@ def pause(  # noqa: PLR0917 - the options of a command
     tenant: Tenant = None,
     everything: All = False,
     note: Note = None,
-    span: For = None,
+    duration: For = None,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Claim no job of a kind, of a tenant, or at all; without any of them, list what is paused. Running jobs go on."""
-    for_s = seconds(span)
-    listed = kind is None and tenant is None and not everything and note is None and for_s is None
-    if not listed:
+    """Pause a kind, a tenant or all jobs: workers stop claiming them, and running jobs continue.
+
+    Without arguments, this lists the pauses in effect.
+    """
+    for_s = parse_for(duration)
+    list_only = kind is None and tenant is None and not everything and note is None and for_s is None
+    if not list_only:
         _require_one(kind, tenant, everything)
 
     async def work(program: App) -> None:
-        if not listed:
+        if not list_only:
             await program.pause(kind, tenant=tenant, everything=everything, note=note, for_s=for_s)
         if kind is not None:
             await warn_about_unknown_kinds(await program.database(), [kind], as_json=as_json)
-        held = await program.pauses()
+        pauses = await program.pauses()
         if as_json:
-            terminal.print_json([plain(pause) for pause in held])
-        elif not held:
+            terminal.print_json([plain(pause) for pause in pauses])
+        elif not pauses:
             terminal.out.print("Nothing is paused.")
         else:
             terminal.print_table(
                 ("paused", "since (UTC)", "until (UTC)", "by", "note"),
                 [
-                    (words(pause), _time(pause.paused_at), _time(pause.until), pause.paused_by, pause.note or "")
-                    for pause in held
+                    (
+                        describe_scope(pause),
+                        _time(pause.paused_at),
+                        _time(pause.until),
+                        pause.paused_by,
+                        pause.note or "",
+                    )
+                    for pause in pauses
                 ],
             )
 
-    with_program(work, dsn=dsn, schema=schema)
+    with_app(work, dsn=dsn, schema=schema)
 
 
 def resume(  # noqa: PLR0917 - the options of a command
@@ -69,7 +78,7 @@ def resume(  # noqa: PLR0917 - the options of a command
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Let paused work go on."""
+    """Resume a paused kind, a paused tenant or all jobs."""
     _require_one(kind, tenant, everything)
 
     async def work(program: App) -> None:
@@ -83,20 +92,20 @@ def resume(  # noqa: PLR0917 - the options of a command
             scope = PauseScope.TENANT if kind is None else PauseScope.KIND
             paused = [pause.name for pause in await program.pauses() if pause.scope is scope and pause.name]
             hint = suggestion(kind or tenant or "", paused)
-            terminal.out.print(terminal.plain(f"That was not paused.{hint} `rota pause` lists what is."))
+            terminal.out.print(terminal.plain(f"That was not paused.{hint} `rota pause` lists the pauses."))
             raise typer.Exit(1)
-        terminal.out.print(terminal.plain(f"{words(ended)} goes on; it was paused by {ended.paused_by}."))
+        terminal.out.print(terminal.plain(f"Resumed {describe_scope(ended)}, which {ended.paused_by} had paused."))
 
-    with_program(work, dsn=dsn, schema=schema)
+    with_app(work, dsn=dsn, schema=schema)
 
 
 def _require_one(kind: str | None, tenant: str | None, everything: bool) -> None:
     if (kind is not None) + (tenant is not None) + everything != 1:
-        raise SettingsError("Name one thing: a kind, --tenant T, or --all.")
+        raise SettingsError("Give exactly one of a kind, --tenant T and --all.")
 
 
-def with_program(work: Callable[[App], Awaitable[None]], *, dsn: str | None, schema: str | None) -> None:
-    """Runs a command's work on a program that has these settings and no handlers."""
+def with_app(work: Callable[[App], Awaitable[None]], *, dsn: str | None, schema: str | None) -> None:
+    """Runs a command's coroutine with a started `App` that has no handlers."""
 
     async def run() -> None:
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
@@ -105,19 +114,16 @@ def with_program(work: Callable[[App], Awaitable[None]], *, dsn: str | None, sch
     asyncio.run(run())
 
 
-def seconds(span: str | None) -> float | None:
-    """The time of `--for`.
-
-    Raises: SettingsError.
-    """
+def parse_for(duration: str | None) -> float | None:
+    """Converts the value of `--for` to seconds, or raises `SettingsError`."""
     try:
-        return None if span is None else terminal.parse_age(span)
+        return None if duration is None else terminal.parse_age(duration)
     except ValueError as error:
         raise SettingsError(f"--for: {error}.") from None
 
 
-def words(pause: Pause) -> str:
-    """What a pause holds back."""
+def describe_scope(pause: Pause) -> str:
+    """Names the jobs that a pause applies to."""
     match pause.scope:
         case PauseScope.ALL:
             return "all work"
@@ -128,7 +134,7 @@ def words(pause: Pause) -> str:
 
 
 def plain(pause: Pause) -> dict[str, Any]:
-    """A pause as JSON values."""
+    """Returns a pause as JSON values."""
     return {
         "scope": pause.scope.value,
         "name": pause.name,

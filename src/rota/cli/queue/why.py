@@ -1,4 +1,4 @@
-"""`rota jobs why`: every gate that holds a job, in words, with what would open it."""
+"""`rota jobs why`: prints every blocker that keeps a job from running, and how to remove it."""
 
 import asyncio
 import contextlib
@@ -28,10 +28,10 @@ from rota.slots.client.io.status import JobCall, calls_of, look_at
 from rota.text import visible
 
 INDENT = 2
-KEY_WORDS = {
-    Scope.OPEN: "holds the key while it is open: an enqueue with it answers with this job.",
-    Scope.QUEUED: "holds the key while it is queued: an enqueue with it answers with this job.",
-    Scope.FOREVER: "was added under this key, which adds a job once, ever: an enqueue with it answers with this job.",
+KEY_DESCRIPTIONS = {
+    Scope.OPEN: "holds the key while it is queued or running: enqueueing with that key returns this job.",
+    Scope.QUEUED: "holds the key while it is queued: enqueueing with that key returns this job.",
+    Scope.FOREVER: "holds the key forever: enqueueing with that key returns this job.",
 }
 
 
@@ -40,13 +40,16 @@ def why(
         str | None, typer.Argument(help="A job id, or its first digits (8 or more).", metavar="ID")
     ] = None,
     key: Annotated[
-        str | None, typer.Option("--key", help="The job that holds this key, and why it is there.", metavar="KEY")
+        str | None, typer.Option("--key", help="Explain the job that holds this uniqueness key.", metavar="KEY")
     ] = None,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Say what holds a job, and what would open it; or what refuses an enqueue with a key."""
+    """Explain why a job is not running and how to unblock it, or how it is running or has ended.
+
+    With --key, this finds the job that makes an enqueue with that key a duplicate.
+    """
     if (job_id is None) == (key is None):
         raise SettingsError("Give a job id, or a key as --key KEY.")
     check_text("--key", key)
@@ -54,43 +57,49 @@ def why(
     async def run() -> None:
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
             database = await program.database()
-            watch, store = MonitorQueries(database), Store(database)
+            queries, store = MonitorQueries(database), Store(database)
             if job_id is not None:
                 found: list[tuple[KeyHolder | None, JobRow | None]] = [(None, await find(store, job_id))]
             else:
-                found = [(one, await _row(store, one)) for one in await watch.key_holders(key or "")]
+                found = [(one, await _row(store, one)) for one in await queries.key_holders(key or "")]
                 if not found:
-                    raise JobNotFound(f"No job holds the key {key!r}: an enqueue with it adds a job.")
-            survey = RunnerStatus(database, program.settings)
-            told = [(None, None) if row is None else await _explained(row, watch, survey) for _, row in found]
-            said = [(*one, explanation) for one, (explanation, _) in zip(found, told, strict=True)]
-            calls = [await _calls(facts, program.settings) for _, facts in told]
+                    raise JobNotFound(f"No job holds the key {key!r}: enqueueing with it adds a new job.")
+            runner_status = RunnerStatus(database, program.settings)
+            explained = [
+                (None, None) if row is None else await _explained(row, queries, runner_status) for _, row in found
+            ]
+            report = [(*one, explanation) for one, (explanation, _) in zip(found, explained, strict=True)]
+            calls = [await _calls(facts, program.settings) for _, facts in explained]
         if as_json:
-            plains = [_plain(*entry) | _plain_calls(its) for entry, its in zip(said, calls, strict=True)]
-            terminal.print_json(plains if key is not None else plains[0])
+            reports = [
+                _as_json(*entry) | _calls_as_json(job_calls) for entry, job_calls in zip(report, calls, strict=True)
+            ]
+            terminal.print_json(reports if key is not None else reports[0])
             return
-        for number, entry in enumerate(said):
+        for number, entry in enumerate(report):
             if number:
                 terminal.out.print()
             _show(*entry)
             for call in calls[number]:
-                _line(call.words)
+                _print_paragraph(call.words)
 
     asyncio.run(run())
 
 
-async def _explained(row: JobRow, watch: MonitorQueries, survey: RunnerStatus) -> tuple[Explanation, Facts | None]:
-    """Why a job is where it is: what a worker takes by the database alone, what a runner takes by its gateways too."""
+async def _explained(
+    row: JobRow, queries: MonitorQueries, runner_status: RunnerStatus
+) -> tuple[Explanation, Facts | None]:
+    """Explains a job. A worker's job needs only the database; for a runner's job the gateways are queried too."""
     if row.place != "worker":
-        # It may have been enqueued for a runner, past any gateway.
+        # A job may have been enqueued for a runner directly, without a gateway.
         with contextlib.suppress(JobNotFound):
-            return explain_runner(row, *await survey.facts(row.id)), None
-    facts = await watch.facts(row)
+            return explain_runner(row, *await runner_status.facts(row.id)), None
+    facts = await queries.facts(row)
     return explain(facts), facts
 
 
 async def _calls(facts: Facts | None, settings: Settings) -> list[JobCall]:
-    """What a running job has exec servers do, or waits for there, where its worker has not told of it yet."""
+    """Queries the exec servers for a running job's calls, unless its worker has already reported them."""
     if facts is None or facts.job.state is not State.LEASED or settings.exec_addresses is None:
         return []
     if facts.calls and all(call.runs or call.place is not None for call in facts.calls):
@@ -100,7 +109,7 @@ async def _calls(facts: Facts | None, settings: Settings) -> list[JobCall]:
     return calls_of(str(row.id), await look_at(options.addresses, token=options.token, tls=options.tls))
 
 
-def _plain_calls(calls: list[JobCall]) -> dict[str, Any]:
+def _calls_as_json(calls: list[JobCall]) -> dict[str, Any]:
     return {"calls": [asdict(call) for call in calls]} if calls else {}
 
 
@@ -109,38 +118,40 @@ async def _row(store: Store, holder: KeyHolder) -> JobRow | None:
     return rows[0] if rows else None
 
 
-def _plain(holder: KeyHolder | None, row: JobRow | None, explanation: Explanation | None) -> dict[str, Any]:
-    said: dict[str, Any] = {}
+def _as_json(holder: KeyHolder | None, row: JobRow | None, explanation: Explanation | None) -> dict[str, Any]:
+    report: dict[str, Any] = {}
     if holder is not None:
-        said |= {"id": str(holder.id), "scope": holder.scope, "exists": row is not None}
+        report |= {"id": str(holder.id), "scope": holder.scope, "exists": row is not None}
     if row is not None and explanation is not None:
-        said |= {"id": str(row.id), "kind": row.kind, "state": row.state, **plain(explanation)}
-    return said
+        report |= {"id": str(row.id), "kind": row.kind, "state": row.state, **plain(explanation)}
+    return report
 
 
 def _show(holder: KeyHolder | None, row: JobRow | None, explanation: Explanation | None) -> None:
     if row is None or explanation is None:
-        assert holder is not None, "a job that was asked for by its id was found"
-        _line(f"Job {holder.id} {KEY_WORDS[holder.scope]} The job itself has ended and was removed.", indent=0)
+        assert holder is not None, "a job requested by ID has a row"
+        _print_paragraph(
+            f"Job {holder.id} {KEY_DESCRIPTIONS[holder.scope]} The job itself has ended and was deleted.", indent=0
+        )
         return
     kind = terminal.plain(row.kind)
     kind.stylize("bold")
     head = Text.assemble(kind, f"  {row.id}  ", terminal.plain(explanation.headline))
     terminal.out.print(head, soft_wrap=True)
     if holder is not None:
-        _line(f"It {KEY_WORDS[holder.scope]}")
-    for gate in explanation.gates:
+        _print_paragraph(f"It {KEY_DESCRIPTIONS[holder.scope]}")
+    for blocker in explanation.gates:
         terminal.out.print()
-        _line(gate.words)
-        for detail in gate.details:
-            _line(detail, indent=2 * INDENT)
-        if gate.opens is not None:
-            _line(f"→ {gate.opens}")
+        _print_paragraph(blocker.words)
+        for detail in blocker.details:
+            _print_paragraph(detail, indent=2 * INDENT)
+        if blocker.opens is not None:
+            _print_paragraph(f"→ {blocker.opens}")
     if explanation.line is not None:
         terminal.out.print()
-        _line(explanation.line)
+        _print_paragraph(explanation.line)
 
 
-def _line(words: str, *, indent: int = INDENT) -> None:
-    """A paragraph that goes on below its own beginning; columns in it stay columns."""
+def _print_paragraph(words: str, *, indent: int = INDENT) -> None:
+    """Prints a paragraph with a hanging indent, and keeps the spaces that align columns."""
     terminal.print_hanging(Text(), Text(visible(words)), indent=indent)

@@ -1,22 +1,28 @@
-"""Rota in a Django project: its tables by `manage.py migrate`, its jobs in the admin, its worker by `manage.py`.
+"""Django integration: `manage.py migrate` creates Rota's tables, the admin lists jobs, and `manage.py rota_worker` runs
+them.
 
-    INSTALLED_APPS = [..., "rota.contrib.django"]
-    ROTA_APP = "shop.jobs:app"          # where the project makes its rota.App
+```python
+# settings.py
+INSTALLED_APPS = [..., "rota.contrib.django"]
+ROTA_APP = "shop.jobs:app"
 
-    # shop/jobs.py
-    from rota.contrib.django import make_app
+# shop/jobs.py
+from rota.contrib.django import make_app
 
-    app = make_app()
+app = make_app()
 
-    @app.job
-    def thumbnail(ctx, payload): ...
 
-    # a view, inside transaction.atomic(): the job exists if and when that commits, with no on_commit
-    app.sync.enqueue(thumbnail, {"path": "a.mp4"}, conn=connection)
+@app.job
+def thumbnail(ctx, payload): ...
 
-Settings of the project: `ROTA_APP`; `ROTA_DATABASE`, the alias of the database that holds the jobs ("default");
-`ROTA_SCHEMA` ("rota"); and `ROTA_USE_TEST_DATABASE` (True). All else is set as in every program: `rota.toml` and ROTA_*
-in the environment.
+
+# In a view, inside transaction.atomic(). The job commits with the transaction; on_commit is not needed.
+app.sync.enqueue(thumbnail, {"path": "a.mp4"}, conn=connection)
+```
+
+The Django settings are `ROTA_APP`, the location of the project's app; `ROTA_DATABASE`, the alias of the database that
+holds the jobs (default `"default"`); `ROTA_SCHEMA` (default `"rota"`); and `ROTA_USE_TEST_DATABASE` (default True). All
+other settings come from `rota.toml` and the environment. See docs/guide/django.md.
 """
 
 from rota.contrib.django.program import make_app

@@ -1,4 +1,4 @@
-"""The jobs in Django's admin: a list to read, with retry and cancel for who may operate."""
+"""Shows jobs in the Django admin, with retry and cancel actions for users who have the `operate_job` permission."""
 
 from typing import Any
 
@@ -13,49 +13,49 @@ from rota.queue.io.statements import queue_sql
 
 @admin.register(Job)
 class JobAdmin(admin.ModelAdmin):
-    """Reads. Only the two actions write, through Rota's own statements."""
+    """A read-only list of jobs. Only the two actions change jobs, and they use Rota's own SQL statements."""
 
     list_display = ("id", "kind", "tenant", "state", "priority", "tries", "run_after", "finished_at", "last_error")
     list_filter = ("state",)
     search_fields = ("id__exact", "kind__exact", "tenant__exact")
-    search_help_text = "A whole id, a kind or a tenant"
+    search_help_text = "An exact id, kind or tenant"
     ordering = ("-id",)
     list_per_page = 50
     show_full_result_count = False
     actions = ("retry", "cancel")
 
     def has_add_permission(self, request: HttpRequest) -> bool:
-        """Nobody adds jobs by hand: only the program knows what it needs."""
+        """Jobs cannot be added by hand, because only the application knows their payloads."""
         return False
 
     def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """Nobody edits one."""
+        """Jobs cannot be edited."""
         return False
 
     def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """Nobody deletes one: retention does."""
+        """Jobs cannot be deleted by hand; retention deletes them."""
         return False
 
     def has_operate_permission(self, request: HttpRequest) -> bool:
-        """Who may retry and cancel."""
+        """Whether the user may retry and cancel jobs."""
         return bool(request.user.has_perm("rota.operate_job"))
 
-    @admin.action(description="Retry: back into the queue, with all tries", permissions=["operate"])
+    @admin.action(description="Retry, with the tries reset", permissions=["operate"])
     def retry(self, request: HttpRequest, queryset: Any) -> None:
-        """Puts ended jobs back, and says how many."""
+        """Requeues the selected ended jobs, and reports how many were requeued."""
         outcomes = [row["outcome"] for job in queryset for row in _run("retry.sql", job.pk, None)]
-        back = outcomes.count("queued")
-        self.message_user(request, f"{back} of {len(queryset)} jobs are back in the queue.")
+        requeued = outcomes.count("queued")
+        self.message_user(request, f"{requeued} of {len(queryset)} jobs are back in the queue.")
         if "held" in outcomes:
-            self.message_user(request, "Some stay: another job has their dedupe key.", messages.WARNING)
+            self.message_user(request, "Some were not retried: another job holds their key.", messages.WARNING)
         if "runner" in outcomes:
-            self.message_user(request, "Some stay: a runner job has one terminal state.", messages.WARNING)
+            self.message_user(request, "Some were not retried: a runner job has one terminal state.", messages.WARNING)
 
     @admin.action(description="Cancel", permissions=["operate"])
     def cancel(self, request: HttpRequest, queryset: Any) -> None:
-        """Cancels open jobs; a running one is asked to stop."""
+        """Cancels the selected queued jobs, and asks the running ones to stop."""
         reason = f"Cancelled by {request.user} in the admin"
-        # One statement for each job: one that waits for a row while it holds others can deadlock with an enqueue.
+        # One statement per job: a statement that waits for a row while it locks others can deadlock with an enqueue.
         ids = sorted(str(job.pk) for job in queryset)
         states = [row["state"] for job_id in ids for row in _run("cancel.sql", [job_id], reason, None)]
         self.message_user(

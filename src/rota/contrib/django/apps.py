@@ -1,4 +1,4 @@
-"""Rota as an app of a Django project."""
+"""The Django app configuration."""
 
 from django.apps import AppConfig
 from django.db import router
@@ -10,7 +10,7 @@ from rota.contrib.django.router import JobRouter
 
 
 class RotaConfig(AppConfig):
-    """The app; its label is `rota`."""
+    """Rota's Django app, with the label `rota`."""
 
     name = "rota.contrib.django"
     label = "rota"

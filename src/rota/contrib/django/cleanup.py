@@ -17,7 +17,7 @@ from rota.io.postgres import migrate
 
 
 def prepare(**_signal: Any) -> None:
-    """Runs at start and for each new connection: Django connects to a test database before any test runs."""
+    """Runs at startup and for each new connection. Django connects to a test database before any test runs."""
     DATABASES.export()
     if DATABASES.is_testing():
         _wrap_test_classes()
@@ -80,7 +80,7 @@ def _next_transaction_id() -> Any:
 
 
 def _delete_rows_since(transaction_id: Any) -> None:
-    """Older rows stay: those of setUpTestData until the end of the class, and those of migrations for good."""
+    """Deletes the rows written since that transaction. Those of setUpTestData and of migrations are older, and stay."""
     # Django's own connection may still be in the transaction of the test class.
     with closing(connections.create_connection(conf.alias())) as connection, connection.cursor() as cursor:
         for table in tables.existing(connection):

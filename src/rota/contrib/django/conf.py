@@ -1,4 +1,4 @@
-"""What a Django project says of Rota in its settings."""
+"""Reads the `ROTA_*` values of the Django settings."""
 
 from typing import Any
 
@@ -9,19 +9,20 @@ from rota.errors import SettingsError
 
 
 def schema() -> str:
-    """The schema of Rota's tables."""
+    """Returns the PostgreSQL schema of Rota's tables."""
     return str(getattr(settings, "ROTA_SCHEMA", "rota"))
 
 
 def alias() -> str:
-    """The alias of the database that holds them."""
+    """Returns the alias of the database that holds Rota's tables."""
     return str(getattr(settings, "ROTA_DATABASE", "default"))
 
 
 def program() -> str:
-    """Where the project's rota.App is: a module or a file, optionally followed by `:attribute`.
+    """Returns the location of the project's `rota.App`: a module or a file, optionally followed by `:attribute`.
 
-    Raises: SettingsError if the project does not say.
+    Raises:
+        SettingsError: ROTA_APP is not set.
     """
     named = getattr(settings, "ROTA_APP", None)
     if not isinstance(named, str) or not named.strip():
@@ -30,14 +31,15 @@ def program() -> str:
 
 
 def connection() -> Any:
-    """Django's connection to that database, of this thread.
+    """Returns this thread's Django connection to the database that holds Rota's tables.
 
-    Raises: SettingsError if it is no PostgreSQL.
+    Raises:
+        SettingsError: That database is not PostgreSQL.
     """
     found = connections[alias()]
     if found.vendor != "postgresql":
         raise SettingsError(
-            f"The database {alias()!r} is {found.vendor}, and Rota's jobs need PostgreSQL: "
-            "name its alias in ROTA_DATABASE."
+            f"The database {alias()!r} is {found.vendor}, but Rota's jobs need PostgreSQL: "
+            "set ROTA_DATABASE to the alias of a PostgreSQL database."
         )
     return found

@@ -15,7 +15,8 @@ OPTIONS: Final = (*(name for name in VARIABLES if name not in _NOT_IN_QUERY), "r
 def project_dsn(**overrides: str) -> str:
     """Returns the DSN of the database that ROTA_DATABASE names, with these libpq parameters replaced.
 
-    Raises: SettingsError if that database is not PostgreSQL.
+    Raises:
+        SettingsError: That database is not PostgreSQL.
     """
     connection = conf.connection()
     role = connection.settings_dict["OPTIONS"].get("assume_role")
@@ -24,15 +25,15 @@ def project_dsn(**overrides: str) -> str:
 
 def dsn_of(params: Mapping[str, Any]) -> str:
     """Returns the URL for these libpq parameters; other keys are left out."""
-    said = {name: str(value) for name, value in params.items() if value not in (None, "")}
-    user, password, database = (quote(said.get(name, ""), safe="") for name in ("user", "password", "dbname"))
-    who = f"{user}:{password}@" if password else f"{user}@" if user else ""
-    query: dict[str, str] = {name: said[name] for name in OPTIONS if name in said}
-    place = said.get("host", "")
-    if not place or place.startswith("/") or "," in place:
-        place, query = "", {name: said[name] for name in ("host", "port") if name in said} | query
+    given = {name: str(value) for name, value in params.items() if value not in (None, "")}
+    user, password, database = (quote(given.get(name, ""), safe="") for name in ("user", "password", "dbname"))
+    credentials = f"{user}:{password}@" if password else f"{user}@" if user else ""
+    query: dict[str, str] = {name: given[name] for name in OPTIONS if name in given}
+    address = given.get("host", "")
+    if not address or address.startswith("/") or "," in address:
+        address, query = "", {name: given[name] for name in ("host", "port") if name in given} | query
     else:
-        place = (f"[{place}]" if ":" in place else place) + (f":{said['port']}" if "port" in said else "")
-    # A bare slash would be a database without a name, before the one that a service names.
+        address = (f"[{address}]" if ":" in address else address) + (f":{given['port']}" if "port" in given else "")
+    # A bare slash would mean an empty database name, and override the name that a service file supplies.
     path = f"/{database}" if database else ""
-    return f"postgresql://{who}{place}{path}" + (f"?{urlencode(query, quote_via=quote)}" if query else "")
+    return f"postgresql://{credentials}{address}{path}" + (f"?{urlencode(query, quote_via=quote)}" if query else "")

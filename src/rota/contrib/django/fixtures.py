@@ -18,7 +18,8 @@ def restore(job: Any, connection: Any) -> bool:
 
     An open job is also left out if another job holds its key, or if it is a session on a runner.
 
-    Returns: whether it was inserted.
+    Returns:
+        Whether the job was inserted.
     """
     ended = job.state in ENDED
     if not ended and job.place != "worker":

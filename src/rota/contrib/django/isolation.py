@@ -22,10 +22,10 @@ VARIABLE: Final = "_ROTA_DJANGO_TEST_DATABASES"
 
 
 class TestDatabases:
-    """The test databases of this process; a `database_redirect.Redirect`.
+    """The Django test databases of this process. It implements `rota.io.postgres.redirect.Redirect`.
 
     Attributes:
-        uses: grows whenever an app may have written to the test database on a connection of its own.
+        uses: Incremented whenever an app may have written to the test database on one of Rota's own connections.
     """
 
     def __init__(self) -> None:
@@ -34,7 +34,7 @@ class TestDatabases:
         self._inherited: dict[str, list[str]] | None = json.loads(os.environ.get(VARIABLE, "null"))
 
     def record_real_names(self) -> None:
-        """Runs once, before Django creates test databases. In a child of a test it switches to those of the test."""
+        """Records the database names before Django creates test databases. In a child of a test, uses that test's."""
         if self._real_names:
             return
         self._real_names = {alias: database["NAME"] for alias, database in connections.settings.items()}
@@ -67,9 +67,10 @@ class TestDatabases:
         return name != self._real_names.get(conf.alias()) or bool(name and name == database["TEST"]["NAME"])
 
     def address(self) -> str:
-        """Returns the DSN of the test database, also before Django has created it.
+        """Returns the DSN of the test database, even before Django has created it.
 
-        Raises: SettingsError if it is not PostgreSQL.
+        Raises:
+            SettingsError: The database is not PostgreSQL.
         """
         if self.exists():
             return project_dsn()
@@ -87,7 +88,7 @@ class TestDatabases:
         os.environ[VARIABLE] = json.dumps(names)
 
     def dsn(self) -> str | None:
-        """See `database_redirect.Redirect`."""
+        """See `Redirect.dsn`."""
         self.export()
         if not self.is_redirected():
             return None
@@ -95,7 +96,7 @@ class TestDatabases:
         return self.address()
 
     def before_use(self) -> bool:
-        """See `database_redirect.Redirect`."""
+        """See `Redirect.before_use`."""
         if not self.is_testing():
             return False
         if self.is_redirected() and not self.exists():

@@ -1,4 +1,4 @@
-"""The jobs as Django sees them: rows of the view `rota.jobs`, to read. Rota itself writes them."""
+"""A read-only Django model over the view `rota.jobs`."""
 
 from typing import Any, ClassVar
 
@@ -8,32 +8,31 @@ from rota.contrib.django import conf, fixtures
 from rota.queue.payloads.codec import readable
 
 
-class Stored(models.JSONField):
-    """JSON as Rota stored it. A value that Python cannot read is shown as its text, and keeps no page from being shown.
-
-    To migrations it is the field that it is to the database.
+class LenientJSONField(models.JSONField):
+    """A JSON field that returns the raw text of a value that Python cannot parse, so that one job cannot break
+    a page.
     """
 
     def from_db_value(self, value: Any, *_others: Any) -> Any:
-        """What the database gave, as a value or, where that cannot be, as it is."""
+        """Parses the stored JSON, or returns its text if that fails."""
         return readable(value) if isinstance(value, str) else value
 
     def deconstruct(self) -> Any:
-        """Django's own field, in its words."""
+        """Presents this field to migrations as a plain `JSONField`."""
         name, _path, args, options = super().deconstruct()
         return name, "django.db.models.JSONField", args, options
 
 
-class InRotasDatabase(models.Manager):
-    """Asks the database that ROTA_DATABASE names, so that no project needs a router for it."""
+class JobManager(models.Manager):
+    """Queries the database that ROTA_DATABASE names, so that a project needs no router for jobs."""
 
     def get_queryset(self) -> Any:
-        """All jobs."""
+        """Returns all jobs, from Rota's database unless another one was chosen."""
         return super().get_queryset().using(self._db or conf.alias())
 
 
 class Job(models.Model):
-    """One job, open or ended."""
+    """A job in any state. The model is read-only: `save` and `delete` raise `TypeError`."""
 
     id = models.UUIDField(primary_key=True)
     kind = models.TextField()
@@ -53,14 +52,14 @@ class Job(models.Model):
     dedupe_scope = models.TextField(null=True)
     place = models.TextField(default="worker")
     parent_id = models.UUIDField(null=True)
-    payload = Stored()
-    progress = Stored(null=True)
-    result = Stored(null=True)
+    payload = LenientJSONField()
+    progress = LenientJSONField(null=True)
+    result = LenientJSONField(null=True)
 
-    objects = InRotasDatabase()
+    objects = JobManager()
 
     class Meta:
-        """Rota's migrations make the view; Django makes nothing."""
+        """Rota's SQL migrations create the view, so Django does not manage it."""
 
         managed = False
         db_table = f'"{conf.schema()}"."jobs"'
@@ -71,10 +70,10 @@ class Job(models.Model):
         return f"{self.kind} {self.id}"
 
     def save(self, *_args: Any, **_options: Any) -> None:
-        """Refuses. Raises: TypeError."""
-        raise TypeError("A job is added with app.sync.enqueue(…), and changed by Rota alone.")
+        """Raises `TypeError`, because jobs are read-only."""
+        raise TypeError("Jobs are read-only. Add one with app.sync.enqueue(…).")
 
-    def _save_table(  # noqa: PLR0917 - as Django calls it
+    def _save_table(  # noqa: PLR0917 - Django's signature
         self,
         raw: bool = False,
         cls: Any = None,
@@ -83,9 +82,9 @@ class Job(models.Model):
         using: str | None = None,
         update_fields: Any = None,
     ) -> bool:
-        """`loaddata` bypasses `save` and ends up here. Returns: whether the job was there already."""
+        """Restores a job for `loaddata`, which bypasses `save`. Returns whether the job already existed."""
         return not fixtures.restore(self, connections[using])
 
     def delete(self, *_args: Any, **_options: Any) -> Any:
-        """Refuses. Raises: TypeError."""
-        raise TypeError("A job is cancelled with rota jobs cancel; what has ended is removed after its retention.")
+        """Raises `TypeError`, because jobs are read-only."""
+        raise TypeError("Jobs are read-only. Cancel one with rota jobs cancel; retention deletes ended jobs.")

@@ -1,4 +1,4 @@
-"""Rota's own migrations as operations of Django's."""
+"""The Django migration operation that applies one of Rota's SQL migrations."""
 
 from typing import Any
 
@@ -10,10 +10,10 @@ from rota.io.postgres import migrate
 
 
 class RotaStep(Operation):
-    """Applies one of Rota's numbered migrations, unless `rota migrate up` has done so already.
+    """Applies one of Rota's numbered migrations, unless `rota migrate up` has already done so.
 
     Args:
-        number: which.
+        number: The number of the migration.
     """
 
     reversible = True
@@ -23,7 +23,7 @@ class RotaStep(Operation):
         self.number = number
 
     def state_forwards(self, app_label: str, state: Any) -> None:
-        """Nothing that Django keeps changes."""
+        """Does nothing, because Django's model state does not change."""
 
     def database_forwards(self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any) -> None:
         """Runs the step's SQL in Django's transaction, on the database that holds the jobs."""
@@ -39,8 +39,8 @@ class RotaStep(Operation):
         tables.apply_migration(connection, self.number)
 
     def database_backwards(self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any) -> None:
-        """Leaves the tables: they hold work. `DROP SCHEMA rota CASCADE` takes them away for good."""
+        """Does nothing, because the tables hold jobs. `DROP SCHEMA rota CASCADE` removes them permanently."""
 
     def describe(self) -> str:
-        """What `manage.py migrate --plan` prints."""
+        """Returns the description that `manage.py migrate --plan` prints."""
         return f"Rota's migration {self.number:04}"

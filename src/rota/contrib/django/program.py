@@ -1,5 +1,4 @@
-"""The rota.App of a Django project: it works on the project's own database, and its handlers mind Django's
-connections."""
+"""A `rota.App` that uses the Django project's database, and manages Django's connections around each handler."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -19,24 +18,24 @@ __all__ = ["OPTIONS", "dsn_of", "make_app"]
 
 
 def make_app(**options: Any) -> App:
-    """Makes the project's rota.App, on the database that Django's settings name.
+    """Creates the project's `rota.App`, which uses the database of the Django settings.
 
-    Each plain handler begins and ends as a request does: connections that are broken or past CONN_MAX_AGE are closed,
-    so that no thread or child process keeps one that the server has given up. Coroutines share one connection,
-    which is replaced when it is broken.
+    Before and after each plain (non-async) handler, Django connections that are broken or older than `CONN_MAX_AGE` are
+    closed, as they are around a request. No thread or child process therefore keeps a connection that the server has
+    dropped. Async handlers share one connection, which is replaced when it is broken.
+
+    The first use of the app raises `SettingsError` if the database is not PostgreSQL.
 
     Args:
-        options: as for `rota.App`; a `dsn` here, in ROTA_DSN or in rota.toml goes before Django's settings, except
-            during tests. DATABASE_URL and the PG* variables do not.
-
-    Raises: SettingsError if the database is no PostgreSQL.
+        **options: The arguments of `rota.App`. Except during tests, a `dsn` given here, in `ROTA_DSN` or in `rota.toml`
+            overrides the Django settings. `DATABASE_URL` and the `PG*` variables do not.
     """
     isolation.install()
     return _DjangoApp(**options)
 
 
 class _DjangoApp(App):
-    """Reads Django's settings when it is first needed, because a module of handlers may be imported before them."""
+    """Reads the Django settings on first use, because a module of handlers may be imported before they are ready."""
 
     @property
     def settings(self) -> Settings:
@@ -57,20 +56,20 @@ class _DjangoApp(App):
         found: Settings = App.settings.func(self)  # type: ignore[attr-defined]
         if found.schema not in (Settings().schema, conf.schema()):
             raise SettingsError(
-                f"Rota's schema is set to {found.schema!r}, and Django's migrations and admin use {conf.schema()!r}. "
+                f"Rota's schema is set to {found.schema!r}, but Django's migrations and admin use {conf.schema()!r}. "
                 f"Set ROTA_SCHEMA = {found.schema!r} in the Django settings."
             )
         return replace(found, dsn=found.dsn or project_dsn(), schema=conf.schema())
 
     def _declared(self, function: Callable[..., Any]) -> None:
         super()._declared(function)
-        # A method shows the attributes of its function, and takes none.
-        setattr(getattr(function, "__func__", function), AROUND, _minding_connections)
+        # A bound method exposes the attributes of its function, but they cannot be set on the method.
+        setattr(getattr(function, "__func__", function), AROUND, _with_connection_cleanup)
 
 
-def _minding_connections(function: Callable[..., Any], *, is_async: bool) -> Callable[..., Any]:
-    def begin(*args: Any) -> Any:
-        # The ORM serves all coroutines in this one thread, in order: nobody has to wait here for another's query.
+def _with_connection_cleanup(function: Callable[..., Any], *, is_async: bool) -> Callable[..., Any]:
+    def call_async(*args: Any) -> Any:
+        # The ORM runs the queries of all coroutines in order in this one thread, so there is no need to wait here.
         SyncToAsync.single_thread_executor.submit(_close_broken_connections)
         return function(*args)
 
@@ -81,11 +80,11 @@ def _minding_connections(function: Callable[..., Any], *, is_async: bool) -> Cal
         finally:
             _close_old_connections()
 
-    return begin if is_async else call
+    return call_async if is_async else call
 
 
 def _close_broken_connections() -> None:
-    """Age closes none of these: other jobs may be reading from them."""
+    """Closes broken connections only. An old one stays open, because other jobs may be reading from it."""
     for connection in connections.all(initialized_only=True):
         if connection.connection is None or connection.in_atomic_block:
             continue
@@ -97,6 +96,6 @@ def _close_broken_connections() -> None:
 
 def _close_old_connections() -> None:
     for connection in connections.all(initialized_only=True):
-        # One that is in a transaction is that of a TestCase which runs the handler in line.
+        # A connection inside a transaction belongs to a TestCase that runs the handler inline.
         if not connection.in_atomic_block:
             connection.close_if_unusable_or_obsolete()

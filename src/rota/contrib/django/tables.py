@@ -33,7 +33,7 @@ def existing(connection: Any) -> list[str]:
 
 
 def flush_sql(connection: Any) -> list[str]:
-    """Returns the statements that empty Rota's tables; none for another database."""
+    """Returns the statements that empty Rota's tables, or none if this is another database."""
     # TRUNCATE would lock the tables one after the other, and could deadlock with a running worker.
     return [f"DELETE FROM {table};" for table in existing(connection)] if holds_jobs(connection) else []  # noqa: S608
 

@@ -1,7 +1,4 @@
-"""The project's rota.App, for a worker: Django is set up before the module of handlers is imported.
-
-rota worker rota.contrib.django.worker:app
-"""
+"""Sets up Django and then imports the project's app, for `rota worker rota.contrib.django.worker:app`."""
 
 import django
 

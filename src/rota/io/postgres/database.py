@@ -1,13 +1,11 @@
-"""The one way to the database: connections with their limits, statements from .sql files, errors in Rota's words.
+"""Connections to PostgreSQL: the pool, session timeouts, loading of .sql files, and translation of driver errors.
 
-Two rules live here. A connection never outlives a role change: one that answers "read-only" (a failover) is thrown
-away, and the caller sees `DatabaseAway`, which means "try again". And every connection has time limits of its own, so
-that no statement, lock or forgotten transaction holds a job for ever.
+Two rules are enforced here. A connection to a server that has become read-only, as after a failover, is discarded, and
+the caller gets `DatabaseAway`, which means that it should retry. And every connection sets its own timeouts, so that no
+statement, lock or forgotten transaction can block a job forever.
 
-With `pooler="transaction"` (pgbouncer) nothing depends on session state: no prepared statement outlives its
-transaction, and the limits are set inside each one.
-
-Spec: job queue, "The connections of the jobs".
+With `pooler="transaction"` (PgBouncer) nothing depends on session state: no prepared statement outlives its
+transaction, and the timeouts are set inside each transaction. See docs/operations/database.md.
 """
 
 import asyncio
@@ -30,19 +28,19 @@ from rota.io.postgres.pool import Lender
 from rota.settings import dsn_source
 
 STATEMENT_TIMEOUT_MS: Final = 30_000
-"""Each of Rota's statements takes milliseconds; one that takes so long holds up what should know that it failed."""
+"""Rota's statements take milliseconds. One that takes this long should fail, so that its caller can react."""
 LOCK_TIMEOUT_MS: Final = 5_000
-"""Whoever holds a row for longer than this forgot a transaction, and others have work to do on the same connections."""
+"""A row that is locked for longer is held by a forgotten transaction, and other work needs the connection."""
 IDLE_IN_TRANSACTION_TIMEOUT_MS: Final = 60_000
-"""No transaction of Rota's waits for anything but the database: one that idles is of a process that stands still."""
+"""Rota's transactions wait only for the database, so an idle one belongs to a process that is frozen."""
 CONNECT_TIMEOUT_S: Final = 10.0
-"""How long a connection may take, TLS and a pooler's queue included, and how long one is waited for in the pool."""
+"""The timeout for connecting, including TLS and a pooler's queue, and for getting a connection from the pool."""
 COMMAND_TIMEOUT_S: Final = 40.0
-"""How long a pool's statement waits for its answer. The server gives up sooner; only a dead line takes so long."""
+"""The client-side timeout of a pooled statement. The server gives up sooner, so only a dead connection reaches it."""
 
 READ_ONLY: Final = "The database at {place} is read-only now (a failover?)."
 STANDBY: Final = (
-    "The database at {place} is read-only: it is a standby now (a failover?). Let ROTA_DSN name the primary, or add "
+    "The database at {place} is read-only: it is a standby now (a failover?). Point ROTA_DSN at the primary, or add "
     "target_session_attrs=read-write to it."
 )
 READ_ONLY_SOURCES: Final = {
@@ -51,19 +49,19 @@ READ_ONLY_SOURCES: Final = {
     "database user": "for this user in this database (ALTER ROLE … IN DATABASE)",
     "client": "in its address (ROTA_DSN) or in PGOPTIONS",
 }
-"""Who has said so, by pg_settings.source; what a file of the server says may change at any time."""
-READ_ONLY_LOOK_S: Final = 2.0
-"""How long it may take to ask why."""
+"""Where read-only mode was set, by pg_settings.source. A value from the server's files may change at any time."""
+READ_ONLY_QUERY_TIMEOUT_S: Final = 2.0
+"""The timeout of the query that finds out why the database is read-only."""
 
 TRANSACTION_TIMEOUT_SINCE: Final = 17
-"""The version of PostgreSQL that knows of it."""
+"""The first PostgreSQL version that has `transaction_timeout`."""
 _NO_TRANSACTION_LIMIT: Final = "transaction_timeout = 0"
 
 Pooler = Literal["none", "transaction"]
 Connection = Any
 """An asyncpg connection, or the pool's proxy of one."""
 
-_AWAY: Final = (
+_UNAVAILABLE_ERRORS: Final = (
     OSError,
     TimeoutError,
     asyncpg.PostgresConnectionError,
@@ -71,46 +69,46 @@ _AWAY: Final = (
     asyncpg.exceptions.ReadOnlySQLTransactionError,
     asyncpg.exceptions.IdleInTransactionSessionTimeoutError,
     asyncpg.exceptions.LockNotAvailableError,
-    # Whole classes of states (40, 53, 57, 58): whatever is in them is of the server's moment, never of a job's row.
+    # Whole SQLSTATE classes (40, 53, 57, 58). They describe the server's current condition, never a job's data.
     asyncpg.exceptions.TransactionRollbackError,
     asyncpg.exceptions.InsufficientResourcesError,
     asyncpg.exceptions.OperatorInterventionError,
     asyncpg.exceptions.PostgresSystemError,
     asyncpg.exceptions.ConnectionDoesNotExistError,
-    # What asyncpg says of a session that was ended while it asked for types.
+    # asyncpg raises this when the session is terminated during its type introspection.
     asyncpg.exceptions.InternalClientError,
 )
 
 
 def check_schema_name(schema: str) -> str:
-    """Allows names that need no thought about quoting or about channel names.
-
-    Raises: SettingsError.
-    """
+    """Accepts only schema names that need no quoting and are safe in a channel name, or raises `SettingsError`."""
     if not re.fullmatch(r"[a-z_][a-z0-9_]{0,40}", schema) or schema.startswith("pg_"):
         raise SettingsError(
-            f"The schema {schema!r} is no usable name: take lower-case letters, digits and _, at most 41, "
-            "beginning with a letter, and not with pg_."
+            f"Invalid schema name {schema!r}: use up to 41 lower-case letters, digits and underscores, "
+            "not starting with a digit or pg_."
         )
     return schema
 
 
 @functools.cache
 def statement(package: str, name: str, schema: str) -> str:
-    """One .sql file of a package with the schema filled in, as psql would with `-v schema=… -v channel=…`."""
+    """Returns a .sql file of a package with the schema filled in, as `psql -v schema=… -v channel=…` would."""
     return fill_in(_texts(package)[name], schema=schema)
 
 
 @functools.cache
 def _texts(package: str) -> dict[str, str]:
-    """All .sql files of a package: what a program needs when it stops is not to be read only then, when its open files
-    may have run out, or another version may have been installed over it."""
+    """Reads all .sql files of a package at once.
+
+    A statement needed at shutdown must not be read only then: the process may have run out of file descriptors, or
+    another version of Rota may have been installed.
+    """
     files = importlib.resources.files(package).iterdir()
     return {file.name: file.read_text(encoding="utf-8") for file in files if file.name.endswith(".sql")}
 
 
 def fill_in(text: str, *, schema: str) -> str:
-    """Puts the names of this schema and of its channel into SQL text."""
+    """Replaces the psql variables for the schema and its channel in SQL text."""
     check_schema_name(schema)
     return (
         text.replace(':"schema"', f'"{schema}"')
@@ -120,12 +118,12 @@ def fill_in(text: str, *, schema: str) -> str:
 
 
 def channel(schema: str) -> str:
-    """The NOTIFY channel on which workers of this schema are woken."""
+    """Returns the NOTIFY channel that wakes the workers of this schema."""
     return f"{schema}_wake"
 
 
 def show_dsn(dsn: str) -> str:
-    """A DSN without its user, its password and its query, fit for logs and messages; also one that is badly written."""
+    """Returns a DSN without its user, password and query, for logs and messages. The DSN may be malformed."""
     try:
         defaults = defaults_for(dsns.parse(dsn))
     except dsns.DsnError:
@@ -135,7 +133,7 @@ def show_dsn(dsn: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Which database, and how to speak to it."""
+    """A database, the schema in it, and how to connect."""
 
     dsn: str = field(repr=False)
     schema: str = "rota"
@@ -144,7 +142,7 @@ class Target:
 
     @property
     def shown(self) -> str:
-        """The address as logs and messages may have it."""
+        """The address without credentials, for logs and messages."""
         return show_dsn(self.dsn)
 
     @property
@@ -154,14 +152,17 @@ class Target:
 
 
 async def connect(target: Target) -> Connection:
-    """Opens one connection with its limits.
+    """Opens one connection, with Rota's session timeouts.
 
-    Raises: DatabaseAway if the database does not answer; DatabaseError or SettingsError if it refuses for good.
+    Raises:
+        DatabaseAway: The database is unavailable.
+        DatabaseError: It rejects the connection permanently. |
+    SettingsError: The DSN, or a file that it names, is invalid.
     """
     try:
         conn = await _open_connection(target)
         try:
-            await _lift_limits(conn, target)
+            await _disable_transaction_timeout(conn, target)
         except BaseException:
             conn.terminate()
             raise
@@ -170,7 +171,7 @@ async def connect(target: Target) -> Connection:
         raise translated(error, target) from _cause(error)
 
 
-_reached: set[str] = set()
+_connected_dsns: set[str] = set()
 """The DSNs with which this process has connected."""
 
 
@@ -180,12 +181,12 @@ async def _open_connection(target: Target, **options: Any) -> Connection:
         parameters = resolve(target.dsn, pooled=target.pooler == "transaction")
         conn = await connect_to_any(parameters, default_timeout_s=CONNECT_TIMEOUT_S, **_options(target), **options)
     except (OSError, ValueError, SettingsError) as error:
-        fault = _setup_fault(error, target)
+        fault = _permanent_connect_error(error, target)
         if fault is None:
             raise
-        # What has worked may work again, as while a certificate is replaced: a running worker must keep trying.
-        raise (DatabaseAway(str(fault)) if target.dsn in _reached else fault) from None
-    _reached.add(target.dsn)
+        # A DSN that has worked may work again, as after a certificate is replaced. A running worker must keep trying.
+        raise (DatabaseAway(str(fault)) if target.dsn in _connected_dsns else fault) from None
+    _connected_dsns.add(target.dsn)
     return conn
 
 
@@ -198,12 +199,12 @@ _SESSION: Final = {
     "statement_timeout": str(STATEMENT_TIMEOUT_MS),
     "lock_timeout": str(LOCK_TIMEOUT_MS),
     "idle_in_transaction_session_timeout": str(IDLE_IN_TRANSACTION_TIMEOUT_MS),
-    # Short statements over small batches: compiling them costs more than running them.
+    # The statements are short and their batches small, so JIT compilation costs more than it saves.
     "jit": "off",
-    # Each statement reaches its rows by an index. A plan that was made, and is kept, while a table was almost empty
-    # would read it whole, for each row anew: seconds for one batch once a hundred thousand jobs wait.
+    # Every statement finds its rows by an index. A plan cached while a table was almost empty would instead scan the
+    # table once per row, which takes seconds for one batch when a hundred thousand jobs are queued.
     "enable_seqscan": "off",
-    # So each has one plan whatever its parameters are, and need not be planned again and again.
+    # The best plan therefore does not depend on the parameters, and each statement is planned only once.
     "plan_cache_mode": "force_generic_plan",
 }
 
@@ -211,32 +212,34 @@ _SESSION: Final = {
 def _options(target: Target) -> dict[str, Any]:
     if target.pooler == "transaction":
         return {"statement_cache_size": 0}
-    # Each statement waits for whoever holds a row or a key and goes on with what that left: under a stricter level,
-    # which somebody may have given the role or the database, it would be refused instead.
+    # Rota's statements wait for a locked row or key and then continue with its new state. A stricter isolation level,
+    # which the role or the database may have as its default, would make them fail instead.
     return {
         "server_settings": {
             "application_name": target.application,
             "default_transaction_isolation": "read committed",
-            # The pool keeps connections at hand, and one only listens.
+            # The pool keeps idle connections, and the listener's connection is always idle.
             "idle_session_timeout": "0",
             **_SESSION,
         }
     }
 
 
-async def _lift_limits(conn: Connection, target: Target) -> None:
-    """Takes away what somebody gave the role or the database and no start parameter can: PostgreSQL before 17 would
-    refuse a parameter that it does not know."""
-    if target.pooler == "none" and _limits_transactions(conn):
+async def _disable_transaction_timeout(conn: Connection, target: Target) -> None:
+    """Turns off a `transaction_timeout` that the role or the database may have.
+
+    This cannot be a startup parameter, because PostgreSQL before 17 rejects a parameter that it does not know.
+    """
+    if target.pooler == "none" and _has_transaction_timeout(conn):
         await conn.execute(f"SET {_NO_TRANSACTION_LIMIT}")
 
 
-def _limits_transactions(conn: Connection) -> bool:
+def _has_transaction_timeout(conn: Connection) -> bool:
     return bool(conn.get_server_version().major >= TRANSACTION_TIMEOUT_SINCE)
 
 
-def _setup_fault(error: Exception, target: Target) -> RotaError | None:
-    """Describes a failure to connect that waiting does not cure; None for any other."""
+def _permanent_connect_error(error: Exception, target: Target) -> RotaError | None:
+    """Returns the error for a connection failure that waiting will not fix, or None for any other failure."""
     match error:
         case SettingsError():
             return error
@@ -264,13 +267,13 @@ def _setup_fault(error: Exception, target: Target) -> RotaError | None:
             # Python's own message could quote a piece of the password.
             safe = isinstance(error, dsns.DsnError | asyncpg.exceptions.ClientConfigurationError)
             reason = str(error) if safe else "its host or another value is not valid text"
-            return SettingsError(f"The database's address ({target.source}) is no good: {reason}.")
+            return SettingsError(f"Invalid database address in {target.source}: {reason}.")
         case _:
             return None
 
 
 def translated(error: Exception, target: Target) -> Exception:  # noqa: PLR0912 - one case for each error
-    """An error of a connection or a statement in Rota's words; what they do not cover stays as it is."""
+    """Converts a driver error to one of Rota's errors. An error that has no equivalent is returned unchanged."""
     match error:
         case DatabaseError() | SettingsError():
             return error
@@ -304,7 +307,7 @@ def translated(error: Exception, target: Target) -> Exception:  # noqa: PLR0912 
         ) if "parameter" in str(error):
             return SettingsError(
                 f"The database at {target.shown} refuses a parameter of its address ({target.source}): {error}. "
-                "Take it out, or correct it."
+                "Remove or correct it."
             )
         case asyncpg.PostgresSyntaxError() if re.search("command-line argument|requires a value", str(error)):
             return SettingsError(
@@ -313,7 +316,7 @@ def translated(error: Exception, target: Target) -> Exception:  # noqa: PLR0912 
         case asyncpg.ProtocolViolationError() if "startup parameter" in str(error):
             return SettingsError(
                 f"A connection pooler at {target.shown} refuses startup parameters. "
-                "Set ROTA_POOLER=transaction, or give the database's own address."
+                "Set ROTA_POOLER=transaction, or connect directly to the database."
             )
         case asyncpg.InvalidSQLStatementNameError() | asyncpg.DuplicatePreparedStatementError():
             return SettingsError(
@@ -326,48 +329,48 @@ def translated(error: Exception, target: Target) -> Exception:  # noqa: PLR0912 
             )
         case asyncpg.ReadOnlySQLTransactionError():
             return DatabaseAway(READ_ONLY.format(place=target.shown))
-        case _ if isinstance(error, _AWAY):
-            said = str(error).strip() or type(error).__name__
-            return DatabaseAway(f"The database at {target.shown} does not answer: {said}.")
+        case _ if isinstance(error, _UNAVAILABLE_ERRORS):
+            reason = str(error).strip() or type(error).__name__
+            return DatabaseAway(f"The database at {target.shown} does not answer: {reason}.")
         case _:
             return error
 
 
 async def why_read_only(conn: Connection, target: Target) -> str:
-    """Words for a refused write, from a connection that is not needed any more."""
+    """Returns a message that explains a rejected write. It queries the connection, which is about to be discarded."""
     try:
         standby, name, source = await conn.fetchrow(
             "SELECT pg_is_in_recovery(), current_user, source FROM pg_settings "
             "WHERE name = 'default_transaction_read_only'",
-            timeout=READ_ONLY_LOOK_S,
+            timeout=READ_ONLY_QUERY_TIMEOUT_S,
         )
     except Exception:
-        # It went down together with the write, or stands in somebody's broken transaction.
+        # The connection broke with the write, or is inside an aborted transaction.
         return READ_ONLY.format(place=target.shown)
     if standby:
         return STANDBY.format(place=target.shown)
     if source in READ_ONLY_SOURCES:
         return (
             f"The database at {target.shown} is read-only for the user {name!r}: default_transaction_read_only is on "
-            f"{READ_ONLY_SOURCES[source]}. Turn it off there, or take another user."
+            f"{READ_ONLY_SOURCES[source]}. Turn it off there, or connect as another user."
         )
     return READ_ONLY.format(place=target.shown)
 
 
 async def _is_standby(conn: Connection) -> bool:
-    """Asked on a connection that had an error; one that cannot say so is none."""
+    """Whether the server is a standby. The connection has just had an error; if it cannot answer, this is False."""
     try:
-        return bool(await conn.fetchval("SELECT pg_is_in_recovery()", timeout=READ_ONLY_LOOK_S))
+        return bool(await conn.fetchval("SELECT pg_is_in_recovery()", timeout=READ_ONLY_QUERY_TIMEOUT_S))
     except Exception:
         return False
 
 
 class Database:
-    """A pool of connections to one database. `start` and `stop` may be called twice and in any order.
+    """A pool of connections to one database. `start` and `stop` may be called repeatedly and in any order.
 
     Args:
-        target: where and how.
-        size: connections at most.
+        target: The database.
+        size: The maximum number of connections.
     """
 
     def __init__(self, target: Target, *, size: int = 4) -> None:
@@ -378,10 +381,7 @@ class Database:
         self._lender: Lender | None = None
 
     async def start(self) -> None:
-        """Opens the pool and one connection.
-
-        Raises: DatabaseAway, DatabaseError, SettingsError.
-        """
+        """Opens the pool with one connection. It raises the same errors as `connect`."""
         if self._pool is None:
             await self._open()
 
@@ -395,9 +395,9 @@ class Database:
                     min_size=1,
                     max_size=self._size,
                     command_timeout=COMMAND_TIMEOUT_S,
-                    # Rota sets no session state, so there is nothing to reset, and a round trip to save.
-                    reset=_leave_as_it_is,
-                    init=functools.partial(_lift_limits, target=self.target),
+                    # Rota leaves no session state behind, so skipping the reset saves a round trip.
+                    reset=_skip_reset,
+                    init=functools.partial(_disable_transaction_timeout, target=self.target),
                 )
                 # The pool's wait includes opening a connection, which may have to try every host.
                 parameters = resolve(self.target.dsn)
@@ -407,7 +407,7 @@ class Database:
             self._lender = Lender(self._pool, size=self._size, timeout_s=timeout_s)
 
     async def stop(self) -> None:
-        """Closes the pool; connections that do not end in time are cut."""
+        """Closes the pool. Connections that are not returned in time are terminated."""
         async with self._starting:
             pool, self._pool = self._pool, None
             lender, self._lender = self._lender, None
@@ -415,46 +415,49 @@ class Database:
             return
         try:
             await asyncio.wait_for(lender.close(), timeout=5)
-        except (TimeoutError, *_AWAY):
+        except (TimeoutError, *_UNAVAILABLE_ERRORS):
             pool.terminate()
 
     async def fetch(self, text: str, *args: Any, conn: Connection | None = None) -> list[Any]:
         """Runs one statement and returns its rows.
 
         Args:
-            text: the statement.
-            args: its parameters.
-            conn: the connection to use; else one of the pool's.
+            text: The SQL statement.
+            *args: Its parameters.
+            conn: The connection to use. By default one is taken from the pool.
 
-        Raises: DatabaseAway if the same call may go through later; other DatabaseErrors if not.
+        Raises:
+            DatabaseAway: The database is unavailable, and the same call may succeed later.
+            DatabaseError: The
+        failure is permanent.
         """
         if conn is not None:
             return await self._fetch_on(conn, text, args)
-        # Written out, and not by `acquire`: a context manager would be a tenth of what a short statement costs here.
+        # This repeats `acquire` inline, because a context manager would add a tenth to the cost of a short statement.
         try:
-            lender, own = await self._lend()
+            lender, pooled = await self._lend()
             try:
-                rows = await self._fetch_on(own, text, args)
+                rows = await self._fetch_on(pooled, text, args)
             except BaseException as error:
-                await self._dismiss(lender, own, error)
+                await self._release_after_error(lender, pooled, error)
                 raise
-            await lender.take_back(own)
+            await lender.take_back(pooled)
         except Exception as error:
             raise translated(error, self.target) from error
         return rows
 
     @contextlib.asynccontextmanager
     async def acquire(self) -> AsyncIterator[Connection]:
-        """Lends a connection of the pool; one whose server turned read-only, or that broke, is thrown away.
+        """Lends a pooled connection, and discards it afterwards if it broke or its server became read-only.
 
-        Raises: as `fetch`, also for what happens on the connection.
+        Driver errors inside the block are translated as in `fetch`.
         """
         try:
             lender, conn = await self._lend()
             try:
                 yield conn
             except BaseException as error:
-                await self._dismiss(lender, conn, error)
+                await self._release_after_error(lender, conn, error)
                 raise
             await lender.take_back(conn)
         except RotaError:
@@ -473,10 +476,11 @@ class Database:
         except Exception as error:
             raise translated(error, self.target) from error
 
-    async def _dismiss(self, lender: Lender, conn: Connection, error: BaseException) -> None:
-        """Gives back a connection on which an error came.
+    async def _release_after_error(self, lender: Lender, conn: Connection, error: BaseException) -> None:
+        """Releases a connection after an error.
 
-        Raises: DatabaseAway in place of what a standby refuses, with the words for it.
+        Raises:
+            DatabaseAway: The error came from a read-only server. The message explains why it is read-only.
         """
         try:
             match error:
@@ -485,24 +489,24 @@ class Database:
                     conn.terminate()
                     raise DatabaseAway(why) from error
                 case asyncpg.FeatureNotSupportedError() if await _is_standby(conn):
-                    # Its unlogged tables, such as that of the servers, cannot even be read there.
+                    # A standby cannot even read unlogged tables, such as `servers`.
                     conn.terminate()
                     raise DatabaseAway(STANDBY.format(place=self.target.shown)) from error
                 case asyncpg.exceptions.InternalClientError() | TimeoutError():
-                    # After a statement without an answer the pool would wait for one to its cancellation, too.
+                    # After a statement got no response, the pool would also wait in vain for its cancellation.
                     conn.terminate()
         finally:
-            # After an error the pool looks at it first.
+            # The connection goes back through the pool, which checks it before lending it again.
             await lender.release(conn)
 
     @contextlib.asynccontextmanager
     async def transaction(self, *, lock_timeout_ms: int = LOCK_TIMEOUT_MS) -> AsyncIterator[Connection]:
-        """Lends a connection with a transaction, committed at the end and rolled back by an error.
+        """Lends a connection inside a transaction, which commits at the end of the block or rolls back on an error.
+
+        Driver errors inside the block are translated as in `fetch`.
 
         Args:
-            lock_timeout_ms: how long its statements wait for somebody else's transaction, milliseconds over 0.
-
-        Raises: as `fetch`.
+            lock_timeout_ms: How long its statements wait for a lock, in milliseconds. It must be positive.
         """
         settings = {} if self.target.pooler == "none" else _SESSION
         if lock_timeout_ms != LOCK_TIMEOUT_MS:
@@ -516,7 +520,7 @@ class Database:
         if self.target.pooler == "none" or conn.is_in_transaction():
             rows: list[Any] = await conn.fetch(text, *args)
             return rows
-        # Here no setting of the session keeps a stricter level of the role away.
+        # Behind a pooler, no session setting overrides the role's default isolation level.
         async with conn.transaction(isolation="read_committed"):
             await conn.execute(_set_local(_SESSION, conn))
             return list(await conn.fetch(text, *args))
@@ -524,10 +528,10 @@ class Database:
 
 def _set_local(settings: Mapping[str, str], conn: Connection) -> str:
     lines = [f"{name} = {value}" for name, value in settings.items()]
-    if _limits_transactions(conn):
+    if _has_transaction_timeout(conn):
         lines.append(_NO_TRANSACTION_LIMIT)
     return ";".join(f"SET LOCAL {line}" for line in lines)
 
 
-async def _leave_as_it_is(_connection: Connection) -> None:
+async def _skip_reset(_connection: Connection) -> None:
     return None

@@ -30,7 +30,9 @@ _NEXT_HOST: Final = (OSError, asyncpg.CannotConnectNowError, asyncpg.exceptions.
 
 
 def host_timeout_s(parameters: Mapping[str, str], *, default_s: float) -> float:
-    """Returns how long one host may take: `connect_timeout`, else its share of the default. It is never unlimited."""
+    """Returns the timeout for one host: `connect_timeout` if set, or its share of the default. It is never
+    unlimited.
+    """
     if (given := int(parameters.get("connect_timeout", 0))) > 0:
         return given
     return min(default_s, max(HOST_TIMEOUT_S_MIN, default_s / _tcp_hosts(parameters)))
@@ -45,11 +47,14 @@ async def connect_to_any(parameters: Mapping[str, str], *, default_timeout_s: fl
     """Returns a connection to the first host that accepts one and matches `target_session_attrs`.
 
     Args:
-        parameters: as `postgres_parameters.resolve` returns them.
-        default_timeout_s: for all hosts together, unless `connect_timeout` is set.
-        options: more arguments of `asyncpg.connect`.
+        parameters: The result of `parameters.resolve`.
+        default_timeout_s: The timeout for all hosts together, unless `connect_timeout` is set.
+        **options: More arguments of `asyncpg.connect`.
 
-    Raises: the error of the last host; DsnError; SettingsError for a file that cannot be used.
+    Raises:
+        DsnError: A parameter is invalid.
+        SettingsError: A file that a parameter names cannot be used.
+        Exception: No host accepted the connection. This is the last host's error.
     """
     hosts = dsn.hosts_of(parameters)
     if parameters.get("load_balance_hosts") == "random" and "host" in parameters:
@@ -116,7 +121,7 @@ async def _connect(host: Host, parameters: Mapping[str, str], **options: Any) ->
 
 def _set_tcp_options(conn: Any, parameters: Mapping[str, str]) -> None:
     """Turns TCP keepalives on, as libpq does by default. An option that the system lacks has no effect."""
-    # asyncpg has no public way to its socket.
+    # asyncpg has no public access to its socket.
     sock = conn._transport.get_extra_info("socket")
     if sock is None:
         return

@@ -1,7 +1,6 @@
-"""Wakes a sleeping worker when a job is added elsewhere: one connection that listens, made anew whenever it breaks.
+"""Keeps one LISTEN connection open, and reconnects when it breaks, so that a new job wakes an idle worker.
 
-A wake-up is a hint and nothing more: the worker looks once a second anyway, so a lost one costs a second and never a
-job.
+A notification is only a hint. Workers also poll once a second, so a lost one delays a job but never loses it.
 """
 
 import asyncio
@@ -15,21 +14,22 @@ from rota.io.backoff import Backoff
 from rota.io.logs.log import get_logger
 from rota.io.postgres.database import CONNECT_TIMEOUT_S, Target, channel, connect
 
-ASK_EVERY_S: Final = 20.0
-"""How often the listening connection is asked whether it still lives."""
+PING_EVERY_S: Final = 20.0
+"""How often the connection is checked with a query."""
 
 log = get_logger("rota.worker")
 
 
 class Listener:
-    """Listens until cancelled.
+    """Listens on a channel until it is cancelled.
 
     Args:
-        target: the database.
-        heard: told what was said: a kind, or `!` and the holder whose jobs somebody cancels.
-        connected: told after each new connection, since anything may have been said before.
-        random: for the jitter of waits.
-        on: the channel; None: the workers'.
+        target: The database.
+        heard: Called with each notification's payload. On the workers' channel that is a kind, or `!` followed by the
+            name of a worker whose jobs were cancelled.
+        connected: Called after each new connection, because notifications may have been missed before it.
+        random: The source of jitter for the reconnect backoff.
+        on: The channel. The default is the one that wakes workers.
     """
 
     def __init__(
@@ -43,41 +43,41 @@ class Listener:
     ) -> None:
         self._channel = on or channel(target.schema)
         self._target = replace(target, application="rota wake-up")
-        self._heard = heard
+        self._on_payload = heard
         self._connected = connected
         self._backoff = Backoff(random)
 
     async def run(self) -> None:
-        """Keeps one listening connection."""
+        """Listens, and reconnects with a backoff after any error."""
         while True:
             try:
                 await self._listen()
             except Exception as error:
-                # Whatever it is: without wake-ups a job waits for a second, and the next connection may have them.
+                # No error is fatal: without notifications a job waits a second, and the next connection may work.
                 log.warning("wake-ups are off until the database answers", error=str(error) or type(error).__name__)
             await asyncio.sleep(self._backoff.next_s())
 
     async def _listen(self) -> None:
         connection = await connect(self._target)
-        gone = asyncio.Event()
+        closed = asyncio.Event()
         try:
-            connection.add_termination_listener(lambda _connection: gone.set())
+            connection.add_termination_listener(lambda _connection: closed.set())
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 await connection.add_listener(self._channel, self._on_notification)
             self._backoff.reset()
             self._connected()
-            while not await self._ends(gone):
-                # A line that went dead somewhere between tells nobody.
+            while not await self._closes_before_next_ping(closed):
+                # A connection that was dropped somewhere on the way is only noticed when it is used.
                 await connection.execute("SELECT 1", timeout=CONNECT_TIMEOUT_S)
         finally:
             with contextlib.suppress(Exception):
                 await asyncio.wait_for(connection.close(), timeout=2)
 
-    async def _ends(self, gone: asyncio.Event) -> bool:
+    async def _closes_before_next_ping(self, closed: asyncio.Event) -> bool:
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(ASK_EVERY_S):
-                return await gone.wait()
+            async with asyncio.timeout(PING_EVERY_S):
+                return await closed.wait()
         return False
 
     def _on_notification(self, _connection: Any, _pid: int, _channel: str, payload: str) -> None:
-        self._heard(payload)
+        self._on_payload(payload)

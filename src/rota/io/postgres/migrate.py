@@ -1,8 +1,8 @@
-"""Numbered migrations: what the schema of this program is, and how a database gets there.
+"""Lists and applies the numbered migrations of Rota's schema.
 
-Each file `migrations/NNNN_name.sql` is applied once, in order, all in one transaction under an advisory lock of that
-transaction (which a transaction pooler keeps too), so that many processes may start at once. A program that meets a
-newer schema than its own says so and stops.
+Each file `migrations/NNNN_name.sql` is applied once, in order. All pending ones run in one transaction, under a
+transaction-level advisory lock (which also works behind a transaction pooler), so many processes may migrate at once. A
+schema that is newer than this version of Rota is an error.
 """
 
 import contextlib
@@ -23,7 +23,7 @@ LOCK: Final = 0x526F7461
 """The advisory lock of migrations ("Rota" in ASCII), together with a hash of the schema's name."""
 
 ENCODINGS: Final = frozenset({"UTF8", "SQL_ASCII"})
-"""Of a database: those that take any text as it is."""
+"""The database encodings that can store any text unchanged."""
 
 HAS_OBJECTS: Final = "to_regclass(quote_ident(:'schema') || '.open_jobs_queued_key') IS NOT NULL"
 """An SQL condition: the first migration's objects are in the schema."""
@@ -31,7 +31,7 @@ HAS_OBJECTS: Final = "to_regclass(quote_ident(:'schema') || '.open_jobs_queued_k
 
 @dataclass(frozen=True, slots=True)
 class Migration:
-    """One step of the schema. `text` has the schema's name filled in."""
+    """One migration file. `text` has the schema's name filled in."""
 
     number: int
     name: str
@@ -40,7 +40,7 @@ class Migration:
 
 @dataclass(frozen=True, slots=True)
 class Applied:
-    """A step that a database has."""
+    """A migration that a database has recorded as applied. `by` is the version of Rota that applied it."""
 
     number: int
     name: str
@@ -49,7 +49,7 @@ class Applied:
 
 
 def migrations(schema: str) -> list[Migration]:
-    """All steps of this program, in order, for this schema."""
+    """Returns all migrations of this version of Rota, in order, for this schema."""
     found = []
     for entry in importlib.resources.files("rota.io.postgres.migrations").iterdir():
         match = re.fullmatch(r"(\d{4})_(\w+)\.sql", entry.name)
@@ -60,7 +60,7 @@ def migrations(schema: str) -> list[Migration]:
 
 
 def script(schema: str) -> str:
-    """The whole schema as one SQL script, for people who apply such things by their own means."""
+    """Returns all migrations as one SQL script, for users who apply schema changes with their own tools."""
     steps = [_begin(schema)]
     for step in migrations(schema):
         steps.append(f"-- {step.number:04} {step.name}\n{step.text.rstrip()}\n{_record(schema, step)}")
@@ -68,10 +68,11 @@ def script(schema: str) -> str:
 
 
 def step_sql(schema: str, number: int) -> tuple[str, str, str, str]:
-    """One step for somebody who runs it on a connection of their own, in a transaction of theirs.
+    """Returns the SQL of one migration, for a caller that runs it in its own transaction.
 
-    Returns: four statements: what must stand before any step (safe to repeat; it takes the lock that keeps others from
-        migrating meanwhile); a query that gives a row if the step is applied already; the step; its record.
+    Returns:
+        Four texts: the preamble, which takes the migration lock and is safe to repeat; a query that returns a row
+    if the migration is already applied; the migration itself; and the statement that records it.
     """
     step = next(step for step in migrations(schema) if step.number == number)
     lock = f"SELECT pg_advisory_xact_lock({LOCK}, hashtext('{schema}'));"
@@ -80,13 +81,15 @@ def step_sql(schema: str, number: int) -> tuple[str, str, str, str]:
 
 
 async def status(target: Target) -> tuple[list[Applied], list[Migration]]:
-    """What the database has, and what it still lacks.
+    """Returns the applied and the pending migrations.
 
-    Raises: DatabaseAway, DatabaseError; SchemaError if the schema is newer than this program, or has no record of its
-        migrations.
+    Raises:
+        DatabaseError: The database is unavailable or cannot be used.
+        SchemaError: The schema is newer than this
+    version of Rota, or has no record of its migrations.
     """
     async with _connected(target) as conn:
-        await _require_fit(conn, target)
+        await _require_supported_server(conn, target)
         applied = await _applied(conn, target)
     _refuse_newer(applied, target)
     done = {step.number for step in applied}
@@ -94,15 +97,11 @@ async def status(target: Target) -> tuple[list[Applied], list[Migration]]:
 
 
 async def up(target: Target) -> list[Migration]:
-    """Applies what is missing, and returns it; safe when many processes do it at once.
-
-    Raises: DatabaseAway, DatabaseError; SchemaError if the schema is newer than this program, or has no record of its
-        migrations.
-    """
+    """Applies the pending migrations and returns them. It is safe to run concurrently, and raises as `status` does."""
     async with _connected(target) as conn:
-        await _require_fit(conn, target)
+        await _require_supported_server(conn, target)
         async with conn.transaction(isolation="read_committed"):
-            # Another process may be at it: its work is waited for, longer than a lock may usually take.
+            # Another process may be migrating, so wait longer for the lock than usual.
             await conn.execute("SET LOCAL lock_timeout = '120s'; SET LOCAL statement_timeout = '600s'")
             await conn.execute("SELECT pg_advisory_xact_lock($1::integer, hashtext($2))", LOCK, target.schema)
             applied = await _applied(conn, target)
@@ -118,10 +117,7 @@ async def up(target: Target) -> list[Migration]:
 
 
 async def require_current(target: Target) -> None:
-    """Refuses to work on a schema that is not this program's.
-
-    Raises: SchemaError; DatabaseAway, DatabaseError.
-    """
+    """Raises `SchemaError` unless the database's schema is exactly that of this version of Rota."""
     applied, missing = await status(target)
     if not applied:
         raise SchemaError(f"The schema {target.schema!r} in {target.shown} does not exist yet. Run: rota migrate up")
@@ -137,9 +133,9 @@ async def _connected(target: Target) -> AsyncIterator[Connection]:
         yield conn
     except asyncpg.InsufficientPrivilegeError as error:
         raise DatabaseError(
-            f"This user may not read or make the schema {target.schema!r} in {target.shown}: {error}. "
-            "Run `rota migrate up` as a user who may, or give `rota migrate --sql` to whoever is one. A missing schema "
-            f"can also be made for this user by an administrator: CREATE SCHEMA {target.schema} AUTHORIZATION <user>"
+            f"This user may not read or create the schema {target.schema!r} in {target.shown}: {error}. "
+            "Run `rota migrate up` as a user who may, or give the output of `rota migrate --sql` to an administrator, "
+            f"who can also create a missing schema for this user: CREATE SCHEMA {target.schema} AUTHORIZATION <user>"
         ) from error
     except (asyncpg.UndefinedColumnError, asyncpg.DuplicateObjectError, asyncpg.DuplicateTableError) as error:
         raise SchemaError(
@@ -154,7 +150,7 @@ async def _connected(target: Target) -> AsyncIterator[Connection]:
         await conn.close()
 
 
-async def _require_fit(conn: Connection, target: Target) -> None:
+async def _require_supported_server(conn: Connection, target: Target) -> None:
     version, encoding = await conn.fetchrow(
         "SELECT current_setting('server_version_num')::integer, current_setting('server_encoding')"
     )
@@ -164,8 +160,8 @@ async def _require_fit(conn: Connection, target: Target) -> None:
         )
     if encoding not in ENCODINGS:
         raise DatabaseError(
-            f"The database at {target.shown} has the encoding {encoding}, which cannot hold every text of a payload, "
-            "a result or an error. Rota needs one that was created with ENCODING 'UTF8'."
+            f"The database at {target.shown} has the encoding {encoding}, which cannot store every payload, result "
+            "and error. Rota needs a database that was created with ENCODING 'UTF8'."
         )
 
 
@@ -183,8 +179,8 @@ async def _applied(conn: Connection, target: Target) -> list[Applied]:
 
 
 def _refuse_newer(applied: list[Applied], target: Target) -> None:
-    own = {step.number for step in migrations(target.schema)}
-    newer = [step for step in applied if step.number not in own]
+    known = {step.number for step in migrations(target.schema)}
+    newer = [step for step in applied if step.number not in known]
     if newer:
         raise SchemaError(
             f"The schema {target.schema!r} in {target.shown} is newer than this program: it has "
@@ -194,7 +190,7 @@ def _refuse_newer(applied: list[Applied], target: Target) -> None:
 
 
 def _begin(schema: str) -> str:
-    # Not IF NOT EXISTS: PostgreSQL asks for the right to create before it checks whether the object exists.
+    # IF NOT EXISTS would not do: PostgreSQL checks the CREATE privilege before it checks whether the object exists.
     advice = _structure_only(schema).replace("'", "''")
     return fill_in(
         f"""DO $begin$
@@ -228,7 +224,7 @@ def _structure_only(schema: str) -> str:
 
 def _record(schema: str, step: Migration) -> str:
     return fill_in(
-        f'INSERT INTO :"schema".migrations (number, name, applied_by) '  # noqa: S608 - of our own files
+        f'INSERT INTO :"schema".migrations (number, name, applied_by) '  # noqa: S608 - the values come from Rota's own files
         f"VALUES ({step.number}, '{step.name}', '{__version__}');",
         schema=schema,
     )

@@ -27,9 +27,10 @@ _warned: set[tuple[str, str]] = set()
 
 
 def defaults_for(given: Mapping[str, str]) -> dict[str, str]:
-    """Returns the parameters from the service file and, below those, from the PG* variables.
+    """Returns the default parameters: those of the service file, which override those of the PG* variables.
 
-    Raises: DsnError.
+    Raises:
+        DsnError: The service is not defined, or its file cannot be read.
     """
     environ = settings.postgres_variables()
     defaults = dsn.from_variables(environ)
@@ -37,8 +38,8 @@ def defaults_for(given: Mapping[str, str]) -> dict[str, str]:
     if name is None:
         return defaults
     folders = [environ["PGSYSCONFDIR"]] if environ.get("PGSYSCONFDIR") else SYSTEM_FOLDERS
-    own = environ.get("PGSERVICEFILE") or os.path.expanduser("~/.pg_service.conf")
-    for path in filter(os.path.exists, [own, *(os.path.join(folder, "pg_service.conf") for folder in folders)]):
+    user_file = environ.get("PGSERVICEFILE") or os.path.expanduser("~/.pg_service.conf")
+    for path in filter(os.path.exists, [user_file, *(os.path.join(folder, "pg_service.conf") for folder in folders)]):
         try:
             service = dsn.parse_service(read_text(path), name)
         except (TextFileError, DsnError) as error:
@@ -46,20 +47,21 @@ def defaults_for(given: Mapping[str, str]) -> dict[str, str]:
         if service is not None:
             return defaults | service
     if "service" in given or "host" not in given:
-        raise DsnError(f"the service {name!r} is not defined in {own}")
+        raise DsnError(f"the service {name!r} is not defined in {user_file}")
     return defaults
 
 
 def resolve(text: str, *, pooled: bool = False) -> dict[str, str]:
     """Returns all parameters of a connection string, validated, with `user` and `dbname` always among them.
 
-    Logs a warning, once in a process, for each security parameter that cannot be enforced.
+    Logs a warning, once per process, for each security parameter that cannot be enforced.
 
     Args:
-        text: the connection string.
-        pooled: whether it names a transaction pooler, which would refuse the session settings in PGOPTIONS.
+        text: The connection string.
+        pooled: Whether it names a transaction pooler, which would reject the session settings in PGOPTIONS.
 
-    Raises: DsnError.
+    Raises:
+        DsnError: The connection string or a default is invalid.
     """
     given = dsn.parse(text)
     defaults = defaults_for(given)
@@ -78,7 +80,7 @@ def resolve(text: str, *, pooled: bool = False) -> dict[str, str]:
 
 
 def password_for(host: Host, parameters: Mapping[str, str]) -> str:
-    """Returns the password parameter, else the entry of the password file, else an empty string."""
+    """Returns the password parameter if set, or the entry of the password file, or an empty string."""
     if "password" in parameters:
         return parameters["password"]
     path = os.path.expanduser(parameters.get("passfile", "~/.pgpass"))
@@ -110,7 +112,8 @@ def _named_context(host_name: str) -> ssl.SSLContext:
 def tls_context(host: Host, parameters: Mapping[str, str]) -> ssl.SSLContext:
     """Builds the context for one connection, so that a renewed certificate is used without a restart.
 
-    Raises: SettingsError that names the parameter and the file.
+    Raises:
+        SettingsError: A certificate or key file cannot be used. The message names the parameter and the file.
     """
     context = _named_context(host.name)
     context.check_hostname = parameters["sslmode"] == "verify-full"

@@ -1,7 +1,8 @@
-"""Lends the connections of an asyncpg pool, and keeps those that come back.
+"""Lends out the connections of an asyncpg pool, and keeps the returned ones in its own idle list.
 
-There are two reasons not to return them to the pool. Its way of lending costs as much as a short statement. And when
-the server refuses more connections, the pool tries to open one for every caller, also while its open ones are idle.
+There are two reasons not to return them to the pool. Acquiring from asyncpg's pool costs as much as a short statement.
+And when the server refuses more connections, that pool tries to open one for every caller, even while its open
+connections are idle.
 """
 
 import asyncio
@@ -13,21 +14,21 @@ import asyncpg
 from rota.io.clock import lease_clock
 
 REFUSED_WAIT_S: Final = 1.0
-"""After the server has refused a connection for its limit, callers share the open ones for so long."""
+"""After the server refuses a connection because of its limit, callers share the open ones for this long."""
 
 Connection = Any
 
 
 class Lender:
-    """The connections of one pool. Callers that have to wait are served in their order.
+    """Manages the connections of one pool. Waiting callers are served first come, first served.
 
     Args:
-        pool: an asyncpg pool.
-        size: its most connections.
-        timeout_s: how long a caller waits for a free connection, and how long for a new one.
+        pool: An asyncpg pool.
+        size: Its maximum number of connections.
+        timeout_s: How long a caller waits for a free connection, and also for a new one to open.
 
     Attributes:
-        idle: the connections that nobody uses.
+        idle: The connections that are not in use.
     """
 
     def __init__(self, pool: Any, *, size: int, timeout_s: float) -> None:
@@ -42,11 +43,11 @@ class Lender:
         self._closing = False
 
     async def lend(self) -> Connection:
-        """Returns a connection, for `take_back` or `release`.
+        """Returns a connection, which the caller must pass to `take_back` or `release`.
 
-        Raises: TimeoutError, and what asyncpg raises when it connects.
+        It raises `TimeoutError` if none becomes free in time, and asyncpg's errors if a new one cannot be opened.
         """
-        gives_up_at: float | None = None
+        deadline: float | None = None
         refusal: Exception | None = None
         while True:
             if self.idle:
@@ -60,11 +61,11 @@ class Lender:
                     self._refused_until, refusal = lease_clock() + REFUSED_WAIT_S, error
                     continue
             else:
-                gives_up_at = gives_up_at or lease_clock() + self._timeout_s
-                if lease_clock() >= gives_up_at:
+                deadline = deadline or lease_clock() + self._timeout_s
+                if lease_clock() >= deadline:
                     raise refusal or TimeoutError()
-                tries_again_at = self._refused_until if self._acquired < self._size else gives_up_at
-                conn = await self._wait(min(tries_again_at, gives_up_at) - lease_clock())
+                retry_at = self._refused_until if self._acquired < self._size else deadline
+                conn = await self._wait(min(retry_at, deadline) - lease_clock())
             if conn is not None:
                 if not _closed(conn):
                     return conn
@@ -109,13 +110,13 @@ class Lender:
             raise
 
     async def _wait(self, timeout_s: float) -> Connection | None:
-        """Waits for a connection that comes back. Returns: None if it may be possible to open one instead."""
+        """Waits for a returned connection. None means that the caller should try to open one instead."""
         waiter: asyncio.Future[Connection | None] = asyncio.get_running_loop().create_future()
         self._waiters.append(waiter)
         try:
             await asyncio.wait({waiter}, timeout=timeout_s)
         except BaseException:
-            # What was meant for this caller goes to the next.
+            # Pass the connection or the wake-up on to the next waiter.
             if waiter.done() and waiter.result() is not None:
                 await self.take_back(waiter.result())
             elif waiter.done():
@@ -137,5 +138,5 @@ def _closed(conn: Connection) -> bool:
     try:
         return bool(conn.is_closed())
     except asyncpg.exceptions.InterfaceError:
-        # The server ended it, and the pool has taken it back by itself.
+        # The server closed it, and the pool has already reclaimed it.
         return True

@@ -20,9 +20,11 @@ class Redirect(Protocol):
     def before_use(self) -> bool:
         """Runs before each use of an app's pool, so it must be fast outside of tests.
 
-        Returns: whether tests are running; a pool that is open may then belong to the wrong database.
+        Returns:
+            Whether tests are running. If they are, an open pool may belong to the wrong database.
 
-        Raises: SettingsError if tests are running without a test database.
+        Raises:
+            SettingsError: Tests are running without a test database.
         """
         ...
 
@@ -31,7 +33,7 @@ current: Redirect | None = None
 
 
 def dsn() -> str | None:
-    """Returns the DSN of the test database while tests run, else None."""
+    """Returns the DSN of the test database while tests run, and None otherwise."""
     return os.environ.get(VARIABLE) if current is None else current.dsn()
 
 

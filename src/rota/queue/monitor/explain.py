@@ -1,7 +1,7 @@
-"""Why a job is where it is: every gate that holds it, or how it runs or ended, in words. Pure rules over facts.
+"""Explains the state of a job for `rota jobs why`: what blocks it, how it is running, or how it ended.
 
-The facts are read by one statement, `why.sql`, so they are of one moment. Durations are words that people say; what a
-program reads is the gate's `code` and the facts themselves.
+One statement, `why.sql`, reads the facts, so they are consistent with each other. The sentences are for people;
+programs should rely on each blocker's `code`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -11,22 +11,22 @@ from typing import Final
 from rota.durations import duration, span
 from rota.interfaces.commands import Place, QueuedCall
 from rota.queue.job import JobRow, State
-from rota.queue.monitor.blockers import IN_LINE, Blocker, holds, nothing_holds, quoted, tries_left
-from rota.queue.monitor.facts import AHEAD_MAX, Facts, ago
+from rota.queue.monitor.blockers import SELF_CLEARING, Blocker, blockers_of, no_blocker, quoted, tries_left
+from rota.queue.monitor.facts import AHEAD_MAX, Facts, seconds_ago
 
 SPREAD: Final = 0.25
-"""An estimate by the last hour's pace is shown as this much less to this much more."""
+"""A start time estimated from the last hour's throughput is shown as a range of this fraction either way."""
 
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """Why a job is where it is.
+    """The explanation of a job's state. The attributes are keys of `rota jobs why --json`.
 
     Attributes:
-        headline: what it is, in a line.
-        gates: all that holds it, or one that says how it ended or runs.
-        line: its place in line and about when it starts; None if it is in none.
-        starts_in_s: that estimate, from and to.
+        headline: The job's state, age, priority and tries in one line.
+        gates: The job's blockers, or one entry that describes how it is running or has ended.
+        line: The job's position in the queue and its estimated start. None unless it is queued and due.
+        starts_in_s: The lower and upper bound of that estimate.
     """
 
     headline: str
@@ -36,24 +36,23 @@ class Explanation:
 
 
 def explain(facts: Facts) -> Explanation:
-    """Explains a job."""
+    """Builds the explanation of the job in `facts`."""
     job = facts.job
     if job.state is State.QUEUED:
-        gates = list(holds(facts))
-        waits = not gates or all(gate.code in IN_LINE for gate in gates)
-        line, starts_in_s = _line(facts) if job.run_after <= job.now else (None, None)
-        gates = gates or [nothing_holds(facts)]
-        return Explanation(headline(job), gates, line, starts_in_s if waits else None)
-    gate = _running(facts) if job.state is State.LEASED else _ended(job)
-    return Explanation(headline(job), [gate])
+        blockers = list(blockers_of(facts))
+        can_estimate = all(blocker.code in SELF_CLEARING for blocker in blockers)
+        position, starts_in_s = _position(facts) if job.run_after <= job.now else (None, None)
+        blockers = blockers or [no_blocker(facts)]
+        return Explanation(headline(job), blockers, position, starts_in_s if can_estimate else None)
+    return Explanation(headline(job), [_running(facts) if job.state is State.LEASED else _ended(job)])
 
 
 def headline(job: JobRow) -> str:
-    """What a job is, in a line."""
+    """Summarizes a job's state, age, priority, tenant and tries in one line."""
     since = {
-        State.QUEUED: f"queued {duration(ago(job, job.created_at))}",
-        State.LEASED: f"runs {duration(ago(job, job.started_at))}",
-    }.get(job.state, f"{job.state} {duration(ago(job, job.finished_at))} ago")
+        State.QUEUED: f"queued for {duration(seconds_ago(job, job.created_at))}",
+        State.LEASED: f"running for {duration(seconds_ago(job, job.started_at))}",
+    }.get(job.state, f"{job.state} {duration(seconds_ago(job, job.finished_at))} ago")
     parts = [since, f"priority {job.priority}"]
     if job.tenant is not None:
         parts.append(f"tenant {job.tenant}")
@@ -62,90 +61,90 @@ def headline(job: JobRow) -> str:
     return ", ".join(parts)
 
 
-# Its place in line
+# The position of a queued job
 
 
-def _line(facts: Facts) -> tuple[str | None, tuple[float, float] | None]:
-    words, starts_in_s = _own_line(facts)
+def _position(facts: Facts) -> tuple[str | None, tuple[float, float] | None]:
+    words, starts_in_s = _position_in_kind(facts)
     place = facts.place
     if place is not None:
-        words += f" In the line for slots of exec servers: {place_words(place)}."
+        words += f" In the queue for exec server slots: {describe_exec_position(place)}."
         if starts_in_s is None and place.eta_low_s is not None and place.eta_high_s is not None:
             starts_in_s = place.eta_low_s, place.eta_high_s
     return words, starts_in_s
 
 
-def _own_line(facts: Facts) -> tuple[str, tuple[float, float] | None]:
+def _position_in_kind(facts: Facts) -> tuple[str, tuple[float, float] | None]:
     if not facts.ahead:
-        return "It is the next in line.", None
+        return "It is next in the queue.", None
     more = " or more" if facts.ahead >= AHEAD_MAX else ""
     higher = f" ({facts.ahead_higher:,} of higher priority)" if facts.ahead_higher else ""
     noun = "job" if facts.ahead == 1 else "jobs"
     words = f"Ahead of it: {facts.ahead:,}{more} {noun}{higher}."
     if not facts.ended or facts.ended_s <= 0:
-        return f"{words} No job of its kind ended in the last hour, so nobody can say when it starts.", None
+        return f"{words} No job of its kind ended in the last hour, so its start cannot be estimated.", None
     middle_s = facts.ahead * facts.ended_s / facts.ended
     low_s, high_s = middle_s * (1 - SPREAD), middle_s * (1 + SPREAD)
-    return f"{words} At the last hour's pace it starts in {span(low_s, high_s)}.", (low_s, high_s)
+    return f"{words} At the last hour's throughput it starts in {span(low_s, high_s)}.", (low_s, high_s)
 
 
-def place_words(place: Place) -> str:
-    """A place in the line for slots of exec servers."""
-    when = "; when its turn comes is not known yet"
+def describe_exec_position(place: Place) -> str:
+    """Describes a position in the queue for exec server slots."""
+    when = "; the wait cannot be estimated yet"
     if place.eta_low_s is not None and place.eta_high_s is not None:
         when = f"; its turn comes in {span(place.eta_low_s, place.eta_high_s)}"
     if not place.ahead:
-        return f"it is the next{when}"
-    noun = "call gets" if place.ahead == 1 else "calls get"
-    unclaimed = f" ({place.unclaimed:,} of them by jobs that no worker has claimed yet)" if place.unclaimed else ""
-    return f"{place.ahead:,} {noun} one before it{unclaimed}{when}"
+        return f"it is next{when}"
+    noun = "call is" if place.ahead == 1 else "calls are"
+    unclaimed = f" ({place.unclaimed:,} from jobs that no worker has claimed yet)" if place.unclaimed else ""
+    return f"{place.ahead:,} {noun} ahead of it{unclaimed}{when}"
 
 
-# Running and ended
+# Running and ended jobs
 
 
 def _running(facts: Facts) -> Blocker:
     job = facts.job
-    lease_left_s = 0.0 if job.lease_until is None else -ago(job, job.lease_until)
-    progress_s = ago(job, job.heartbeat_at)
+    lease_left_s = 0.0 if job.lease_until is None else -seconds_ago(job, job.lease_until)
+    progress_s = seconds_ago(job, job.heartbeat_at)
     details = [f"Last progress {duration(progress_s)} ago."]
     if job.cancel_asked_at is not None:
-        details.append(f"Somebody asked to cancel it {duration(ago(job, job.cancel_asked_at))} ago.")
+        details.append(f"Cancellation was requested {duration(seconds_ago(job, job.cancel_asked_at))} ago.")
     if lease_left_s < 0 and job.cancel_asked_at is None and job.tries >= (job.max_tries or 1):
-        return _lapsed_on_last_try(facts, -lease_left_s, details)
+        return _expired_on_last_try(facts, -lease_left_s, details)
     if lease_left_s < 0:
         return Blocker(
-            "overdue", f"Its lease, held by {job.leased_by}, ran out {duration(-lease_left_s)} ago, and no worker "
-            "has put it back.", details, "Start a worker: any one sweeps, whatever kinds it takes.",
+            "overdue", f"Its lease, held by {job.leased_by}, expired {duration(-lease_left_s)} ago, and no worker "
+            "has requeued it.", details, "Start a worker: every worker recovers expired leases of all kinds.",
         )  # fmt: skip
     details.append(
-        f"The lease holds until {job.lease_until:%H:%M:%S} UTC. Without progress the job is stopped within "
-        f"{duration(lease_left_s)}, and {_after_that(job)}."
+        f"The lease lasts until {job.lease_until:%H:%M:%S} UTC. Without progress the job is stopped within "
+        f"{duration(lease_left_s)}, and {_after_stall(job)}."
     )
-    details += [_call_words(call) for call in facts.calls]
+    details += [_describe_call(call) for call in facts.calls]
     if facts.holder_seen_s is None:
-        details.append("That process is not among the servers that are known: it may be gone.")
+        details.append("That worker is not registered: it may have died.")
     elif facts.holder_seen_s > 60:
-        details.append(f"That process was last seen {duration(facts.holder_seen_s)} ago: it may be gone.")
-    return Blocker("running", f"It runs on {job.leased_by}.", details, f"To stop it: rota jobs cancel {job.id}")
+        details.append(f"That worker was last seen {duration(facts.holder_seen_s)} ago: it may have died.")
+    return Blocker("running", f"It is running on {job.leased_by}.", details, f"To stop it: rota jobs cancel {job.id}")
 
 
-def _lapsed_on_last_try(facts: Facts, lapsed_s: float, details: Sequence[str]) -> Blocker:
+def _expired_on_last_try(facts: Facts, expired_s: float, details: Sequence[str]) -> Blocker:
     job = facts.job
     words = (
-        f"Its lease, held by {job.leased_by}, ran out {duration(lapsed_s)} ago on its last try. "
-        f"Only a server that takes the kind {job.kind} fails it"
+        f"Its lease, held by {job.leased_by}, expired {duration(expired_s)} ago on its last try. "
+        f"Only a worker that runs kind {job.kind} can mark it as failed"
     )
-    # A holder that was killed counts as live for a while.
-    if any(not taker.draining and taker.holder != job.leased_by for taker in facts.takers):
-        return Blocker("overdue", f"{words}.", details, "Such a server is live. If this lasts, see its log.")
+    # A worker that was killed still counts as live for a while.
+    if any(not worker.draining and worker.holder != job.leased_by for worker in facts.takers):
+        return Blocker("overdue", f"{words}.", details, "Such a worker is live. If this persists, check its log.")
     return Blocker(
-        "overdue", f"{words}, and no other live server does.", details,
-        f"Start a worker whose program and role take {job.kind}, or end the job: rota jobs cancel {job.id}",
+        "overdue", f"{words}, and no other live worker runs that kind.", details,
+        f"Start a worker that runs {job.kind}, or cancel the job: rota jobs cancel {job.id}",
     )  # fmt: skip
 
 
-def _after_that(job: JobRow) -> str:
+def _after_stall(job: JobRow) -> str:
     if job.max_tries is not None and job.tries >= job.max_tries:
         return "it fails, because this is its last try"
     return "it gets another try" if job.max_tries is None else f"it gets another try; {tries_left(job)}"
@@ -154,41 +153,40 @@ def _after_that(job: JobRow) -> str:
 def _ended(job: JobRow) -> Blocker:
     ran = ""
     if job.started_at is not None and job.finished_at is not None and job.leased_by is not None:
-        ran = f" It ran {duration((job.finished_at - job.started_at).total_seconds())} on {job.leased_by}."
+        ran = f" It ran for {duration((job.finished_at - job.started_at).total_seconds())} on {job.leased_by}."
     reason = () if job.last_error is None else (f"Reason: {quoted(job.last_error)}",)
     again = f"rota jobs retry {job.id}" if job.place == "worker" else "A runner job is not retried: create a new one."
     match job.state:
         case State.DONE:
-            words = (
-                f"It is done.{ran}" if job.last_error is None or ran else "It is done: its queued twin does the work."
-            )
+            superseded = job.last_error is not None and not ran
+            words = "It is done: a queued job with the same key does its work." if superseded else f"It is done.{ran}"
             return Blocker("done", words, opens="Enqueue a new job to do it again.")
         case State.FAILED:
             last = "its last try" if job.max_tries is not None and job.tries >= job.max_tries else f"try {job.tries}"
-            return Blocker("failed", f"It failed on {last} and does not run again by itself.{ran}", reason, again)
+            return Blocker("failed", f"It failed on {last} and will not be retried automatically.{ran}", reason, again)
         case State.CANCELLED:
-            return Blocker("cancelled", f"Somebody wanted it to end.{ran}", reason, again)
+            return Blocker("cancelled", f"It was cancelled.{ran}", reason, again)
         case _:
             return Blocker(job.state.value, f"It ended as {job.state}.{ran}", reason, again)
 
 
-def _call_words(call: QueuedCall) -> str:
+def _describe_call(call: QueuedCall) -> str:
     if call.runs:
-        return f"Its command {call.service} runs; it was asked for {duration(call.for_s)} ago."
-    line = "" if call.place is None else f": {place_words(call.place)}"
-    return f"It waits for a slot for {call.service} since {duration(call.for_s)}{line}."
+        return f"Its command {call.service} is running; it was requested {duration(call.for_s)} ago."
+    position = "" if call.place is None else f": {describe_exec_position(call.place)}"
+    return f"It has waited {duration(call.for_s)} for a slot for {call.service}{position}."
 
 
-# For programs
+# JSON output
 
 
 def plain(explanation: Explanation) -> Mapping[str, object]:
-    """The same as JSON values."""
+    """Returns the explanation as JSON values."""
     return {
         "headline": explanation.headline,
         "gates": [
-            {"code": gate.code, "words": gate.words, "details": list(gate.details), "opens": gate.opens}
-            for gate in explanation.gates
+            {"code": blocker.code, "words": blocker.words, "details": list(blocker.details), "opens": blocker.opens}
+            for blocker in explanation.gates
         ],
         "line": explanation.line,
         "starts_in_s": explanation.starts_in_s,

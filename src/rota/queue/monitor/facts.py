@@ -1,6 +1,6 @@
-"""What is known of a job and its surroundings at one moment, so that somebody can say why it is where it is. Pure.
+"""The facts from which `rota jobs why` explains a job: the job itself, its workers, and the limits that apply.
 
-`why.sql` and `why_rate.sql` read it; `rota.queue.monitor.blockers` and `rota.queue.monitor.explain` put it into words.
+`why.sql` and `why_rate.sql` read them. The modules `blockers` and `explain` turn them into sentences.
 """
 
 from collections.abc import Mapping, Sequence
@@ -13,22 +13,27 @@ from rota.queue.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.job import JobRow
 
 AHEAD_MAX: Final = 100_000
-"""Jobs ahead in line that are counted; beyond it there are just more."""
+"""Jobs ahead in the queue are counted up to this number."""
 PACE_MAX: Final = 20_000
-"""Ended jobs of the last hour that are looked at for the pace."""
+"""The most jobs of the last hour that are used to estimate throughput."""
 
 
 @dataclass(frozen=True, slots=True)
-class Taker:
-    """A live worker process that takes the job's kind, and the jobs of the kind that it runs.
+class WorkerFacts:
+    """A live worker process that runs the job's kind.
 
     Attributes:
-        limit: jobs of the kind that it runs at once.
-        oldest_id, oldest_s, progress_s, lease_left_s: of the one that runs longest: its id, for how long it runs, when
-            it last moved, and when its lease ends if it does not move.
-        facts: what it said last of what holds its jobs back.
-        held: the jobs of all kinds that it runs, by kind, where others take what this kind needs.
-        cpu_jobs: those of them that have its CPU slots, the longest first, at most 5.
+        holder: The worker's name.
+        limit: Its concurrency limit for the kind.
+        running: How many jobs of the kind it is running.
+        draining: Whether it is shutting down.
+        oldest_id: Its longest-running job of the kind.
+        oldest_s: How long that job has been running.
+        progress_s: The time since that job last reported progress.
+        lease_left_s: The time until that job's lease ends without further progress.
+        facts: The worker's latest capacity report.
+        held: Its running jobs by kind, if other kinds use a resource that this kind needs.
+        cpu_jobs: Up to 5 jobs that hold its CPU slots, the longest-running first.
     """
 
     holder: str
@@ -45,7 +50,7 @@ class Taker:
 
     @property
     def free(self) -> int:
-        """Slots that are free, if it takes work at all."""
+        """Its free slots for the kind, or 0 if it is shutting down."""
         return 0 if self.draining else max(0, self.limit - self.running)
 
     @property
@@ -54,24 +59,24 @@ class Taker:
         return sum(count for kind, count in self.held.items() if kind in self.facts.cpu_kinds)
 
     def cpus_for(self, kind: str, priority: int) -> int:
-        """Its CPU slots that a job may take."""
+        """Returns how many of its CPU slots a job of this kind and priority may use."""
         urgent = self.facts.cpu_kinds.get(kind)
         return self.facts.cpus - (0 if urgent is not None and priority >= urgent else self.facts.cpus_kept)
 
     def share_of(self, kind: str) -> KindShare | None:
-        """Its share of the slots of exec servers that the kind needs; None if it needs none here."""
+        """Returns its share of the exec server slots that the kind needs, or None if the kind needs none here."""
         return None if self.facts.exec is None else self.facts.exec.kinds.get(kind)
 
     def shared(self, share: KindShare) -> int:
-        """The jobs here that have taken of such a share."""
-        assert self.facts.exec is not None, "a share is of exec servers"
+        """Returns how many of its running jobs count against this share."""
+        assert self.facts.exec is not None, "only a worker with exec servers has a share"
         pool, kinds = set(share.pool), self.facts.exec.kinds
         return sum(count for kind, count in self.held.items() if kind in kinds and pool & set(kinds[kind].services))
 
 
 @dataclass(frozen=True, slots=True)
 class RunningJob:
-    """A running job that has what another one waits for; its kind where that is another."""
+    """A running job that holds a slot which the explained job needs. `kind` is set if kinds share that slot."""
 
     job_id: str
     holder: str
@@ -82,7 +87,7 @@ class RunningJob:
 
 @dataclass(frozen=True, slots=True)
 class PauseFacts:
-    """What somebody paused: a kind, a tenant or all."""
+    """A pause of a kind, a tenant or all jobs. `opens_in_s` is the time until it ends, if it has an end."""
 
     scope: str
     name: str
@@ -94,14 +99,19 @@ class PauseFacts:
 
 @dataclass(frozen=True, slots=True)
 class FleetFacts:
-    """The limits of the job's kind over all servers, and how far they are used.
+    """The limits of the job's kind across all workers, and their current use.
 
     Attributes:
-        limit, running: of the kind in all.
-        tenant_limit, tenant_running: of the job's tenant in the kind. tenant_jobs: those that run longest.
-        rate_count, rate_s, started, rate_opens_in_s: so many starts in so many seconds, those of the last window, and
-            when the next may start.
-        tenants_waiting: of a kind that is taken by turns, how many other tenants have due jobs; None if it is not.
+        limit: The kind's fleet limit.
+        running: The running jobs of the kind.
+        tenant_limit: The kind's limit for each tenant.
+        tenant_running: The running jobs of the kind that belong to the job's tenant.
+        tenant_jobs: The longest-running of those.
+        rate_count: The rate limit allows this many starts in `rate_s` seconds.
+        rate_s: The window of the rate limit.
+        started: The starts within the latest window.
+        rate_opens_in_s: The time until the rate limit allows another start.
+        tenants_waiting: How many other tenants have due jobs, or None if the kind does not serve tenants in turn.
     """
 
     limit: int | None = None
@@ -118,23 +128,27 @@ class FleetFacts:
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """What is known of a job and its surroundings at one moment.
+    """A snapshot of a job and of everything that affects when it runs.
 
     Attributes:
-        job: the job; its `now` is the moment.
-        takers: live worker processes that take its kind.
-        roles: the roles of all live worker processes.
-        kinds: the kinds that any of these takes.
-        holder_seen_s: when the holder of its lease was last seen, in seconds ago; None if nobody knows it.
-        ahead, ahead_higher: due jobs of its kind before it in line, and those of them with a higher priority.
-        ahead_top: the highest priority of these.
-        ended, ended_s: jobs of its kind that ended in the last hour, and since when the first of them ran.
-        place: of a queued job that needs a slot of an exec server: where it stands in the line for that.
-        calls: of a running one: its calls of exec servers.
+        job: The job. Its `now` is the time of the snapshot.
+        takers: The live workers that run its kind.
+        roles: The role of each live worker.
+        kinds: The kinds that any live worker runs.
+        pauses: The pauses that apply to the job.
+        fleet: The limits of its kind across all workers.
+        holder_seen_s: The time since the worker that holds its lease was last seen, or None if that is not registered.
+        ahead: The due jobs of its kind that are ahead of it.
+        ahead_higher: How many of those have a higher priority.
+        ahead_top: The highest priority among them.
+        ended: The jobs of its kind that ended in the last hour.
+        ended_s: The time since the first of those started.
+        place: For a queued job that needs an exec server: its position in the queue for slots.
+        calls: For a running job: its exec calls.
     """
 
     job: JobRow
-    takers: Sequence[Taker] = ()
+    takers: Sequence[WorkerFacts] = ()
     roles: Sequence[str] = ()
     kinds: Sequence[str] = ()
     pauses: Sequence[PauseFacts] = ()
@@ -149,6 +163,6 @@ class Facts:
     calls: Sequence[QueuedCall] = ()
 
 
-def ago(job: JobRow, when: datetime | None) -> float:
-    """How many seconds before the moment of the facts something was; 0 if it never was."""
+def seconds_ago(job: JobRow, when: datetime | None) -> float:
+    """Returns how many seconds before the snapshot `when` was, or 0 if it is None."""
     return 0.0 if when is None else (job.now - when).total_seconds()

@@ -1,6 +1,6 @@
-"""What `rota doctor` thinks of the workers and of the work: who is there, what nobody takes, what is held back.
+"""The checks of `rota doctor` for workers and jobs: live workers, kinds without a worker, leases and pauses.
 
-Pure rules over facts, as in `rota.queue.monitor.health`, whose checks these are.
+Like the database checks in `health`, these are pure functions of facts that `io/health.py` reads.
 """
 
 from collections import Counter
@@ -15,16 +15,16 @@ from rota.queue.servers import OrphanKind, ServerRow
 
 @dataclass(frozen=True, slots=True)
 class FleetHealth:
-    """What was found of the workers and of the work.
+    """The facts about the workers and the jobs.
 
     Attributes:
-        now: the moment.
-        servers: the worker processes that are known.
-        orphans: kinds with due work, and passes, that no live server takes.
-        overdue: leases that have run out and that no sweep has met, by kind.
-        due: jobs that are due.
-        pauses: what is held back.
-        last_tries: those of `overdue` that ran out on the job's last try, by kind.
+        now: The time at which they were read.
+        servers: The registered worker processes.
+        orphans: The passes, and the kinds with due jobs, that no live worker runs.
+        overdue: The number of expired leases that have not been recovered, by kind.
+        due: The number of due jobs.
+        pauses: The pauses in effect.
+        last_tries: How many of the `overdue` leases expired on the job's last try, by kind.
     """
 
     now: datetime
@@ -37,10 +37,7 @@ class FleetHealth:
 
 
 def examine_fleet(fleet: FleetHealth) -> list[Check]:
-    """Judges the workers and the work.
-
-    Returns: one check or more of each thing.
-    """
+    """Checks the workers and the jobs."""
     return [*_servers(fleet), *_orphans(fleet), *_leases(fleet), *_pauses(fleet)]
 
 
@@ -50,38 +47,38 @@ def _servers(fleet: FleetHealth) -> Iterator[Check]:
     if not live:
         level = Level.PROBLEM if fleet.due else Level.NOTE
         yield Check(
-            about, level, f"no worker runs, and {fleet.due:,} jobs are due", "Start one: rota worker module:app"
+            about, level, f"no worker is running, and {fleet.due:,} jobs are due", "Start one: rota worker module:app"
         )
         return
     yield Check(about, Level.OK, f"{len(live)} live")
-    for words, advice, groups in (
+    for difference, advice, groups in (
         (
             "have different settings",
-            "Give all servers the same settings; only role, pools, logs and metrics may differ.",
+            "Give all workers the same settings; only the role, pool sizes, logs and metrics may differ.",
             _groups(live, lambda server: server.settings_digest),
         ),
         (
             "run different versions of Rota",
-            "Bring them to one version, unless a rollout is under way.",
+            "Upgrade them to the same version, unless a rollout is in progress.",
             _groups(live, lambda server: server.version),
         ),
     ):
         if len(groups) > 1:
             shown = " | ".join(f"{name}: {', '.join(holders)}" for name, holders in sorted(groups.items()))
-            yield Check(about, Level.WARNING, f"servers {words}: {shown}", advice)
+            yield Check(about, Level.WARNING, f"workers {difference}: {shown}", advice)
     silent = [server for server in fleet.servers if not server.live]
     if silent:
         shown = ", ".join(
             f"{server.holder} ({(fleet.now - server.seen_at).total_seconds():.0f} s ago)" for server in silent
         )
         yield Check(
-            about, Level.NOTE, f"seen no more, and without a word: {shown}",
-            "They were killed or cut off; their jobs go back when their leases run out.",
+            about, Level.NOTE, f"stopped reporting without shutting down: {shown}",
+            "They were killed or lost their connection. Their jobs are requeued when their leases expire.",
         )  # fmt: skip
 
 
 def _groups(servers: Sequence[ServerRow], key: Callable[[ServerRow], str]) -> dict[str, list[str]]:
-    """Holders by a property of theirs."""
+    """Groups the workers' names by `key`."""
     groups: dict[str, list[str]] = {}
     for server in servers:
         groups.setdefault(key(server), []).append(server.holder)
@@ -90,35 +87,36 @@ def _groups(servers: Sequence[ServerRow], key: Callable[[ServerRow], str]) -> di
 
 def _orphans(fleet: FleetHealth) -> Iterator[Check]:
     if not any(server.live for server in fleet.servers):
-        # Nobody takes anything, which was said.
+        # `_servers` has already reported that no worker is running.
         return
     for orphan in fleet.orphans:
-        what = "pass" if orphan.is_pass else "kind"
+        subject = "pass" if orphan.is_pass else "kind"
         waits_s = (fleet.now - orphan.due_at).total_seconds()
         since = f", and its oldest job has been due for {waits_s / 60:.0f} min" if waits_s > 0 else ""
         yield Check(
-            "kinds", Level.WARNING, f"no live server takes the {what} {orphan.kind}{since}",
-            "Start a server whose program has it and whose role takes it; or it is spelled wrong where it is enqueued.",
+            "kinds", Level.WARNING, f"no live worker runs the {subject} {orphan.kind}{since}",
+            "Start a worker that has its handler and a role that includes it, or check the name in the enqueue call.",
         )  # fmt: skip
     if not fleet.orphans:
-        yield Check("kinds", Level.OK, "each with due work is taken by a live server")
+        yield Check("kinds", Level.OK, "every kind with due jobs has a live worker")
 
 
 def _leases(fleet: FleetHealth) -> Iterator[Check]:
     if fleet.last_tries:
         yield Check(
             "leases", Level.WARNING,
-            f"leases ran out on the last try, and no server has failed these jobs: {_by_kind(fleet.last_tries)}",
-            "Only a server that takes a job's kind fails it. Start one whose program and role take the kind, or end "
-            "the jobs with: rota jobs cancel ID",
+            f"leases expired on the last try, and no worker has failed these jobs: {_by_kind(fleet.last_tries)}",
+            "Only a worker that runs a job's kind can mark it as failed. Start one, or cancel the jobs: "
+            "rota jobs cancel ID",
         )  # fmt: skip
     if others := Counter(fleet.overdue) - Counter(fleet.last_tries):
         yield Check(
-            "leases", Level.WARNING, f"leases have run out and were not swept: {_by_kind(others)}",
-            "Every worker sweeps once a second. If this stays, none runs or none reaches the database: see its log.",
+            "leases", Level.WARNING, f"leases have expired and were not recovered: {_by_kind(others)}",
+            "Every worker recovers expired leases once a second. If this persists, no worker is running or can reach "
+            "the database: check their logs.",
         )  # fmt: skip
     elif not fleet.last_tries:
-        yield Check("leases", Level.OK, "none is past its end")
+        yield Check("leases", Level.OK, "none has expired")
 
 
 def _by_kind(counts: Mapping[str, int]) -> str:
@@ -127,7 +125,7 @@ def _by_kind(counts: Mapping[str, int]) -> str:
 
 def _pauses(fleet: FleetHealth) -> Iterator[Check]:
     for pause in fleet.pauses:
-        what = "everything" if pause.scope == "all" else f"{pause.scope} {pause.name}"
-        until = "until somebody resumes it" if pause.until is None else f"until {pause.until:%Y-%m-%d %H:%M} UTC"
+        subject = "everything" if pause.scope == "all" else f"{pause.scope} {pause.name}"
+        until = "until it is resumed" if pause.until is None else f"until {pause.until:%Y-%m-%d %H:%M} UTC"
         note = "" if pause.note is None else f": {pause.note}"
-        yield Check("pauses", Level.NOTE, f"{what} is paused by {pause.paused_by} {until}{note}")
+        yield Check("pauses", Level.NOTE, f"{subject} is paused by {pause.paused_by} {until}{note}")

@@ -1,8 +1,6 @@
-"""What `rota doctor` thinks of what it found: each thing with what to do about it. Pure rules over facts.
+"""The checks of `rota doctor` for the database. They are pure functions of facts that `io/health.py` reads.
 
-The facts are read by `rota.queue.monitor.io.health`. A check that is fine says so in a few words; one that is not says
-what
-is wrong first and what to do next. Bounds are constants with their reasons.
+A check that passes reports that in a few words. One that fails states what is wrong, and then what to do.
 """
 
 from collections.abc import Iterator, Sequence
@@ -13,39 +11,46 @@ from typing import Final
 from rota.version import SERVER_VERSION_MIN
 
 SKEW_S: Final = 2.0
-"""Clocks kept by NTP are within a tenth of a second; at two seconds `run_after` from a program is off visibly."""
+"""NTP keeps clocks within a tenth of a second. At two seconds, a `run_after` computed by a program is visibly off."""
 NOTIFY_WARNING: Final = 0.1
-"""Usually the queue is empty. At 1 every commit that notifies fails."""
+"""The used fraction of the NOTIFY queue, which is normally empty. At 1, every commit that notifies fails."""
 NOTIFY_PROBLEM: Final = 0.5
 DEAD_MIN: Final = 20_000
-"""Ten times what starts a vacuum of the open jobs; fewer dead rows cost a claim nothing."""
+"""Ten times the threshold for an autovacuum of the open jobs. Fewer dead rows do not slow down a claim."""
 HOLD_S: Final = 300.0
-"""A snapshot that is held for so long leaves the dead rows of a whole lease behind."""
+"""A snapshot that is held this long keeps the dead rows of a whole lease period."""
 HOLD_PROBLEM_S: Final = 3600.0
 SLOT_AGE: Final = 1_000_000
-"""Transactions that a replication slot may lag behind before it counts: an hour at a few hundred a second."""
+"""How many transactions a replication slot may lag behind: about an hour at a few hundred per second."""
 CONNECTIONS_SHARE: Final = 0.9
 TIMEOUTS: Final = {"statement_timeout": "30s", "lock_timeout": "5s", "idle_timeout": "1min"}
-"""What each of Rota's connections asks for."""
+"""The session timeouts that each of Rota's connections requests."""
 
 
 class Level(StrEnum):
-    """How bad it is."""
+    """The severity of a check."""
 
     OK = "ok"
     NOTE = "note"
-    """Good to know; nothing has to be done."""
+    """Informational; no action is needed."""
 
     WARNING = "warning"
-    """It works, and should be put right."""
+    """Jobs run, but this should be fixed."""
 
     PROBLEM = "problem"
-    """Jobs do not run, run late, or will."""
+    """Jobs are not running or are running late, or soon will be."""
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """One thing that was looked at. `advice` says what to do, where there is something to do."""
+    """The result of one check. The attributes are the keys of an entry in `rota doctor --json`.
+
+    Attributes:
+        about: The subject, such as `database` or `leases`.
+        level: The severity.
+        words: The finding.
+        advice: What to do, if anything.
+    """
 
     about: str
     level: Level
@@ -55,7 +60,7 @@ class Check:
 
 @dataclass(frozen=True, slots=True)
 class TableHealth:
-    """The rows of one table, as the statistics have them."""
+    """The live and dead rows of one table, according to PostgreSQL's statistics."""
 
     name: str
     live: int
@@ -64,8 +69,8 @@ class TableHealth:
 
 
 @dataclass(frozen=True, slots=True)
-class Hold:
-    """Who keeps vacuum from removing dead rows; see health_holds.sql."""
+class VacuumHold:
+    """A session, prepared transaction, standby or replication slot that holds back vacuum. See health_holds.sql."""
 
     what: str
     name: str
@@ -76,14 +81,15 @@ class Hold:
 
 @dataclass(frozen=True, slots=True)
 class Health:
-    """What was found of the database.
+    """The facts about the database.
 
     Attributes:
-        ahead_s: how far the database's clock is ahead of this machine's; exact to `round_trip_s` / 2.
-        pooler: as it is set.
-        read_only_by: who has turned default_transaction_read_only on, as PostgreSQL calls it: user, database, client …
-        hidden: the tables of Rota of which row-level security hides rows from this user.
-        shares_sessions: two connections were served by one session: a pooler in transaction mode is between.
+        ahead_s: How far the database's clock is ahead of this machine's, accurate to half of `round_trip_s`.
+        pooler: The value of the setting `pooler`.
+        read_only_by: Where default_transaction_read_only was turned on, in PostgreSQL's terms: user, database, client …
+        missing: The migrations that have not been applied.
+        hidden: Rota's tables in which row-level security hides rows from this user.
+        shares_sessions: Whether one server session served two connections, which reveals a pooler in transaction mode.
     """
 
     version_num: int
@@ -106,14 +112,11 @@ class Health:
     missing: Sequence[str] = ()
     hidden: Sequence[str] = ()
     tables: Sequence[TableHealth] = field(default_factory=list)
-    holds: Sequence[Hold] = field(default_factory=list)
+    holds: Sequence[VacuumHold] = field(default_factory=list)
 
 
 def examine(health: Health) -> list[Check]:
-    """Judges the database.
-
-    Returns: one check or more of each thing, in the order of what to put right first.
-    """
+    """Checks the database, and returns the results in the order in which problems should be fixed."""
     return [
         *_database(health),
         *_schema(health),
@@ -126,7 +129,7 @@ def examine(health: Health) -> list[Check]:
 
 
 def has_findings(checks: Sequence[Check]) -> bool:
-    """Whether somebody has to do something."""
+    """Whether any check is a warning or a problem."""
     return any(check.level in (Level.WARNING, Level.PROBLEM) for check in checks)
 
 
@@ -138,13 +141,13 @@ def _database(health: Health) -> Iterator[Check]:
         )
     elif health.in_recovery:
         yield Check(
-            about, Level.PROBLEM, f"PostgreSQL {health.version} is a standby: it takes no writes",
-            "Let ROTA_DSN name the primary, or add target_session_attrs=read-write to it.",
+            about, Level.PROBLEM, f"PostgreSQL {health.version} is a standby and accepts no writes",
+            "Point ROTA_DSN at the primary, or add target_session_attrs=read-write to it.",
         )  # fmt: skip
     elif health.read_only_by is not None:
         yield Check(
             about, Level.PROBLEM,
-            f"PostgreSQL {health.version} takes no writes: default_transaction_read_only is on ({health.read_only_by})",
+            f"PostgreSQL {health.version} is read-only: default_transaction_read_only is on ({health.read_only_by})",
             "Turn it off there: ALTER ROLE or ALTER DATABASE … RESET default_transaction_read_only, or in ROTA_DSN.",
         )  # fmt: skip
     else:
@@ -161,7 +164,7 @@ def _database(health: Health) -> Iterator[Check]:
         )  # fmt: skip
     if health.autovacuum != "on":
         yield Check(
-            about, Level.PROBLEM, "autovacuum is off: dead rows stay, and claims become slower and slower",
+            about, Level.PROBLEM, "autovacuum is off: dead rows accumulate, and claims get steadily slower",
             "Set autovacuum = on in postgresql.conf and reload the server.",
         )  # fmt: skip
 
@@ -169,7 +172,7 @@ def _database(health: Health) -> Iterator[Check]:
 def _schema(health: Health) -> Iterator[Check]:
     if health.missing:
         yield Check(
-            "schema", Level.PROBLEM, f"lacks {', '.join(health.missing)}: this program's workers do not start",
+            "schema", Level.PROBLEM, f"lacks {', '.join(health.missing)}: workers of this version cannot start",
             "Run: rota migrate up",
         )  # fmt: skip
     else:
@@ -187,33 +190,33 @@ def _pooler(health: Health) -> Iterator[Check]:
     if health.pooler == "none" and health.shares_sessions:
         yield Check(
             about, Level.PROBLEM,
-            "a pooler in transaction mode stands between, and nobody told Rota: wake-ups and time limits are lost",
-            "Set ROTA_POOLER=transaction, or let ROTA_DSN name the database itself.",
+            "a pooler in transaction mode is in use, but ROTA_POOLER is not set: notifications and timeouts are lost",
+            "Set ROTA_POOLER=transaction, or point ROTA_DSN directly at the database.",
         )  # fmt: skip
     elif health.pooler == "transaction" and not health.shares_sessions:
         yield Check(
-            about, Level.NOTE, "ROTA_POOLER=transaction is set, and no pooler in transaction mode was noticed",
-            "Without one, unset it: jobs then start at once and not within poll_s.",
+            about, Level.NOTE, "ROTA_POOLER=transaction is set, but no pooler in transaction mode was detected",
+            "If there is none, unset it, so that jobs start at once instead of within poll_s.",
         )  # fmt: skip
     else:
-        yield Check(about, Level.OK, "transaction mode, as set" if health.shares_sessions else "none noticed")
+        yield Check(about, Level.OK, "transaction mode, as configured" if health.shares_sessions else "none detected")
     lost = [name for name, wanted in TIMEOUTS.items() if getattr(health, name) != wanted]
     if lost and health.pooler == "none":
         shown = ", ".join(f"{name} is {getattr(health, name)}" for name in lost)
         yield Check(
-            about, Level.WARNING, f"the time limits of Rota's sessions do not arrive: {shown}",
-            "Something between drops startup parameters. Set ROTA_POOLER=transaction if it is a pooler.",
+            about, Level.WARNING, f"Rota's session timeouts are not applied: {shown}",
+            "A proxy drops startup parameters. If it is a pooler, set ROTA_POOLER=transaction.",
         )  # fmt: skip
 
 
 def _clock(health: Health) -> Iterator[Check]:
-    sure_s = abs(health.ahead_s) - health.round_trip_s / 2
-    way = "ahead of" if health.ahead_s > 0 else "behind"
-    if sure_s > SKEW_S:
+    skew_at_least_s = abs(health.ahead_s) - health.round_trip_s / 2
+    direction = "ahead of" if health.ahead_s > 0 else "behind"
+    if skew_at_least_s > SKEW_S:
         yield Check(
-            "clock", Level.WARNING, f"the database's clock is {abs(health.ahead_s):.1f} s {way} this machine's",
-            "Leases do not mind, but a run_after that a program computes here is off by as much. "
-            "Let NTP keep both clocks.",
+            "clock", Level.WARNING, f"the database's clock is {abs(health.ahead_s):.1f} s {direction} this machine's",
+            "Leases are not affected, but a run_after computed on this machine is off by that much. "
+            "Synchronize both clocks with NTP.",
         )  # fmt: skip
     else:
         yield Check("clock", Level.OK, f"within {max(abs(health.ahead_s), health.round_trip_s / 2) * 1000:.0f} ms")
@@ -224,17 +227,17 @@ def _connections(health: Health) -> Iterator[Check]:
     if health.connections >= CONNECTIONS_SHARE * health.connections_max:
         yield Check(
             "connections", Level.WARNING, words,
-            "Raise max_connections, lower ROTA_JOB_POOL_SIZE, or put a pooler between. "
-            "A worker that gets no connection waits and tries again.",
+            "Raise max_connections, lower ROTA_JOB_POOL_SIZE, or use a connection pooler. "
+            "A worker that cannot connect waits and retries.",
         )  # fmt: skip
     else:
         yield Check("connections", Level.OK, words)
 
 
 def _notifications(health: Health) -> Iterator[Check]:
-    words = f"the queue of notifications is {health.notify_usage:.0%} full"
+    words = f"the notification queue is {health.notify_usage:.0%} full"
     advice = (
-        "A session that listens has a transaction open for long: end it (see vacuum). "
+        "A listening session has a long-running transaction: end it (see the vacuum check). "
         "When the queue is full, every commit that notifies fails."
     )
     if health.notify_usage >= NOTIFY_PROBLEM:
@@ -258,17 +261,17 @@ def _vacuum(health: Health) -> Iterator[Check]:
             ago = "never" if table.vacuumed_ago_s is None else f"{table.vacuumed_ago_s / 60:.0f} min ago"
             yield Check(
                 about, Level.WARNING,
-                f"{table.name} has {table.dead:,} dead rows beside {table.live:,} live ones; last vacuumed {ago}",
-                "End what holds vacuum back (above, or long transactions of other databases); "
-                f"else run: VACUUM {table.name}",
+                f"{table.name} has {table.dead:,} dead and {table.live:,} live rows; last vacuumed {ago}",
+                "End whatever holds back vacuum (see above, or long transactions in other databases). "
+                f"Otherwise run: VACUUM {table.name}",
             )  # fmt: skip
     if fine:
         dead = sum(table.dead for table in health.tables)
-        yield Check(about, Level.OK, f"{dead:,} dead rows in all, nothing holds them")
+        yield Check(about, Level.OK, f"{dead:,} dead rows in total, and nothing holds back vacuum")
 
 
-def _hold(hold: Hold) -> Check | None:
-    """What to do about one who holds dead rows back; None where that is no matter yet."""
+def _hold(hold: VacuumHold) -> Check | None:
+    """Returns the finding for something that holds back vacuum, or None if it is still harmless."""
     since_s = hold.open_s or 0.0
     if hold.what == "slot":
         if hold.age < SLOT_AGE:
@@ -276,7 +279,7 @@ def _hold(hold: Hold) -> Check | None:
         return Check(
             "vacuum", Level.WARNING,
             f"replication slot {hold.name} ({hold.detail}) holds back {hold.age:,} transactions",
-            f"Let its reader catch up, or drop it: SELECT pg_drop_replication_slot('{hold.name}')",
+            f"Let its consumer catch up, or drop it: SELECT pg_drop_replication_slot('{hold.name}')",
         )  # fmt: skip
     if since_s < HOLD_S:
         return None
@@ -284,12 +287,12 @@ def _hold(hold: Hold) -> Check | None:
     minutes = f"{since_s / 60:.0f} min"
     match hold.what:
         case "prepared":
-            words = f"prepared transaction {hold.name} ({hold.detail}) is open for {minutes}"
+            words = f"prepared transaction {hold.name} ({hold.detail}) has been open for {minutes}"
             advice = f"Finish it: COMMIT PREPARED '{hold.name}' or ROLLBACK PREPARED '{hold.name}'"
         case "standby":
-            words = f"a standby's query (session {hold.name}, {hold.detail}) holds a snapshot for {minutes}"
+            words = f"a standby's query (session {hold.name}, {hold.detail}) has held a snapshot for {minutes}"
             advice = "End that query on the standby, or turn hot_standby_feedback off there."
         case _:
-            words = f"session {hold.name} ({hold.detail}) holds a snapshot for {minutes}"
+            words = f"session {hold.name} ({hold.detail}) has held a snapshot for {minutes}"
             advice = f"End it: SELECT pg_terminate_backend({hold.name})"
     return Check("vacuum", level, words, advice)

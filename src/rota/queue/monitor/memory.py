@@ -22,26 +22,26 @@ from rota.queue.monitor.overview import (
 
 
 class MemoryQueries:
-    """The methods of `Watch`, without their `await`, over the queue in memory."""
+    """Synchronous versions of the methods of `MonitorQueries`, for the in-memory store."""
 
-    def __init__(self, reference: MemoryStore) -> None:
-        self._reference = reference
+    def __init__(self, store: MemoryStore) -> None:
+        self._store = store
 
     def counts(self, *, ended: bool, viewer: Viewer = EVERYTHING, now: datetime) -> list[JobCount]:
-        """See Watch.counts."""
+        """See `MonitorQueries.counts`."""
         rows = [row for row in self._rows(viewer) if ended or row.state not in ENDED]
         found = []
         for (kind, state), count in Counter((row.kind, row.state) for row in rows).items():
-            of_this = [row for row in rows if (row.kind, row.state) == (kind, state)]
-            due = [row.run_after for row in of_this if state is State.QUEUED and row.run_after <= now]
-            overdue = [row for row in of_this if row.lease_until is not None and row.lease_until < now]
+            group = [row for row in rows if (row.kind, row.state) == (kind, state)]
+            due = [row.run_after for row in group if state is State.QUEUED and row.run_after <= now]
+            overdue = [row for row in group if row.lease_until is not None and row.lease_until < now]
             oldest = (now - min(due)).total_seconds() if due else None
             found.append(JobCount(kind, state, count, len(due), oldest, len(overdue)))
         found.sort(key=lambda one: (-one.count, one.kind, one.state))
         return found[:COUNTS_MAX]
 
     def ended(self, *, within_s: float, viewer: Viewer = EVERYTHING, now: datetime) -> list[EndedCount]:
-        """See Watch.ended."""
+        """See `MonitorQueries.ended`."""
         recent = Counter(
             (row.kind, row.state)
             for row in self._rows(viewer)
@@ -50,7 +50,7 @@ class MemoryQueries:
         return [EndedCount(kind, state, count) for (kind, state), count in sorted(recent.items())]
 
     def failed(self, *, viewer: Viewer = EVERYTHING, limit: int = FAILED_MAX) -> list[Failure]:
-        """See Watch.failed."""
+        """See `MonitorQueries.failed`."""
         rows = [(row.finished_at, row.id, row) for row in self._rows(viewer) if row.state is State.FAILED]
         return [
             Failure(row.id, row.kind, row.tenant, row.tries, at, (row.last_error or "")[:ERROR_MAX])
@@ -59,7 +59,7 @@ class MemoryQueries:
         ]
 
     def key_holders(self, key: str) -> list[KeyHolder]:
-        """See Watch.key_holders."""
+        """See `MonitorQueries.key_holders`."""
         rows = [row for row in self._rows(EVERYTHING) if row.dedupe_key == key]
         found = [
             KeyHolder(row.id, row.dedupe_scope, exists=True)
@@ -67,7 +67,7 @@ class MemoryQueries:
             if (row.dedupe_scope is Scope.OPEN and row.state not in ENDED)
             or (row.dedupe_scope is Scope.QUEUED and row.state is State.QUEUED)
         ]
-        forever = self._reference.forever_holder(key)
+        forever = self._store.forever_holder(key)
         if forever is not None:
             found.append(KeyHolder(forever, Scope.FOREVER, exists=forever in [row.id for row in rows]))
         return found
@@ -76,6 +76,6 @@ class MemoryQueries:
         lowest, highest = JobId(UUID(int=0)), JobId(UUID(int=2**128 - 1))
         return [
             row
-            for row in self._reference.show(lowest, highest, limit=2**31)
+            for row in self._store.show(lowest, highest, limit=2**31)
             if viewer.tenant is None or row.tenant is None or row.tenant == viewer.tenant
         ]

@@ -1,10 +1,7 @@
-"""What people and their tools look at: how many jobs there are, how fast they end, which failed last. Pure values.
+"""The values that monitoring queries return: job counts, recent failures and key holders.
 
-The statements that read them are methods of `rota.queue.monitor.io.queries.MonitorQueries`; the same over the queue in
-memory is
-`WatchedReference`, and one conformance suite holds the two together.
-
-Spec: job queue, "What to watch".
+`MonitorQueries` reads them from PostgreSQL, and `MemoryQueries` from the in-memory store. One conformance suite tests
+both.
 """
 
 from dataclasses import asdict, dataclass, field
@@ -16,32 +13,39 @@ from rota.ids import JobId
 from rota.queue.job import Scope, State
 
 ERROR_MAX: Final = 500
-"""Characters of an error in a list. Seed 003."""
+"""Errors in a list of failures are cut to this many characters."""
 FAILED_MAX: Final = 20
-"""Failed jobs in a list. Seed 003."""
+"""The length of a list of recent failures."""
 COUNTS_MAX: Final = 5000
-"""Kinds times states that are counted; the rarest are left out beyond it."""
+"""The most combinations of kind and state that are counted. Beyond that, the rarest are left out."""
 
 
 @dataclass(frozen=True, slots=True)
 class Viewer:
-    """Whose jobs somebody may see. Make one with `of_tenant` or `everything`, so that nobody sees all by mistake."""
+    """Selects whose jobs an admin view may show.
+
+    Create one with `of_tenant` or `everything`, so that a missing tenant cannot expose all jobs by mistake.
+
+    Attributes:
+        tenant: The tenant, or None for all tenants.
+    """
 
     tenant: str | None
 
     @classmethod
     def of_tenant(cls, tenant: str) -> "Viewer":
-        """Somebody who may see the jobs of this tenant, and those of the deployment, which have none.
+        """Returns a viewer who sees this tenant's jobs, and the jobs that have no tenant.
 
-        Raises: SettingsError if there is no tenant.
+        Raises:
+            SettingsError: `tenant` is empty or not a string.
         """
         if not isinstance(tenant, str) or not tenant:
-            raise SettingsError(f"Viewer.of_tenant({tenant!r}): give the tenant, or take Viewer.everything().")
+            raise SettingsError(f"Invalid Viewer.of_tenant({tenant!r}): pass a tenant, or use Viewer.everything().")
         return cls(tenant)
 
     @classmethod
     def everything(cls) -> "Viewer":
-        """Somebody who may see the jobs of all tenants."""
+        """Returns a viewer who sees the jobs of all tenants."""
         return cls(None)
 
 
@@ -53,9 +57,9 @@ class JobCount:
     """How many jobs of one kind are in one state.
 
     Attributes:
-        due: of the queued ones, those whose time has come.
-        oldest_due_s: how long the oldest of these has waited; None if none waits.
-        overdue: of the leased ones, those whose lease has run out and that no sweep has met yet.
+        due: How many of the queued jobs are due.
+        oldest_due_s: How long the oldest due job has waited, or None if none is due.
+        overdue: How many of the leased jobs have an expired lease that has not been recovered yet.
     """
 
     kind: str
@@ -68,7 +72,7 @@ class JobCount:
 
 @dataclass(frozen=True, slots=True)
 class EndedCount:
-    """How many jobs of one kind ended in one way within a time."""
+    """How many jobs of one kind ended in one state within a period."""
 
     kind: str
     state: State
@@ -77,7 +81,7 @@ class EndedCount:
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """A failed job in a list."""
+    """An entry in the list of recently failed jobs."""
 
     id: JobId
     kind: str
@@ -89,7 +93,7 @@ class Failure:
 
 @dataclass(frozen=True, slots=True)
 class KeyHolder:
-    """The job that holds a key. `exists`: False for a key of scope forever whose job was removed."""
+    """The job that holds a key. `exists` is False if the key has the scope `forever` and its job was deleted."""
 
     id: JobId
     scope: Scope
@@ -98,13 +102,13 @@ class KeyHolder:
 
 @dataclass(frozen=True, slots=True)
 class Overview:
-    """What the admin endpoint and `rota admin jobs` give."""
+    """The result of the admin endpoint and of `rota admin jobs`."""
 
     counts: list[JobCount] = field(default_factory=list)
     failed: list[Failure] = field(default_factory=list)
 
     def plain(self) -> dict[str, Any]:
-        """The same as JSON values: `jobs` with kind, state and count, and `failed`, newest first."""
+        """Returns JSON values: `jobs`, each with kind, state and count, and `failed`, newest first."""
         return {
             "jobs": [{"kind": one.kind, "state": one.state.value, "count": one.count} for one in self.counts],
             "failed": [

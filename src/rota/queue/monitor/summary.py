@@ -1,7 +1,4 @@
-"""What the live view shows: a line for each kind and one for each server, made of what was read. Pure.
-
-Spec: job queue, "What to watch".
-"""
+"""Builds the rows of `rota top`, one for each kind and one for each worker. Field names are keys of its JSON."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
@@ -11,12 +8,12 @@ from rota.queue.job import State
 from rota.queue.monitor.overview import EndedCount, JobCount
 
 RATE_S: Final = 60.0
-"""Rates are those of the last minute: people think in it, and a live view should move."""
+"""Rates cover the last minute: it is a familiar unit, and short enough for a live view."""
 
 
 @dataclass(frozen=True, slots=True)
 class ServerSummary:
-    """A live worker process. `kinds`: those that it takes, with their limits; `running`: how many of each run."""
+    """A live worker process. `kinds` maps its kinds to their limits, and `running` to their running jobs."""
 
     holder: str
     role: str
@@ -31,12 +28,15 @@ class KindSummary:
     """The jobs of one kind.
 
     Attributes:
-        running: leased jobs. overdue: those of them whose lease has run out.
-        room: jobs of the kind that all live servers together run at once.
-        due, later: queued jobs whose time has come, and the others.
-        oldest_due_s: how long the oldest due one has waited.
-        done, failed: jobs that ended in the last minute; cancelled ones are in neither.
-        taken: whether a live server takes the kind.
+        running: Leased jobs.
+        overdue: Leased jobs whose lease has expired.
+        room: The sum of the kind's concurrency limits on all live workers.
+        due: Queued jobs that are due.
+        later: Queued jobs that are scheduled for later.
+        oldest_due_s: How long the oldest due job has waited.
+        done: Jobs that succeeded in the last minute.
+        failed: Jobs that failed in the last minute. Cancelled jobs count as neither done nor failed.
+        taken: Whether a live worker runs the kind.
     """
 
     kind: str
@@ -53,52 +53,52 @@ class KindSummary:
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """All of it. `kinds`: those with the most due jobs first; `servers`: as they were read."""
+    """All rows of the view. The kinds with the most due jobs come first."""
 
     kinds: Sequence[KindSummary]
     servers: Sequence[ServerSummary]
 
     @property
     def running(self) -> int:
-        """Jobs that run now."""
-        return sum(line.running for line in self.kinds)
+        """The number of running jobs of all kinds."""
+        return sum(row.running for row in self.kinds)
 
     @property
     def due(self) -> int:
-        """Jobs that wait although their time has come."""
-        return sum(line.due for line in self.kinds)
+        """The number of due jobs of all kinds that are still queued."""
+        return sum(row.due for row in self.kinds)
 
     def plain(self) -> dict[str, Any]:
-        """The same as JSON values; rates are per minute."""
+        """Returns the summary as JSON values. Rates are per minute."""
         return {
-            "running": self.running, "due": self.due, "kinds": [asdict(line) for line in self.kinds],
-            "servers": [asdict(line) for line in self.servers],
+            "running": self.running, "due": self.due, "kinds": [asdict(row) for row in self.kinds],
+            "servers": [asdict(row) for row in self.servers],
         }  # fmt: skip
 
 
-def board(counts: Sequence[JobCount], ended: Sequence[EndedCount], servers: Sequence[ServerSummary]) -> Summary:
-    """Puts together what was read of one moment."""
-    kinds = {one.kind for one in counts} | {one.kind for one in ended}
+def summarize(counts: Sequence[JobCount], ended: Sequence[EndedCount], servers: Sequence[ServerSummary]) -> Summary:
+    """Combines the job counts, the recently ended jobs and the live workers into one summary."""
+    kinds = {entry.kind for entry in counts} | {entry.kind for entry in ended}
     kinds |= {kind for server in servers for kind in server.kinds}
-    of = {(one.kind, one.state): one for one in counts}
-    ends = {(one.kind, one.state): one.count for one in ended}
-    lines = []
+    open_counts = {(entry.kind, entry.state): entry for entry in counts}
+    ended_counts = {(entry.kind, entry.state): entry.count for entry in ended}
+    rows = []
     for kind in kinds:
-        queued, leased = of.get((kind, State.QUEUED)), of.get((kind, State.LEASED))
-        takers = [server for server in servers if kind in server.kinds and not server.draining]
-        lines.append(
+        queued, leased = open_counts.get((kind, State.QUEUED)), open_counts.get((kind, State.LEASED))
+        workers = [server for server in servers if kind in server.kinds and not server.draining]
+        rows.append(
             KindSummary(
                 kind,
                 running=leased.count if leased else 0,
                 overdue=leased.overdue if leased else 0,
-                room=sum(server.kinds[kind] for server in takers),
+                room=sum(server.kinds[kind] for server in workers),
                 due=queued.due if queued else 0,
                 later=queued.count - queued.due if queued else 0,
                 oldest_due_s=queued.oldest_due_s if queued else None,
-                done=ends.get((kind, State.DONE), 0),
-                failed=ends.get((kind, State.FAILED), 0),
-                taken=bool(takers),
+                done=ended_counts.get((kind, State.DONE), 0),
+                failed=ended_counts.get((kind, State.FAILED), 0),
+                taken=bool(workers),
             )
         )
-    lines.sort(key=lambda line: (-line.due, -line.running, -line.done, line.kind))
-    return Summary(lines, servers)
+    rows.sort(key=lambda row: (-row.due, -row.running, -row.done, row.kind))
+    return Summary(rows, servers)

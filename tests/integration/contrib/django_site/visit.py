@@ -1,4 +1,4 @@
-"""Plays a visitor and an admin of the site; prints what came of it as one JSON object. Run by `test_django.py`."""
+"""Uses the site as a visitor or an admin, and prints the results as one JSON object. `test_django.py` runs it."""
 
 import json
 import os
@@ -17,7 +17,7 @@ from rota.contrib.django.models import Job
 
 
 def upload() -> dict[str, object]:
-    """Three videos: one that can be made, one that cannot, and one whose transaction is taken back."""
+    """Uploads three videos: a good one, a broken one, and one whose transaction is rolled back."""
     client = Client()
     good = client.get("/upload/", {"path": "a.mp4"}).json()
     bad = client.get("/upload/", {"path": "broken.mp4"}).json()
@@ -25,8 +25,8 @@ def upload() -> dict[str, object]:
     return {"good": good, "bad": bad, "lost": lost, "jobs": Job.objects.count(), "videos": Video.objects.count()}
 
 
-def look() -> dict[str, object]:
-    """What the admin shows, and what its actions do, for somebody who may operate and somebody who may only read."""
+def operate() -> dict[str, object]:
+    """Opens the admin pages and tries the actions, as a read-only user and as an operator."""
     failed = Job.objects.get(state="failed")
     reader = User.objects.create_user("reader", password="x", is_staff=True)
     reader.user_permissions.add(Permission.objects.get(codename="view_job"))
@@ -45,7 +45,7 @@ def look() -> dict[str, object]:
     strict.force_login(operator)
     found["foreign post"] = strict.post("/admin/rota/job/", retry).status_code
     client.force_login(operator)
-    found["told"] = client.post("/admin/rota/job/", retry, follow=True).content.decode()
+    found["after action"] = client.post("/admin/rota/job/", retry, follow=True).content.decode()
     found["after operator"] = Job.objects.get(pk=failed.pk).state
     client.post("/admin/rota/job/", {"action": "cancel", "_selected_action": [str(failed.pk)]})
     found["after cancel"] = Job.objects.get(pk=failed.pk).state
@@ -53,7 +53,7 @@ def look() -> dict[str, object]:
 
 
 def pages() -> dict[str, object]:
-    """All that the admin shows of the one job, which may hold anything."""
+    """Returns every admin page that shows the only job, whose fields may contain anything."""
     job = Job.objects.get()
     operator = User.objects.create_user("operator", password="x", is_staff=True)
     operator.user_permissions.add(*Permission.objects.filter(codename__in=["view_job", "operate_job"]))
@@ -64,9 +64,11 @@ def pages() -> dict[str, object]:
         "detail": client.get(f"/admin/rota/job/{job.pk}/change/"),
         "search": client.get("/admin/rota/job/", {"q": job.kind}),
         "nothing found": client.get("/admin/rota/job/", {"q": f"{job.kind}?"}),
-        "told": client.post("/admin/rota/job/", {"action": "cancel", "_selected_action": [str(job.pk)]}, follow=True),
+        "after action": client.post(
+            "/admin/rota/job/", {"action": "cancel", "_selected_action": [str(job.pk)]}, follow=True
+        ),
     }
     return {name: page.content.decode() for name, page in found.items()}
 
 
-print(json.dumps({"upload": upload, "look": look, "pages": pages}[sys.argv[1]]()))
+print(json.dumps({"upload": upload, "operate": operate, "pages": pages}[sys.argv[1]]()))

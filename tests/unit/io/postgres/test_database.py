@@ -1,4 +1,4 @@
-"""The way to the database, without one: what is shown of an address, which schemas there may be, what errors mean."""
+"""The parts of database access that need no server: displaying DSNs, schema names, and error translation."""
 
 import errno
 import importlib.resources
@@ -23,7 +23,7 @@ from rota.io.postgres.database import (
 TARGET = Target("postgresql://app:hunter2@db:5432/shop?sslmode=require", schema="jobs")
 
 
-# --- what is shown of an address ---
+# --- displaying a DSN ---
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ TARGET = Target("postgresql://app:hunter2@db:5432/shop?sslmode=require", schema=
         ("postgresql://app:hunter2@one:5432,two:5433/shop", "postgresql://one:5432,two:5433/shop"),
         ("postgresql://app:hunter2@[::1]:5432/shop", "postgresql://[::1]:5432/shop"),
         ("postgresql://db/shop?user=app@home&password=hunter2", "postgresql://db/shop"),
-        # badly written: what may be a piece of the password is not shown
+        # Malformed: nothing that may be part of the password is shown.
         ("postgresql://app:hun@ter2@db/shop", "postgresql://db/shop"),
         ("postgresql://app:hun/ter2@db/shop", "postgresql://db/shop"),
         ("postgresql://app:hun?ter2@db/shop", "postgresql://db/shop"),
@@ -60,14 +60,14 @@ def test_an_address_is_shown_without_user_password_and_query(dsn: str, shown: st
 
 
 @pytest.mark.parametrize("name", ["rota", "_", "a", "jobs_2", "s" * 41])
-def test_plain_names_are_schemas(name: str) -> None:
+def test_plain_schema_names_are_accepted(name: str) -> None:
     assert check_schema_name(name) == name
     assert len(channel(name)) <= 63, "a channel's name is an identifier"
 
 
 @pytest.mark.parametrize("name", ["", "Rota", "1st", "pg_rota", "a b", 'a"b', "a'b", "a.b", "rota\n", "ä", "s" * 42])
 def test_names_that_need_quoting_are_refused(name: str) -> None:
-    with pytest.raises(SettingsError, match="is no usable name"):
+    with pytest.raises(SettingsError, match="Invalid schema name"):
         check_schema_name(name)
     with pytest.raises(SettingsError):
         fill_in("SELECT 1", schema=name)
@@ -85,8 +85,8 @@ def test_a_statement_is_read_from_its_file() -> None:
         postgres.statement("rota.queue.io.sql", "nothing.sql", "jobs")
 
 
-def test_a_program_has_all_statements_once_it_has_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It may have no files left to open when it needs another, or they are those of another version by then."""
+def test_loading_one_statement_loads_all(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Later the process may have no file descriptors left, or the files may belong to another version."""
     names = [file.name for file in importlib.resources.files("rota.queue.io.sql").iterdir()]
     postgres.statement("rota.queue.io.sql", "wake.sql", "early")
 
@@ -98,11 +98,11 @@ def test_a_program_has_all_statements_once_it_has_one(monkeypatch: pytest.Monkey
     assert len(read) > 50 and all(read)
 
 
-# --- what errors mean ---
+# --- error translation ---
 
 
 @pytest.mark.parametrize(
-    ("error", "expected", "said"),
+    ("error", "expected", "message"),
     [
         (asyncpg.InvalidPasswordError("no"), DatabaseError, "refuses this user or password. Check ROTA_DSN."),
         (asyncpg.InvalidAuthorizationSpecificationError("no"), DatabaseError, "refuses this user or password"),
@@ -136,10 +136,10 @@ def test_a_program_has_all_statements_once_it_has_one(monkeypatch: pytest.Monkey
         (TimeoutError(), DatabaseAway, "does not answer: TimeoutError."),
     ],
 )
-def test_an_error_of_the_database_has_its_words(error: Exception, expected: type[Exception], said: str) -> None:
+def test_a_driver_error_is_translated(error: Exception, expected: type[Exception], message: str) -> None:
     found = translated(error, TARGET)
     assert type(found) is expected
-    assert said in str(found)
+    assert message in str(found)
     assert "hunter2" not in str(found) and "app" not in str(found)
 
 
@@ -155,7 +155,7 @@ def test_other_errors_stay_as_they_are(error: Exception) -> None:
     assert translated(error, TARGET) is error
 
 
-# --- addresses that cannot be used are refused before anything connects ---
+# --- invalid DSNs are rejected before connecting ---
 
 UNUSABLE = [
     "host=db password=hun ter2", "mysql://app:hunter2@db/shop", "postgresql://app:hun/ter2@db/shop",
@@ -165,9 +165,9 @@ UNUSABLE = [
 
 
 @pytest.mark.parametrize("dsn", UNUSABLE)
-async def test_an_address_that_cannot_be_read_is_a_wrong_setting_and_shows_nothing(dsn: str) -> None:
+async def test_a_malformed_dsn_is_a_settings_error_that_hides_the_password(dsn: str) -> None:
     for opening in (connect(Target(dsn)), Database(Target(dsn)).start()):
-        with pytest.raises(SettingsError, match=r"The database's address \(ROTA_DSN\) is no good: ") as caught:
+        with pytest.raises(SettingsError, match=r"Invalid database address in ROTA_DSN: ") as caught:
             await opening
         shown: BaseException | None = caught.value
         while shown is not None:

@@ -1,14 +1,12 @@
-"""The folder of an embedded PostgreSQL: what lies in it, and who may use it.
+"""The folder of an embedded PostgreSQL: its layout, its lock and its permissions.
 
-It runs no program and makes no data. The layout:
+    lock              held (flock) while the data is created, then by the server until its last process exits
+    data              PGDATA; either complete or absent
+    data.new          data being created; discarded if a crash left it behind
+    postgres.log      the server's log since its last start; postgres.log.1 is the previous one
+    .s.PGSQL.5432     the socket, if this path is short and plain enough; otherwise it is in a private folder
 
-    lock              held (flock) by who makes data, then by all processes of the server, until the last is gone
-    data              PGDATA; complete or absent
-    data.new          data being made; what a crash left of it is thrown away
-    postgres.log      the server's log since its last start; postgres.log.1 is the one before
-    .s.PGSQL.5432     the socket, if this path is short and plain enough; else it is in a private folder elsewhere
-
-Invariant: whoever does not hold the lock changes nothing here.
+Only the holder of the lock changes anything in the folder.
 """
 
 import fcntl
@@ -25,10 +23,11 @@ from urllib.parse import quote
 
 from rota.errors import EmbeddedError
 from rota.io.postgres.embedded.binaries import ServerUser, parse_major
-from rota.io.postgres.embedded.probe import DATABASE, PORT, ROLE, State, ask, socket_file
+from rota.io.postgres.embedded.probe import DATABASE, PORT, ROLE, State, probe_server, socket_file
 
-SOCKET_PATH_BYTES_MAX = 107 if sys.platform == "linux" else 103  # sun_path in sys/un.h, less its closing zero
-LOG_LINES_MAX = 12  # in an error: PostgreSQL says what is wrong in its last few lines
+# the size of sun_path in sys/un.h, minus the terminating NUL
+SOCKET_PATH_BYTES_MAX = 107 if sys.platform == "linux" else 103
+LOG_LINES_MAX = 12  # quoted in an error message: PostgreSQL reports the cause in its last few lines
 LOG_TAIL_BYTES_MAX = 8_192
 
 _OWN_NAMES = frozenset(
@@ -38,7 +37,7 @@ _OWN_NAMES = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Postmaster:
-    """What a server says about itself in `postmaster.pid`; the socket comes a moment after the pid."""
+    """The content of `postmaster.pid`. A starting server writes the socket folder shortly after the pid."""
 
     pid: int
     port: int = PORT
@@ -47,13 +46,13 @@ class Postmaster:
 
 @dataclass(frozen=True, slots=True)
 class Folder:
-    """One folder, as an absolute path without symbolic links: two programs must mean the same place by it."""
+    """An embedded PostgreSQL's folder. The path is absolute and resolved, so that all processes agree on it."""
 
     path: Path
 
     @classmethod
     def at(cls, path: Path) -> Self:
-        """Makes it from any path."""
+        """Creates a `Folder` from any path, by resolving it."""
         return cls(path.expanduser().resolve())
 
     @property
@@ -63,7 +62,7 @@ class Folder:
 
     @property
     def new_data(self) -> Path:
-        """Where data is made before it gets its name."""
+        """Where the data is created before it is renamed to `data`."""
         return self.path / "data.new"
 
     @property
@@ -73,40 +72,41 @@ class Folder:
 
     @property
     def pidfile(self) -> Path:
-        """The file in which a running server says its pid and its socket folder."""
+        """The file in which a running server records its pid and its socket folder."""
         return self.data / "postmaster.pid"
 
     @property
     def socket_folder(self) -> Path:
-        """Where a server of this folder makes its socket: here, or in a private folder named by a hash of the path.
+        """The folder of the server's socket: this folder, or a private one that is named by a hash of its path.
 
         Raises:
-            EmbeddedError: even the folder for temporary files has too long a path.
+            EmbeddedError: Even the path of the temporary folder is too long for a socket.
         """
         if socket_fits(self.path):
             return self.path
         name = "rota-" + hashlib.sha256(os.fsencode(self.path) + b"\0%d" % os.geteuid()).hexdigest()[:16]
-        for place in (tempfile.gettempdir(), "/tmp"):  # noqa: S108 - the folder in it is checked for its owner and mode
-            if socket_fits(folder := Path(place, name)):
+        for parent in (tempfile.gettempdir(), "/tmp"):  # noqa: S108 - the folder in it is checked for its owner and mode
+            if socket_fits(folder := Path(parent, name)):
                 return folder
         raise EmbeddedError(f"{tempfile.gettempdir()} is too long a path for a socket: set TMPDIR to a shorter one.")
 
     def prepare(self) -> None:
-        """Makes the folder, for its owner alone, and refuses one that holds something else.
+        """Creates the folder, accessible only to its owner, and rejects one that holds unrelated files.
 
         Raises:
-            EmbeddedError: it holds something that is not ours.
-            OSError: it cannot be made, read or closed to others.
+            EmbeddedError: The folder holds something other than an embedded PostgreSQL.
+            OSError: It cannot be
+        created or read, or its mode cannot be changed.
         """
         if "\n" in str(self.path):
             raise EmbeddedError(f"{str(self.path)!r} has a line break in it, which PostgreSQL cannot use as a folder.")
         self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._refuse_foreign()
-        if stat.S_IMODE(self.path.stat().st_mode) & 0o077:  # whoever reaches the socket is superuser
+        if stat.S_IMODE(self.path.stat().st_mode) & 0o077:  # anyone who can reach the socket is a superuser
             self.path.chmod(0o700)
 
     def give_to(self, user: ServerUser) -> None:
-        """Gives the folder and all in it to the server's user, if it is not that user's already."""
+        """Makes the server's user the owner of the folder and its content, unless it already is."""
         if user.uid is not None and self.path.stat().st_uid != user.uid:
             user.own_tree(self.path)
 
@@ -124,10 +124,11 @@ class Folder:
             )
 
     def try_lock(self) -> int | None:
-        """Takes the lock, if nobody holds it, and writes this process's pid into it.
+        """Takes the lock if it is free, and writes this process's pid into the lock file.
 
         Returns:
-            A descriptor that the caller closes. The lock is over when it and all its copies in children are closed.
+            A file descriptor that the caller must close, or None if the lock is held. The lock is released when
+        the descriptor and all its copies in child processes are closed.
         """
         lock = os.open(self.path / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         try:
@@ -151,17 +152,17 @@ class Folder:
         return f"process {text}" if text.isdigit() else "another process"
 
     def postmaster(self) -> Postmaster | None:
-        """Reads what the running server says, or what a dead one left; None without either."""
+        """Reads `postmaster.pid`, which a dead server may have left behind. Returns None if there is none."""
         try:
             return parse_postmaster(self.pidfile.read_bytes())
         except FileNotFoundError:
             return None
 
     def major(self) -> int | None:
-        """Reads the major version of the data; None without data.
+        """Returns the major version of the data, or None if there is no data.
 
         Raises:
-            EmbeddedError: the data names no version.
+            EmbeddedError: `PG_VERSION` contains no version.
         """
         try:
             return parse_major((self.data / "PG_VERSION").read_text("ascii", errors="replace"))
@@ -180,21 +181,23 @@ class Folder:
             return ""
 
     def clear_stale(self) -> None:
-        """Removes what a server left that was killed. The caller holds the lock, so no server of ours runs.
+        """Removes the pid file and the socket of a killed server. The caller holds the lock, so none of Rota's runs.
 
-        PostgreSQL would do it, but not when an unrelated process has the dead server's pid, which is common after the
-        restart of a container.
+        PostgreSQL would remove them itself, but not when an unrelated process has the dead server's pid, which is
+        common after a container restarts.
 
         Raises:
-            EmbeddedError: a server that Rota did not start runs on the data.
+            EmbeddedError: A server that Rota did not start is running on the data.
         """
-        left = self.postmaster()
-        if left is None:
+        stale = self.postmaster()
+        if stale is None:
             return
-        answers = left.socket_folder and ask(left.socket_folder, port=left.port).state is not State.AWAY
-        if answers or _works_in(left.pid, self.data):
+        responds = (
+            stale.socket_folder and probe_server(stale.socket_folder, port=stale.port).state is not State.UNAVAILABLE
+        )
+        if responds or _has_working_directory(stale.pid, self.data):
             raise EmbeddedError(
-                f"A PostgreSQL server that Rota did not start (process {left.pid}) runs on {self.data}: stop it first."
+                f"A PostgreSQL server that Rota did not start (process {stale.pid}) runs on {self.data}: stop it first."
             )
         self.pidfile.unlink(missing_ok=True)
         file = socket_file(self.socket_folder)
@@ -202,7 +205,7 @@ class Folder:
         file.with_name(file.name + ".lock").unlink(missing_ok=True)
 
     def open_log(self, user: ServerUser) -> int:
-        """Keeps the log of the start before as `postgres.log.1`, and opens a new one, which the caller closes."""
+        """Renames the previous log to `postgres.log.1`, and opens a new one, which the caller must close."""
         if self.log.exists():
             self.log.replace(self.log.with_name("postgres.log.1"))
         log = os.open(self.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
@@ -210,10 +213,10 @@ class Folder:
         return log
 
     def make_socket_folder(self, user: ServerUser) -> Path:
-        """Makes the socket folder, if it is not this folder.
+        """Creates the socket folder, if it is not this folder.
 
         Raises:
-            EmbeddedError: somebody else made a folder of that name, or opened it to others.
+            EmbeddedError: It exists, and belongs to another user or is accessible to others.
         """
         folder = self.socket_folder
         if folder == self.path:
@@ -226,19 +229,19 @@ class Folder:
             private = stat.S_ISDIR(found.st_mode) and not stat.S_IMODE(found.st_mode) & 0o077
             if not private or found.st_uid != (os.geteuid() if user.uid is None else user.uid):
                 raise EmbeddedError(
-                    f"{folder} is needed for a socket and belongs to somebody else: remove it."
+                    f"{folder} is needed for a socket, but another user owns or can access it: remove it."
                 ) from None
         return folder
 
     def drop_socket_folder(self) -> None:
         """Removes the private socket folder, if there is one. The caller holds the lock."""
         if self.socket_folder != self.path:
-            with suppress(OSError):  # gone, or not empty: then it is not ours to remove
+            with suppress(OSError):  # it is gone, or it is not empty and so not Rota's to remove
                 self.socket_folder.rmdir()
 
     def drop_socket_folder_if_free(self) -> None:
         """Removes the private socket folder after a stop, unless the next server already uses it."""
-        with suppress(OSError):  # somebody may have removed the whole folder
+        with suppress(OSError):  # the whole folder may have been deleted
             if self.socket_folder != self.path and (lock := self.try_lock()) is not None:
                 try:
                     self.drop_socket_folder()
@@ -247,7 +250,7 @@ class Folder:
 
 
 def socket_fits(folder: Path) -> bool:
-    """Says whether a socket in this folder can be named: to the kernel (short), and in a DSN (UTF-8, no list)."""
+    """Whether a socket in this folder has a path that the kernel (short) and a DSN (UTF-8, no commas) accept."""
     path = os.fsencode(socket_file(folder))
     try:
         text = path.decode("utf-8")
@@ -257,15 +260,15 @@ def socket_fits(folder: Path) -> bool:
 
 
 def dsn_of(socket_folder: Path) -> str:
-    """Writes the address of database `rota` behind a socket folder, as every driver reads it.
+    """Returns the DSN of database `rota` behind this socket folder, in a form that every driver accepts.
 
-    The port is said too: drivers would else take PGPORT from the user's environment.
+    It includes the port, because drivers would otherwise take PGPORT from the user's environment.
     """
     return f"postgresql://{ROLE}@/{DATABASE}?host={quote(str(socket_folder), safe='')}&port={PORT}"
 
 
 def parse_postmaster(content: bytes) -> Postmaster | None:
-    """Reads `postmaster.pid`: line 1 is the pid, line 4 the port, line 5 the socket folder; None without a pid."""
+    """Parses `postmaster.pid`: line 1 is the pid, line 4 the port, line 5 the socket folder. None without a pid."""
     lines = content.split(b"\n")
     if not lines[0].strip().isdigit():
         return None
@@ -276,13 +279,13 @@ def parse_postmaster(content: bytes) -> Postmaster | None:
 
 
 def tail(output: bytes) -> str:
-    """Keeps the last lines of a program's output, each on a line of its own after a line break; empty without any."""
+    """Returns the last lines of a program's output, each indented on a new line, to append to a message."""
     lines = [line for line in output[-LOG_TAIL_BYTES_MAX:].decode("utf-8", "replace").splitlines() if line.strip()]
     return "".join(f"\n  {line}" for line in lines[-LOG_LINES_MAX:])
 
 
-def _works_in(pid: int, folder: Path) -> bool:
-    """Says whether a process has this working folder, as a PostgreSQL server has its data; only Linux tells."""
+def _has_working_directory(pid: int, folder: Path) -> bool:
+    """Whether a process has this working directory, as a PostgreSQL server has its data folder. Linux only."""
     try:
         return Path("/proc", str(pid), "cwd").samefile(folder)
     except OSError:

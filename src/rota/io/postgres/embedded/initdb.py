@@ -1,9 +1,8 @@
-"""Makes the data of an embedded PostgreSQL: with initdb, or as a copy of data made before.
+"""Creates the data directory of an embedded PostgreSQL, with initdb or by copying a template.
 
-It starts no server that takes connections, and never touches data that exists.
-
-Invariant: `data` appears in its folder by one rename and is complete then, with role and database `rota`; a crash in
-between leaves a `data.new` that the next attempt throws away.
+It starts no server that accepts connections, and never changes existing data. `data` appears by one atomic rename,
+complete with the role and the database `rota`. A crash before that leaves a `data.new`, which the next attempt
+discards.
 """
 
 import os
@@ -32,15 +31,15 @@ INITDB_S_MAX = 120.0  # 0.3 s on a laptop; a slow disk that honours fsync may ne
 
 
 def make_template(folder: Path, *, binaries: Path | None = None, fsync: bool = True) -> None:
-    """Makes the data of a server without starting it, to be copied by `clone_template`.
+    """Creates a server's data without starting it, for `clone_template` to copy.
 
     Args:
-        folder: new or empty.
-        binaries: PostgreSQL's programs; found by `find_binaries` if not given.
-        fsync: False only for data that may be lost.
+        folder: A new or empty folder.
+        binaries: The folder of PostgreSQL's programs. By default `find_binaries` finds it.
+        fsync: Set this to False only for data that may be lost.
 
     Raises:
-        EmbeddedError: the folder is in use or holds something, or PostgreSQL could not make its data.
+        EmbeddedError: The folder is in use or not empty, or PostgreSQL could not create the data.
     """
     target = Folder.at(folder)
     with _locked_for_new_data(target) as lock:
@@ -48,16 +47,16 @@ def make_template(folder: Path, *, binaries: Path | None = None, fsync: bool = T
 
 
 def clone_template(template: Path, *, folder: Path) -> None:
-    """Copies the data of a server that does not run to a new folder, several times faster than making it.
+    """Copies the data of a stopped server to a new folder, which is several times faster than initdb.
 
-    The copy is for tests and experiments: it is not forced to disk, and a power cut soon after may destroy it.
+    The copy is for tests and experiments: it is not synced to disk, so a power cut soon afterwards may destroy it.
 
     Args:
-        template: a folder made by `make_template`, or by a server that was stopped.
-        folder: new or empty; an `EmbeddedPostgres` can then be started on it.
+        template: A folder created by `make_template`, or that of a stopped server.
+        folder: A new or empty folder. An `EmbeddedPostgres` can then be started on it.
 
     Raises:
-        EmbeddedError: a server runs on the template, it has no data, or the folder is in use or holds something.
+        EmbeddedError: The template is in use or has no data, or the folder is in use or not empty.
     """
     source, target = Folder.at(template), Folder.at(folder)
     if source.major() is None:
@@ -69,7 +68,7 @@ def clone_template(template: Path, *, folder: Path) -> None:
         try:
             user = server_user(target.path)
             target.give_to(user)
-            with _named_when_complete(target, fsync=False):
+            with _renamed_when_complete(target, fsync=False):
                 _copy(source.data, to=target.new_data)
                 user.own_tree(target.new_data)
         finally:
@@ -77,22 +76,22 @@ def clone_template(template: Path, *, folder: Path) -> None:
 
 
 def make_data(folder: Folder, *, binaries: Path, user: ServerUser, lock: int, fsync: bool) -> None:
-    """Makes `data`. The caller holds the lock, and there is no data yet.
+    """Creates `data`, which must not exist yet. The caller holds the lock.
 
     Args:
-        folder: where.
-        binaries: PostgreSQL's programs.
-        user: who runs them; the folder is given to that user.
-        lock: the lock's descriptor; the programs keep the lock too, in case we are killed before they end.
-        fsync: whether the data must survive a power cut.
+        folder: The server's folder.
+        binaries: The folder of PostgreSQL's programs.
+        user: The user that runs them, and that becomes the folder's owner.
+        lock: The lock's descriptor. The programs inherit it, in case this process is killed before they exit.
+        fsync: Whether the data must survive a power cut.
 
     Raises:
-        EmbeddedError: PostgreSQL could not make it; nothing is left behind.
+        EmbeddedError: PostgreSQL could not create the data. Nothing is left behind.
     """
     new = folder.new_data
     initdb = (binaries / "initdb", "--pgdata", new, "--username", ROLE, "--encoding=UTF8", "--locale=C")
     options = ("--auth-local=trust", "--auth-host=reject", "--no-instructions", *(() if fsync else ("--no-sync",)))
-    # Single-user mode makes the database before the data has its name: data without it cannot exist.
+    # Single-user mode creates the database before the rename, so `data` never exists without it.
     single = (
         binaries / "postgres",
         "--single",
@@ -105,7 +104,7 @@ def make_data(folder: Folder, *, binaries: Path, user: ServerUser, lock: int, fs
         "postgres",
     )
     folder.give_to(user)
-    with _named_when_complete(folder, fsync=fsync):
+    with _renamed_when_complete(folder, fsync=fsync):
         _run(launch_command(user, *initdb, *options), folder=folder, lock=lock, stdin="")
         _run(launch_command(user, *single), folder=folder, lock=lock, stdin=f"CREATE DATABASE {DATABASE}\n")
 
@@ -114,11 +113,11 @@ def binaries_for(folder: Folder, *, explicit: Path | None) -> Path:
     """Chooses the programs for a folder. PostgreSQL only reads data of its own major version.
 
     Args:
-        folder: with or without data.
-        explicit: programs to use and no others.
+        folder: The server's folder, with or without data.
+        explicit: The only programs to consider.
 
     Raises:
-        EmbeddedError: no programs fit the data; the message says what to install.
+        EmbeddedError: No programs match the data. The message says what to install.
     """
     data = folder.major()
     if data is None:
@@ -138,10 +137,10 @@ def binaries_for(folder: Folder, *, explicit: Path | None) -> Path:
     binaries = find_binaries(explicit)
     if (programs := major_of(binaries)) == data:
         return binaries
-    place = f" (such as {found})" if (found := binaries_of(data)) else ""
+    example = f" (such as {found})" if (found := binaries_of(data)) else ""
     raise EmbeddedError(
         f"{folder.path} has data of PostgreSQL {data}, which PostgreSQL {programs} (in {binaries}) cannot read. "
-        f"Use the programs of PostgreSQL {data}{place}, save the data with their pg_dump, or choose another folder."
+        f"Use the programs of PostgreSQL {data}{example}, save the data with their pg_dump, or choose another folder."
     )
 
 
@@ -163,7 +162,7 @@ def _locked_for_new_data(target: Folder) -> Iterator[int]:
 
 
 @contextmanager
-def _named_when_complete(folder: Folder, *, fsync: bool) -> Iterator[None]:
+def _renamed_when_complete(folder: Folder, *, fsync: bool) -> Iterator[None]:
     shutil.rmtree(folder.new_data, ignore_errors=True)
     try:
         yield
@@ -175,7 +174,7 @@ def _named_when_complete(folder: Folder, *, fsync: bool) -> Iterator[None]:
         return
     descriptor = os.open(folder.path, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        os.fsync(descriptor)  # the rename must not be lost after the server has promised to keep a commit
+        os.fsync(descriptor)  # the rename must be durable before the server acknowledges a commit
     finally:
         os.close(descriptor)
 
@@ -183,14 +182,14 @@ def _named_when_complete(folder: Folder, *, fsync: bool) -> Iterator[None]:
 def _copy(source: Path, *, to: Path) -> None:
     try:
         shutil.copytree(source, to, symlinks=True)
-    except shutil.Error as error:  # it lists a thousand files: the first reason is enough
+    except shutil.Error as error:  # it may list a thousand files, and the first reason is enough
         reason = error.args[0][0][2]
         raise EmbeddedError(f"{source} cannot be copied: {reason}.") from error
 
 
 def _run(command: list[str], *, folder: Folder, lock: int, stdin: str) -> None:
     try:
-        done = subprocess.run(  # noqa: S603 - our launcher and PostgreSQL's programs
+        process = subprocess.run(  # noqa: S603 - our launcher and PostgreSQL's programs
             command,
             input=stdin.encode(),
             stdout=subprocess.PIPE,
@@ -198,12 +197,12 @@ def _run(command: list[str], *, folder: Folder, lock: int, stdin: str) -> None:
             env=ENVIRONMENT,
             timeout=INITDB_S_MAX,
             pass_fds=(lock,),
-            start_new_session=True,  # Ctrl-C reaches us alone; the launcher's bond ends the program with us
+            start_new_session=True,  # Ctrl-C reaches only this process; the launcher ties the program to it
             check=False,
         )
     except subprocess.TimeoutExpired as error:
         raise EmbeddedError(
-            f"PostgreSQL did not make its data in {folder.path} within {INITDB_S_MAX:.0f} s."
+            f"PostgreSQL did not create its data in {folder.path} within {INITDB_S_MAX:.0f} s."
         ) from error
-    if done.returncode != 0:
-        raise EmbeddedError(f"PostgreSQL could not make its data in {folder.path}:{tail(done.stdout)}")
+    if process.returncode != 0:
+        raise EmbeddedError(f"PostgreSQL could not create its data in {folder.path}:{tail(process.stdout)}")

@@ -1,16 +1,16 @@
-"""Turns itself into a PostgreSQL program that ends when the program that asked for it ends.
+"""Executes a PostgreSQL program so that it exits when the calling process does.
 
-A script for a fresh interpreter (`python -I -S embedded_launch.py …`), not a module to import for its functions: it
-uses the standard library alone, so that it starts in milliseconds, and it does what must be done between fork and exec,
-where a program that may have threads must not run Python of its own.
+This is a script for a fresh interpreter (`python -I -S launcher.py …`). It uses only the standard library, so that it
+starts in milliseconds. It does the work that belongs between fork and exec, where a multi-threaded process cannot
+safely run Python code.
 
-Invariant: once PostgreSQL runs, the kernel sends it SIGINT (a fast, clean shutdown) when the calling program is gone,
-whatever ended it. Where the kernel has no such call, `watch` runs beside the server and does the same.
+The kernel sends PostgreSQL a SIGINT (a fast, clean shutdown) when the calling process dies, however it died. Where the
+kernel has no such feature, `watch` runs beside the server and does the same.
 
-    embedded_launch.py exec PARENT_PID USER PROGRAM ARGS…          USER is `same`, `namespace` or UID:GID
-    embedded_launch.py exec-watched PARENT_PID USER PROGRAM ARGS…  the same, without the request to the kernel
-    embedded_launch.py watch PARENT_PID SERVER_PID PIDFILE         what goes with `exec-watched`
-    embedded_launch.py try-namespace                               ends with 0 where `namespace` works
+    launcher.py exec PARENT_PID USER PROGRAM ARGS…          USER is `same`, `namespace` or UID:GID
+    launcher.py exec-watched PARENT_PID USER PROGRAM ARGS…  the same, without the parent-death signal
+    launcher.py watch PARENT_PID SERVER_PID PIDFILE         the watcher for `exec-watched`
+    launcher.py try-namespace                               exits with 0 if `namespace` works
 """
 
 import ctypes
@@ -22,21 +22,21 @@ import time
 NOBODY_ID = 65534  # the user and group that own nothing, by kernel convention
 CLONE_NEWUSER = 0x10000000  # linux/sched.h
 PR_SET_PDEATHSIG = 1  # linux/prctl.h
-WATCH_EVERY_S = 0.25  # how long a server may outlive its program where we must look ourselves
-NAMING_S_MAX = 5.0  # a server that has not written its pid file by then never will
+WATCH_EVERY_S = 0.25  # how long a server may outlive its parent when there is no parent-death signal
+PIDFILE_WAIT_S_MAX = 5.0  # a server that has not written its pid file by then never will
 
 
 def die_with(parent_pid: int, *, ask_kernel: bool) -> None:
-    """Asks the kernel for SIGINT when the parent's thread that forked this process ends.
+    """Requests a SIGINT from the kernel when the parent thread that forked this process exits.
 
-    Must come after every change of user: the kernel forgets the request at such a change.
+    Call this after any change of user, because such a change clears the request.
     """
-    # A shell starts background programs with SIGINT ignored, and exec keeps that: until PostgreSQL has its own handler
-    # the signal must still end the process.
+    # A shell starts background programs with SIGINT ignored, and exec preserves that. The signal must be able to end
+    # the process until PostgreSQL has installed its own handler.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     if ask_kernel and ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, int(signal.SIGINT), 0, 0, 0) != 0:
         raise OSError("the kernel refuses PR_SET_PDEATHSIG")
-    if os.getppid() != parent_pid:  # it ended before the request was made
+    if os.getppid() != parent_pid:  # the parent exited before the request was made
         sys.exit(1)
 
 
@@ -60,8 +60,8 @@ def write(path: str, text: str) -> None:
         file.write(text)
 
 
-def become(user: str) -> None:
-    """Takes the user that the server runs as."""
+def switch_user(user: str) -> None:
+    """Switches to the user that the server runs as."""
     if user == "namespace":
         enter_namespace()
     elif user != "same":
@@ -72,34 +72,34 @@ def become(user: str) -> None:
 
 
 def execute(parent_pid: int, user: str, argv: list[str], *, ask_kernel: bool) -> None:
-    """Becomes the program; returns only by an exception."""
-    become(user)
+    """Replaces this process with the program. It does not return, except by raising an exception."""
+    switch_user(user)
     die_with(parent_pid, ask_kernel=ask_kernel)
-    os.execv(argv[0], argv)  # noqa: S606 - no shell is the point
+    os.execv(argv[0], argv)  # noqa: S606 - no shell is wanted
 
 
 def watch(parent_pid: int, server_pid: int, pidfile: str) -> None:
-    """Waits for the parent's end, then stops the server, if the pid still is the server's."""
+    """Waits for the parent to exit, and then stops the server, provided that the pid file still names it."""
     while os.getppid() == parent_pid:
         time.sleep(WATCH_EVERY_S)
-    give_up_at = time.monotonic() + NAMING_S_MAX
+    give_up_at = time.monotonic() + PIDFILE_WAIT_S_MAX
     while time.monotonic() < give_up_at:
         try:
             with open(pidfile, encoding="utf-8", errors="replace") as file:
-                named = file.readline().strip()
+                recorded_pid = file.readline().strip()
         except FileNotFoundError:
-            named = ""
-        if named == str(server_pid):
+            recorded_pid = ""
+        if recorded_pid == str(server_pid):
             os.kill(server_pid, signal.SIGINT)
             return
         time.sleep(WATCH_EVERY_S)
 
 
 def main(args: list[str]) -> int:
-    """Runs one of the forms above.
+    """Runs one of the forms in the module's docstring.
 
     Returns:
-        The exit code: 0, or 126 when the program could not be run, with one line on stderr.
+        The exit status: 0, or 126 with one line on stderr if the program could not be run.
     """
     try:
         match args:
@@ -114,7 +114,7 @@ def main(args: list[str]) -> int:
                 return 2
     except OSError as error:
         sys.stderr.write(f"cannot run {args[3] if len(args) > 3 else args[0]}: {error}\n")
-        return 126  # what a shell answers for a program that cannot be run
+        return 126  # a shell's exit status for a program that cannot be run
     return 0
 
 

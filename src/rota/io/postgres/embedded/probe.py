@@ -1,8 +1,8 @@
-"""Asks a PostgreSQL server on a unix socket whether it takes connections, by making one.
+"""Checks whether a PostgreSQL server on a Unix socket accepts connections, by connecting to it.
 
-Not a driver: it speaks just enough of the protocol (version 3.0, no password) to log in as role `rota` to database
-`rota` and leave again. That is a stronger answer than an open socket or a pid file: the role and the database exist,
-and a server that still recovers or already shuts down says so.
+It implements just enough of protocol 3.0 to log in without a password, as role `rota` to database `rota`, and
+disconnect. That proves more than an open socket or a pid file: the role and the database exist, and the server is
+neither recovering nor shutting down.
 """
 
 import socket
@@ -14,7 +14,7 @@ from pathlib import Path
 ROLE = "rota"
 DATABASE = "rota"
 PORT = 5432  # only part of the socket's name: nothing listens on a network
-ANSWER_S_MAX = 2.0  # a server that accepts and then says nothing for so long counts as away
+RESPONSE_TIMEOUT_S = 2.0  # a server that accepts a connection and then stays silent for this long counts as unavailable
 MESSAGE_BYTES_MAX = 65_536  # server messages before the first query are a few hundred bytes
 
 _PROTOCOL_VERSION = 3 << 16
@@ -23,24 +23,24 @@ _TOO_MANY_CONNECTIONS = "53300"
 
 
 class State(StrEnum):
-    """What a server says to a new connection."""
+    """How a server responds to a new connection."""
 
     READY = "ready"
     STARTING = "starting"  # or stopping: the server uses one code for both
-    AWAY = "away"
+    UNAVAILABLE = "unavailable"
     REFUSED = "refused"
 
 
 @dataclass(frozen=True, slots=True)
 class ProbeResult:
-    """The state, and the server's own words when it refused."""
+    """The server's state, and its error message if it refused the connection."""
 
     state: State
     text: str = ""
 
 
 def socket_file(folder: Path, *, port: int = PORT) -> Path:
-    """Names the socket that a server makes in its socket folder."""
+    """Returns the path of the socket that a server creates in this folder."""
     return folder / f".s.PGSQL.{port}"
 
 
@@ -51,15 +51,12 @@ def startup_message() -> bytes:
     return struct.pack("!I", len(body) + 4) + body
 
 
-def judge(kind: bytes, body: bytes) -> ProbeResult | None:
-    """Reads one message of the server.
+def interpret_message(kind: bytes, body: bytes) -> ProbeResult | None:
+    """Interprets one message from the server, and returns None if another message must be read first.
 
     Args:
-        kind: the message's type, one byte.
-        body: what follows the length.
-
-    Returns:
-        The answer, or None when another message must be read first.
+        kind: The message type, one byte.
+        body: The bytes that follow the length.
     """
     if kind == b"Z":
         return ProbeResult(State.READY)
@@ -71,37 +68,36 @@ def judge(kind: bytes, body: bytes) -> ProbeResult | None:
     code = fields.get(b"C", "")
     if code == _CANNOT_CONNECT_NOW:
         return ProbeResult(State.STARTING, fields.get(b"M", ""))
-    if code == _TOO_MANY_CONNECTIONS:  # it serves others, so it is up
+    if code == _TOO_MANY_CONNECTIONS:  # it is serving other clients, so it is up
         return ProbeResult(State.READY)
     return ProbeResult(State.REFUSED, fields.get(b"M", code))
 
 
-def ask(folder: Path, *, port: int = PORT) -> ProbeResult:
-    """Connects to the server whose socket is in this folder.
+def probe_server(folder: Path, *, port: int = PORT) -> ProbeResult:
+    """Connects to the server whose socket is in this folder, and returns its state.
+
+    It waits up to `RESPONSE_TIMEOUT_S` for each message. A missing server gives `State.UNAVAILABLE`.
 
     Args:
-        folder: the socket folder.
-        port: the number in the socket's name.
-
-    Returns:
-        What the server says, within `ANSWER_S_MAX` per message; no server is `State.AWAY`, never an exception.
+        folder: The socket folder.
+        port: The number in the socket's name.
     """
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
-            connection.settimeout(ANSWER_S_MAX)
+            connection.settimeout(RESPONSE_TIMEOUT_S)
             connection.connect(bytes(socket_file(folder, port=port)))
             connection.sendall(startup_message())
             while True:
                 kind, length = struct.unpack("!cI", _read(connection, 5))
                 if not 4 <= length <= MESSAGE_BYTES_MAX:
                     return ProbeResult(State.REFUSED, "what listens there is not PostgreSQL")
-                answer = judge(kind, _read(connection, length - 4))
-                if answer is not None:
-                    if answer.state is State.READY:
-                        connection.sendall(b"X\0\0\0\4")  # goodbye, so that the server logs no broken connection
-                    return answer
+                result = interpret_message(kind, _read(connection, length - 4))
+                if result is not None:
+                    if result.state is State.READY:
+                        connection.sendall(b"X\0\0\0\4")  # Terminate, so that the server logs no broken connection
+                    return result
     except OSError:
-        return ProbeResult(State.AWAY)
+        return ProbeResult(State.UNAVAILABLE)
 
 
 def _read(connection: socket.socket, count: int) -> bytes:

@@ -1,12 +1,12 @@
-"""A PostgreSQL server that a program starts from a folder, for laptops, demonstrations and tests.
+"""A PostgreSQL server that a program starts from a folder, for development, demonstrations and tests.
 
-Not for production: one machine, one superuser without a password, no backups. The server listens on a unix socket in a
-folder closed to other users, and on no network.
+It is not for production: it has one machine, one superuser without a password, and no backups. It listens only on a
+Unix socket, in a folder that other users cannot access.
 
-Invariants:
-- The server ends with the program that started it, however that ends, and nothing committed is lost.
-- One server per folder: the lock in the folder is held by the server's own processes, so it is free exactly when the
-  last of them is gone. A second program attaches to the server that runs; the owner's stop cuts its connections.
+- The server stops when the process that started it exits, however that happens, and no committed data is lost.
+- There is one server per folder. The server's own processes hold the folder's lock, so it is free exactly when the last
+  of them has exited. A second program attaches to the running server, and loses its connections when the owner stops
+  it.
 """
 
 import os
@@ -21,28 +21,26 @@ from types import MappingProxyType, TracebackType
 from typing import Self
 
 from rota.errors import EmbeddedError
-from rota.io.postgres.embedded import binaries as embedded_binaries
 from rota.io.postgres.embedded.binaries import (
     ENVIRONMENT,
     ServerUser,
     find_binaries,
     launch_command,
+    needs_watcher,
     server_user,
     watch_command,
 )
 from rota.io.postgres.embedded.folder import Folder, dsn_of
 from rota.io.postgres.embedded.initdb import binaries_for, clone_template, make_data, make_template
-from rota.io.postgres.embedded.probe import DATABASE, PORT, State, ask
+from rota.io.postgres.embedded.probe import DATABASE, PORT, State, probe_server
 
 __all__ = ["EmbeddedPostgres", "clone_template", "find_binaries", "make_template"]
 
-START_S_MAX = 60.0  # recovery after a crash replays at most one checkpoint's worth of log: seconds, on a slow disk
-STOP_S_MAX = (
-    30.0  # a fast shutdown waits for one checkpoint; then the server is stopped without, which also loses nothing
-)
+START_S_MAX = 60.0  # crash recovery replays at most one checkpoint's worth of WAL, which takes seconds on a slow disk
+STOP_S_MAX = 30.0  # a fast shutdown waits for a checkpoint; the immediate shutdown after this time loses nothing either
 QUIT_S_MAX = 5.0  # an immediate shutdown waits for nothing
 POLL_S_MIN = 0.01  # a warm start takes a few of these
-POLL_S_MAX = 0.1  # each look while the server starts is a line in its log
+POLL_S_MAX = 0.1  # each probe of a starting server adds a line to its log
 
 SETTINGS = MappingProxyType(
     {
@@ -50,12 +48,12 @@ SETTINGS = MappingProxyType(
         "max_connections": "100",
         "timezone": "UTC",
         "log_timezone": "UTC",
-        "log_checkpoints": "off",  # a line every five minutes, in a log that is cut at the next start only
+        "log_checkpoints": "off",  # it would add a line every five minutes to a log that only a restart rotates
         "cluster_name": "rota",  # seen in ps
     }
 )
 WITHOUT_FSYNC = MappingProxyType({"fsync": "off", "synchronous_commit": "off", "full_page_writes": "off"})
-# What keeps the server private and findable is not the caller's to change.
+# The caller may not change the settings that keep the server private and let other processes find it.
 _FIXED = frozenset(
     {"listen_addresses", "port", "unix_socket_directories", "unix_socket_permissions", "unix_socket_group"}
     | {"config_file", "data_directory", "hba_file", "ident_file", "external_pid_file"}
@@ -63,7 +61,7 @@ _FIXED = frozenset(
 
 
 class EmbeddedPostgres:
-    """A server on one folder: started here and owned, or started by another program and attached to.
+    """The server of one folder. This object either starts and owns it, or attaches to one that is already running.
 
     Use it as a context manager, or call `start` and `stop`. The server's address is `dsn`.
     """
@@ -77,18 +75,18 @@ class EmbeddedPostgres:
         fsync: bool = True,
         timeout_s: float = START_S_MAX,
     ) -> None:
-        """Remembers what to start; touches nothing.
+        """Stores the arguments. Nothing is created or started yet.
 
         Args:
-            folder: holds data, log and lock; made on the first start, kept on stop.
-            binaries: the folder of PostgreSQL's programs. If not given: those of the data's major version, or for a
-                new folder those that `find_binaries` finds.
-            settings: server settings by name, which win over Rota's; addresses and paths are refused.
-            fsync: False only for data that may be lost: a power cut then destroys it.
-            timeout_s: how long `start` may take, without the first making of data.
+            folder: Holds the data, the log and the lock. It is created on the first start, and kept afterwards.
+            binaries: The folder of PostgreSQL's programs. The default matches the data's major version, or for a new
+                folder is the result of `find_binaries`.
+            settings: PostgreSQL settings by name, which override Rota's. Addresses and paths cannot be set.
+            fsync: Set this to False only for data that may be lost: a power cut then destroys it.
+            timeout_s: How long `start` may take, not counting the creation of the data.
 
         Raises:
-            EmbeddedError: a setting that cannot be changed, or that is no setting's name.
+            EmbeddedError: A setting may not be changed, or its name is invalid.
         """
         for name in settings:
             if name in _FIXED or not re.fullmatch(r"[a-z_][a-z0-9_.]*", name):
@@ -108,7 +106,7 @@ class EmbeddedPostgres:
         """The address of database `rota`, for asyncpg, psycopg, SQLAlchemy and psql.
 
         Raises:
-            EmbeddedError: it was not started, or was stopped.
+            EmbeddedError: The server has not been started, or has been stopped.
         """
         if self._dsn is None:
             raise EmbeddedError(f"The PostgreSQL in {self._folder.path} was not started.")
@@ -116,7 +114,7 @@ class EmbeddedPostgres:
 
     @property
     def pid(self) -> int | None:
-        """The server's process id; None while not started."""
+        """The server's process ID, or None if it has not been started."""
         return self._pid
 
     @property
@@ -125,17 +123,17 @@ class EmbeddedPostgres:
         return self._server is not None
 
     def start(self) -> str:
-        """Starts the server, or attaches to the one that runs, and waits until it takes connections.
+        """Starts the server or attaches to the running one, and waits until it accepts connections.
 
-        Only the main thread can start a server, because the server ends with the thread that started it; any thread can
-        attach. A start on an object whose server runs does nothing.
+        Only the main thread can start a server, because the server stops when the thread that started it exits. Any
+        thread can attach. If this object's server is already running, the call does nothing.
 
         Returns:
-            The DSN. The caller must call `stop` in the end.
+            The DSN. The caller must eventually call `stop`.
 
         Raises:
-            EmbeddedError: it did not start in time, or the folder or PostgreSQL cannot be used; the message has the
-                reason and the last lines of the server's log.
+            EmbeddedError: The server did not start in time, or the folder or PostgreSQL cannot be used. The message
+        includes the last lines of the server's log.
         """
         if self._server is not None and self._server.poll() is None and self._dsn is not None:
             return self._dsn
@@ -146,16 +144,16 @@ class EmbeddedPostgres:
             raise EmbeddedError(f"{self._folder.path} cannot hold a PostgreSQL: {error.strerror or error}.") from error
 
     def stop(self) -> None:
-        """Stops the server if it was started here, and returns when it is gone; else forgets it.
+        """Stops the server and waits for it to exit if this object started it. Otherwise it only detaches.
 
-        Connections are cut; what was committed is on disk. It may be called at any time, and again.
+        Open connections are closed, and committed data is on disk. It may be called at any time, and repeatedly.
         """
         server, watcher = self._server, self._watcher
         self._server = self._watcher = self._dsn = self._pid = None
         if server is None:
             return
         try:
-            _end(server)
+            _shut_down(server)
         finally:
             if watcher is not None:
                 watcher.kill()
@@ -163,18 +161,18 @@ class EmbeddedPostgres:
             self._folder.drop_socket_folder_if_free()
 
     def __enter__(self) -> Self:
-        """Starts."""
+        """Starts the server."""
         self.start()
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Stops."""
+        """Stops the server."""
         self.stop()
 
     def _start_or_attach(self) -> str:
-        give_up_at = time.monotonic() + self._timeout_s
+        deadline = time.monotonic() + self._timeout_s
         wait_s = POLL_S_MIN
         self._folder.prepare()
         while True:
@@ -183,10 +181,10 @@ class EmbeddedPostgres:
                 try:
                     return self._start_server(lock)
                 finally:
-                    os.close(lock)  # never unlocked: from here on it is the server's
+                    os.close(lock)  # closed but not unlocked: the server has inherited the lock
             if self._attach():
                 return self.dsn
-            if time.monotonic() > give_up_at:
+            if time.monotonic() > deadline:
                 raise EmbeddedError(
                     f"{self._folder.path} is held by {self._folder.lock_holder()}, and no PostgreSQL answered there "
                     f"for {self._timeout_s:g} s: end that process, or choose another folder."
@@ -198,10 +196,10 @@ class EmbeddedPostgres:
         running = self._folder.postmaster()
         if running is None or running.socket_folder is None:
             return False
-        answer = ask(running.socket_folder)
-        if answer.state is State.REFUSED:
-            raise EmbeddedError(f"The PostgreSQL in {self._folder.path} refuses database {DATABASE}: {answer.text}.")
-        if answer.state is not State.READY:
+        result = probe_server(running.socket_folder)
+        if result.state is State.REFUSED:
+            raise EmbeddedError(f"The PostgreSQL in {self._folder.path} refuses database {DATABASE}: {result.text}.")
+        if result.state is not State.READY:
             return False
         self._pid = running.pid
         self._dsn = dsn_of(running.socket_folder)
@@ -252,7 +250,7 @@ class EmbeddedPostgres:
             )
         finally:
             os.close(log)
-        if not embedded_binaries.KERNEL_ENDS_IT:
+        if needs_watcher():
             watch = watch_command(self._server.pid, self._folder.pidfile)
             silent = subprocess.DEVNULL
             self._watcher = subprocess.Popen(  # noqa: S603 - our own script
@@ -263,35 +261,38 @@ class EmbeddedPostgres:
 
     def _await_ready(self, socket_folder: Path) -> None:
         assert self._server is not None, "a server was spawned"
-        give_up_at = time.monotonic() + self._timeout_s
+        deadline = time.monotonic() + self._timeout_s
         wait_s = POLL_S_MIN
         while True:
-            # First the process, then the socket: what answers then is this server, since the lock is ours.
-            ended = self._server.poll()
-            answer = ask(socket_folder)
-            if ended is not None:
-                raise EmbeddedError(f"PostgreSQL in {self._folder.path} ended at its start:{self._folder.log_tail()}")
-            if answer.state is State.READY:
+            # Check the process before the socket. Any server that then responds is this one, because it has the lock.
+            exit_status = self._server.poll()
+            result = probe_server(socket_folder)
+            if exit_status is not None:
+                raise EmbeddedError(f"PostgreSQL in {self._folder.path} exited at startup:{self._folder.log_tail()}")
+            if result.state is State.READY:
                 return
-            if answer.state is State.REFUSED:
+            if result.state is State.REFUSED:
                 raise EmbeddedError(
-                    f"The PostgreSQL in {self._folder.path} refuses database {DATABASE}: {answer.text}."
+                    f"The PostgreSQL in {self._folder.path} refuses database {DATABASE}: {result.text}."
                 )
-            if time.monotonic() > give_up_at:
+            if time.monotonic() > deadline:
                 late = f"PostgreSQL in {self._folder.path} was not ready within {self._timeout_s:g} s:"
                 raise EmbeddedError(late + self._folder.log_tail())
             time.sleep(wait_s)
             wait_s = min(wait_s * 2, POLL_S_MAX)
 
 
-def _end(server: subprocess.Popen[bytes]) -> None:
-    # In a forked copy of the program all this does nothing: Popen finds that the server is not its child.
-    for how, wait_s in ((signal.SIGINT, STOP_S_MAX), (signal.SIGQUIT, QUIT_S_MAX)):  # fast, then immediate shutdown
-        server.send_signal(how)
+def _shut_down(server: subprocess.Popen[bytes]) -> None:
+    # In a forked copy of the program this does nothing, because Popen finds that the server is not its child.
+    for signal_number, wait_s in (
+        (signal.SIGINT, STOP_S_MAX),
+        (signal.SIGQUIT, QUIT_S_MAX),
+    ):  # fast, then immediate shutdown
+        server.send_signal(signal_number)
         try:
             server.wait(wait_s)
             return
         except subprocess.TimeoutExpired:
             continue
-    server.kill()  # its children end by themselves when it is gone, and keep the lock until then
+    server.kill()  # its children exit when it is gone, and hold the lock until then
     server.wait()

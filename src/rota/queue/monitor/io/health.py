@@ -1,6 +1,6 @@
-"""Reads what `rota doctor` judges: the database's own views, its clock, and whether a pooler stands between.
+"""Reads the facts for `rota doctor`: PostgreSQL's statistics, its clock, the presence of a pooler, and the workers.
 
-The judgement is `rota.queue.monitor.health`. Nothing is written.
+It writes nothing. `rota.queue.monitor.health` and `fleet_health` evaluate the facts.
 """
 
 from datetime import UTC, datetime
@@ -12,15 +12,12 @@ from rota.io.postgres.database import Database
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
 from rota.queue.monitor.fleet_health import FleetHealth
-from rota.queue.monitor.health import Health, Hold, TableHealth
+from rota.queue.monitor.health import Health, TableHealth, VacuumHold
 from rota.queue.monitor.io.queries import MonitorQueries
 
 
 async def read_health(database: Database) -> Health:
-    """Looks at the database.
-
-    Raises: DatabaseAway if it does not answer; DatabaseError, SettingsError.
-    """
+    """Reads the facts about the database."""
     target = database.target
     _, missing = await migrate.status(target)
 
@@ -40,15 +37,12 @@ async def read_health(database: Database) -> Health:
         shares_sessions=await _shares_sessions(database),
         missing=[f"{step.number:04}_{step.name}" for step in missing],
         tables=[TableHealth(**dict(row)) for row in await database.fetch(text("health_tables.sql"))],
-        holds=[Hold(**dict(row)) for row in await database.fetch(text("health_holds.sql"))],
+        holds=[VacuumHold(**dict(row)) for row in await database.fetch(text("health_holds.sql"))],
     )
 
 
 async def read_fleet(database: Database) -> FleetHealth:
-    """Looks at the workers and at the work.
-
-    Raises: as `read_health`.
-    """
+    """Reads the facts about the workers and the jobs."""
     store = Store(database)
     counts = await MonitorQueries(database).counts(ended=False)
     last_tries = await database.fetch(queue_sql("lapsed_last_tries.sql", database.target.schema))
@@ -64,8 +58,10 @@ async def read_fleet(database: Database) -> FleetHealth:
 
 
 async def _shares_sessions(database: Database) -> bool:
-    """Whether two connections that are open at once get the same session of the server, one after the other: only
-    behind a pooler that lends sessions for a transaction each."""
+    """Detects a pooler in transaction mode, which lends out a server session for one transaction at a time.
+
+    Only behind such a pooler can two open connections get the same session, or one connection get two.
+    """
     try:
         async with database.acquire() as one, database.acquire() as other:
             pids = set()

@@ -1,9 +1,7 @@
-"""The statements of whoever looks at the queue: one method for each .sql file. None of them changes a job.
+"""The read-only queries for monitoring the queue.
 
-Every method raises DatabaseAway if the database does not answer, and SchemaError if its schema is missing. `now` is
-for tests; without it the database's clock decides (I5).
-
-Spec: job queue, "What to watch".
+Every method raises `DatabaseAway` if the database is unavailable, and `SchemaError` if Rota's schema is missing. The
+`now` arguments are for tests; without them the database's clock is used.
 """
 
 import json
@@ -18,7 +16,7 @@ from rota.queue.capacity_report import calls_of, place_of_queued, sharing, taken
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, Scope, State
-from rota.queue.monitor.facts import AHEAD_MAX, PACE_MAX, Facts, FleetFacts, PauseFacts, RunningJob, Taker
+from rota.queue.monitor.facts import AHEAD_MAX, PACE_MAX, Facts, FleetFacts, PauseFacts, RunningJob, WorkerFacts
 from rota.queue.monitor.overview import (
     COUNTS_MAX,
     ERROR_MAX,
@@ -35,7 +33,7 @@ from rota.queue.servers import LIVE_S
 
 
 class MonitorQueries:
-    """Looks at the queue in one schema of one database."""
+    """Runs the monitoring queries against one schema of one database."""
 
     def __init__(self, database: Database) -> None:
         self.database = database
@@ -44,7 +42,7 @@ class MonitorQueries:
         return await self.database.fetch(queue_sql(name, self.database.target.schema), *args)
 
     async def counts(self, *, ended: bool, viewer: Viewer = EVERYTHING, now: datetime | None = None) -> list[JobCount]:
-        """Jobs by kind and state, the most first; `ended`: also those that have ended, which takes longer."""
+        """Counts jobs by kind and state, the largest count first. `ended` includes ended jobs, which is slower."""
         rows = await self._fetch("counts.sql", ended, viewer.tenant, COUNTS_MAX, now)
         return [
             JobCount(
@@ -56,12 +54,12 @@ class MonitorQueries:
     async def ended(
         self, *, within_s: float, viewer: Viewer = EVERYTHING, now: datetime | None = None
     ) -> list[EndedCount]:
-        """Jobs that ended within so many seconds, by kind and state."""
+        """Counts the jobs that ended within the last `within_s` seconds, by kind and state."""
         rows = await self._fetch("ended.sql", within_s, viewer.tenant, now)
         return [EndedCount(row["kind"], State(row["state"]), row["count"]) for row in rows]
 
     async def failed(self, *, viewer: Viewer = EVERYTHING, limit: int = FAILED_MAX) -> list[Failure]:
-        """The jobs that failed last, newest first, with their errors cut."""
+        """Returns the most recently failed jobs, newest first, with truncated errors."""
         rows = await self._fetch("last_failed.sql", viewer.tenant, limit, ERROR_MAX)
         return [
             Failure(JobId(row["id"]), row["kind"], row["tenant"], row["tries"], row["finished_at"], row["error"])
@@ -77,27 +75,27 @@ class MonitorQueries:
         return [JobId(row["id"]) for row in await self._fetch("adjacent_ids.sql", ids)]
 
     async def clock_ahead_s(self) -> float:
-        """How far the database's clock is ahead of this machine's, in seconds; as exact as half a round trip."""
+        """Returns how many seconds the database's clock is ahead of this machine's, accurate to half a round trip."""
         before = datetime.now(UTC)
         now = await Store(self.database).clock()
         return (now - (before + (datetime.now(UTC) - before) / 2)).total_seconds()
 
     async def facts(self, job: JobRow, *, now: datetime | None = None) -> Facts:
-        """What surrounds a job, of one moment: who takes its kind, what is paused, who is before it."""
-        place, calls = await self._line(job, now)
+        """Reads the facts that explain a job: the workers of its kind, pauses, limits, and the jobs ahead of it."""
+        place, calls = await self._exec_position_and_calls(job, now)
         rows = await self._fetch("why.sql", job.id, LIVE_S, AHEAD_MAX, PACE_MAX, now)
         if not rows:
-            # It ended, and was removed, since it was read.
+            # The job has ended and been deleted since it was read.
             return Facts(job)
         row = rows[0]
         limits = json.loads(row["limits"] or "{}")
         rate = None
         if limits.get("rate_count") is not None:
             rate = (await self._fetch("why_rate.sql", job.kind, limits["rate_s"], now))[0]
-        by_turns = limits.get("fair") or limits.get("tenant") is not None
+        round_robin = limits.get("fair") or limits.get("tenant") is not None
         return Facts(
             job,
-            takers=[_taker(values) for values in json.loads(row["takers"])],
+            takers=[_worker_facts(values) for values in json.loads(row["takers"])],
             place=place,
             calls=calls,
             roles=row["roles"],
@@ -113,7 +111,7 @@ class MonitorQueries:
                 rate_s=limits.get("rate_s", 0.0),
                 started=0 if rate is None else rate["started"],
                 rate_opens_in_s=None if rate is None else rate["opens_in_s"],
-                tenants_waiting=row["tenants_waiting"] if by_turns else None,
+                tenants_waiting=row["tenants_waiting"] if round_robin else None,
             ),
             holder_seen_s=row["holder_seen_s"],
             ahead=row["ahead"],
@@ -124,13 +122,18 @@ class MonitorQueries:
         )
 
     async def place(self, job: JobRow, *, now: datetime | None = None) -> Place | None:
-        """Where an open job stands in line for slots of exec servers: behind the calls that wait there, and behind the
-        jobs that no worker has claimed yet. None: it needs none, waits for none, or nobody can tell."""
-        place, calls = await self._line(job, now)
+        """Returns an open job's position in the queue for exec server slots.
+
+        The position counts the waiting calls and the unclaimed jobs ahead of it. It is None if the job needs no slot,
+        is not waiting for one, or the position is unknown.
+        """
+        place, calls = await self._exec_position_and_calls(job, now)
         return place or next((call.place for call in calls if call.place is not None), None)
 
-    async def _line(self, job: JobRow, now: datetime | None) -> tuple[Place | None, list[QueuedCall]]:
-        """The place of a queued job; the calls of a running one."""
+    async def _exec_position_and_calls(
+        self, job: JobRow, now: datetime | None
+    ) -> tuple[Place | None, list[QueuedCall]]:
+        """Returns the position of a queued job, or the exec calls of a running job."""
         store = Store(self.database)
         live = [row for row in await store.servers(now=now) if row.live]
         kinds = sharing(job.kind, [row.facts for row in live])
@@ -145,22 +148,18 @@ class MonitorQueries:
         return place_of_queued(job.kind, job.priority, [row.facts for row in live], unclaimed=unclaimed), []
 
     async def key_holders(self, key: str) -> list[KeyHolder]:
-        """The jobs that hold a key, one for each scope at most."""
+        """Returns the jobs that hold a key, at most one for each scope."""
         rows = await self._fetch("key_holder.sql", key)
         return [KeyHolder(JobId(row["id"]), Scope(row["scope"]), row["exists"]) for row in rows]
 
     async def overview(self, viewer: Viewer) -> Overview:
-        """What an administrator sees: jobs by kind and state, and the failed ones.
-
-        Args:
-            viewer: whose jobs; rows and counts of other tenants are in neither.
-        """
+        """Returns the job counts by kind and state, and the recent failures, among the jobs that `viewer` may see."""
         counts = await self.counts(ended=True, viewer=viewer)
         return Overview(
             sorted(counts, key=lambda one: (one.kind, one.state)), await self.failed(viewer=viewer)
         )  # fmt: skip
 
 
-def _taker(values: dict[str, Any]) -> Taker:
+def _worker_facts(values: dict[str, Any]) -> WorkerFacts:
     facts = taken(values.pop("facts"))
-    return Taker(**{**values, "facts": facts, "cpu_jobs": [RunningJob(**one) for one in values["cpu_jobs"]]})
+    return WorkerFacts(**{**values, "facts": facts, "cpu_jobs": [RunningJob(**one) for one in values["cpu_jobs"]]})

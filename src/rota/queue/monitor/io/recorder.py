@@ -1,9 +1,7 @@
-"""How a worker counts: what happened is put on a heap, and worked into its meters once a second.
+"""Records a worker's statistics: samples are buffered, and folded into its `WorkerStats` once a second.
 
-A job costs two appends to a list. The once-a-second beat also measures how late the event loop is, and writes the
-meters to a file where a parent process reads them: plain files outlive the process that wrote them, whatever ended it.
-
-The rules of counting are those of `rota.queue.monitor.worker_stats`.
+A job therefore costs only two list appends. The same periodic task measures the event loop's lag, and writes the
+statistics to a file for the parent process. A file outlives the worker, however the worker ended.
 """
 
 import asyncio
@@ -25,46 +23,48 @@ from rota.metrics import ExecStats
 from rota.queue.job import ClaimedJob
 from rota.queue.monitor.worker_stats import WorkerStats
 
-BEAT_S: Final = 1.0
-"""How old the numbers of a process may be; also how often the event loop's lateness is measured."""
-LAG_BEATS: Final = 15
-"""The lateness shown is the worst of so many beats: of one usual scrape interval."""
+UPDATE_EVERY_S: Final = 1.0
+"""How often the statistics are updated and the event loop's lag is measured."""
+LAG_SAMPLES: Final = 15
+"""The reported lag is the worst of this many samples, which span a typical scrape interval."""
 CLOCK_EVERY_S: Final = 60.0
-"""How often the database is asked for its time, by which waits are counted (I5)."""
+"""How often the database's clock is queried. Wait times are measured by that clock."""
 
 log = get_logger("rota.worker")
 
 
 class StatsRecorder:
-    """The meters of one worker and what fills them. All methods but the heart's are called from its event loop.
+    """Collects the statistics of one worker.
+
+    The heartbeat thread calls `fenced` and `failed_last`. All other methods are called from the worker's event loop.
 
     Args:
-        file: where to write them for a parent process; None keeps them here.
+        file: Where to write the statistics for a parent process. If None, they are only kept in memory.
 
     Attributes:
-        meters: the numbers as they were last brought up to date.
-        exec_tally: gives those of the program's client of exec servers, where it has one.
+        meters: The statistics as of their last update.
+        exec_tally: Returns the statistics of the program's exec server client, or None if it has none.
     """
 
     def __init__(self, file: Path | None = None) -> None:
         self.meters = WorkerStats()
-        self.exec_tally: Callable[[], ExecStats | None] = _none
+        self.exec_tally: Callable[[], ExecStats | None] = _no_exec_stats
         self._file = file
         self._ahead_s = 0.0
         self._waits: dict[str, list[float]] = defaultdict(list)
         self._runs: dict[str, list[float]] = defaultdict(list)
-        self._lags: deque[float] = deque(maxlen=LAG_BEATS)
+        self._lags: deque[float] = deque(maxlen=LAG_SAMPLES)
         self._lock = threading.Lock()
-        """Held for moments only: the heart must not wait."""
-        self._ends = False
+        """Held only briefly, because the heartbeat thread must not wait."""
+        self._final_written = False
 
     @property
     def is_for_parent(self) -> bool:
-        """Whether the numbers go to a parent process."""
+        """Whether the statistics are written to a file for a parent process."""
         return self._file is not None
 
     def claimed(self, jobs: Sequence[ClaimedJob], *, took_s: float) -> None:
-        """Notes a claim: how long it took, and what each of its jobs had waited."""
+        """Records how long a claim took, and how long each of its jobs had waited."""
         self.meters.claim.observe((took_s,))
         if jobs:
             now = time.time() + self._ahead_s
@@ -73,66 +73,70 @@ class StatsRecorder:
                 waits[job.kind].append(now - job.run_after_unix)
 
     def ran(self, kind: str, seconds: float) -> None:
-        """Notes how long a handler took."""
+        """Records how long a handler ran."""
         self._runs[kind].append(seconds)
 
     def fenced(self, kind: str) -> None:
-        """Notes, from the heart, that this process is about to end because of a job of this kind."""
+        """Records that this process is about to exit because a job of this kind could not be stopped."""
         self.meters.stalled(kind, how="fenced")
         self.write(last=True)
 
     def failed_last(self, kinds: Iterable[str]) -> None:
-        """Notes, from the heart, that the process's last words made jobs of these kinds fail."""
+        """Records the jobs, by kind, that this process marked as failed in its final writes before exiting."""
         for kind in kinds:
             self.meters.failed(kind)
         self.write(last=True)
 
     async def run(self, ahead_s: Callable[[], Awaitable[float]]) -> None:
-        """Beats until cancelled.
+        """Updates and writes the statistics once a second, until cancelled.
 
         Args:
-            ahead_s: asks how far the database's clock is ahead of this machine's.
+            ahead_s: Queries how far the database's clock is ahead of this machine's.
         """
-        ask_at = lease_clock()
+        next_clock_query_at = lease_clock()
         while True:
             self.write()
-            due = lease_clock() + BEAT_S
-            await asyncio.sleep(BEAT_S)
+            due = lease_clock() + UPDATE_EVERY_S
+            await asyncio.sleep(UPDATE_EVERY_S)
             self._lags.append(max(0.0, lease_clock() - due))
-            if lease_clock() >= ask_at:
-                ask_at = lease_clock() + CLOCK_EVERY_S
+            if lease_clock() >= next_clock_query_at:
+                next_clock_query_at = lease_clock() + CLOCK_EVERY_S
                 with contextlib.suppress(RotaError, OSError):
                     self._ahead_s = await ahead_s()
 
     def snapshot(self) -> WorkerStats:
-        """The meters, up to date."""
+        """Folds the buffered samples into the statistics, and returns them."""
         with self._lock:
-            for lists, note in ((self._waits, self.meters.waited), (self._runs, self.meters.ran)):
+            for lists, record in ((self._waits, self.meters.waited), (self._runs, self.meters.ran)):
                 for kind in list(lists):
-                    note(kind, lists.pop(kind))
+                    record(kind, lists.pop(kind))
         self.meters.loop_lag_s = max(self._lags, default=0.0)
         self.meters.exec = self.exec_tally()
         return self.meters
 
     def write(self, *, last: bool = False) -> None:
-        """Writes the meters to the file, whole or not at all. `last`: the heart does, and nobody else does after it:
-        what the event loop is about to write at that moment is older."""
-        self._ends = self._ends or last
-        # Also without a file: where nobody scrapes, the heap would grow with each job.
+        """Replaces the file atomically with the current statistics.
+
+        Args:
+            last: This is the heartbeat thread's final write. Later writes from the event loop are dropped, because
+                their data may be older.
+        """
+        self._final_written = self._final_written or last
+        # This is needed without a file too: otherwise the buffers would grow with every job.
         meters = self.snapshot()
         if self._file is None:
             return
         text = msgspec.json.encode(meters)
-        # The heart may write at the same moment.
-        new = self._file.with_suffix(f".{threading.get_ident()}")
+        # The temporary file is per thread, because the heartbeat thread may write at the same time.
+        temporary = self._file.with_suffix(f".{threading.get_ident()}")
         try:
-            new.write_bytes(text)
+            temporary.write_bytes(text)
             with self._lock:
-                if last or not self._ends:
-                    os.replace(new, self._file)
+                if last or not self._final_written:
+                    os.replace(temporary, self._file)
         except OSError as error:
             log.warning("the numbers of this process cannot be written", error=str(error))
 
 
-def _none() -> None:
-    """There is no client of exec servers."""
+def _no_exec_stats() -> None:
+    """The default of `exec_tally`: there is no exec server client."""

@@ -16,6 +16,6 @@ class EarlyConfig(AppConfig):
     name = "shop.early"
 
     def ready(self) -> None:
-        """Opens the pools of both kinds of caller."""
+        """Opens the pools of both synchronous and asynchronous callers."""
         app.sync.pauses()
         runner.run(app.pauses())

@@ -1,4 +1,4 @@
-"""The shop's background work."""
+"""The shop's job handlers."""
 
 import django
 
@@ -13,7 +13,7 @@ app = make_app()
 
 @app.job(max_tries=1)
 def thumbnail(ctx: rota.Context, payload: dict) -> str:
-    """Makes a thumbnail, or fails where there is nothing to see."""
+    """Records a thumbnail, or fails for a broken video."""
     video = Video.objects.get(pk=payload["video"])
     if video.path == "broken.mp4":
         raise ValueError("no frame")
@@ -24,7 +24,7 @@ def thumbnail(ctx: rota.Context, payload: dict) -> str:
 
 @app.job(max_tries=1, limit=1)
 def count() -> int:
-    """Asks the database, in a thread."""
+    """Queries the database from a thread."""
     return Video.objects.count()
 
 

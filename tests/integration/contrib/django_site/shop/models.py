@@ -1,4 +1,4 @@
-"""What the shop sells."""
+"""The shop's models."""
 
 from django.db import models
 

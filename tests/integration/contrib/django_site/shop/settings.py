@@ -1,4 +1,4 @@
-"""Its settings; the database comes from the environment, as libpq's words in JSON."""
+"""The shop's Django settings. SHOP_DATABASE holds the entry of DATABASES, as JSON."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The admin, and one view that adds work in the transaction of its own change."""
+"""The admin, and a view that enqueues a job in the transaction of its own change."""
 
 from django.contrib import admin
 from django.db import connection, transaction

@@ -1,4 +1,4 @@
-"""The folder's pure parts: names, addresses, and what a server's files say."""
+"""The pure parts of the embedded server's folder: socket paths, DSNs and the pid file."""
 
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
@@ -31,7 +31,7 @@ def test_socket_path_may_be_as_long_as_the_kernel_allows() -> None:
 
 
 @pytest.mark.parametrize("path", ["/a b", "/it's", '/"', "/ü", "/a?b&c=%20#@:+"])
-def test_plain_path_holds_its_socket_and_its_address_reads_back(path: str) -> None:
+def test_a_plain_path_can_hold_the_socket_and_round_trips_through_the_dsn(path: str) -> None:
     assert socket_fits(Path(path))
     parts = urlsplit(dsn_of(Path(path)))
     assert (parts.scheme, parts.netloc, parts.path) == ("postgresql", "rota@", "/rota")
@@ -39,11 +39,11 @@ def test_plain_path_holds_its_socket_and_its_address_reads_back(path: str) -> No
 
 
 @pytest.mark.parametrize("path", ["/a,b", "/a\tb", "/\udcff"])
-def test_path_that_no_address_can_name_does_not_hold_its_socket(path: str) -> None:
+def test_a_path_that_a_dsn_cannot_express_cannot_hold_the_socket(path: str) -> None:
     assert not socket_fits(Path(path))
 
 
-def test_private_socket_folder_is_found_again_and_is_each_folder_s_own() -> None:
+def test_the_private_socket_folder_is_stable_and_unique() -> None:
     long = Folder(folder_of_bytes(200))
     assert long.socket_folder == Folder(folder_of_bytes(200)).socket_folder
     assert long.socket_folder != Folder(folder_of_bytes(201)).socket_folder
@@ -51,7 +51,7 @@ def test_private_socket_folder_is_found_again_and_is_each_folder_s_own() -> None
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "expected"),
     [
         (b"", None),
         (b"garbage\n", None),
@@ -62,8 +62,8 @@ def test_private_socket_folder_is_found_again_and_is_each_folder_s_own() -> None
         (b"17\n/d\n1\n5432\n/\xc3\xbc b\n\n  1  2\nready   \n", Postmaster(17, 5432, Path("/ü b"))),
     ],
 )
-def test_pid_file_is_read_at_each_stage(content: bytes, said: Postmaster | None) -> None:
-    assert parse_postmaster(content) == said
+def test_pid_file_is_read_at_each_stage(content: bytes, expected: Postmaster | None) -> None:
+    assert parse_postmaster(content) == expected
 
 
 def test_tail_keeps_the_last_lines_and_is_bounded() -> None:

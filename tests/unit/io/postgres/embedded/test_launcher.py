@@ -1,4 +1,4 @@
-"""The launcher: as a script, with programs that need no PostgreSQL; `watch` as a function."""
+"""The launcher script, tested with programs other than PostgreSQL, and its `watch` function."""
 
 import os
 import signal
@@ -57,11 +57,11 @@ def test_program_that_cannot_be_run_is_named() -> None:
     assert done.stderr.startswith("cannot run /no/such/program: ")
 
 
-def test_misuse_is_told() -> None:
+def test_invalid_arguments_exit_with_status_2() -> None:
     assert launch("nonsense").returncode == 2
 
 
-def test_program_obeys_sigint_also_where_the_shell_had_it_ignored() -> None:
+def test_the_program_receives_sigint_even_if_the_parent_ignored_it() -> None:
     before = signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:
         process = launch_sleep(os.getpid())
@@ -76,7 +76,7 @@ def test_program_obeys_sigint_also_where_the_shell_had_it_ignored() -> None:
             process.kill()
 
 
-def test_watch_stops_the_server_after_the_parent(tmp_path: Path, sleeper: subprocess.Popen[bytes]) -> None:
+def test_watch_stops_the_server_when_the_parent_is_gone(tmp_path: Path, sleeper: subprocess.Popen[bytes]) -> None:
     pidfile = tmp_path / "postmaster.pid"
     pidfile.write_text(f"{sleeper.pid}\n/data\n")
     watch(0, sleeper.pid, str(pidfile))
@@ -87,7 +87,7 @@ def test_watch_stops_the_server_after_the_parent(tmp_path: Path, sleeper: subpro
 def test_watch_spares_a_process_that_is_not_the_server(
     tmp_path: Path, sleeper: subprocess.Popen[bytes], monkeypatch: pytest.MonkeyPatch, content: str | None
 ) -> None:
-    monkeypatch.setattr(launcher, "NAMING_S_MAX", 0.05)
+    monkeypatch.setattr(launcher, "PIDFILE_WAIT_S_MAX", 0.05)
     monkeypatch.setattr(launcher, "WATCH_EVERY_S", 0.01)
     pidfile = tmp_path / "postmaster.pid"
     if content is not None:

@@ -1,17 +1,17 @@
-"""What a server's first messages mean; the connection itself is tested with real servers."""
+"""Interpreting a server's first messages. The connection itself is tested against real servers."""
 
 from pathlib import Path
 
 import pytest
 
-from rota.io.postgres.embedded.probe import ProbeResult, State, ask, judge, startup_message
+from rota.io.postgres.embedded.probe import ProbeResult, State, interpret_message, probe_server, startup_message
 
 
 def error(code: str, text: str = "words") -> bytes:
     return f"SFATAL\0VFATAL\0C{code}\0M{text}\0\0".encode()
 
 
-def test_first_message_is_counted_and_names_role_and_database() -> None:
+def test_the_startup_message_has_its_length_role_and_database() -> None:
     message = startup_message()
     assert int.from_bytes(message[:4]) == len(message)
     assert message[4:8] == b"\0\3\0\0"
@@ -42,10 +42,10 @@ def test_first_message_is_counted_and_names_role_and_database() -> None:
         (b"E", b"", ProbeResult(State.REFUSED, "")),
     ],
 )
-def test_messages(kind: bytes, body: bytes, answer: ProbeResult | None) -> None:
-    assert judge(kind, body) == answer
+def test_server_messages_are_interpreted(kind: bytes, body: bytes, answer: ProbeResult | None) -> None:
+    assert interpret_message(kind, body) == answer
 
 
-def test_no_socket_is_an_answer_and_no_exception(tmp_path: Path) -> None:
-    assert ask(tmp_path) == ProbeResult(State.AWAY)
-    assert ask(tmp_path / ("long" * 100)) == ProbeResult(State.AWAY)
+def test_a_missing_socket_means_unavailable(tmp_path: Path) -> None:
+    assert probe_server(tmp_path) == ProbeResult(State.UNAVAILABLE)
+    assert probe_server(tmp_path / ("long" * 100)) == ProbeResult(State.UNAVAILABLE)

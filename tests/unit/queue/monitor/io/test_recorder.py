@@ -1,4 +1,4 @@
-"""What a worker puts on its heap, and what becomes of it at a snapshot and at its end."""
+"""Buffering a worker's samples, and writing its statistics for the parent process."""
 
 import threading
 from collections.abc import Callable
@@ -38,73 +38,73 @@ def written(file: Path) -> WorkerStats:
     return msgspec.json.decode(file.read_bytes(), type=WorkerStats)
 
 
-def from_the_heart(call: Callable[[], None]) -> None:
-    heart = threading.Thread(target=call)
-    heart.start()
-    heart.join()
+def in_another_thread(call: Callable[[], None]) -> None:
+    thread = threading.Thread(target=call)
+    thread.start()
+    thread.join()
 
 
-def test_a_snapshot_has_all_that_was_noted_once() -> None:
-    metering = StatsRecorder()
-    metering.claimed([claimed("film", due_ago_s=100), claimed("sound", due_ago_s=-5)], took_s=0.004)
-    metering.claimed([], took_s=0.002)
-    metering.ran("film", 2.0)
+def test_a_snapshot_counts_each_sample_once() -> None:
+    recorder = StatsRecorder()
+    recorder.claimed([claimed("film", due_ago_s=100), claimed("sound", due_ago_s=-5)], took_s=0.004)
+    recorder.claimed([], took_s=0.002)
+    recorder.ran("film", 2.0)
     for _ in range(2):
-        meters = metering.snapshot()
+        meters = recorder.snapshot()
         assert sum(meters.claim.counts) == 2 and meters.claim.total == 0.006
         assert 100 <= meters.wait["film"].total < 130
         assert meters.wait["sound"].total == 0, "a clock that is behind makes no negative wait"
         assert meters.run["film"].total == 2.0 and sum(meters.run["film"].counts) == 1
 
 
-def test_numbers_for_a_parent_are_written_whole(tmp_path: Path) -> None:
+def test_the_file_is_written_atomically(tmp_path: Path) -> None:
     file = tmp_path / "7.json"
-    metering = StatsRecorder(file)
-    assert metering.is_for_parent and not StatsRecorder().is_for_parent
-    metering.ran("film", 2.0)
-    metering.write()
+    recorder = StatsRecorder(file)
+    assert recorder.is_for_parent and not StatsRecorder().is_for_parent
+    recorder.ran("film", 2.0)
+    recorder.write()
     assert written(file).run["film"].total == 2.0
     assert list(tmp_path.iterdir()) == [file], "nothing half-written stays"
 
 
-def test_a_process_that_is_about_to_end_writes_once_more_from_its_heart(tmp_path: Path) -> None:
+def test_the_heartbeat_thread_writes_the_final_statistics(tmp_path: Path) -> None:
     file = tmp_path / "7.json"
-    metering = StatsRecorder(file)
-    metering.ran("film", 2.0)
-    from_the_heart(lambda: metering.fenced("film"))
+    recorder = StatsRecorder(file)
+    recorder.ran("film", 2.0)
+    in_another_thread(lambda: recorder.fenced("film"))
     assert written(file).fenced == 1
-    from_the_heart(lambda: metering.failed_last(["film"]))
+    in_another_thread(lambda: recorder.failed_last(["film"]))
     meters = written(file)
     assert (meters.fenced, meters.stall_kills, meters.failures) == (1, {"fenced": 1}, {"film": 1})
     assert meters.run["film"].total == 2.0
 
 
-def test_what_the_heart_writes_last_is_not_overwritten_by_older_numbers(
+def test_the_final_write_is_not_overwritten_by_older_statistics(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The event loop has its numbers ready, and the heart is quicker to write its own."""
+    """The event loop has encoded its statistics, but the heartbeat thread writes its own first."""
     file = tmp_path / "7.json"
-    metering = StatsRecorder(file)
+    recorder = StatsRecorder(file)
     write_bytes = Path.write_bytes
 
     def slowly(path: Path, data: bytes) -> int:
         monkeypatch.setattr(Path, "write_bytes", write_bytes)
-        from_the_heart(lambda: metering.fenced("film"))
+        in_another_thread(lambda: recorder.fenced("film"))
         return write_bytes(path, data)
 
     monkeypatch.setattr(Path, "write_bytes", slowly)
-    metering.write()
+    recorder.write()
     assert written(file).fenced == 1
 
 
-def test_a_folder_that_is_gone_stops_nothing(tmp_path: Path) -> None:
-    metering = StatsRecorder(tmp_path / "gone" / "7.json")
-    metering.write()
-    assert metering.snapshot().fenced == 0
+def test_a_deleted_folder_is_not_an_error(tmp_path: Path) -> None:
+    recorder = StatsRecorder(tmp_path / "gone" / "7.json")
+    recorder.write()
+    assert recorder.snapshot().fenced == 0
 
 
-def test_times_do_not_heap_up_where_nobody_scrapes() -> None:
-    metering = StatsRecorder()
-    metering.ran("film", 2.5)
-    metering.write()
-    assert metering.meters.run["film"].total == 2.5
+def test_samples_are_folded_in_even_without_a_file() -> None:
+    recorder = StatsRecorder()
+    recorder.ran("film", 2.5)
+    recorder.write()
+    assert recorder.meters.run["film"].total == 2.5

@@ -1,0 +1,1 @@
+"""`rota_worker`, and versions of `flush` and `sqlflush` that include Rota's tables."""

@@ -9,8 +9,7 @@ from rota.contrib.django import tables
 
 
 class Command(flush.Command):
-    """Empties Rota's tables too: a job that survived would refer to rows that are gone, or to new ones with the same
-    primary key."""
+    """Also empties Rota's tables. A surviving job would refer to deleted rows, or to new rows that reuse their keys."""
 
     def handle(self, **options: Any) -> None:
         """Adds Rota's statements to Django's, after its confirmation and in its transaction."""
