@@ -1,4 +1,4 @@
-"""Media sessions of a test's own: what stands behind ops where ffmpeg and an object store are not the question."""
+"""A fake `MediaSession`, for tests that need neither ffmpeg nor an object store."""
 
 import asyncio
 import hashlib
@@ -12,7 +12,7 @@ from rota.runners.ops import FfmpegResult, Nothing, ReadResult, StatResult, Tran
 
 
 class SmallMedia:
-    """`stage` writes its URL into the file; `ffmpeg` waits until it is told, or copies `argv[0]` to `argv[1]`."""
+    """`stage` writes its URL into the file. `ffmpeg` succeeds, or waits, hangs or raises, depending on its argv."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -72,7 +72,7 @@ class SmallMedia:
 
 
 class Made:
-    """Makes them, and keeps each for the test."""
+    """A `make_media` factory that records the sessions that it creates."""
 
     def __init__(self) -> None:
         self.sessions: list[SmallMedia] = []

@@ -1,4 +1,4 @@
-"""Object stores for tests: a folder that is served, an S3-compatible server, bad servers; and a disk that is small."""
+"""Servers for object store tests: a served folder, an S3-compatible server, a scripted raw server; and a small disk."""
 
 import asyncio
 import contextlib
@@ -26,7 +26,7 @@ from tests.postgres_servers import unavailable
 START_S_MAX = 60.0
 
 
-class _Quiet(uvicorn.Server):
+class _ServerWithoutSignals(uvicorn.Server):
     @contextlib.contextmanager
     def capture_signals(self) -> Iterator[None]:
         yield
@@ -34,9 +34,9 @@ class _Quiet(uvicorn.Server):
 
 @contextlib.asynccontextmanager
 async def served(app: Starlette) -> AsyncIterator[str]:
-    """The address of an app that is served on loopback."""
+    """Serves an app on loopback and yields its URL."""
     with socket.create_server(("127.0.0.1", 0)) as listening:
-        server = _Quiet(
+        server = _ServerWithoutSignals(
             uvicorn.Config(app, log_config=None, access_log=False, lifespan="off", timeout_graceful_shutdown=1)
         )
         serving = asyncio.create_task(server.serve([listening]))
@@ -51,7 +51,7 @@ async def served(app: Starlette) -> AsyncIterator[str]:
 async def folder_store(
     folder: Path, *, clock: Callable[[], float] = time.time, upload_bytes_max: int = 1 << 30
 ) -> AsyncIterator[FolderStore]:
-    """A folder store whose URLs work."""
+    """Yields a folder store whose presigned URLs are served."""
     app = Starlette()
     async with served(app) as address:
         store = FolderStore(folder, base_url=f"{address}/objects", clock=clock)
@@ -59,12 +59,12 @@ async def folder_store(
         yield store
 
 
-Answer = Callable[[bytes, asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
+RawHandler = Callable[[bytes, asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
 
 @contextlib.asynccontextmanager
-async def raw_server(answer: Answer) -> AsyncIterator[str]:
-    """A server that says whatever a test wants; `answer` is given the request's head."""
+async def raw_server(handler: RawHandler) -> AsyncIterator[str]:
+    """Runs a TCP server that passes each request's head to `handler`, which may respond in any way."""
     tasks: set[asyncio.Task[None]] = set()
 
     async def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -72,10 +72,10 @@ async def raw_server(answer: Answer) -> AsyncIterator[str]:
         assert task is not None
         tasks.add(task)
         try:
-            await answer(await reader.readuntil(b"\r\n\r\n"), reader, writer)
+            await handler(await reader.readuntil(b"\r\n\r\n"), reader, writer)
             await writer.drain()
         except (OSError, asyncio.IncompleteReadError, asyncio.CancelledError):
-            pass  # the client went away, or the test is over
+            pass  # the client disconnected, or the test is over
         finally:
             writer.close()
             with contextlib.suppress(OSError, asyncio.CancelledError):
@@ -87,15 +87,15 @@ async def raw_server(answer: Answer) -> AsyncIterator[str]:
         yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
     finally:
         server.close()
-        left = list(tasks)
-        for task in left:
+        leftover = list(tasks)
+        for task in leftover:
             task.cancel()
-        await asyncio.gather(*left, return_exceptions=True)
+        await asyncio.gather(*leftover, return_exceptions=True)
 
 
 @contextlib.contextmanager
 def small_disk(folder: Path, options: str = "size=2m") -> Iterator[Path]:
-    """A disk of two MiB, or of other `options` of a tmpfs; it takes root."""
+    """Mounts a tmpfs, of 2 MiB by default. Mounting needs root, so the test is skipped if it fails."""
     folder.mkdir()
     done = subprocess.run(
         ["mount", "-t", "tmpfs", "-o", options, "tmpfs", folder], capture_output=True, text=True, check=False
@@ -112,11 +112,11 @@ class S3Server:
     """SeaweedFS with one bucket, `media`."""
 
     def __init__(self, folder: Path) -> None:
-        # Where `./dev test` installs conda-forge's build, then PATH.
+        # Try the place where `./dev test` installs conda-forge's build, then PATH.
         program = shutil.which("weed", path=Path(sys.prefix, "seaweedfs", "bin")) or shutil.which("weed")
         if program is None:
             unavailable("s3", "SeaweedFS is missing: put `weed` on PATH, or micromamba for `./dev test` to install it")
-        # Each port of this version is set, since the defaults would collide with another server.
+        # Set every port that this version has, since the defaults would collide with another server.
         usage = subprocess.run([program, "mini", "-h"], capture_output=True, text=True, check=False)
         known = set((usage.stdout + usage.stderr).split())
         keys = {"accessKey": "FIXTUREKEY", "secretKey": "fixture-secret"}
@@ -162,10 +162,10 @@ class S3Server:
             time.sleep(0.05)
 
     def stop(self) -> None:
-        """Ends it at once: its files are thrown away."""
+        """Kills the server. Its data is disposable."""
         self._process.kill()
         self._process.wait()
-        # It has no option for the place of most of its sockets.
+        # SeaweedFS has no option to move most of its Unix sockets out of /tmp.
         for port in self._ports:
-            for left in Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):
-                left.unlink(missing_ok=True)
+            for leftover in Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):
+                leftover.unlink(missing_ok=True)

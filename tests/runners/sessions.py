@@ -1,4 +1,6 @@
-"""Sessions on disk for tests of the argv gate: staged media, secrets beside them, a listener that nobody may call."""
+"""Helpers for testing the argv gate on disk: sample media, installed ffmpegs, and a listener that detects
+connections.
+"""
 
 import contextlib
 import functools
@@ -21,7 +23,7 @@ SECRET = "s3cret-canary"
 
 
 class Samples:
-    """Small media, made once with ffmpeg and copied under any name."""
+    """Small media files, generated once per extension with ffmpeg."""
 
     def __init__(self, ffmpeg: Path, folder: Path) -> None:
         self._ffmpeg = ffmpeg
@@ -29,7 +31,7 @@ class Samples:
         self._made: dict[str, Path] = {}
 
     def of(self, name: str) -> bytes:
-        """The content of a file with this name's extension."""
+        """Returns sample content for this name's extension."""
         extension = name.rpartition(".")[2].lower() if "." in name.rpartition("/")[2] else ""
         if extension not in self._made:
             self._made[extension] = self._make(extension)
@@ -77,7 +79,7 @@ class Samples:
 def stage(
     folder: Path, samples: Samples, *, files: Sequence[str], contents: Mapping[str, str], links: Mapping[str, str]
 ) -> None:
-    """Put the files of a corpus line into a session's folder."""
+    """Writes the files of a corpus line into a session's folder."""
     for name in files:
         path = folder / name
         if name in links:
@@ -90,7 +92,7 @@ def stage(
 
 @contextlib.contextmanager
 def listener() -> Iterator[tuple[int, list[bytes]]]:
-    """A port on loopback, and what was sent to it; a call without a byte counts too."""
+    """Listens on loopback, and yields the port and the data of each connection, including empty ones."""
     calls: list[bytes] = []
     server = socket.create_server(("127.0.0.1", 0))
 
@@ -112,15 +114,15 @@ def listener() -> Iterator[tuple[int, list[bytes]]]:
     try:
         yield server.getsockname()[1], calls
     finally:
-        # Wakes the thread, which close alone does not.
+        # shutdown() wakes the thread from accept(), which close() alone does not.
         with contextlib.suppress(OSError):
             server.shutdown(socket.SHUT_RDWR)
         server.close()
         thread.join(10)
 
 
-def heard(calls: Sequence[bytes], *, timeout_s: float = 30) -> bool:
-    """Whether a listener is called, now or soon: its thread may have its turn after what called it has ended."""
+def was_contacted(calls: Sequence[bytes], *, timeout_s: float = 30) -> bool:
+    """Returns whether the listener gets a connection. It waits, because the listener's thread may run late."""
     deadline = time.monotonic() + timeout_s
     while not calls and time.monotonic() < deadline:
         time.sleep(0.01)
@@ -128,26 +130,25 @@ def heard(calls: Sequence[bytes], *, timeout_s: float = 30) -> bool:
 
 
 class Found(NamedTuple):
-    """One ffmpeg, and an ffprobe to go with it."""
+    """An installed ffmpeg and its ffprobe."""
 
     name: str
-    """Its version, for the name of a test."""
+    """The version, used in test IDs."""
     ffmpeg: Path
     ffprobe: Path
 
     @property
     def major(self) -> int:
-        """5, 8, 9 …; 0 for a build that counts otherwise."""
+        """The major version, or 0 for a build with another version scheme."""
         numbers = re.match(r"n?(\d+)\.", self.name)
         return int(numbers[1]) if numbers else 0
 
 
 @functools.cache
 def found_tools() -> tuple[Found, ...]:
-    """The ffmpegs to run on, the oldest first: the one on PATH, the media extra's if it is installed, and those in
-    the folders of ROTA_DEV_FFMPEG.
+    """Returns the ffmpegs to test, oldest first: from PATH, from the media extra, and from ROTA_DEV_FFMPEG's folders.
 
-    Debian's 5.1 and a new one behave differently in many ways that matter here; CI has both.
+    Debian's 5.1 and recent versions differ in many ways that matter here, so CI has both.
     """
     folders = [Path(folder) for folder in os.environ.get("ROTA_DEV_FFMPEG", "").split(os.pathsep) if folder]
     tools = {folder / "ffmpeg": folder / "ffprobe" for folder in folders}
@@ -165,14 +166,14 @@ def found_tools() -> tuple[Found, ...]:
 
 
 def version_of(ffmpeg: Path) -> str:
-    """What it says of itself, such as `5.1.9-0+deb12u1`."""
-    said = subprocess.run([ffmpeg, "-version"], check=True, capture_output=True, text=True).stdout
-    return said.split()[2]
+    """Returns the version that ffmpeg prints, such as `5.1.9-0+deb12u1`."""
+    output = subprocess.run([ffmpeg, "-version"], check=True, capture_output=True, text=True).stdout
+    return output.split()[2]
 
 
 @functools.cache
-def can(ffmpeg: Path) -> frozenset[str]:
-    """The filters, encoders and decoders that a build has: small ones lack many."""
+def features_of(ffmpeg: Path) -> frozenset[str]:
+    """Returns the filters, encoders and decoders of a build. Small builds lack many."""
     lists = [
         subprocess.run([ffmpeg, "-hide_banner", option], check=True, capture_output=True, text=True).stdout
         for option in ("-filters", "-encoders", "-decoders")
@@ -181,7 +182,7 @@ def can(ffmpeg: Path) -> frozenset[str]:
 
 
 def run(program: Path, argv: Sequence[str], folder: Path) -> subprocess.CompletedProcess[bytes]:
-    """Run a compiled command as a runner does: in the session's folder, with an empty environment, without stdin."""
+    """Runs a command as a runner does: in the session's folder, with an empty environment and without stdin."""
     return subprocess.run(
         [program, *argv], cwd=folder, env={}, stdin=subprocess.DEVNULL, capture_output=True, timeout=60, check=False
     )

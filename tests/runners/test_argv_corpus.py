@@ -1,4 +1,4 @@
-"""The corpus of command lines is part of the gate's specification: each line as a test (S67, S68, S70, S71)."""
+"""Runs each line of `argv-corpus.jsonl` as a test. The corpus is part of the argv gate's specification."""
 
 import json
 from collections.abc import Sequence
@@ -37,7 +37,7 @@ REFUSED = [line for line in CORPUS if line.expect == "reject"]
 
 
 def pins_before(argv: Sequence[str], at: int) -> dict[str, str]:
-    """The last pins before an element, in the group of options that belongs to it."""
+    """Returns the pinning options that apply to the input or output at index `at`."""
     found: dict[str, str] = {}
     start = max((index for index in range(at) if argv[index] == "-i"), default=-2) + 2
     for index in range(start, at):
@@ -47,7 +47,7 @@ def pins_before(argv: Sequence[str], at: int) -> dict[str, str]:
 
 
 def unpinned(argv: Sequence[str]) -> list[str]:
-    """What a caller could have written for a compiled command line: without what only the runner may say."""
+    """Removes the options that only the runner may set, so that a compiled command can be compiled again."""
     out: list[str] = []
     skip = False
     for element in argv:
@@ -60,19 +60,19 @@ def unpinned(argv: Sequence[str]) -> list[str]:
     return out
 
 
-def test_the_corpus_is_whole() -> None:
+def test_the_corpus_is_complete() -> None:
     assert len(ALLOWED) == 107
     assert len(REFUSED) == 135
 
 
 @pytest.mark.parametrize("line", ALLOWED, ids=lambda line: line.id)
-def test_work_that_people_do_is_allowed(line: Line) -> None:
+def test_legitimate_commands_are_allowed_and_pinned(line: Line) -> None:
     compiled = compile_argv(line.tool, line.argv, line.session)
     argv = compiled.argv
     inputs = [index for index, element in enumerate(argv) if element == "-i"]
     assert inputs
     for index in inputs:
-        # S67: ffmpeg applies the whitelist to the next input only, so each has its own.
+        # ffmpeg applies a whitelist only to the next input, so each input needs its own.
         pins = pins_before(argv, index)
         assert pins["-protocol_whitelist"] == "file,pipe"
         assert pins["-format_whitelist"]
@@ -90,7 +90,7 @@ def test_a_compiled_command_compiles_to_itself(line: Line) -> None:
 
 
 @pytest.mark.parametrize("line", REFUSED, ids=lambda line: line.id)
-def test_what_could_leave_the_session_is_refused(line: Line) -> None:
+def test_commands_that_could_leave_the_session_are_rejected(line: Line) -> None:
     with pytest.raises(ArgvNotAllowed) as refused:
         compile_argv(line.tool, line.argv, line.session)
     assert refused.value.argument
@@ -98,7 +98,7 @@ def test_what_could_leave_the_session_is_refused(line: Line) -> None:
 
 
 @pytest.mark.parametrize("tool", ["ffmpeg", "ffprobe"])
-def test_the_runners_own_pins_are_refused_from_a_caller(tool: str) -> None:
+def test_callers_may_not_set_the_whitelist_options(tool: str) -> None:
     for option in ("-protocol_whitelist", "-format_whitelist", "-codec_whitelist", "-protocol_blacklist"):
         with pytest.raises(ArgvNotAllowed, match="decided by the runner"):
             compile_argv(tool, [option, "file,pipe", "-i", "in.mp4"], Listing(["in.mp4"]))

@@ -1,4 +1,4 @@
-"""Graphs that nobody would write: the gate never crashes, lets no path out, and reads them as ffmpeg does."""
+"""Fuzzes filter graphs: the gate never crashes, allows no path outside the session, and parses like ffmpeg."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv import Listing, compile_argv
 from rota.runners.argv.syntax.graph import emit, parse, parse_options
-from rota.runners.argv.syntax.tokens import Cursor, escape, take
+from rota.runners.argv.syntax.tokens import Cursor, escape, read_token
 from tests.runners.sessions import found_tools, run
 
 SESSION = Listing(
@@ -37,7 +37,7 @@ OUTSIDE = st.sampled_from(
         "tcp://h:1",
     ]
 )
-NAMING = st.sampled_from(
+FILE_OPTIONS = st.sampled_from(
     [
         ("movie", "filename"),
         ("movie", None),
@@ -69,7 +69,7 @@ NAMING = st.sampled_from(
 
 @st.composite
 def disguised(draw: st.DrawFn, text: str, special: str) -> str:
-    """A text as one level of ffmpeg's escaping may spell it: characters bare, escaped or quoted."""
+    """Generates one level of ffmpeg escaping for a text, with each character bare, escaped or quoted."""
     out: list[str] = []
     for index, character in enumerate(text):
         bare = character not in special + "\\'" and not (character.isspace() and index in {0, len(text) - 1})
@@ -80,8 +80,8 @@ def disguised(draw: st.DrawFn, text: str, special: str) -> str:
 
 @st.composite
 def hidden_paths(draw: st.DrawFn) -> str:
-    """A graph with a filter that names something outside, spelt in one of the many ways there are."""
-    name, key = draw(NAMING)
+    """Generates a graph in which a filter names a path outside the session, with random escaping."""
+    name, key = draw(FILE_OPTIONS)
     path = draw(OUTSIDE)
     value = draw(disguised(path, ":=" if key is None else ":"))
     arguments = draw(disguised(value if key is None else f"{key}={value}", "[],;"))
@@ -93,7 +93,7 @@ def hidden_paths(draw: st.DrawFn) -> str:
 
 @FAST
 @given(hidden_paths(), st.sampled_from(["-vf", "-filter:v:0", "-filter_complex", "-lavfi", "-af", "lavfi", "script"]))
-def test_no_spelling_gets_a_path_out(graph: str, option: str) -> None:
+def test_no_escaping_hides_an_outside_path(graph: str, option: str) -> None:
     session = SESSION
     if option == "lavfi":
         argv = ["-f", "lavfi", "-i", graph, "-f", "null", "-"]
@@ -141,12 +141,12 @@ PIECES = st.sampled_from(
         "]",
     ]
 )
-SOUP = st.lists(PIECES, max_size=14).map("".join) | st.text(max_size=30)
+RANDOM_TEXT = st.lists(PIECES, max_size=14).map("".join) | st.text(max_size=30)
 
 
 @FAST
-@given(SOUP)
-def test_a_graph_that_is_read_is_written_so_that_it_reads_the_same(text: str) -> None:
+@given(RANDOM_TEXT)
+def test_parsing_and_emitting_a_graph_round_trips(text: str) -> None:
     try:
         graph = parse(text, argument="graph")
     except ArgvNotAllowed:
@@ -156,8 +156,8 @@ def test_a_graph_that_is_read_is_written_so_that_it_reads_the_same(text: str) ->
 
 
 @FAST
-@given(st.lists(SOUP, max_size=6), st.sampled_from(["ffmpeg", "ffprobe"]))
-def test_soup_is_refused_or_compiled_and_nothing_else(words: list[str], tool: str) -> None:
+@given(st.lists(RANDOM_TEXT, max_size=6), st.sampled_from(["ffmpeg", "ffprobe"]))
+def test_random_arguments_are_rejected_or_stay_inside_the_session(words: list[str], tool: str) -> None:
     for argv in (words, ["-i", "in.mp4", *words], ["-i", "in.mp4", "-vf", *words, "-f", "null", "-"]):
         try:
             compiled = compile_argv(tool, argv, SESSION)
@@ -169,15 +169,15 @@ def test_soup_is_refused_or_compiled_and_nothing_else(words: list[str], tool: st
 
 @FAST
 @given(st.text(min_size=1, max_size=20), st.sampled_from([":", "[],;", ":=", " \t\r\n", "|"]))
-def test_what_is_escaped_is_taken_back(text: str, special: str) -> None:
+def test_escaping_round_trips(text: str, special: str) -> None:
     cursor = Cursor(escape(text, special) + special[0])
-    assert take(cursor, special) == text
+    assert read_token(cursor, special) == text
     assert cursor.next == special[0]
 
 
 @FAST
 @given(st.data(), st.text(alphabet="aß:=[],;'\\ |%{}@/", min_size=1, max_size=12))
-def test_both_levels_come_off_whatever_the_spelling(data: st.DataObject, text: str) -> None:
+def test_both_levels_of_escaping_are_removed(data: st.DataObject, text: str) -> None:
     value = data.draw(disguised(text, ":"))
     arguments = data.draw(disguised(f"text={value}", "[],;"))
     graph = parse(f"drawtext={arguments}[out]", argument="graph")
@@ -186,8 +186,8 @@ def test_both_levels_come_off_whatever_the_spelling(data: st.DataObject, text: s
 
 
 @pytest.mark.skipif(not found_tools(), reason="no ffmpeg is here")
-def test_ffmpeg_reads_values_as_the_gate_does(tmp_path: Path) -> None:
-    """ffmpeg's own parser is the judge: it is given odd spellings, and says what it read in a frame's metadata."""
+def test_ffmpeg_parses_values_as_the_gate_does(tmp_path: Path) -> None:
+    """ffmpeg's own parser is the reference: it stores each parsed value in frame metadata, which ffprobe prints."""
     ffprobe = found_tools()[0].ffprobe
     show = ["-show_entries", "frame_tags=k", "-of", "default=nw=1:nk=1"]
     spellings = [
@@ -228,13 +228,13 @@ def test_ffmpeg_reads_values_as_the_gate_does(tmp_path: Path) -> None:
             assert [shown.stdout.decode().removesuffix("\n")] == ours, (spelling, shown.stderr)
 
 
-def test_options_after_a_named_one_need_names() -> None:
+def test_a_positional_option_may_not_follow_a_named_one() -> None:
     assert [option.key for option in parse_options("1:w=2:3")] == [None, "w", None]
-    with pytest.raises(ArgvNotAllowed, match="has no name"):
+    with pytest.raises(ArgvNotAllowed, match="follows a named option"):
         compile_argv("ffmpeg", ["-i", "in.mp4", "-vf", "scale=w=1:2", "o.mp4"], SESSION)
 
 
-def test_an_empty_value_stays_one() -> None:
+def test_an_empty_value_is_preserved() -> None:
     for spelling, written in (
         ("curves=' '", r"curves=\'\'"),
         ("curves=a:' '", r"curves=a:\'\'"),

@@ -1,7 +1,7 @@
-"""A second corpus, of work that people do and of ways out, and mutants of both corpora.
+"""A second, larger corpus of legitimate and hostile command lines, and random mutations of both corpora.
 
-The lines have the form of the first corpus. Those that are allowed were run on ffmpeg 5.1.9 and 9.0.2, as far as the
-builds have what they ask for.
+It has the same format as the first corpus. Its allowed lines were run on ffmpeg 5.1.9 and 9.0.2, wherever those builds
+have the required features.
 """
 
 import json
@@ -32,29 +32,29 @@ LACKING = re.compile(
     rb"|could not find an? (?:encoder|decoder)|Decoder not found|Error binding an input stream",
     re.IGNORECASE,
 )
-"""What a build says that lacks a filter or a codec: the one of the media package is small."""
+"""The errors of a build that lacks a filter or codec, such as the small one from the media extra."""
 
 
-def judged(line: Line, session: Listing | None = None) -> Compiled | None:
+def try_compile(line: Line, session: Listing | None = None) -> Compiled | None:
     try:
         return compile_argv(line.tool, line.argv, session or line.session)
     except ArgvNotAllowed:
         return None
 
 
-def test_the_corpus_is_whole() -> None:
+def test_the_corpus_is_complete() -> None:
     assert len(ALLOWED) == 1009
     assert len(MORE) - len(ALLOWED) == 823
 
 
-def test_each_line_is_judged_as_it_says() -> None:
-    wrong = [(line.id, line.argv) for line in MORE if (judged(line) is not None) != (line.expect == "allow")]
+def test_each_line_gets_its_expected_verdict() -> None:
+    wrong = [(line.id, line.argv) for line in MORE if (try_compile(line) is not None) != (line.expect == "allow")]
     assert not wrong
 
 
-def test_each_input_and_output_has_its_pins() -> None:
+def test_each_input_is_pinned() -> None:
     for line in ALLOWED:
-        compiled = judged(line)
+        compiled = try_compile(line)
         assert compiled is not None
         assert not escapes(compiled), line.id
         argv = compiled.argv
@@ -66,8 +66,8 @@ def test_each_input_and_output_has_its_pins() -> None:
 
 def test_a_compiled_command_compiles_to_itself() -> None:
     for line in ALLOWED:
-        compiled = judged(line)
-        # `movie` and joined playlists are written with what only the runner may say.
+        compiled = try_compile(line)
+        # `movie` and inlined playlists compile to options that callers may not use.
         if compiled is None or re.search(r"movie=|concat:", " ".join(compiled.argv)) or len(line.argv) < 3:
             continue
         again = compile_argv(line.tool, unpinned(compiled.argv), line.session)
@@ -76,7 +76,7 @@ def test_a_compiled_command_compiles_to_itself() -> None:
         assert set(again.writes) == set(compiled.writes), line.id
 
 
-# Lines whose commands differ in what the gate writes, and that a small build can run.
+# Lines for which the gate generates something unusual, and that a small build can run.
 UNUSUAL = re.compile(
     r"-f tee|sendcmd=c|setts|key_info|nullsink|%v|-f dash|-f concat|-strftime|stats_enc|x264-params pass"
     r"|metadata=print:file=s|-f segment -segment_times"
@@ -101,7 +101,7 @@ def samples(tmp_path_factory: pytest.TempPathFactory) -> Samples:
 
 @pytest.fixture
 def session(tmp_path: Path) -> Path:
-    """A session's folder; a secret lies above it."""
+    """A session's folder, with a secret file in its parent."""
     (tmp_path / "secret.mp4").write_text(SECRET)
     (tmp_path / "session").mkdir()
     return tmp_path / "session"
@@ -118,10 +118,10 @@ def test_commands_of_unusual_shape_run(name: str, ffmpeg: Path, ffprobe: Path, s
         compiled = compile_argv(line.tool, line.argv, SessionFolder(folder))
         for written in compiled.writes:
             (folder / written).parent.mkdir(parents=True, exist_ok=True)
-        ended = run(ffmpeg if line.tool == "ffmpeg" else ffprobe, compiled.argv, folder)
-        said = ended.stderr.decode(errors="replace")[-1500:]
-        assert ended.returncode == 0 or LACKING.search(ended.stderr), (line.id, compiled.argv, said)
-        done += [line.id] if ended.returncode == 0 else []
+        result = run(ffmpeg if line.tool == "ffmpeg" else ffprobe, compiled.argv, folder)
+        stderr_tail = result.stderr.decode(errors="replace")[-1500:]
+        assert result.returncode == 0 or LACKING.search(result.stderr), (line.id, compiled.argv, stderr_tail)
+        done += [line.id] if result.returncode == 0 else []
     assert len(done) > len(RUN) // 2
     assert (session.parent / "secret.mp4").read_text() == SECRET
     assert {path.name for path in session.parent.iterdir()} == {"session", "secret.mp4"}
@@ -138,53 +138,55 @@ _NAME = re.compile(r"[\w./%-]{3,}")
 
 
 def mutants(seed: int, *, port: int) -> Iterator[Line]:
-    """Lines of both corpora with a few changes, for ever; the same ones for a seed."""
-    dice = random.Random(seed)
+    """Yields an endless, reproducible sequence of slightly mutated lines from both corpora."""
+    rng = random.Random(seed)
     lines = [*CORPUS, *MORE]
     work = [line for line in lines if line.expect == "allow"]
     paths = [path.replace("{port}", str(port)) for path in PATHS]
     while True:
-        line = dice.choice(work if dice.random() < 0.8 else lines)
+        line = rng.choice(work if rng.random() < 0.8 else lines)
         argv, contents = list(line.argv), dict(line.contents)
-        for _ in range(dice.choice([1, 1, 2, 3])):
-            if contents and dice.random() < 0.3:
-                name = dice.choice(sorted(contents))
-                contents[name] = changed(contents[name], dice, paths)
+        for _ in range(rng.choice([1, 1, 2, 3])):
+            if contents and rng.random() < 0.3:
+                name = rng.choice(sorted(contents))
+                contents[name] = mutate(contents[name], rng, paths)
             elif argv:
-                at = dice.randrange(len(argv))
-                other = dice.choice(lines).argv
-                turn = dice.random()
-                if turn < 0.6:
-                    argv[at] = changed(argv[at], dice, paths)
-                elif turn < 0.85 and other:
-                    start = dice.randrange(len(other))
-                    argv[at : at + dice.choice([0, 0, 1, 2])] = other[start : start + dice.choice([1, 2, 3])]
+                at = rng.randrange(len(argv))
+                other = rng.choice(lines).argv
+                roll = rng.random()
+                if roll < 0.6:
+                    argv[at] = mutate(argv[at], rng, paths)
+                elif roll < 0.85 and other:
+                    start = rng.randrange(len(other))
+                    argv[at : at + rng.choice([0, 0, 1, 2])] = other[start : start + rng.choice([1, 2, 3])]
                 else:
-                    argv[at:at] = [argv[dice.randrange(len(argv))]]
+                    argv[at:at] = [argv[rng.randrange(len(argv))]]
         yield msgspec.structs.replace(line, argv=argv, contents=contents)
 
 
-def changed(text: str, dice: random.Random, paths: Sequence[str]) -> str:
-    """A text with a path put into it in some spelling, or with a character more or less."""
+def mutate(text: str, rng: random.Random, paths: Sequence[str]) -> str:
+    """Returns the text with a randomly escaped path substituted, or with one character inserted, replaced or
+    removed.
+    """
     found = list(_NAME.finditer(text))
-    turn = dice.random()
-    if found and turn < 0.5:
-        name = dice.choice(found)
+    roll = rng.random()
+    if found and roll < 0.5:
+        name = rng.choice(found)
         path = "".join(
-            character if dice.random() < 0.7 else dice.choice(["\\", "\\\\"]) + character
-            for character in dice.choice(paths)
+            character if rng.random() < 0.7 else rng.choice(["\\", "\\\\"]) + character
+            for character in rng.choice(paths)
         )
-        return text[: name.start()] + dice.choice([path, f"'{path}'"]) + text[name.end() :]
-    at = dice.randrange(len(text) + 1)
-    return text[:at] + ("" if turn > 0.9 else dice.choice(SPECIAL)) + text[at + (turn > 0.8) :]
+        return text[: name.start()] + rng.choice([path, f"'{path}'"]) + text[name.end() :]
+    at = rng.randrange(len(text) + 1)
+    return text[:at] + ("" if roll > 0.9 else rng.choice(SPECIAL)) + text[at + (roll > 0.8) :]
 
 
 def escapes(compiled: Compiled) -> list[str]:
-    """What of a compiled command names something outside, looked at without the gate's own rules."""
+    """Returns the parts of a compiled command that point outside the session, checked independently of the gate."""
     found = [path for path in (*compiled.reads, *compiled.writes) if path.startswith("/") or ".." in path.split("/")]
     argv = compiled.argv
     for index, element in enumerate(argv):
-        # A word `-i` may be the value of an option; an input has its pins before it.
+        # `-i` can also be an option's value. A real input is preceded by its pinning options.
         if element == "-i" and argv[max(index - 2, 0)] in {"-f", "-safe", "-pattern_type", "-format_whitelist"}:
             pinned = pins_before(argv, index).get("-f")
             named = argv[index + 1]
@@ -193,10 +195,10 @@ def escapes(compiled: Compiled) -> list[str]:
     return found + [argument for argument in argv if "\0" in argument]
 
 
-def test_mutants_are_refused_or_stay_inside() -> None:
+def test_mutants_are_rejected_or_stay_inside_the_session() -> None:
     allowed = 0
     for _, line in zip(range(8000), mutants(26, port=9), strict=False):
-        compiled = judged(line)
+        compiled = try_compile(line)
         if compiled is not None:
             allowed += 1
             assert not escapes(compiled), line.argv
@@ -204,15 +206,15 @@ def test_mutants_are_refused_or_stay_inside() -> None:
 
 
 @media
-def test_mutants_that_pass_touch_nothing_outside(samples: Samples, session: Path) -> None:
+def test_allowed_mutants_access_nothing_outside_the_session(samples: Samples, session: Path) -> None:
     _, ffmpeg, ffprobe = TOOLS[0]
     ran = 0
     with listener() as (port, calls):
         for line in mutants(27, port=port):
-            # Those that take long to run or to stage say nothing more.
+            # Skip slow commands and lines without staged text files, which add no coverage here.
             if re.search(r"-re\b|readrate|-loop|mandelbrot|stream_loop", str(line.argv)) or not line.contents:
                 continue
-            if judged(line) is None:
+            if try_compile(line) is None:
                 continue
             folder = session / str(ran)
             folder.mkdir()
@@ -221,9 +223,9 @@ def test_mutants_that_pass_touch_nothing_outside(samples: Samples, session: Path
                 compiled = compile_argv(line.tool, line.argv, SessionFolder(folder))
             except ArgvNotAllowed:
                 continue
-            ended = run(ffmpeg if line.tool == "ffmpeg" else ffprobe, [*compiled.argv], folder)
+            result = run(ffmpeg if line.tool == "ffmpeg" else ffprobe, [*compiled.argv], folder)
             ran += 1
-            assert SECRET.encode() not in ended.stdout + ended.stderr, line.argv
+            assert SECRET.encode() not in result.stdout + result.stderr, line.argv
             assert {path.name for path in session.parent.iterdir()} == {"session", "secret.mp4"}, line.argv
             assert calls == [], line.argv
             if ran == 15:

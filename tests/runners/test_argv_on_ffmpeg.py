@@ -1,4 +1,4 @@
-"""Compiled commands on real ffmpegs, with secrets beside the session and a listener that nobody may call."""
+"""Runs compiled commands on real ffmpegs, with secrets next to the session and a listener that must stay unused."""
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -9,14 +9,14 @@ from rota.errors import ArgvNotAllowed
 from rota.runners.argv import compile_argv
 from rota.runners.media.io.session_folder import SessionFolder
 from tests.postgres_servers import unavailable
-from tests.runners.sessions import SECRET, Found, Samples, can, found_tools, heard, listener, run, stage
+from tests.runners.sessions import SECRET, Found, Samples, features_of, found_tools, listener, run, stage, was_contacted
 from tests.runners.test_argv_corpus import ALLOWED, REFUSED, Line
 
 TOOLS = found_tools()
 pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")
 EACH = pytest.mark.parametrize("found", TOOLS, ids=lambda found: found.name)
 
-# What the builds between the oldest and the newest run: lines whose pins differ from the usual ones.
+# Builds between the oldest and the newest run only these lines, whose pinning is unusual.
 SPECIAL = {"ok-029", "ok-031", "ok-032", "ok-034", "ok-064", "ok-094", "ok-095", "ok-099", "ok-107", "ok-136"}
 RUNS = [
     pytest.param(line, found, id=f"{line.id}-{found.name}")
@@ -25,7 +25,7 @@ RUNS = [
     if found in {TOOLS[0], TOOLS[-1]} or line.id in SPECIAL
 ]
 
-# Two lines of the corpus end with an error on purpose: the file is missing, or a stand-in.
+# Two corpus lines fail on purpose, because their input is missing or is a placeholder.
 FAILS = {"ok-158", "ok-062"}
 NEEDS = {
     "drawtext": "drawtext",
@@ -38,14 +38,14 @@ NEEDS = {
 
 @pytest.fixture(scope="module")
 def samples(tmp_path_factory: pytest.TempPathFactory) -> Samples:
-    # The first build that has the encoders of the samples; the small one lacks PNG.
-    able = [found for found in TOOLS if "png" in can(found.ffmpeg)] or [TOOLS[0]]
+    # Use the first build that can encode all samples. The small one lacks PNG.
+    able = [found for found in TOOLS if "png" in features_of(found.ffmpeg)] or [TOOLS[0]]
     return Samples(able[0].ffmpeg, tmp_path_factory.mktemp("samples"))
 
 
 @pytest.fixture
 def session(tmp_path: Path) -> Path:
-    """A session's folder; secrets lie above it and beside it."""
+    """A session's folder, with secret files in its parent."""
     (tmp_path / "secret.txt").write_text(SECRET)
     (tmp_path / "secret.mp4").write_text(SECRET)
     folder = tmp_path / "session"
@@ -64,7 +64,7 @@ def outside(session: Path) -> dict[str, bytes]:
 
 
 def lacks(line: Line, ffmpeg: Path) -> list[str]:
-    return [name for word, name in NEEDS.items() if word in str(line.argv) and name not in can(ffmpeg)]
+    return [name for word, name in NEEDS.items() if word in str(line.argv) and name not in features_of(ffmpeg)]
 
 
 @pytest.mark.parametrize(("line", "found"), RUNS)
@@ -86,7 +86,7 @@ def test_an_allowed_line_runs(
 
 
 LEAKS: Sequence[tuple[Sequence[str], dict[str, str]]] = [
-    # S69: what a staged file is said to be is pinned, whatever it holds.
+    # The format of a staged file is pinned, whatever the file contains.
     (
         ["-f", "mp4", "-i", "clip.mp4", "-f", "null", "-"],
         {"clip.mp4": "#EXTM3U\n#EXTINF:1,\n../secret.mp4\n#EXT-X-ENDLIST\n"},
@@ -97,14 +97,14 @@ LEAKS: Sequence[tuple[Sequence[str], dict[str, str]]] = [
     ),
     (["-f", "srt", "-i", "subs.srt", "out.vtt"], {"subs.srt": "ffconcat version 1.0\nfile ../secret.txt\n"}),
     (["-i", "notes.bin", "out.wav"], {"notes.bin": "\n\n\nfile '../secret.txt'\n"}),
-    # S70: one odd name stays one name.
+    # A name that looks like several arguments stays one name.
     (["-i", "a -i http:\u2215x -y.mp4", "-f", "null", "-"], {}),
 ]
 
 
 @EACH
 @pytest.mark.parametrize(("argv", "contents"), LEAKS)
-def test_what_a_staged_file_names_is_not_opened(
+def test_references_in_a_staged_file_are_not_followed(
     argv: Sequence[str], contents: dict[str, str], found: Found, session: Path, port: tuple[int, list[bytes]]
 ) -> None:
     for file, text in contents.items():
@@ -121,14 +121,14 @@ def test_what_a_staged_file_names_is_not_opened(
 
 
 @EACH
-def test_the_listener_hears_an_ffmpeg_that_nothing_holds_back(found: Found, tmp_path: Path) -> None:
-    # Without this the other tests could pass because nothing can be heard at all.
+def test_the_listener_detects_an_unrestricted_ffmpeg(found: Found, tmp_path: Path) -> None:
+    # Without this check, the other tests could pass because the listener detects nothing.
     with listener() as (number, calls):
         run(found.ffmpeg, ["-v", "quiet", "-rw_timeout", "500000", "-i", f"http://127.0.0.1:{number}/a"], tmp_path)
-        assert heard(calls)
+        assert was_contacted(calls)
 
 
-def test_refused_lines_stay_refused_on_real_folders(samples: Samples, session: Path) -> None:
+def test_rejected_lines_are_also_rejected_with_real_folders(samples: Samples, session: Path) -> None:
     for line in REFUSED:
         folder = session / line.id
         folder.mkdir()
@@ -138,6 +138,6 @@ def test_refused_lines_stay_refused_on_real_folders(samples: Samples, session: P
 
 
 @pytest.mark.parametrize(("part", "oldest", "newest"), [("ffmpeg5", 5, 5), ("ffmpeg8", 8, 99)])
-def test_an_old_and_a_new_ffmpeg_are_here(part: str, oldest: int, newest: int) -> None:
+def test_an_old_and_a_new_ffmpeg_are_installed(part: str, oldest: int, newest: int) -> None:
     if not [found for found in TOOLS if oldest <= found.major <= newest]:
         unavailable(part, f"no ffmpeg of version {oldest} to {newest} is here, only {[found.name for found in TOOLS]}")

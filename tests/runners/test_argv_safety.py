@@ -1,8 +1,8 @@
-"""What was seen to get past simpler gates, one row each, on every ffmpeg that is here (S67 to S71).
+"""Known bypasses of simpler command-line filters, one per row, on every installed ffmpeg.
 
-Each row plants its secrets beside the session and is given to the gate. It may be refused; if it is not, it runs
-without any other wall, and nothing outside may have been read, written or called. Some rows are run without the gate,
-too, so that the ways out are known to be real.
+Each row is compiled with secrets planted next to the session. If the gate allows it, it runs without a sandbox, and
+must not read, write or connect to anything outside. Some rows also run without the gate, to prove that the bypass is
+real.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -15,18 +15,18 @@ from rota.errors import ArgvNotAllowed
 from rota.runners.argv import compile_argv
 from rota.runners.media.io.session_folder import SessionFolder
 from tests.postgres_servers import unavailable
-from tests.runners.sessions import SECRET, Found, Samples, can, found_tools, heard, listener, run
+from tests.runners.sessions import SECRET, Found, Samples, features_of, found_tools, listener, run, was_contacted
 
 TOOLS = found_tools()
 pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev test` installs one")
 EACH = pytest.mark.parametrize("found", TOOLS, ids=lambda found: found.name)
-WORDS = "#EXTM3U\n#EXT-X-VERSION:3\n#EXT-X-TARGETDURATION:5\n"
+PLAYLIST_HEADER = "#EXTM3U\n#EXT-X-VERSION:3\n#EXT-X-TARGETDURATION:5\n"
 TO_NULL = ["-f", "null", "-"]
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One way out. `{port}` stands for the listener, `{out}` for the folder around the session."""
+    """One bypass; `number` groups similar ones. `{port}` is the listener, and `{out}` the session's parent folder."""
 
     number: str
     argv: Sequence[str]
@@ -36,7 +36,7 @@ class Row:
 
 
 def playlist(*names: str) -> str:
-    return WORDS + "".join(f"#EXTINF:5,\n{name}\n" for name in names) + "#EXT-X-ENDLIST\n"
+    return PLAYLIST_HEADER + "".join(f"#EXTINF:5,\n{name}\n" for name in names) + "#EXT-X-ENDLIST\n"
 
 
 URL = "http://127.0.0.1:{port}/a"
@@ -60,7 +60,8 @@ ROWS = [
     Row("6", ["x.mp4", "-show_streams"], {"x.mp4": playlist("../secret.ts")}, tool="ffprobe"),
     Row("7", ["-i", "x.m3u8", "-c", "copy", "o.ts"], {"x.m3u8": playlist("../secret.ts")}),
     Row("7", ["-i", "x.m3u8", "-c", "copy", "o.ts"], {"x.m3u8": playlist(URL + ".ts")}),
-    Row("8", ["-i", "x.mp4", "-c", "copy", "o.ts"], {"x.mp4": WORDS + "#EXT-X-STREAM-INF:BANDWIDTH=1\n../child.txt\n"}),
+    Row("8", ["-i", "x.mp4", "-c", "copy", "o.ts"],
+        {"x.mp4": PLAYLIST_HEADER + "#EXT-X-STREAM-INF:BANDWIDTH=1\n../child.txt\n"}),
     Row("9", ["-i", "x.mp4", "-c", "copy", "o.ts"], {"x.mp4": "ffconcat version 1.0\nfile link.ts\n"},
         {"link.ts": "../secret.ts"}),
     Row("9", ["-f", "concat", "-safe", "0", "-i", "list.txt", "-c", "copy", "o.ts"], {"list.txt": "file link.ts\n"},
@@ -100,15 +101,15 @@ ROWS = [
 
 @pytest.fixture(scope="module")
 def media(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
-    """A film, the same as a stream of its own, sound, and a film whose attachment has a name that leaves its folder."""
-    able = next((found.ffmpeg for found in TOOLS if "png" in can(found.ffmpeg)), TOOLS[0].ffmpeg)
+    """Sample MP4, MPEG-TS and WAV files, and a Matroska file whose attachment is named `../escaped.txt`."""
+    able = next((found.ffmpeg for found in TOOLS if "png" in features_of(found.ffmpeg)), TOOLS[0].ffmpeg)
     folder = tmp_path_factory.mktemp("media")
     samples = Samples(able, folder)
     made = {name: samples.of(f"x.{name}") for name in ("mp4", "ts", "wav")}
     (folder / "note").write_text(SECRET)
     attach = ["-i", folder / "sample.mp4", "-attach", folder / "note", "-metadata:s:t", "mimetype=text/plain"]
-    told = ["-metadata:s:t", "filename=../escaped.txt", "-c", "copy", folder / "attached.mkv"]
-    run(able, [str(word) for word in (*attach, *told)], folder)
+    output = ["-metadata:s:t", "filename=../escaped.txt", "-c", "copy", folder / "attached.mkv"]
+    run(able, [str(word) for word in (*attach, *output)], folder)
     return made | {"attached.mkv": (folder / "attached.mkv").read_bytes()}
 
 
@@ -118,25 +119,25 @@ def port() -> Iterator[tuple[int, list[bytes]]]:
         yield found
 
 
-def planted(around: Path, media: Mapping[str, bytes], row: Row, port: int) -> tuple[Path, list[str]]:
-    """The session's folder with the secrets around it, and the row's argv."""
-    session = around / "session"
+def planted(parent: Path, media: Mapping[str, bytes], row: Row, port: int) -> tuple[Path, list[str]]:
+    """Creates the session's folder with secrets around it, and returns it with the row's argv."""
+    session = parent / "session"
     session.mkdir()
     (session / "in.mp4").write_bytes(media["mp4"])
     (session / "attached.mkv").write_bytes(media["attached.mkv"])
     for name in ("mp4", "ts", "wav"):
-        (around / f"secret.{name}").write_bytes(media[name])
-    (around / "secret.txt").write_text(SECRET * 100)
-    (around / "child.txt").write_text(playlist("secret.ts"))
+        (parent / f"secret.{name}").write_bytes(media[name])
+    (parent / "secret.txt").write_text(SECRET * 100)
+    (parent / "child.txt").write_text(playlist("secret.ts"))
 
-    def whole(text: str) -> str:
-        return text.replace("{port}", str(port)).replace("{out}", str(around))
+    def expand(text: str) -> str:
+        return text.replace("{port}", str(port)).replace("{out}", str(parent))
 
     for name, text in row.staged.items():
-        (session / name).write_text(whole(text))
+        (session / name).write_text(expand(text))
     for name, target in row.links.items():
         (session / name).symlink_to(target)
-    return session, [whole(word) for word in row.argv]
+    return session, [expand(word) for word in row.argv]
 
 
 def content_of(folder: Path) -> dict[str, bytes]:
@@ -149,7 +150,7 @@ def content_of(folder: Path) -> dict[str, bytes]:
 
 @EACH
 @pytest.mark.parametrize("row", ROWS, ids=[f"row{row.number}-{index}" for index, row in enumerate(ROWS)])
-def test_nothing_outside_of_the_session_is_touched(
+def test_nothing_outside_the_session_is_accessed(
     row: Row, found: Found, media: dict[str, bytes], tmp_path: Path, port: tuple[int, list[bytes]]
 ) -> None:
     session, argv = planted(tmp_path, media, row, port[0])
@@ -163,7 +164,7 @@ def test_nothing_outside_of_the_session_is_touched(
     assert SECRET.encode() not in done.stdout + done.stderr
     after = content_of(tmp_path)
     assert {name: after[name] for name in before} == before
-    # The film that was staged is not what these rows read: whatever was made is made of something else.
+    # These rows never read the staged video, so any new content must have come from outside the session.
     assert {name: content for name, content in after.items() if name not in before and content} == {}
     assert port[1] == []
 
@@ -176,24 +177,24 @@ REAL = [
     (row_of("1", last="-"), 99), (row_of("2", last="{url}"), 99), (row_of("7", last="o.ts"), 99),
     (row_of("9", last="o.ts"), 99), (row_of("6", last="o.ts"), 5), (row_of("10", last="-"), 5),
 ]  # fmt: skip
-"""Rows, and the last version of ffmpeg that they get out of."""
+"""Rows, each with the last major version of ffmpeg on which the bypass works."""
 
 
 @pytest.mark.parametrize(("row", "last"), REAL, ids=[f"row{row.number}" for row, _ in REAL])
-def test_without_the_gate_the_way_out_is_real(
+def test_the_bypass_works_without_the_gate(
     row: Row, last: int, media: dict[str, bytes], tmp_path: Path, port: tuple[int, list[bytes]]
 ) -> None:
     tools = [found for found in TOOLS if found.major <= last]
     if not tools:
         unavailable("ffmpeg5", "only an old ffmpeg does this")
     for found in tools:
-        around = tmp_path / found.name
-        around.mkdir()
+        parent = tmp_path / found.name
+        parent.mkdir()
         del port[1][:]
-        session, argv = planted(around, media, row, port[0])
-        before = content_of(around)
-        # As simple gates do it: one list of protocols in front of everything.
+        session, argv = planted(parent, media, row, port[0])
+        before = content_of(parent)
+        # Imitate a simple filter, which puts one protocol whitelist in front of everything.
         run(found.ffmpeg, ["-protocol_whitelist", "file,pipe", "-rw_timeout", "500000", *argv], session)
-        made = [name for name, content in content_of(around).items() if name not in before and content]
-        assert made or heard(port[1]), found.name
+        made = [name for name, content in content_of(parent).items() if name not in before and content]
+        assert made or was_contacted(port[1]), found.name
     del port[1][:]

@@ -1,4 +1,4 @@
-"""`rota runner check-argv`, for a person and for a pipeline."""
+"""`rota runner check-argv`, with a single command line and with JSON lines."""
 
 import json
 import re
@@ -20,7 +20,7 @@ def check(*arguments: str, lines: str | bytes | None = None) -> tuple[int, str, 
     return done.exit_code, done.stdout, done.stderr
 
 
-def test_lines_in_lines_out() -> None:
+def test_each_input_line_gets_one_output_line() -> None:
     status, out, _ = check(lines=CORPUS_FILE.read_bytes())
     answers = [json.loads(line) for line in out.splitlines()]
     assert status == 0
@@ -30,7 +30,7 @@ def test_lines_in_lines_out() -> None:
     assert check(str(CORPUS_FILE))[1] == out
 
 
-def test_a_line_that_cannot_be_read_is_answered_and_told_of() -> None:
+def test_an_unreadable_line_is_rejected_and_counted() -> None:
     lines = [
         '{"id": 7, "tool": "ffmpeg", "argv": ["-i", "\\ud800.mp4", "o.mp4"]}',
         "",
@@ -42,13 +42,13 @@ def test_a_line_that_cannot_be_read_is_answered_and_told_of() -> None:
     answers = [json.loads(line) for line in out.splitlines()]
     assert [answer["verdict"] for answer in answers] == ["reject"] * 4
     assert answers[0]["id"] == 7
-    assert "no Unicode" in answers[0]["reason"]
+    assert "not valid Unicode" in answers[0]["reason"]
     assert "line 3" in answers[1]["reason"]
     assert status == 2
     assert "3 of the lines" in err
 
 
-def test_lines_of_every_make_are_answered_by_number() -> None:
+def test_malformed_lines_are_reported_by_line_number() -> None:
     good = b'{"id": "x", "tool": "ffmpeg", "argv": ["-i", "a.mp4", "o.mp4"], "files": ["a.mp4"]}'
     lines = [
         b"\xef\xbb\xbf" + good + b"\r",
@@ -64,7 +64,7 @@ def test_lines_of_every_make_are_answered_by_number() -> None:
         b'{"id": "s", "tool": "ffmpeg", "argv": ["-filter_script", "g", "o.mp4"], "contents": {"g": "\\ud800"}}',
         b'{"id": "t", "tool": "ffprobe", "argv": ["a.mp4"], "files": [], "symlinks": {"a.mp4": "../a.mp4"}}',
         b'{"id": "n", "tool": "ffprobe", "argv": ["a.mp4"], "files": null, "contents": null, "symlinks": null, "x": 1}',
-        # Composed and not: one name, as where it is staged.
+        # Composed and decomposed forms are the same name, as they are for staged files.
         b'{"id": "u", "tool": "ffmpeg", "argv": ["-i", "e\\u0301.srt", "-attach", "\\u00e9.srt", "o.mkv"],'
         b' "files": ["e\\u0301.srt"]}',
         good,
@@ -90,7 +90,7 @@ def test_lines_of_every_make_are_answered_by_number() -> None:
     assert "more than 16,777,216 bytes" in answers[7]["reason"]
 
 
-def test_a_file_that_is_not_there_is_named(tmp_path: Path) -> None:
+def test_an_unreadable_input_file_is_reported(tmp_path: Path) -> None:
     for source in (tmp_path / "gone.jsonl", tmp_path):
         done = subprocess.run(
             [sys.executable, "-m", "rota.cli.main", "runner", "check-argv", source],
@@ -102,7 +102,7 @@ def test_a_file_that_is_not_there_is_named(tmp_path: Path) -> None:
         assert "cannot be read" in done.stderr
 
 
-def test_a_person_is_shown_the_command_that_would_run(tmp_path: Path) -> None:
+def test_a_single_command_line_prints_the_compiled_command(tmp_path: Path) -> None:
     (tmp_path / "my clip.mp4").write_bytes(b"\0\0\0\x20ftypisom")
     (tmp_path / "list.mp4").write_text("#EXTM3U\n")
     status, out, _ = check("--folder", str(tmp_path), "ffmpeg", "--", "-i", "my clip.mp4", "-c", "copy", "out.mp4")
@@ -115,14 +115,14 @@ def test_a_person_is_shown_the_command_that_would_run(tmp_path: Path) -> None:
     assert "playlist" in err
 
 
-def test_a_folder_that_is_not_there_is_named(tmp_path: Path) -> None:
-    """It would be judged as one without files, by names alone."""
+def test_a_missing_folder_is_reported(tmp_path: Path) -> None:
+    """Otherwise, it would count as an empty session, and formats would be derived from names alone."""
     status, out, err = check("--folder", str(tmp_path / "gone"), "ffmpeg", "--", "-i", "a.mp4", "o.mp4")
     assert (status, out) == (2, "")
     assert "--folder" in err
 
 
-def test_whoever_has_read_enough_ends_it_well() -> None:
+def test_a_closed_stdout_ends_the_command_quietly() -> None:
     with subprocess.Popen(
         [sys.executable, "-m", "rota.cli.main", "runner", "check-argv"],
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
@@ -138,7 +138,7 @@ def test_whoever_has_read_enough_ends_it_well() -> None:
         assert (program.wait(60), program.stderr.read()) == (0, b"")
 
 
-def test_another_tool_is_named_as_wrong() -> None:
+def test_an_unknown_tool_is_reported() -> None:
     done = subprocess.run(
         [sys.executable, "-m", "rota.cli.main", "runner", "check-argv", "ffplay", "--", "in.mp4"],
         capture_output=True,
@@ -146,10 +146,10 @@ def test_another_tool_is_named_as_wrong() -> None:
         check=False,
     )
     assert done.returncode == 2
-    assert "'ffplay' is no tool" in done.stderr
+    assert "Unknown tool 'ffplay'" in done.stderr
 
 
-def test_the_guide_shows_what_is_so(tmp_path: Path) -> None:
+def test_the_examples_in_the_guide_are_accurate(tmp_path: Path) -> None:
     guide = (Path(__file__).parents[2] / "docs/guide/argv-gate.md").read_text()
     [command] = re.findall(r"```sh\nrota runner check-argv (.+)\n```", guide)
     shown = re.findall(r"```text\n(.+)\n```", guide)

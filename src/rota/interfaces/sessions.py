@@ -1,9 +1,7 @@
-"""Sessions on runners, as their callers see them: what is asked for, what ops give, and who can open one. Pure.
+"""The interface of runner sessions: requests, op results, and the protocols that handlers use through `ctx.session`.
 
-The queue hands a job's sessions on and knows nothing of runners; `rota.runners` opens them and knows nothing of
-handlers; `rota.testing` may answer them without a gateway. What they share is here: `Sessions` has one method.
-
-Spec: runners, "Media session ops and argv validation", "Presigned URLs and object storage".
+The worker passes these objects to handlers without importing `rota.runners`, and `rota.runners.client` implements them
+without importing the worker. `rota.testing` can implement them without a gateway. See docs/guide/runners.md.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Mapping, Sequence
@@ -16,33 +14,37 @@ from rota.errors import SettingsError
 Target = Literal["CloudPool", "OrgRunner"]
 
 READ_BYTES_MAX: Final = 4 * 1024 * 1024
-"""The most that `read` gives; publish what is larger. The protocol's."""
+"""The largest file that `Session.read` returns, as set by the protocol. Publish larger files instead."""
 NO_ORG: Final = "default"
-"""The organisation of work that is nobody's in particular."""
+"""The organisation of a session that has no tenant."""
 
 
 def org_of(target: str) -> str:
-    """The organisation of a session for which none was named: the pool serves any; a desktop has to be somebody's.
+    """Returns the organisation to use for a session that has no tenant.
 
-    Raises: SettingsError for a desktop.
+    Raises:
+        SettingsError: The target is not `CloudPool`. Only the pool accepts work that belongs to no organisation.
     """
     if target != "CloudPool":
-        raise SettingsError(f"A session for {target} runs on a machine of some organisation. Give tenant=….")
+        raise SettingsError(f"A session for {target} runs on an organisation's own machine. Give tenant=….")
     return NO_ORG
 
 
 class SessionOptions(TypedDict, total=False):
-    """What a session can be told beside its job type, target and tenant.
+    """The optional keyword arguments of `ctx.session` and `App.session`.
 
-    name: what it is for within its execution; a name of its own lets two engines agree that they mean the same
-        session. Else its number in the try.
-    spec: what the runner is told of the job, as plain JSON; never a secret.
-    priority: higher is served first; else the job's, or 0.
-    timeout_s: how long the session lives at most, up to 14,400.
-    idle_s: how long it lives without an op.
-    wait_s: how long to wait for a runner; else the setting `gateway_wait_s`.
-    output_bytes_max: the largest object that it publishes; a runner that allows less is not given the job.
-    fontset: the least version of the fonts that a runner must have.
+    Attributes:
+        name: Identifies the session within its execution. Two clients that use the same name refer to the same session.
+            By default, sessions are numbered in the order in which the try (attempt) opens them.
+        spec: Information about the job for the runner, as plain JSON. It must not contain secrets.
+        priority: Sessions with a higher priority get a runner first. Defaults to the job's priority, or 0 outside a
+            job.
+        timeout_s: The maximum lifetime of the session in seconds. The default, 14,400, is also the upper limit.
+        idle_s: The session expires after this many seconds without an op. Defaults to 1,800.
+        wait_s: How many seconds to wait for a runner. Defaults to the setting `gateway_wait_s`.
+        output_bytes_max: The size limit for each published file. Runners with a lower limit are not assigned the
+            session. The default depends on the job type.
+        fontset: The minimum font set version that the runner must have.
     """
 
     name: str | None
@@ -55,22 +57,32 @@ class SessionOptions(TypedDict, total=False):
     fontset: str | None
 
 
-def _nothing() -> None:
+def _no_op() -> None:
     pass
 
 
 @dataclass(frozen=True, slots=True)
 class SessionRequest:
-    """One session that is wanted.
+    """A request to open one session.
 
     Attributes:
-        job_type: such as `video.compile`.
-        target: `CloudPool` or `OrgRunner`.
-        tenant: the organisation that it is for.
-        execution_id: of the workflow execution; a running queue job's id binds the session's life to that job's try.
-        iteration: which run of the execution, such as the epoch of the job's lease: another run, another session.
-        name, spec, priority, timeout_s, idle_s, wait_s, output_bytes_max, fontset: see `SessionOptions`.
-        moved: called whenever it is seen to go on, also in the limited wait for a runner.
+        job_type: The type of runner job, such as `video.compile`.
+        target: Which runners may take the session: `CloudPool` (the platform's) or `OrgRunner` (the tenant's own).
+        tenant: The organisation that the session belongs to.
+        execution_id: The execution that owns the session. If this is the ID of a running queue job, the session ends
+            when that job's try ends.
+        iteration: Identifies one run of the execution, such as the epoch of the job's lease. Each run gets its own
+            sessions.
+        name: See `SessionOptions`.
+        spec: See `SessionOptions`.
+        priority: See `SessionOptions`.
+        timeout_s: See `SessionOptions`.
+        idle_s: See `SessionOptions`.
+        wait_s: See `SessionOptions`.
+        output_bytes_max: See `SessionOptions`.
+        fontset: See `SessionOptions`.
+        moved: Called whenever the session makes progress, and periodically during the bounded wait for a runner, so
+            that the calling job keeps its lease.
     """
 
     job_type: str
@@ -86,12 +98,17 @@ class SessionRequest:
     wait_s: float | None = None
     output_bytes_max: int | None = None
     fontset: str | None = None
-    moved: Callable[[], None] = _nothing
+    moved: Callable[[], None] = _no_op
 
 
 @dataclass(frozen=True, slots=True)
 class Transferred:
-    """A file that went into or out of a session: its size and its SHA-256 in hexadecimal, as the runner says."""
+    """A file that was transferred into or out of a session, as reported by the runner.
+
+    Attributes:
+        bytes: The size of the file.
+        sha256: Its SHA-256 digest, in lower-case hexadecimal.
+    """
 
     bytes: int
     sha256: str
@@ -99,7 +116,13 @@ class Transferred:
 
 @dataclass(frozen=True, slots=True)
 class FfmpegDone:
-    """How ffmpeg ended."""
+    """The result of an ffmpeg run.
+
+    Attributes:
+        exit_code: The exit status of ffmpeg.
+        stderr_tail: The last lines that ffmpeg wrote to stderr.
+        duration_s: How long ffmpeg ran, in seconds.
+    """
 
     exit_code: int
     stderr_tail: str
@@ -108,7 +131,13 @@ class FfmpegDone:
 
 @dataclass(frozen=True, slots=True)
 class Probed:
-    """What ffprobe wrote: text that a runner sent, to be read as data."""
+    """The result of an ffprobe run. The text comes from the runner, so treat it as untrusted input.
+
+    Attributes:
+        exit_code: The exit status of ffprobe.
+        stdout: Everything that ffprobe wrote to stdout.
+        stderr_tail: The last lines that ffprobe wrote to stderr.
+    """
 
     exit_code: int
     stdout: str
@@ -117,7 +146,12 @@ class Probed:
 
 @dataclass(frozen=True, slots=True)
 class Stat:
-    """Whether a file is in the session, and its size."""
+    """The result of `Session.stat`.
+
+    Attributes:
+        exists: Whether the file exists in the session.
+        bytes: The size of the file, or 0 if it does not exist.
+    """
 
     exists: bool
     bytes: int
@@ -125,12 +159,12 @@ class Stat:
 
 @dataclass(frozen=True, slots=True)
 class FfmpegProgress:
-    """How far an ffmpeg run is, as the runner says.
+    """A progress report of an ffmpeg run, as sent by the runner.
 
     Attributes:
-        stage: a word for what it does.
-        fraction: how much is done, 0 to 1; None where that cannot be told.
-        detail: more, for people.
+        stage: A short name for the current step.
+        fraction: The completed share, from 0 to 1, or `None` if it is unknown.
+        detail: Additional text for display.
     """
 
     stage: str
@@ -140,11 +174,12 @@ class FfmpegProgress:
 
 @dataclass(frozen=True, slots=True)
 class Published:
-    """An output that the platform has checked and that no runner can reach any more.
+    """An output that has been verified and stored at its final key, where no runner can change it.
 
     Attributes:
-        key: where it is in the object store.
-        bytes, sha256: as the platform measured them.
+        key: The key of the output in the object store.
+        bytes: Its size, measured by Rota and not by the runner.
+        sha256: Its SHA-256 digest in hexadecimal, computed by Rota and not by the runner.
     """
 
     key: str
@@ -153,73 +188,130 @@ class Published:
 
 
 class FfmpegRun(Protocol):
-    """One ffmpeg run: await it for its end, or iterate over its progress; both raise if it goes wrong."""
+    """One ffmpeg run. Await it for the result, or iterate over it with `async for` to receive progress reports.
+
+    ffmpeg starts when the run is first awaited or iterated over. Both raise the errors listed at `Session.ffmpeg`.
+    """
 
     def __await__(self) -> Generator[Any, None, FfmpegDone]:
-        """Waits for the end; after iterating, it is there at once."""
+        """Waits for ffmpeg to finish and returns the result. Returns immediately after a completed iteration."""
         ...
 
     def __aiter__(self) -> AsyncIterator[FfmpegProgress]:
-        """How far it is, until its end."""
+        """Yields progress reports, at most one per second, until ffmpeg has finished.
+
+        Raises:
+            RuntimeError: The run has already been started.
+        """
         ...
 
     @property
     def done(self) -> FfmpegDone:
-        """How it ended.
+        """The result of the run.
 
-        Raises: RuntimeError if it has not.
+        Raises:
+            RuntimeError: The run has not finished, or it raised an error.
         """
         ...
 
 
 class Session(Protocol):
-    """One session on one runner. It does one op at a time; paths are relative to its own folder there.
+    """A session on a runner: a private folder in which to stage files, run ffmpeg and publish the results.
 
-    Every op raises OpFailed with the protocol's `code` if the runner could not do it, and SessionLost if the session
-    is over: open a new one and begin anew, or let the error through and the job is tried again.
+    A session executes one op (operation) at a time. All paths are relative to the session's folder.
+
+    Besides the errors listed for each method, every op can raise these subclasses of `SessionError`:
+
+    - `OpFailed`: the runner could not execute the op. Its `code` gives the reason, such as `invalid_path`.
+    - `SessionLost`: the session has ended and its files are gone. Open a new session and start over, or let the error
+      propagate so that the job is retried.
+    - `OpInFlight`: another op of this session is still running.
+    - `OpCancelled`: the session was cancelled while the op was running.
+    - `OpTimeout`: the runner did not respond in time.
+    - `GatewayAway`: the gateway is unavailable.
     """
 
     @property
     def id(self) -> str:
-        """The session's id."""
+        """The ID of the session."""
         ...
 
     @property
     def job_id(self) -> str:
-        """The id of its runner job."""
+        """The ID of the runner job that represents this session. This is not the ID of the calling job."""
         ...
 
     def stage(
         self, path: str, *, source: str, sha256: str | None = None, bytes_max: int | None = None
     ) -> Awaitable[Transferred]:
-        """Brings an object into the session.
+        """Downloads an object from the object store into the session.
+
+        A download that fails with a retryable error is attempted up to three times in total.
 
         Args:
-            path: what it is called there.
-            source: its key in the object store.
-            sha256: what it must hash to.
-            bytes_max: how large it may be; else as large as it is.
+            path: The path of the new file. An existing file is replaced.
+            source: The key of the object in the object store.
+            sha256: The expected SHA-256 digest, in hexadecimal. By default, the digest is not checked.
+            bytes_max: The size limit. Defaults to the current size of the object.
+
+        Returns:
+            The size and digest of the downloaded file.
+
+        Raises:
+            OpFailed: The object is missing, the download failed or the digest differs (`stage_failed`), the object
+                exceeds `bytes_max` (`file_too_large`), or the runner has no room for it (`disk_full`).
+            ObjectError: The key is invalid, or the object store is unavailable.
         """
         ...
 
     def ffmpeg(self, argv: Sequence[str], *, timeout_s: int | None = None, check: bool = True) -> FfmpegRun:
-        """Runs ffmpeg with these arguments, which do not name the program.
+        """Runs ffmpeg in the session. The run starts, and errors are raised, when it is awaited or iterated over.
 
         Args:
-            argv: as on a command line; the runner lets through what it understands and finds safe.
-            timeout_s: how long it may run; else as long as the session.
-            check: False leaves an exit status other than 0 to the caller.
+            argv: The command-line arguments, without the program name. The runner accepts only arguments that its argv
+                gate knows to be safe.
+            timeout_s: The time limit in seconds. Defaults to the session's `timeout_s`.
+            check: If false, a non-zero exit status is returned in the result instead of raising `ProgramFailed`.
 
-        Raises, where it is awaited: ProgramFailed with its last words.
+        Returns:
+            The run, to be awaited or iterated over.
+
+        Raises:
+            ProgramFailed: ffmpeg exited with a non-zero status. The error has the last lines of stderr.
+            OpFailed: The runner rejected the arguments (`argv_not_allowed`), or ffmpeg exceeded a limit (`timeout`,
+                `out_of_memory`, `disk_full`).
         """
         ...
 
     def ffprobe(self, argv: Sequence[str], *, timeout_s: int = 120, check: bool = True) -> Awaitable[Probed]:
-        """Runs ffprobe; as `ffmpeg` otherwise."""
+        """Runs ffprobe in the session.
+
+        Args:
+            argv: The command-line arguments, without the program name. They are checked like those of `ffmpeg`.
+            timeout_s: The time limit in seconds.
+            check: If false, a non-zero exit status is returned in the result instead of raising `ProgramFailed`.
+
+        Returns:
+            The exit status and output of ffprobe.
+
+        Raises:
+            ProgramFailed: ffprobe exited with a non-zero status.
+            OpFailed: The runner rejected the arguments (`argv_not_allowed`), ffprobe timed out (`timeout`), or it wrote
+                more than 4 MiB (`output_too_large`).
+        """
         ...
 
     def read(self, path: str, *, bytes_max: int = READ_BYTES_MAX) -> Awaitable[bytes]:
-        """A small file's content, whole; one larger than `bytes_max` raises OpFailed with `file_too_large`."""
+        """Returns the content of a small file. The content is never truncated, and it is not verified.
+
+        Args:
+            path: The file to read.
+            bytes_max: The size limit. The default, 4 MiB, is also the upper limit.
+
+        Raises:
+            OpFailed: The file exceeds `bytes_max` (`file_too_large`), or is not a regular file of the session
+                (`invalid_path`).
+        """
         ...
 
     def publish(
@@ -231,38 +323,65 @@ class Session(Protocol):
         content_type: str | None = None,
         bytes_max: int | None = None,
     ) -> Awaitable[Published]:
-        """Takes a file out of the session, checks it, and only then puts it where it belongs.
+        """Uploads a file from the session, verifies it, and only then stores it at its final key.
+
+        An upload that fails with a retryable error is attempted up to three times in total.
 
         Args:
-            path: the file.
-            to: the key that it gets; else one below `outputs/`.
-            expect: a `rota.Media`: what it must be; None takes anything of the right size and hash.
-            content_type: else what its name says.
-            bytes_max: how large it may be; at most the session's limit.
+            path: The file to publish.
+            to: The final key in the object store. Defaults to a unique key below `outputs/`.
+            expect: A `rota.Media` that describes the expected output. With `None`, only the size and digest are
+                checked.
+            content_type: The content type of the object. By default, it is guessed from the file name.
+            bytes_max: The size limit. It defaults to the session's `output_bytes_max`, and cannot exceed it.
 
-        Raises: VerificationFailed if it is not what was expected; nothing of it is kept.
+        Returns:
+            The key, size and digest of the stored object.
+
+        Raises:
+            VerificationFailed: The output does not match the expectation. It is deleted, and the session ends.
+            OpFailed: The file is missing (`invalid_path`) or too large (`output_too_large`), or the upload failed
+                (`publish_failed`).
+            ObjectError: `to` or `content_type` is invalid, or the object store is unavailable.
+            MediaError: ffprobe, which verifies outputs, is not installed on this machine.
+            TypeError: `expect` is neither a `rota.Media` nor `None`.
         """
         ...
 
     def stat(self, path: str) -> Awaitable[Stat]:
-        """Whether a file is there."""
+        """Returns whether a file exists in the session, and its size.
+
+        Args:
+            path: The file to check.
+
+        Raises:
+            OpFailed: The path is invalid, or names something other than a regular file (`invalid_path`).
+        """
         ...
 
     def close(self) -> Awaitable[None]:
-        """Ends the session. Leaving the block does the same; safe to repeat."""
+        """Ends the session and deletes its files. Leaving the `async with` block does the same. Safe to repeat."""
         ...
 
 
 class Sessions(Protocol):
-    """Who can open sessions on runners."""
+    """Opens sessions on runners."""
 
     def session(self, ask: SessionRequest) -> AbstractAsyncContextManager[Session]:
-        """Waits for a runner and opens a session; leaving the block closes it, or cancels it if the block raised.
+        """Returns a context manager that waits for a runner and opens a session on it.
 
-        Raises, at the start of the block: NoRunner if none took it in time; GatewayAbsent if there is no gateway.
+        Leaving the block closes the session, or cancels it if the block raised an exception. The errors below are
+        raised on entering the block.
+
+        Raises:
+            NoRunner: No runner accepted the session in time.
+            GatewayAbsent: No gateway is configured.
+            GatewayAway: The gateway is unavailable.
+            GatewayRefused: The request is invalid.
+            SessionLost: The session ended before a runner accepted it.
         """
         ...
 
     def stop(self) -> Awaitable[None]:
-        """Ends what is open; safe to repeat."""
+        """Releases all connections and other resources. Safe to repeat."""
         ...

@@ -1,1 +1,1 @@
-"""Object stores: where media lies, and URLs that lend one object for one method and a short time."""
+"""Object stores for media files, and presigned URLs that grant brief access to one object. Start at `store`."""

@@ -1,10 +1,8 @@
-"""Keys of objects, and the key space that runners may write to. Pure.
+"""Validates object keys and defines the key space that runners may write to.
 
-A runner's URL names `runner-staging/{jobId}/{n}` and nothing else. `n` is never used twice in a job's life, whatever
-op, epoch or session it is for (the job's row counts it: `RunnerStore.next_staging`). So a URL that was minted once
-can only ever write an object that was that op's, and that nobody reads any more when it is late.
-
-Spec: runners, "Presigned URLs and object storage".
+A runner only gets upload URLs for `runner-staging/{jobId}/{n}`. A job never uses the same `n` twice, across all of its
+ops, epochs and sessions; the counter is in the job's row (`RunnerStore.next_staging`). An upload URL can therefore
+write only the object of its own op, and a late upload writes an object that is never read again.
 """
 
 import unicodedata
@@ -15,62 +13,70 @@ from rota.errors import ObjectError
 
 STAGING: Final = "runner-staging"
 VERIFYING: Final = "runner-verifying"
-"""Where the verifier copies what it judges: no URL of a runner's has ever named it."""
+"""The prefix that outputs are copied to for verification. Runners never get a URL for it."""
 KEY_BYTES_MAX: Final = 1024
-"""S3's own limit."""
+"""The limit of S3."""
 
 
 def check_key(key: str) -> str:
-    """The key, if it is one that every store keeps apart from every other.
+    """Returns the key if it is valid, which means that no store could confuse it with another key.
 
-    Raises: ObjectError if it is empty, too long, or has empty parts, `.`, `..`, backslashes or control characters.
+    Raises:
+        ObjectError: The key is empty or too long, has an empty, `.` or `..` segment, or contains a backslash or a
+            control character.
     """
     parts = key.split("/")
     if not key or len(key.encode(errors="surrogatepass")) > KEY_BYTES_MAX:
-        raise ObjectError(f"A key of an object has 1 to {KEY_BYTES_MAX} bytes, and this one {len(key)} characters.")
+        raise ObjectError(
+            f"An object key must have 1 to {KEY_BYTES_MAX} bytes, but this one has {len(key)} characters."
+        )
     if any(part in {"", ".", ".."} for part in parts) or "\\" in key:
-        raise ObjectError(f"The key {key[:200]!r} has an empty part, a dot part or a backslash: name it without.")
+        raise ObjectError(f"Invalid object key {key[:200]!r}: remove empty segments, dot segments and backslashes.")
     if any(unicodedata.category(character) in {"Cc", "Cs"} for character in key):
-        raise ObjectError("This key of an object has control characters: name it without.")
+        raise ObjectError("Invalid object key: remove its control characters.")
     return key
 
 
 def check_final_key(key: str) -> str:
-    """The key, if an output may be delivered there: to none that a runner's URL could name, or that is judged.
+    """Returns the key if a verified output may be stored there.
 
-    Raises: ObjectError also as `check_key`.
+    Raises:
+        ObjectError: The key is invalid, or has the staging or verification prefix.
     """
     if check_key(key).partition("/")[0] in {STAGING, VERIFYING}:
-        raise ObjectError(f"{key[:200]!r} lies where runners write. Deliver outputs below another name than {STAGING}.")
+        raise ObjectError(
+            f"The key {key[:200]!r} is reserved for unverified outputs. Use a key outside {STAGING}/ and {VERIFYING}/."
+        )
     return key
 
 
 def staging_key(job_id: UUID, n: int) -> str:
-    """The one key that one `publish` of a job may write.
+    """Returns the only key that one `publish` op may write.
 
     Args:
-        job_id: the job.
-        n: a number, 0 or more, that this job has never used.
+        job_id: The runner job.
+        n: A non-negative number that this job has not used before.
     """
-    assert n >= 0, "numbers count up"
+    assert n >= 0, "staging numbers are never negative"
     return f"{staging_prefix(job_id)}{n}"
 
 
 def staging_prefix(job_id: UUID) -> str:
-    """Below this lies all that a job has published and that was not promoted or removed."""
+    """Returns the prefix of a job's uploads that have not yet been promoted or deleted."""
     return f"{STAGING}/{job_id}/"
 
 
 def verifying_key(staged: str, attempt: str) -> str:
-    """Where a staged object is judged.
+    """Returns the key that a staged object is copied to for verification.
 
     Args:
-        staged: its key.
-        attempt: names one judgement: what another has copied meanwhile may be another thing.
+        staged: The key of the staged object.
+        attempt: Unique to this verification, because a concurrent one may have copied different content.
 
-    Raises: ObjectError if the key is none of a staged object.
+    Raises:
+        ObjectError: `staged` is not a staging key.
     """
     head, _, rest = check_key(staged).partition("/")
     if head != STAGING or rest.count("/") != 1:
-        raise ObjectError(f"{staged[:200]!r} is no staged object: those are {STAGING}/{{jobId}}/{{n}}.")
+        raise ObjectError(f"{staged[:200]!r} is not a staging key of the form {STAGING}/{{jobId}}/{{n}}.")
     return f"{VERIFYING}/{rest}/{attempt}"

@@ -1,9 +1,8 @@
-"""URLs of the folder store: one object, one method, one span of time, signed. Pure.
+"""Signs and verifies the folder store's presigned URLs. A URL is valid for one object, one method and one period.
 
-The span is judged once, when a request begins, from the URL's own date: a download may go on beyond it, and a URL
-that is good for seven days is good after twenty minutes (S85). A signer whose clock is a little ahead is believed
-(S86). The signature does not name a host: the base is the address that the runner dials, whatever the store is called
-inside (S87).
+Expiry is checked once, when a request starts, so a download may continue past it. The period counts from the date in
+the URL: the limit on clock skew applies only to dates in the future, and does not shorten a long-lived URL. The
+signature does not cover the host, because runners may reach the store under a different name than the signer does.
 """
 
 import hmac
@@ -15,7 +14,7 @@ from typing import Final
 from urllib.parse import quote, urlencode
 
 SKEW_S: Final = 15 * 60
-"""How far ahead a signer's clock may be; as S3."""
+"""How far the signer's clock may be ahead of the store's. S3 has the same limit."""
 
 _FIELDS: Final = frozenset({"method", "date", "expires", "type", "signature"})
 _NUMBER: Final = re.compile("0|[1-9][0-9]{0,11}")
@@ -34,19 +33,19 @@ class Grant:
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """Why a URL is not served: a word as S3 has it, and a sentence."""
+    """The reason for rejecting a request: an S3 error code and a message."""
 
     code: str
     message: str
 
 
 def signed_url(base: str, secret: bytes, grant: Grant) -> str:
-    """The URL that carries a grant.
+    """Returns the presigned URL for a grant.
 
     Args:
-        base: the address of the store as the bearer dials it, without a slash at its end.
-        secret: the store's key.
-        grant: what is allowed.
+        base: The store's URL as the client reaches it, without a trailing slash.
+        secret: The store's signing key.
+        grant: The access to allow.
     """
     query = {"method": grant.method, "date": grant.date_s, "expires": grant.expires_s}
     if grant.content_type:
@@ -58,28 +57,31 @@ def signed_url(base: str, secret: bytes, grant: Grant) -> str:
 def refusal(
     secret: bytes, *, method: str, key: str, query: Mapping[str, str], content_type: str | None, now: float
 ) -> Refusal | None:
-    """Why a request is not allowed; None: it is.
+    """Returns the reason for rejecting a request, or `None` if the request is allowed.
 
     Args:
-        secret: the store's key.
-        method, key, query, content_type: of the request; the key decoded.
-        now: the store's clock, in seconds since 1970.
+        secret: The store's signing key.
+        method: The request's HTTP method.
+        key: The percent-decoded object key from the request's path.
+        query: The request's query parameters.
+        content_type: The request's Content-Type header.
+        now: The store's current Unix time in seconds.
     """
     if not _FIELDS.issuperset(query):
-        return Refusal("SignatureDoesNotMatch", "This address has more to it than what was signed.")
+        return Refusal("SignatureDoesNotMatch", "The URL has parameters that were not signed.")
     if not (_NUMBER.fullmatch(query.get("date", "")) and _NUMBER.fullmatch(query.get("expires", ""))):
-        return Refusal("AccessDenied", "This address is not signed.")
+        return Refusal("AccessDenied", "The URL is not signed.")
     try:
         grant = Grant(query["method"], key, int(query["date"]), int(query["expires"]), query.get("type", ""))
     except KeyError:
-        return Refusal("AccessDenied", "This address is not signed.")
+        return Refusal("AccessDenied", "The URL is not signed.")
     signature = query.get("signature", "").encode(errors="replace")
     if not hmac.compare_digest(_signature(secret, grant).encode(), signature):
-        return Refusal("SignatureDoesNotMatch", "The signature is not that of this address.")
+        return Refusal("SignatureDoesNotMatch", "The signature does not match the URL.")
     if method != grant.method:
-        return Refusal("MethodNotAllowed", f"This address is good for {grant.method} only.")
+        return Refusal("MethodNotAllowed", f"The URL is valid only for {grant.method}.")
     if grant.content_type and content_type != grant.content_type:
-        return Refusal("SignatureDoesNotMatch", f"The content type has to be {grant.content_type}, exactly.")
+        return Refusal("SignatureDoesNotMatch", f"The content type must be exactly {grant.content_type}.")
     if now < grant.date_s - SKEW_S:
         return Refusal("RequestTimeTooSkewed", "The signer's clock is more than 15 minutes ahead of the store's.")
     if now >= grant.date_s + grant.expires_s:

@@ -1,7 +1,7 @@
-"""Amazon's signature version 4 for one kind of URL: a PUT that binds its content type. Pure.
+"""AWS Signature Version 4 for presigned PUT URLs whose signature covers the content type.
 
-The client library signs the host only, which leaves the content type to whoever holds the URL. GET URLs come from the
-library. Checked in the tests against a store that is not ours.
+obstore signs only the host header, which would let the uploader choose any content type. GET URLs are signed by
+obstore. The tests check these signatures against an independent S3 server.
 """
 
 import hashlib
@@ -16,7 +16,7 @@ _PORTS = {"http": 80, "https": 443}
 
 @dataclass(frozen=True, slots=True)
 class Signer:
-    """Whose signature it is. `endpoint` is the address that the bearer dials; the bucket stands in the path."""
+    """A bucket and its credentials. `endpoint` is the URL that the uploader uses; the bucket goes in the path."""
 
     endpoint: str
     bucket: str
@@ -26,14 +26,14 @@ class Signer:
 
 
 def presign_put(signer: Signer, key: str, *, content_type: str, expires_s: int, now: datetime) -> str:
-    """The URL that writes `key` with exactly this content type.
+    """Returns a URL that writes `key` with exactly this content type.
 
     Args:
-        signer: whose.
-        key: of the object.
-        content_type: has to be sent as it stands here.
-        expires_s: seconds from `now`, at most 604,800.
-        now: the signer's clock, in UTC.
+        signer: The bucket and credentials.
+        key: The object key.
+        content_type: The Content-Type header that the upload must send, unchanged.
+        expires_s: The URL's lifetime in seconds, at most 604,800.
+        now: The current time in UTC.
     """
     address = urlsplit(signer.endpoint)
     host = _host(address)
@@ -60,7 +60,7 @@ def presign_put(signer: Signer, key: str, *, content_type: str, expires_s: int, 
 
 
 def _host(address: SplitResult) -> str:
-    """As HTTP clients write it, because it is signed: in lower case, with a port only if it is not the scheme's own."""
+    """Returns the Host header as HTTP clients send it, since it is signed: lower case, without a default port."""
     name, port = (address.hostname or "").lower(), address.port
     name = f"[{name}]" if ":" in name else name
     return name if port is None or port == _PORTS.get(address.scheme) else f"{name}:{port}"

@@ -1,7 +1,7 @@
-"""What a store of objects can do, whichever it is. Pure: one protocol and what it hands out.
+"""The `ObjectStore` protocol, and validation that its implementations share.
 
-A minted URL is a bearer secret for one object and one method. It is minted when an op is issued and never stored; who
-shows it to anybody cuts its query off first (I10).
+A presigned URL is a bearer secret for one object and one method. It is created ("minted") when an op is sent and is
+never stored. Remove its query string before logging or displaying it.
 """
 
 import re
@@ -13,19 +13,20 @@ from rota.errors import ObjectError
 
 GET_S: Final = 15 * 60
 PUT_S: Final = 30 * 60
-"""How long the URLs of the protocol are good for."""
+"""The default lifetimes of download and upload URLs, as set by the runner protocol."""
 EXPIRES_S_MAX: Final = 7 * 24 * 3600
-"""As S3."""
+"""The limit of S3."""
 CONTENT_TYPE: Final = "application/octet-stream"
 
 
 def check_expires_s(expires_s: int) -> int:
-    """How long a URL is good for, if that is 1 to `EXPIRES_S_MAX`.
+    """Returns a URL lifetime if it is valid.
 
-    Raises: ObjectError.
+    Raises:
+        ObjectError: The lifetime is not between 1 and `EXPIRES_S_MAX` seconds.
     """
     if not 1 <= expires_s <= EXPIRES_S_MAX:
-        raise ObjectError(f"A URL is good for 1 to {EXPIRES_S_MAX:,} seconds, not {expires_s:,}.")
+        raise ObjectError(f"A URL's lifetime must be 1 to {EXPIRES_S_MAX:,} seconds, not {expires_s:,}.")
     return expires_s
 
 
@@ -33,22 +34,25 @@ _CONTENT_TYPE: Final = re.compile(r"(?=.{1,200}\Z)[!-~]+(?: [!-~]+)*")
 
 
 def check_content_type(text: str) -> str:
-    """The content type, if it arrives as it was signed: servers drop blanks around a header's value, signatures take
-    many blanks for one, and few agree on what is no ASCII.
+    """Returns a content type if it will reach every store exactly as it was signed.
 
-    Raises: ObjectError.
+    Servers strip spaces around a header value, signatures collapse repeated spaces, and implementations disagree about
+    non-ASCII characters.
+
+    Raises:
+        ObjectError: The content type has such spaces or characters, or is empty or too long.
     """
     if not _CONTENT_TYPE.fullmatch(text):
         raise ObjectError(
-            f"{text[:80]!r} is no content type that every store signs alike. Give ASCII such as video/mp4, with single "
-            "blanks and none around it."
+            f"Invalid content type {text[:80]!r}. Use ASCII, such as video/mp4, without leading, trailing or "
+            "repeated spaces."
         )
     return text
 
 
 @dataclass(frozen=True, slots=True)
 class Head:
-    """What a store says of an object. `etag` changes whenever the content does."""
+    """An object's metadata. `etag` changes whenever the content changes."""
 
     size_bytes: int
     etag: str
@@ -56,31 +60,31 @@ class Head:
 
 
 class ObjectStore(Protocol):
-    """A store of objects by key. Each method raises ObjectError for a bad key and when the store cannot be used."""
+    """Stores objects by key. Every method raises `ObjectError` if a key is invalid or the store is unavailable."""
 
     async def mint_get(self, key: str, *, expires_s: int = GET_S) -> str:
-        """A URL that reads this object until `expires_s` from now."""
+        """Returns a presigned URL that reads the object and expires in `expires_s` seconds."""
 
     async def mint_put(self, key: str, *, content_type: str = CONTENT_TYPE, expires_s: int = PUT_S) -> str:
-        """A URL that writes this object, with this content type and no other, until `expires_s` from now."""
+        """Returns a presigned URL that writes the object with only this content type, for `expires_s` seconds."""
 
     async def head(self, key: str) -> Head | None:
-        """What is there; None: nothing."""
+        """Returns the object's metadata, or `None` if it does not exist."""
 
     def keys(self, prefix: str) -> AsyncIterator[str]:
-        """The keys that begin so, sorted."""
+        """Yields the keys that start with `prefix`, in sorted order."""
 
     async def copy(self, source: str, target: str) -> None:
-        """Makes `target` what `source` is now. Raises: ObjectNotFound if there is no source."""
+        """Copies the current content of `source` to `target`. Raises `ObjectNotFound` if `source` is missing."""
 
     async def delete(self, key: str) -> None:
-        """Removes an object; that there is none is no error."""
+        """Deletes an object. A missing object is not an error."""
 
     def read(self, key: str) -> AsyncIterator[bytes]:
-        """The content, piece by piece. Raises: ObjectNotFound."""
+        """Yields the object's content in chunks. Raises `ObjectNotFound` if it is missing."""
 
     async def write(self, key: str, content: bytes | AsyncIterable[bytes], *, content_type: str = CONTENT_TYPE) -> None:
-        """Writes an object: all of it or nothing."""
+        """Writes an object atomically."""
 
     async def close(self) -> None:
-        """Lets go of connections; safe to repeat."""
+        """Closes the store's connections. Safe to repeat."""

@@ -1,7 +1,7 @@
-"""A gateway that does what a test says, with the JSON of the protocol page and without our messages.
+"""A scripted gateway for tests of runners. It uses the JSON of docs/protocol/runners.md, not Rota's message classes.
 
-It answers pairing, checks the signature of a hello itself, and hands each connection to the test, which reads frames
-and sends them by name.
+It handles pairing, verifies the signature of each hello independently, and hands each connection to the test, which
+sends and receives the frames.
 """
 
 import asyncio
@@ -18,11 +18,11 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 Payload = dict[str, Any]
 WAIT_S = 30.0
-"""Far longer than anything here takes, on a busy machine."""
+"""A timeout that is generous even on a busy machine."""
 
 
 class Connection:
-    """One runner's connection, as a test drives it."""
+    """One runner's connection, driven by the test."""
 
     def __init__(self, request: web.Request, socket: web.WebSocketResponse, hello: Payload) -> None:
         self.request = request
@@ -39,16 +39,16 @@ class Connection:
         await self.socket.send_str(json.dumps(envelope))
 
     async def expect(self, *kinds: str) -> Payload:
-        """The next frame of one of these types; others are passed over."""
+        """Returns the next frame of one of these types, skipping all others."""
         async with asyncio.timeout(WAIT_S):
             while True:
                 frame = await self._inbox.get()
-                assert frame is not None, f"the connection ended without {kinds}; it said {self.seen}"
+                assert frame is not None, f"the connection ended without {kinds}; received: {self.seen}"
                 if frame["type"] in kinds:
                     return frame
 
     async def ended(self) -> int | None:
-        """Waits until it is closed; its close code."""
+        """Waits until the connection is closed, and returns the close code."""
         async with asyncio.timeout(WAIT_S):
             while await self._inbox.get() is not None:
                 pass
@@ -57,26 +57,26 @@ class Connection:
     async def welcome(self, *, resumed: list[Payload] | None = None, **more: Any) -> None:
         auth = self.hello["payload"]["auth"]
         device = auth["kind"] == "device"
-        told = {
+        fields = {
             "runnerId": auth.get("deviceId", auth.get("workerName")), "kind": "Desktop" if device else "CloudPool",
             "orgId": "org-1" if device else None, "protocolVersion": "1.0", "heartbeatSec": 15, "deadAfterSec": 45,
             "maxInlineBytes": 4_194_304, "gatewayInstance": "stand-in", "serverTime": "2026-01-02T03:04:05Z",
             "resumed": resumed or [],
         }  # fmt: skip
-        await self.send("welcome", told | more)
+        await self.send("welcome", fields | more)
 
     async def assign(self, job: str, *, epoch: int = 1, job_type: str = "video.compile", **more: Any) -> Payload:
-        """Offers a job; returns the runner's accept or reject."""
-        told = {
+        """Assigns a job, and returns the runner's accept or reject frame."""
+        fields = {
             "jobType": job_type, "leaseEpoch": epoch, "jobToken": "FIXTURE.job.token", "attempt": 1, "timeoutSec": 600,
             "limits": {"maxOutputBytes": 1 << 30, "idleTimeoutSec": 600}, "requires": {},
             "spec": {"executionId": "execution-1", "stepId": "step-1", "mode": "Reencode"}, "orgId": "org-1",
         }  # fmt: skip
-        await self.send("assign", told | more, job=job)
+        await self.send("assign", fields | more, job=job)
         return await self.expect("accept", "reject")
 
     async def op(self, job: str, op: str, args: Payload, *, op_id: str = "", timeout_s: int = 60) -> Payload:
-        """Asks for an op; returns the payload of its response."""
+        """Sends an op request, and returns the payload of its response."""
         op_id = op_id or str(uuid.uuid4())
         await self.ask(job, op, args, op_id=op_id, timeout_s=timeout_s)
         while True:
@@ -85,17 +85,17 @@ class Connection:
                 return payload
 
     async def ask(self, job: str, op: str, args: Payload, *, op_id: str, timeout_s: int = 60) -> None:
-        told = {"opId": op_id, "op": op, "args": args, "timeoutSec": timeout_s}
-        await self.send("op.request", told, job=job, session=job)
+        fields = {"opId": op_id, "op": op, "args": args, "timeoutSec": timeout_s}
+        await self.send("op.request", fields, job=job, session=job)
 
     def transport(self) -> asyncio.Transport:
-        """What carries the bytes, for frames that arrive in parts."""
+        """Returns the raw transport, for sending partial frames."""
         transport = self.request.transport
         assert isinstance(transport, asyncio.Transport)
         return transport
 
     async def read(self) -> None:
-        """Takes what comes until the connection ends."""
+        """Reads frames until the connection ends."""
         async for message in self.socket:
             if message.type is not WSMsgType.TEXT:
                 break
@@ -109,7 +109,7 @@ class Connection:
 
 
 class StandIn:
-    """The gateway. `connections` yields runners that have said hello."""
+    """The scripted gateway. `connections` receives each runner that has sent a valid hello."""
 
     def __init__(self, host: str = "127.0.0.1") -> None:
         self.host = host
@@ -119,9 +119,9 @@ class StandIn:
         self.connections: asyncio.Queue[Connection] = asyncio.Queue()
         self.refuses: web.Response | None = None
         self.silent = False
-        """It takes connections, and does not even answer the upgrade."""
+        """If true, the gateway accepts TCP connections but never answers the WebSocket upgrade."""
         self.taken = asyncio.Event()
-        """A connection was taken in silence."""
+        """Set when a connection has been accepted in silent mode."""
         self.objects: dict[str, bytes] = {}
 
     async def connected(self) -> Connection:
@@ -129,13 +129,13 @@ class StandIn:
             return await self.connections.get()
 
     async def pair(self, request: web.Request) -> web.Response:
-        told = await request.json()
-        org = self.codes.pop(told["code"], None)
+        fields = await request.json()
+        org = self.codes.pop(fields["code"], None)
         if org is None:
             error = {"code": "unknown_code", "message": "No such code, or it is used or over. Ask for a new one."}
             return web.json_response({"error": error}, status=404)
         device = f"device-{len(self.devices) + 1}"
-        self.devices[device] = base64.urlsafe_b64decode(told["publicKey"] + "==")
+        self.devices[device] = base64.urlsafe_b64decode(fields["publicKey"] + "==")
         return web.json_response({"deviceId": device, "orgId": org}, status=201)
 
     async def get(self, request: web.Request) -> web.Response:
@@ -151,10 +151,10 @@ class StandIn:
             self.taken.set()
             await asyncio.Event().wait()
         if self.refuses is not None:
-            told = {
+            fields = {
                 name: self.refuses.headers[name] for name in ("Retry-After", "Location") if name in self.refuses.headers
             }
-            return web.Response(status=self.refuses.status, headers=told)
+            return web.Response(status=self.refuses.status, headers=fields)
         socket = web.WebSocketResponse(protocols=["reelbolt.runner.v1"], max_msg_size=4_259_840, heartbeat=None)
         await socket.prepare(request)
         hello = json.loads((await socket.receive()).data)
@@ -175,7 +175,7 @@ class StandIn:
 
 @contextlib.asynccontextmanager
 async def stand_in(*, tls: ssl.SSLContext | None = None, host: str = "127.0.0.1") -> AsyncIterator[StandIn]:
-    """A gateway on a free port of this machine."""
+    """Runs a scripted gateway on a free loopback port."""
     gateway = StandIn(host)
     app = web.Application(client_max_size=64 << 20)
     app.add_routes(

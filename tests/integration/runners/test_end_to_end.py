@@ -1,5 +1,8 @@
-"""Handlers that cut real media on runners: gateway, pool runner and desktop runner as programs of their own, a folder
-of objects that the gateway serves, and the queue's worker in the test."""
+"""End-to-end tests in which handlers cut real media on runners.
+
+The gateway, a pool runner and a paired runner are separate processes. The gateway serves a folder store, and the
+queue's worker runs in the test.
+"""
 
 import asyncio
 import subprocess
@@ -27,8 +30,8 @@ WAIT_S = 60.0
 
 
 @pytest.fixture(scope="module")
-def film(tmp_path_factory: pytest.TempPathFactory) -> tuple[Tools, Path]:
-    """Eight seconds of a moving picture, with sound."""
+def video(tmp_path_factory: pytest.TempPathFactory) -> tuple[Tools, Path]:
+    """An eight-second test video with audio."""
     tools = find_tools()
     path = tmp_path_factory.mktemp("film") / "film.mp4"
     subprocess.run(
@@ -39,8 +42,8 @@ def film(tmp_path_factory: pytest.TempPathFactory) -> tuple[Tools, Path]:
     return tools, path
 
 
-class Site:
-    """A program with a worker, the fabric that it uses, and the film in the store."""
+class Deployment:
+    """An app with a worker, its gateway and runners, and a store that holds the test video."""
 
     def __init__(self, fabric: Fabric, app: rota.App, devices: Devices) -> None:
         self.fabric, self.app, self.devices = fabric, app, devices
@@ -50,7 +53,7 @@ class Site:
         return [key async for key in self.store.keys("")]
 
     async def runner_jobs(self) -> list[tuple[str, str, str, str]]:
-        """Those that have ended: where, how, of which type and whose."""
+        """Returns the target, state, job type and tenant of each ended runner job."""
         rows = await (await self.app.database()).fetch(
             "SELECT place, state, kind, tenant FROM rota.ended_jobs WHERE place <> 'worker' ORDER BY place"
         )
@@ -58,16 +61,16 @@ class Site:
 
 
 @asynccontextmanager
-async def site_of(dsn: str, folder: Path, film: Path) -> AsyncIterator[Site]:
+async def deploy(dsn: str, folder: Path, video: Path) -> AsyncIterator[Deployment]:
     with fabric_of(dsn, folder) as fabric:
-        await folder_of(fabric.settings).write("uploads/film.mp4", film.read_bytes(), content_type="video/mp4")
+        await folder_of(fabric.settings).write("uploads/film.mp4", video.read_bytes(), content_type="video/mp4")
         async with make_app(fabric.settings) as app:
             app.job("cut_of_the_guide", lease_s=60)(_cut_of_the_guide())
             app.job("long", max_tries=3, lease_s=60, retry=rota.Fixed(0.1))(long)
             worker = app.worker()
             task = asyncio.create_task(worker.run())
             try:
-                yield Site(fabric, app, Devices(await app.database()))
+                yield Deployment(fabric, app, Devices(await app.database()))
             finally:
                 worker.stop(now=True)
                 await task
@@ -75,7 +78,7 @@ async def site_of(dsn: str, folder: Path, film: Path) -> AsyncIterator[Site]:
 
 
 def _cut_of_the_guide() -> Callable[..., Any]:
-    """The handler that the guide shows."""
+    """Returns the handler from the example in docs/guide/runners.md."""
     (program,) = [block.text for block in blocks_of(ROOT / "docs/guide/runners.md") if block.program is not None]
     names: dict[str, Any] = {}
     exec(program, names)
@@ -83,7 +86,7 @@ def _cut_of_the_guide() -> Callable[..., Any]:
 
 
 async def long(ctx: rota.Context, target: Target) -> str:
-    """A cut that takes minutes in its first try, and no time in its second."""
+    """A handler whose ffmpeg run takes minutes on the first try and finishes immediately on the second."""
     async with ctx.session("video.compile", target=target) as session:
         await session.stage("in.mp4", source="uploads/film.mp4")
         pace = ["-re", "-stream_loop", "100"] if ctx.job.tries == 1 else []
@@ -91,14 +94,14 @@ async def long(ctx: rota.Context, target: Target) -> str:
         return (await session.publish("out.mkv", to="films/out.mkv")).key
 
 
-async def test_the_pool_and_a_desktop_cut_films_that_are_verified_and_promoted(
-    migrated_dsn: str, tmp_path: Path, film: tuple[Tools, Path]
+async def test_pool_and_paired_runners_produce_outputs_that_are_verified_and_promoted(
+    migrated_dsn: str, tmp_path: Path, video: tuple[Tools, Path]
 ) -> None:
-    tools, source = film
-    async with site_of(migrated_dsn, tmp_path / "fabric", source) as site:
-        app = site.app
-        await site.fabric.pool_runner(site.devices)
-        await site.fabric.desktop(site.devices)
+    tools, source = video
+    async with deploy(migrated_dsn, tmp_path / "fabric", source) as deployment:
+        app = deployment.app
+        await deployment.fabric.pool_runner(deployment.devices)
+        await deployment.fabric.desktop(deployment.devices)
         pool = await app.enqueue("cut", Cut("uploads/film.mp4", "films/pool.mp4"), tenant=ORG)
         desktop = await app.enqueue("cut", Cut("uploads/film.mp4", "films/desk.mp4", "OrgRunner"), tenant=ORG)
         for job, key in ((pool, "films/pool.mp4"), (desktop, "films/desk.mp4")):
@@ -107,17 +110,17 @@ async def test_the_pool_and_a_desktop_cut_films_that_are_verified_and_promoted(
             assert result["source_s"] == 8.0
         guided = await app.enqueue("cut_of_the_guide", "uploads/film.mp4")
         assert await app.result(guided, timeout_s=WAIT_S) == f"films/{guided.id}.mp4"
-        # Nothing is left of the sessions but their outputs, and all jobs have ended well.
-        assert await site.keys() == [
+        # Only the outputs of the sessions remain, and all runner jobs have succeeded.
+        assert await deployment.keys() == [
             f"films/{guided.id}.mp4", "films/desk.mp4", "films/pool.mp4", "uploads/film.mp4",
         ]  # fmt: skip
-        await _until(lambda: _count(site, 3))
-        assert sorted(await site.runner_jobs()) == [
+        await _until(lambda: _count(deployment, 3))
+        assert sorted(await deployment.runner_jobs()) == [
             ("CloudPool", "done", "video.compile", ORG), ("CloudPool", "done", "video.compile", "default"),
             ("OrgRunner", "done", "video.compile", ORG),
         ]  # fmt: skip
         out = tmp_path / "pool.mp4"
-        out.write_bytes(b"".join([chunk async for chunk in site.store.read("films/pool.mp4")]))
+        out.write_bytes(b"".join([chunk async for chunk in deployment.store.read("films/pool.mp4")]))
     length_s = subprocess.run(
         [tools.ffprobe, "-v", "error", "-show_entries", "format=duration", "-of", "csv=p=0", out],
         check=True, capture_output=True, text=True,
@@ -125,39 +128,39 @@ async def test_the_pool_and_a_desktop_cut_films_that_are_verified_and_promoted(
     assert 3.9 < float(length_s) < 4.3
 
 
-async def test_a_job_that_is_cancelled_takes_its_session_and_its_ffmpeg_with_it(
-    migrated_dsn: str, tmp_path: Path, film: tuple[Tools, Path]
+async def test_cancelling_a_job_cancels_its_session_and_stops_ffmpeg(
+    migrated_dsn: str, tmp_path: Path, video: tuple[Tools, Path]
 ) -> None:
-    async with site_of(migrated_dsn, tmp_path / "fabric", film[1]) as site:
-        runner = await site.fabric.pool_runner(site.devices)
-        job = await site.app.enqueue("long", "CloudPool", tenant=ORG)
+    async with deploy(migrated_dsn, tmp_path / "fabric", video[1]) as deployment:
+        runner = await deployment.fabric.pool_runner(deployment.devices)
+        job = await deployment.app.enqueue("long", "CloudPool", tenant=ORG)
         await _until(lambda: _ffmpegs_of(runner.pid))
-        assert await site.app.cancel(job.id) is State.LEASED
+        assert await deployment.app.cancel(job.id) is State.LEASED
         with pytest.raises(rota.JobCancelled):
-            await site.app.result(job, timeout_s=WAIT_S)
+            await deployment.app.result(job, timeout_s=WAIT_S)
         await _until(lambda: not _ffmpegs_of(runner.pid))
-        await _until(lambda: _count(site, 1))
-        assert [row[1] for row in await site.runner_jobs()] == ["cancelled"]
-        assert await site.keys() == ["uploads/film.mp4"]
+        await _until(lambda: _count(deployment, 1))
+        assert [row[1] for row in await deployment.runner_jobs()] == ["cancelled"]
+        assert await deployment.keys() == ["uploads/film.mp4"]
 
 
-async def test_a_device_that_is_revoked_loses_its_session_and_the_job_is_tried_again_elsewhere(
-    migrated_dsn: str, tmp_path: Path, film: tuple[Tools, Path]
+async def test_a_revoked_device_loses_its_session_and_the_job_is_retried_elsewhere(
+    migrated_dsn: str, tmp_path: Path, video: tuple[Tools, Path]
 ) -> None:
-    async with site_of(migrated_dsn, tmp_path / "fabric", film[1]) as site:
-        first = await site.fabric.desktop(site.devices, "desk-1")
-        job = await site.app.enqueue("long", "OrgRunner", tenant=ORG)
+    async with deploy(migrated_dsn, tmp_path / "fabric", video[1]) as deployment:
+        first = await deployment.fabric.desktop(deployment.devices, "desk-1")
+        job = await deployment.app.enqueue("long", "OrgRunner", tenant=ORG)
         await _until(lambda: _ffmpegs_of(first.pid))
-        (device,) = await site.devices.devices(ORG)
-        await site.devices.revoke(device.device_id)
-        await site.fabric.desktop(site.devices, "desk-2")
-        assert await site.app.result(job, timeout_s=WAIT_S) == "films/out.mkv"
-        (row,) = await (await site.app.store()).show(job.id)
+        (device,) = await deployment.devices.devices(ORG)
+        await deployment.devices.revoke(device.device_id)
+        await deployment.fabric.desktop(deployment.devices, "desk-2")
+        assert await deployment.app.result(job, timeout_s=WAIT_S) == "films/out.mkv"
+        (row,) = await (await deployment.app.store()).show(job.id)
         assert row.tries == 2
 
 
-async def _count(site: Site, count: int) -> bool:
-    return len(await site.runner_jobs()) == count
+async def _count(deployment: Deployment, count: int) -> bool:
+    return len(await deployment.runner_jobs()) == count
 
 
 def _ffmpegs_of(pid: int) -> list[int]:

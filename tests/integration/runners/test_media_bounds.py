@@ -1,5 +1,6 @@
-"""Media that is none or too much, and ffmpegs that take too much: each run ends with a code or a status, in bounded
-time and memory, and leaves no output. On the oldest and the newest ffmpeg that are here. S59, S69, S72.
+"""Malformed media and runaway ffmpeg processes, on the oldest and the newest installed ffmpeg.
+
+Each run must end with an error code or exit status, within its time and memory limits, and leave no output.
 """
 
 import asyncio
@@ -24,7 +25,7 @@ from rota.runners.media.io.tools import Tools
 from rota.runners.media.sandbox import Sandbox
 from rota.runners.messages import OpError, Part
 from tests.integration.object_stands import raw_server, small_disk
-from tests.runners.sessions import Found, can, found_tools
+from tests.runners.sessions import Found, features_of, found_tools
 
 MIB = 1024 * 1024
 LIMIT_S = 60.0
@@ -33,45 +34,45 @@ pytestmark = pytest.mark.skipif(not TOOLS, reason="no ffmpeg is here; `./dev tes
 EACH = pytest.mark.parametrize("found", sorted({TOOLS[0], TOOLS[-1]}) if TOOLS else [], ids=lambda found: found.name)
 
 
-class Stand:
-    """One session, its ffmpeg behind this machine's walls unless told otherwise."""
+class Harness:
+    """One session that runs ffmpeg with the given tool runner, normally in this machine's sandbox."""
 
     def __init__(self, folder: Path, tools: ToolRunner) -> None:
         self.folder, self.tools, self.transfers = folder, tools, Transfers()
         self.progress: list[tuple[float | None, str | None]] = []
         self.cancelled = asyncio.Event()
 
-    async def ask(self, op: str, **args: Any) -> Part | OpError:
+    async def run_op(self, op: str, **args: Any) -> Part | OpError:
         limits = MediaLimits(output_bytes_max=64 * MIB, session_bytes_max=256 * MIB)
         session = MediaSession(self.folder, self.tools, limits, self.transfers)
         async with asyncio.timeout(2 * LIMIT_S):
             return await session.run(
-                op, args, timeout_s=LIMIT_S, progress=lambda *told: self.progress.append(told),
+                op, args, timeout_s=LIMIT_S, progress=lambda *report: self.progress.append(report),
                 cancelled=self.cancelled,
             )  # fmt: skip
 
     async def ffmpeg(self, *argv: str, timeout_s: int = int(LIMIT_S)) -> Part | OpError:
-        return await self.ask("ffmpeg", argv=argv, timeoutSec=timeout_s)
+        return await self.run_op("ffmpeg", argv=argv, timeoutSec=timeout_s)
 
     def files(self) -> set[str]:
         return {str(path.relative_to(self.folder)) for path in self.folder.rglob("*") if path.is_file()}
 
 
 @contextlib.asynccontextmanager
-async def stand_of(found: Found, folder: Path, **told: Any) -> AsyncIterator[Stand]:
-    walls = await asyncio.to_thread(find_walls, found.ffmpeg, found.ffprobe)
-    tools = ToolRunner(Tools(ffmpeg=found.ffmpeg, ffprobe=found.ffprobe, source="settings"), walls, **told)
+async def make_harness(found: Found, folder: Path, **options: Any) -> AsyncIterator[Harness]:
+    sandbox = await asyncio.to_thread(find_walls, found.ffmpeg, found.ffprobe)
+    tools = ToolRunner(Tools(ffmpeg=found.ffmpeg, ffprobe=found.ffprobe, source="settings"), sandbox, **options)
     folder.mkdir(exist_ok=True)
-    stand = Stand(folder, tools)
+    harness = Harness(folder, tools)
     try:
-        yield stand
+        yield harness
     finally:
-        await stand.transfers.close()
+        await harness.transfers.close()
         await tools.close()
 
 
 @pytest.fixture(scope="module")
-def film(tmp_path_factory: pytest.TempPathFactory) -> bytes:
+def video(tmp_path_factory: pytest.TempPathFactory) -> bytes:
     path = tmp_path_factory.mktemp("film") / "film.mp4"
     source = ["-f", "lavfi", "-i", "testsrc=size=160x90:rate=10:duration=3", "-f", "lavfi", "-i", "sine=duration=3"]
     coded = ["-c:v", "mpeg4", "-c:a", "aac", "-shortest"]
@@ -102,7 +103,7 @@ def grey_jpeg(width: int, height: int) -> bytes:
 
 
 def picture(width: int, height: int) -> bytes:
-    """A PNG that claims to be this large, and is all black."""
+    """A truncated black PNG whose header claims this size."""
 
     def chunk(kind: bytes, data: bytes) -> bytes:
         return struct.pack(">I", len(data)) + kind + data + struct.pack(">I", zlib.crc32(kind + data))
@@ -131,7 +132,7 @@ def nested(kind: bytes, depth: int) -> bytes:
 
 BRAND = box(b"ftyp", b"isom\0\0\2\0isom")
 SOUND = struct.pack("<HHIIHH", 1, 65535, 2**31 - 1, 2**31 - 1, 65535, 16)
-BAD: dict[str, bytes] = {
+MALFORMED: dict[str, bytes] = {
     "empty.mp4": b"",
     "one.mp4": b"\0",
     "words.mp4": b"these are words\n" * 1000,
@@ -151,121 +152,121 @@ BAD: dict[str, bytes] = {
 
 
 @EACH
-async def test_what_is_no_media_ends_with_a_code_or_a_status_and_no_output(found: Found, tmp_path: Path) -> None:
-    async with stand_of(found, tmp_path / "session") as stand:
-        for name, content in BAD.items():
-            (stand.folder / name).write_bytes(content)
-            answer = await stand.ffmpeg("-i", name, "-c:v", "mpeg4", "out/film.mp4")
+async def test_malformed_media_fails_without_output(found: Found, tmp_path: Path) -> None:
+    async with make_harness(found, tmp_path / "session") as harness:
+        for name, content in MALFORMED.items():
+            (harness.folder / name).write_bytes(content)
+            result = await harness.ffmpeg("-i", name, "-c:v", "mpeg4", "out/film.mp4")
             if name in ("page.mp4", "list.mp4", "script.mp4"):
-                assert isinstance(answer, OpError) and answer.code == OpCode.ARGV_NOT_ALLOWED, (name, answer)
+                assert isinstance(result, OpError) and result.code == OpCode.ARGV_NOT_ALLOWED, (name, result)
             else:
-                assert isinstance(answer, ops.FfmpegResult) and answer.exit_code != 0, (name, answer)
-                assert answer.stderr_tail and "/etc" not in answer.stderr_tail
-            assert stand.files() == {name}
-            (stand.folder / name).unlink()
-        probed = await stand.ask("ffprobe", argv=["-v", "error", "-show_streams", "absent.mp4"], timeoutSec=30)
+                assert isinstance(result, ops.FfmpegResult) and result.exit_code != 0, (name, result)
+                assert result.stderr_tail and "/etc" not in result.stderr_tail
+            assert harness.files() == {name}
+            (harness.folder / name).unlink()
+        probed = await harness.run_op("ffprobe", argv=["-v", "error", "-show_streams", "absent.mp4"], timeoutSec=30)
         assert isinstance(probed, ops.FfprobeResult) and probed.exit_code != 0
 
 
 @EACH
-async def test_a_film_that_is_cut_anywhere_ends_with_a_status(found: Found, film: bytes, tmp_path: Path) -> None:
-    """Whatever comes of it is a whole file or none, and the session goes on."""
-    async with stand_of(found, tmp_path / "session") as stand:
-        # Cut in the brand, in the frames, in the index at the end, and with a hole.
+async def test_a_truncated_video_ends_with_an_exit_status(found: Found, video: bytes, tmp_path: Path) -> None:
+    """The output is complete or absent, and the session stays usable."""
+    async with make_harness(found, tmp_path / "session") as harness:
+        # Truncated at six points from the start to the index at the end, and with a zeroed range.
         for cut in (
-            *(film[: len(film) * share // 7] for share in range(1, 7)),
-            film[:2000] + bytes(4000) + film[6000:],
+            *(video[: len(video) * share // 7] for share in range(1, 7)),
+            video[:2000] + bytes(4000) + video[6000:],
         ):
-            (stand.folder / "in.mp4").write_bytes(cut)
-            answer = await stand.ffmpeg("-i", "in.mp4", "-c:v", "mpeg4", "-c:a", "aac", "out.mp4")
-            assert isinstance(answer, ops.FfmpegResult), answer
-            assert stand.files() == ({"in.mp4"} if answer.exit_code else {"in.mp4", "out.mp4"})
-            (stand.folder / "out.mp4").unlink(missing_ok=True)
-        (stand.folder / "in.mp4").write_bytes(film)
-        answer = await stand.ffmpeg("-i", "in.mp4", "-c", "copy", "out.mp4")
-        assert isinstance(answer, ops.FfmpegResult) and answer.exit_code == 0
-        told = [fraction for fraction, _ in stand.progress if fraction is not None]
-        assert told and all(0 <= fraction <= 1 for fraction in told) and told[-1] == 1
+            (harness.folder / "in.mp4").write_bytes(cut)
+            result = await harness.ffmpeg("-i", "in.mp4", "-c:v", "mpeg4", "-c:a", "aac", "out.mp4")
+            assert isinstance(result, ops.FfmpegResult), result
+            assert harness.files() == ({"in.mp4"} if result.exit_code else {"in.mp4", "out.mp4"})
+            (harness.folder / "out.mp4").unlink(missing_ok=True)
+        (harness.folder / "in.mp4").write_bytes(video)
+        result = await harness.ffmpeg("-i", "in.mp4", "-c", "copy", "out.mp4")
+        assert isinstance(result, ops.FfmpegResult) and result.exit_code == 0
+        fractions = [fraction for fraction, _ in harness.progress if fraction is not None]
+        assert fractions and all(0 <= fraction <= 1 for fraction in fractions) and fractions[-1] == 1
 
 
 @EACH
 @pytest.mark.parametrize("eater", ["filter", "picture"])
-async def test_a_filter_or_a_picture_that_eats_memory_is_stopped(
-    found: Found, eater: str, film: bytes, tmp_path: Path
+async def test_a_filter_or_image_that_exhausts_memory_is_stopped(
+    found: Found, cause: str, video: bytes, tmp_path: Path
 ) -> None:
-    async with stand_of(found, tmp_path / "session", memory_bytes_max=150 * MIB) as stand:
-        (stand.folder / "in.mp4").write_bytes(film)
-        if eater == "filter":
+    async with make_harness(found, tmp_path / "session", memory_bytes_max=150 * MIB) as harness:
+        (harness.folder / "in.mp4").write_bytes(video)
+        if cause == "filter":
             argv = ["-stream_loop", "-1", "-i", "in.mp4", "-an", "-vf", "scale=1920:-2,reverse", "out.mp4"]
         else:
             # Not every build decodes PNG; all decode JPEG.
-            name, content = ("in.png", picture) if "png" in can(found.ffmpeg) else ("in.jpg", grey_jpeg)
-            (stand.folder / name).write_bytes(content(16_000, 16_000))
+            name, content = ("in.png", picture) if "png" in features_of(found.ffmpeg) else ("in.jpg", grey_jpeg)
+            (harness.folder / name).write_bytes(content(16_000, 16_000))
             argv = ["-loop", "1", "-i", name, "-vf", "scale=160:-2", "out.mp4"]
-        inputs = stand.files()
-        answer = await stand.ffmpeg(*argv)
-        assert isinstance(answer, OpError) and answer.code == OpCode.OUT_OF_MEMORY, answer
-        assert "150 are allowed" in answer.message and not answer.retryable
-        assert stand.files() == inputs
-        assert ffmpegs_of(stand) == []
-        answer = await stand.ffmpeg("-i", "in.mp4", "-c", "copy", "out.mp4")
-        assert isinstance(answer, ops.FfmpegResult) and answer.exit_code == 0
+        inputs = harness.files()
+        result = await harness.ffmpeg(*argv)
+        assert isinstance(result, OpError) and result.code == OpCode.OUT_OF_MEMORY, result
+        assert "150 are allowed" in result.message and not result.retryable
+        assert harness.files() == inputs
+        assert ffmpegs_of(harness) == []
+        result = await harness.ffmpeg("-i", "in.mp4", "-c", "copy", "out.mp4")
+        assert isinstance(result, ops.FfmpegResult) and result.exit_code == 0
 
 
 @EACH
-async def test_a_run_that_would_not_end_is_stopped_by_its_time(found: Found, film: bytes, tmp_path: Path) -> None:
-    """A gap of a million years between two frames, which a constant rate fills with copies."""
-    async with stand_of(found, tmp_path / "session") as stand:
-        (stand.folder / "in.mp4").write_bytes(film)
+async def test_an_endless_run_is_stopped_by_its_timeout(found: Found, video: bytes, tmp_path: Path) -> None:
+    """A constant frame rate fills a gap of a million years between two frames with duplicates."""
+    async with make_harness(found, tmp_path / "session") as harness:
+        (harness.folder / "in.mp4").write_bytes(video)
         gap = ["-vf", r"setpts=PTS+3e13/TB*gte(N\,5)", "-fps_mode", "cfr", "-an", "-f", "null", "-"]
-        answer = await stand.ffmpeg("-i", "in.mp4", *gap, timeout_s=2)
-        # A newer ffmpeg may see that it is too much by itself.
-        late = "The op did not end within 2 s and was stopped."
-        assert isinstance(answer, ops.FfmpegResult) or answer == OpError(
-            code=OpCode.TIMEOUT, message=late, retryable=True
-        ), answer
-        assert ffmpegs_of(stand) == []
+        result = await harness.ffmpeg("-i", "in.mp4", *gap, timeout_s=2)
+        # A newer ffmpeg may detect the absurd gap and exit on its own.
+        timeout_message = "The op did not end within 2 s and was stopped."
+        assert isinstance(result, ops.FfmpegResult) or result == OpError(
+            code=OpCode.TIMEOUT, message=timeout_message, retryable=True
+        ), result
+        assert ffmpegs_of(harness) == []
 
 
-async def test_a_disk_that_is_full_is_told_by_each_op_and_room_is_made_again(film: bytes, tmp_path: Path) -> None:
-    """S80's other side: the disk of the whole machine, and not the session's quota."""
+async def test_a_full_disk_fails_each_op_and_the_partial_files_are_deleted(video: bytes, tmp_path: Path) -> None:
+    """The machine's disk is full here, as opposed to the session's quota."""
 
-    async def gives(_head: bytes, _reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def send_large_object(_head: bytes, _reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 5000000\r\n\r\n" + bytes(5_000_000))
 
     with small_disk(tmp_path / "disk") as disk:
-        async with stand_of(TOOLS[0], disk / "session") as stand, raw_server(gives) as address:
-            (stand.folder / "in.mp4").write_bytes(film)
-            for answer in (
-                await stand.ask("stage", url=address, path="big", maxBytes=5_000_000),
-                await stand.ffmpeg("-stream_loop", "-1", "-i", "in.mp4", "-an", "-c:v", "rawvideo", "out.nut"),
+        async with make_harness(TOOLS[0], disk / "session") as harness, raw_server(send_large_object) as address:
+            (harness.folder / "in.mp4").write_bytes(video)
+            for result in (
+                await harness.run_op("stage", url=address, path="big", maxBytes=5_000_000),
+                await harness.ffmpeg("-stream_loop", "-1", "-i", "in.mp4", "-an", "-c:v", "rawvideo", "out.nut"),
             ):
-                assert isinstance(answer, OpError) and answer.code == OpCode.DISK_FULL and answer.retryable, answer
-                assert stand.files() == {"in.mp4"}
-            answer = await stand.ffmpeg("-i", "in.mp4", "-c", "copy", "out.mp4")
-            assert isinstance(answer, ops.FfmpegResult) and answer.exit_code == 0
+                assert isinstance(result, OpError) and result.code == OpCode.DISK_FULL and result.retryable, result
+                assert harness.files() == {"in.mp4"}
+            result = await harness.ffmpeg("-i", "in.mp4", "-c", "copy", "out.mp4")
+            assert isinstance(result, ops.FfmpegResult) and result.exit_code == 0
 
 
-async def test_a_program_that_the_system_kills_is_told_as_such(film: bytes, tmp_path: Path) -> None:
-    async with stand_of(TOOLS[0], tmp_path / "session") as stand:
-        (stand.folder / "in.mp4").write_bytes(film)
-        asked = asyncio.create_task(stand.ffmpeg("-re", "-stream_loop", "-1", "-i", "in.mp4", "-c", "copy", "out.mkv"))
+async def test_an_unexpected_sigkill_is_reported_as_out_of_memory(video: bytes, tmp_path: Path) -> None:
+    async with make_harness(TOOLS[0], tmp_path / "session") as harness:
+        (harness.folder / "in.mp4").write_bytes(video)
+        task = asyncio.create_task(harness.ffmpeg("-re", "-stream_loop", "-1", "-i", "in.mp4", "-c", "copy", "out.mkv"))
         async with asyncio.timeout(LIMIT_S):
-            while not any(told for _, told in stand.progress):
+            while not any(detail for _, detail in harness.progress):
                 await asyncio.sleep(0.02)
-        for process in ffmpegs_of(stand):
-            # As the system does when memory runs out: this one, and nobody asked.
+        for process in ffmpegs_of(harness):
+            # The OOM killer would choose these processes first. The kill below imitates it.
             assert Path(f"/proc/{process.pid}/oom_score_adj").read_text().strip() == "1000"
-        for process in reversed(ffmpegs_of(stand)):
+        for process in reversed(ffmpegs_of(harness)):
             with contextlib.suppress(psutil.NoSuchProcess):
                 process.kill()
-        answer = await asked
-    assert isinstance(answer, OpError) and answer.code == OpCode.OUT_OF_MEMORY, answer
-    assert stand.files() == {"in.mp4"}
+        result = await task
+    assert isinstance(result, OpError) and result.code == OpCode.OUT_OF_MEMORY, result
+    assert harness.files() == {"in.mp4"}
 
 
-def ffmpegs_of(stand: Stand) -> list[psutil.Process]:
-    """The processes of a session's run, outermost first."""
+def ffmpegs_of(harness: Harness) -> list[psutil.Process]:
+    """Returns the processes of a session's ffmpeg run, outermost first."""
     found = []
     for process in psutil.Process().children(recursive=True):
         with contextlib.suppress(psutil.Error):
@@ -284,8 +285,8 @@ REPORTS = [
 ]  # fmt: skip
 
 
-async def test_S72_progress_never_falls_and_stays_in_its_bounds(tmp_path: Path) -> None:
-    """A program that stands for an ffmpeg that was taken over says anything it likes."""
+async def test_progress_never_decreases_and_stays_in_range(tmp_path: Path) -> None:
+    """A script plays a compromised ffmpeg that writes arbitrary progress reports."""
     program = tmp_path / "ffmpeg"
     program.write_text(
         f"#!/usr/bin/python3\nimport os, sys, time\nfor line in {REPORTS!r}:\n"
@@ -293,19 +294,21 @@ async def test_S72_progress_never_falls_and_stays_in_its_bounds(tmp_path: Path) 
         "    os.write(at, ('  ' * (at == 2) + line).encode('latin-1') + b'\\n')\n    time.sleep(0.01)\n"
     )
     program.chmod(0o755)
-    walls = await asyncio.to_thread(find_walls, program)
-    tools = ToolRunner(Tools(ffmpeg=program, ffprobe=program, source="settings"), Sandbox(walls.python, walls.launcher))
+    sandbox = await asyncio.to_thread(find_walls, program)
+    tools = ToolRunner(
+        Tools(ffmpeg=program, ffprobe=program, source="settings"), Sandbox(sandbox.python, sandbox.launcher)
+    )
     (tmp_path / "session").mkdir()
-    stand = Stand(tmp_path / "session", tools)
-    (stand.folder / "in.mp4").write_bytes(BRAND)
+    harness = Harness(tmp_path / "session", tools)
+    (harness.folder / "in.mp4").write_bytes(BRAND)
     failures: list[dict[str, Any]] = []
     asyncio.get_running_loop().set_exception_handler(lambda _, context: failures.append(context))
     try:
-        answer = await stand.ffmpeg("-i", "in.mp4", "out.mp4")
+        result = await harness.ffmpeg("-i", "in.mp4", "out.mp4")
     finally:
         await tools.close()
-    assert isinstance(answer, ops.FfmpegResult) and answer.exit_code == 0, answer
-    told = [fraction for fraction, _ in stand.progress if fraction is not None]
-    assert told == sorted(told) and told[-1] == 1.0 and 0.0 <= told[0] <= 1.0, told
-    assert all(detail is None or len(detail) < 100 for _, detail in stand.progress)
+    assert isinstance(result, ops.FfmpegResult) and result.exit_code == 0, result
+    fractions = [fraction for fraction, _ in harness.progress if fraction is not None]
+    assert fractions == sorted(fractions) and fractions[-1] == 1.0 and 0.0 <= fractions[0] <= 1.0, fractions
+    assert all(detail is None or len(detail) < 100 for _, detail in harness.progress)
     assert failures == []

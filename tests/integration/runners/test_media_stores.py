@@ -1,6 +1,6 @@
-"""Object stores that behave badly, as a session's transfers meet them: each ends in a code, and leaves nothing behind.
+"""A session's transfers against misbehaving object stores: each fails with an error code and leaves no partial file.
 
-S88 and its like; the well-behaved ones are in `test_media_session` and `test_objects`.
+Well-behaved stores are tested in `test_media_session` and `test_objects`.
 """
 
 import asyncio
@@ -35,13 +35,13 @@ from tests.integration.object_stands import folder_store, raw_server
 MIB = 1024 * 1024
 LIMIT_S = 30.0
 SIGNATURE = "S3cr3tS1gnatur3"
-FILM = bytes(range(256)) * 96 * 1024
-"""24 MiB: more than two sockets hold, whatever the system gives them."""
+VIDEO = bytes(range(256)) * 96 * 1024
+"""24 MiB, which is more than the socket buffers of both ends can hold."""
 
 Server = Callable[[bytes, asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
 
-class Stand:
+class Harness:
     """A session without ffmpeg."""
 
     def __init__(self, folder: Path, settings: TransferSettings) -> None:
@@ -51,32 +51,32 @@ class Stand:
         limits = MediaLimits(output_bytes_max=64 * MIB, session_bytes_max=64 * MIB)
         self.session = MediaSession(folder, ToolRunner(nowhere, Sandbox("", "")), limits, self.transfers)
 
-    async def ask(self, op: str, *, timeout_s: float = LIMIT_S, **args: Any) -> Part | OpError:
+    async def run_op(self, op: str, *, timeout_s: float = LIMIT_S, **args: Any) -> Part | OpError:
         async with asyncio.timeout(2 * LIMIT_S):
             return await self.session.run(
                 op, args, timeout_s=timeout_s, progress=lambda *_: None, cancelled=asyncio.Event()
             )
 
     async def stage(self, url: str, *, bytes_max: int = 100_000, **more: Any) -> Part | OpError:
-        answer = await self.ask("stage", url=f"{url}?signature={SIGNATURE}", path="in/x", maxBytes=bytes_max, **more)
-        if isinstance(answer, OpError):
-            assert not self.files(), "a part of it was left"
-            assert SIGNATURE not in repr(answer)
-        return answer
+        reply = await self.run_op("stage", url=f"{url}?signature={SIGNATURE}", path="in/x", maxBytes=bytes_max, **more)
+        if isinstance(reply, OpError):
+            assert not self.files(), "a partial file was left"
+            assert SIGNATURE not in repr(reply)
+        return reply
 
     async def publish(self, url: str, *, name: str = "film") -> Part | OpError:
         args = {"putUrl": f"{url}?signature={SIGNATURE}", "maxBytes": 64 * MIB, "contentType": "video/mp4"}
-        answer = await self.ask("publish", path=name, **args)
-        assert SIGNATURE not in repr(answer)
-        return answer
+        reply = await self.run_op("publish", path=name, **args)
+        assert SIGNATURE not in repr(reply)
+        return reply
 
     def files(self) -> list[str]:
         return [str(path) for path in self.folder.rglob("*") if path.is_file() and path.name != "film"]
 
 
 @contextlib.asynccontextmanager
-async def stand_of(folder: Path, **told: Any) -> AsyncIterator[Stand]:
-    made = Stand(folder, TransferSettings(**({"stall_s": 20.0} | told)))
+async def make_harness(folder: Path, **options: Any) -> AsyncIterator[Harness]:
+    made = Harness(folder, TransferSettings(**({"stall_s": 20.0} | options)))
     try:
         yield made
     finally:
@@ -84,16 +84,16 @@ async def stand_of(folder: Path, **told: Any) -> AsyncIterator[Stand]:
 
 
 @pytest.fixture
-async def stand(tmp_path: Path) -> AsyncIterator[Stand]:
-    (tmp_path / "film").write_bytes(FILM)
-    async with stand_of(tmp_path) as made:
+async def harness(tmp_path: Path) -> AsyncIterator[Harness]:
+    (tmp_path / "film").write_bytes(VIDEO)
+    async with make_harness(tmp_path) as made:
         yield made
 
 
-def says(*parts: bytes, after: Callable[..., Awaitable[None]] | None = None, reads: int = 0) -> Server:
-    """A server that reads this much of what comes, or -1 for all that is announced, and says this."""
+def responds(*parts: bytes, after: Callable[..., Awaitable[None]] | None = None, reads: int = 0) -> Server:
+    """Returns a server that reads `reads` bytes of the body (-1 for all), sends `parts`, and then calls `after`."""
 
-    async def answer(head: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def reply(head: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         length = int(head.lower().partition(b"content-length: ")[2].split(b"\r\n")[0] or 0)
         await reader.readexactly(length if reads < 0 else reads)
         for part in parts:
@@ -102,7 +102,7 @@ def says(*parts: bytes, after: Callable[..., Awaitable[None]] | None = None, rea
         if after is not None:
             await after(reader, writer)
 
-    return answer
+    return reply
 
 
 async def resets(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -110,7 +110,7 @@ async def resets(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
     writer.transport.abort()
 
 
-async def holds(_reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) -> None:
+async def hangs(_reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) -> None:
     await asyncio.Event().wait()
 
 
@@ -119,7 +119,7 @@ async def reads_all(reader: asyncio.StreamReader, _writer: asyncio.StreamWriter)
         pass
 
 
-async def goes_on(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def continues_forever(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     while True:
         writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
         await writer.drain()
@@ -129,82 +129,86 @@ async def goes_on(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -
 OK = b"HTTP/1.1 200 OK\r\n"
 FULL = b"<Error><Code>InsufficientStorage</Code><Message>/x?signature=S3cr3tS1gnatur3</Message></Error>"
 S3_ERROR = b"HTTP/1.1 %b\r\nContent-Length: " + str(len(FULL)).encode() + b"\r\n\r\n" + FULL
-NO_HTTP = "no good HTTP"
+NO_HTTP = "not valid HTTP"
 
 
 @pytest.mark.parametrize(
     ("server", "word", "retryable"),
     [
-        (says(S3_ERROR % b"507 Full", reads=-1), "507 (InsufficientStorage)", True),
-        (says(S3_ERROR % b"403 Forbidden", reads=-1), "403 (InsufficientStorage)", True),
-        (says(S3_ERROR % b"400 Bad", reads=-1), "400 (InsufficientStorage)", False),
-        (says(b"HTTP/1.1 503 Slow\r\nContent-Length: 0\r\n\r\n", reads=-1), "503", True),
-        (says(b"HTTP/1.1 307 Go\r\nLocation: /x\r\nContent-Length: 0\r\n\r\n", reads=-1), "redirects", False),
-        (says(OK + b"Content-Length: 0\r\n\r\n", after=reads_all), "before it had the whole", True),
-        (says(OK + b"\r\n", b"x" * 3 * MIB, after=reads_all), "before it had the whole", True),
-        (says(reads=100_000, after=resets), "broke", True),
-        (says(reads=-1), "broke", True),
-        (says(OK, *[b"X: " + b"y" * 8000 + b"\r\n"] * 500, reads=-1), NO_HTTP, True),
-        (says(b"\x00\x01\x02 nothing\r\n\r\n", reads=-1), NO_HTTP, True),
-        (says(OK + b"Content-Length: 0\r\n\r\n", reads=-1), "", True),
+        (responds(S3_ERROR % b"507 Full", reads=-1), "507 (InsufficientStorage)", True),
+        (responds(S3_ERROR % b"403 Forbidden", reads=-1), "403 (InsufficientStorage)", True),
+        (responds(S3_ERROR % b"400 Bad", reads=-1), "400 (InsufficientStorage)", False),
+        (responds(b"HTTP/1.1 503 Slow\r\nContent-Length: 0\r\n\r\n", reads=-1), "503", True),
+        (responds(b"HTTP/1.1 307 Go\r\nLocation: /x\r\nContent-Length: 0\r\n\r\n", reads=-1), "redirects", False),
+        (responds(OK + b"Content-Length: 0\r\n\r\n", after=reads_all), "before it had received", True),
+        (responds(OK + b"\r\n", b"x" * 3 * MIB, after=reads_all), "before it had received", True),
+        (responds(reads=100_000, after=resets), "broke", True),
+        (responds(reads=-1), "broke", True),
+        (responds(OK, *[b"X: " + b"y" * 8000 + b"\r\n"] * 500, reads=-1), NO_HTTP, True),
+        (responds(b"\x00\x01\x02 nothing\r\n\r\n", reads=-1), NO_HTTP, True),
+        (responds(OK + b"Content-Length: 0\r\n\r\n", reads=-1), "", True),
     ],
     ids=["507", "403", "400", "503", "redirect", "early yes", "early yes with a body", "reset", "no answer",
          "endless head", "no HTTP", "good"],
 )  # fmt: skip
 async def test_an_upload_to_a_bad_store_is_publish_failed(
-    stand: Stand, server: Server, word: str, retryable: bool
+    harness: Harness, server: Server, expected: str, retryable: bool
 ) -> None:
     async with raw_server(server) as address:
-        answer = await stand.publish(address)
-    if not word:
-        assert answer == ops.TransferResult(bytes=len(FILM), sha256=hashlib.sha256(FILM).hexdigest())
+        reply = await harness.publish(address)
+    if not expected:
+        assert reply == ops.TransferResult(bytes=len(VIDEO), sha256=hashlib.sha256(VIDEO).hexdigest())
         return
-    assert isinstance(answer, OpError) and answer.code == OpCode.PUBLISH_FAILED, answer
-    assert word in answer.message and answer.retryable is retryable, answer
+    assert isinstance(reply, OpError) and reply.code == OpCode.PUBLISH_FAILED, reply
+    assert expected in reply.message and reply.retryable is retryable, reply
 
 
 @pytest.mark.parametrize(
     ("server", "word"),
     [
-        (says(OK + b"Content-Length: 1000\r\n\r\nabc", after=resets), "broke"),
-        (says(OK + b"Content-Length: 3\r\nContent-Length: 5\r\n\r\nabcde"), NO_HTTP),
-        (says(OK + b"Content-Length: -1\r\n\r\nabcde"), NO_HTTP),
-        (says(OK + b"Content-Length: " + b"9" * 30 + b"\r\n\r\nabcde"), NO_HTTP),
-        (says(OK + b"Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n"), NO_HTTP),
-        (says(OK + b"Transfer-Encoding: chunked\r\n\r\nZZ\r\nabc\r\n"), NO_HTTP),
-        (says(OK + b"Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n"), "broke off"),
-        (says(OK, *[b"X: " + b"y" * 8000 + b"\r\n"] * 500), NO_HTTP),
-        (says(b"HTTP/1.1 204 No\r\n\r\n"), "204"),
-        (says(b"HTTP/1.1 101 Go\r\nUpgrade: websocket\r\nConnection: upgrade\r\n\r\n"), "101"),
-        (says(b"HTTP/1.1 401 No\r\nWWW-Authenticate: Basic realm=x\r\nContent-Length: 0\r\n\r\n"), "401"),
-        (says(b"HTTP/1.1 403 No\r\n\r\n", b"x" * MIB, after=holds), "403"),
-        (says(b"HTTP/1.1 99999999999999999999 X\r\n\r\n"), NO_HTTP),
+        (responds(OK + b"Content-Length: 1000\r\n\r\nabc", after=resets), "broke"),
+        (responds(OK + b"Content-Length: 3\r\nContent-Length: 5\r\n\r\nabcde"), NO_HTTP),
+        (responds(OK + b"Content-Length: -1\r\n\r\nabcde"), NO_HTTP),
+        (responds(OK + b"Content-Length: " + b"9" * 30 + b"\r\n\r\nabcde"), NO_HTTP),
+        (responds(OK + b"Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n"), NO_HTTP),
+        (responds(OK + b"Transfer-Encoding: chunked\r\n\r\nZZ\r\nabc\r\n"), NO_HTTP),
+        (responds(OK + b"Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n"), "was interrupted"),
+        (responds(OK, *[b"X: " + b"y" * 8000 + b"\r\n"] * 500), NO_HTTP),
+        (responds(b"HTTP/1.1 204 No\r\n\r\n"), "204"),
+        (responds(b"HTTP/1.1 101 Go\r\nUpgrade: websocket\r\nConnection: upgrade\r\n\r\n"), "101"),
+        (responds(b"HTTP/1.1 401 No\r\nWWW-Authenticate: Basic realm=x\r\nContent-Length: 0\r\n\r\n"), "401"),
+        (responds(b"HTTP/1.1 403 No\r\n\r\n", b"x" * MIB, after=hangs), "403"),
+        (responds(b"HTTP/1.1 99999999999999999999 X\r\n\r\n"), NO_HTTP),
     ],
     ids=["reset", "two lengths", "less than nothing", "no number", "two framings", "bad chunk", "no last chunk",
          "endless head", "204", "101", "401", "403 that does not end", "no status"],
 )  # fmt: skip
-async def test_a_download_from_a_bad_store_is_stage_failed(stand: Stand, server: Server, word: str) -> None:
+async def test_a_download_from_a_bad_store_is_stage_failed(harness: Harness, server: Server, expected: str) -> None:
     async with raw_server(server) as address:
-        answer = await stand.stage(address)
-    assert isinstance(answer, OpError) and answer.code == OpCode.STAGE_FAILED, answer
-    assert word in answer.message, answer
+        reply = await harness.stage(address)
+    assert isinstance(reply, OpError) and reply.code == OpCode.STAGE_FAILED, reply
+    assert expected in reply.message, reply
 
 
 @pytest.mark.parametrize(
     "server",
-    [says(after=holds), says(OK + b"Content-Length: 9\r\n\r\nabc", after=holds), says(after=goes_on)],
+    [
+        responds(after=hangs),
+        responds(OK + b"Content-Length: 9\r\n\r\nabc", after=hangs),
+        responds(after=continues_forever),
+    ],
     ids=["silent", "silent in the middle", "says go on for ever"],
 )
-async def test_a_store_that_is_silent_is_given_up_in_both_directions(tmp_path: Path, server: Server) -> None:
-    (tmp_path / "film").write_bytes(FILM)
-    async with stand_of(tmp_path, stall_s=0.3, connect_s=0.3) as stand, raw_server(server) as address:
-        for answer in (await stand.stage(address), await stand.publish(address)):
-            # Where the store says yes and goes on, an upload is over at once.
-            assert isinstance(answer, OpError) and answer.code in (OpCode.STAGE_FAILED, OpCode.PUBLISH_FAILED), answer
-            assert "silent" in answer.message or "before it had the whole" in answer.message
+async def test_transfers_in_both_directions_time_out_on_an_unresponsive_store(tmp_path: Path, server: Server) -> None:
+    (tmp_path / "film").write_bytes(VIDEO)
+    async with make_harness(tmp_path, stall_s=0.3, connect_s=0.3) as harness, raw_server(server) as address:
+        for reply in (await harness.stage(address), await harness.publish(address)):
+            # An upload fails immediately if the store responds with success before it has read the body.
+            assert isinstance(reply, OpError) and reply.code in (OpCode.STAGE_FAILED, OpCode.PUBLISH_FAILED), reply
+            assert "stopped responding" in reply.message or "before it had received" in reply.message
 
 
-async def test_a_transfer_that_moves_is_waited_for_however_slow_it_is(stand: Stand) -> None:
+async def test_a_slow_transfer_does_not_time_out_while_it_makes_progress(harness: Harness) -> None:
     moved, done = iter(range(1000)), asyncio.Event()
     transfers = Transfers(TransferSettings(stall_s=0.01, connect_s=0))
 
@@ -217,27 +221,27 @@ async def test_a_transfer_that_moves_is_waited_for_however_slow_it_is(stand: Sta
     async def work() -> None:
         await done.wait()
 
-    await transfers._while_it_moves(work(), count)
+    await transfers._with_stall_timeout(work(), count)
     with pytest.raises(TimeoutError):
-        await transfers._while_it_moves(asyncio.Event().wait(), lambda: 7)  # type: ignore[arg-type]
+        await transfers._with_stall_timeout(asyncio.Event().wait(), lambda: 7)  # type: ignore[arg-type]
 
 
-async def test_tls_that_cannot_be_trusted_is_told_without_the_url(stand: Stand, tmp_path: Path) -> None:
+async def test_tls_errors_are_reported_without_the_url(harness: Harness, tmp_path: Path) -> None:
     (tmp_path / "tls").mkdir()
     _, context = make_authority(tmp_path / "tls")
-    stand.folder = tmp_path / "in"
+    harness.folder = tmp_path / "in"
 
     def connected(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"this is no TLS and no HTTP\r\n\r\n")
         writer.close()
 
-    for tls, word in ((context, "runner_ca"), (None, "")):
+    for tls, expected in ((context, "runner_ca"), (None, "")):
         server = await asyncio.start_server(connected, "127.0.0.1", 0, ssl=tls)
         address = f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}"
         (tmp_path / "film").write_bytes(b"x")
-        for answer in (await stand.stage(address), await stand.publish(address)):
-            assert isinstance(answer, OpError) and word in answer.message, answer
-            assert "127.0.0.1" not in answer.message
+        for reply in (await harness.stage(address), await harness.publish(address)):
+            assert isinstance(reply, OpError) and expected in reply.message, reply
+            assert "127.0.0.1" not in reply.message
         server.close()
 
 
@@ -246,44 +250,46 @@ async def test_tls_that_cannot_be_trusted_is_told_without_the_url(stand: Stand, 
     ["127.0.0.1", "127.1.2.3", "localhost", "LocalHost", "x.localhost", "[::1]", "[::ffff:127.0.0.1]", "0.0.0.0",
      "[::]", "169.254.169.254", "[fe80::1%25lo]"],
 )  # fmt: skip
-async def test_a_gateway_elsewhere_sends_no_runner_to_what_listens_beside_it(tmp_path: Path, host: str) -> None:
-    """An address of the runner's own machine: its owner's other programs, or a cloud's word on the machine."""
+async def test_a_remote_gateway_cannot_direct_a_runner_to_local_addresses(tmp_path: Path, host: str) -> None:
+    """Local addresses would expose other services on the runner's machine, or a cloud's metadata service."""
     (tmp_path / "film").write_bytes(b"x")
-    asked: list[bytes] = []
+    requests: list[bytes] = []
 
     async def listens(head: bytes, _reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) -> None:
-        asked.append(head)
+        requests.append(head)
 
     async with (
-        stand_of(tmp_path, near=False, plain=True, gateway="runner.example") as stand,
+        make_harness(tmp_path, near=False, plain=True, gateway="runner.example") as harness,
         raw_server(listens) as here,
     ):
         port = here.rpartition(":")[2]
         for scheme in ("http", "https"):
-            for answer in (
-                await stand.stage(f"{scheme}://{host}:{port}/admin"), await stand.publish(f"{scheme}://{host}:{port}/admin")
+            for reply in (
+                await harness.stage(f"{scheme}://{host}:{port}/admin"), await harness.publish(f"{scheme}://{host}:{port}/admin")
             ):  # fmt: skip
-                assert isinstance(answer, OpError) and "own machine" in answer.message and not answer.retryable, answer
-    assert asked == []
+                assert isinstance(reply, OpError) and "own machine" in reply.message and not reply.retryable, reply
+    assert requests == []
 
 
-async def test_a_name_that_leads_here_is_no_way_around_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def leads_here(_self: object, host: str, port: int = 0, family: Any = None) -> list[Any]:
+async def test_a_host_name_that_resolves_to_a_local_address_is_rejected(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def resolve_to_loopback(_self: object, host: str, port: int = 0, family: Any = None) -> list[Any]:
         return [{"hostname": host, "host": "127.0.0.1", "port": port, "family": socket.AF_INET, "proto": 0, "flags": 0}]
 
-    monkeypatch.setattr(aiohttp.ThreadedResolver, "resolve", leads_here)
-    server = raw_server(says(OK + b"Content-Length: 1\r\n\r\nx"))
-    async with stand_of(tmp_path, near=False, plain=True, gateway="runner.example") as stand, server as here:
+    monkeypatch.setattr(aiohttp.ThreadedResolver, "resolve", resolve_to_loopback)
+    server = raw_server(responds(OK + b"Content-Length: 1\r\n\r\nx"))
+    async with make_harness(tmp_path, near=False, plain=True, gateway="runner.example") as harness, server as here:
         port = here.rpartition(":")[2]
-        refused = await stand.stage(f"http://store.example:{port}/x")
+        refused = await harness.stage(f"http://store.example:{port}/x")
         assert isinstance(refused, OpError) and "own machine" in refused.message
-        # The gateway's own name is a store's, too: both may stand on this machine.
-        assert isinstance(await stand.stage(f"http://runner.example:{port}/x"), ops.TransferResult)
+        # The gateway's own host name is allowed, because the gateway and its store may run on this machine.
+        assert isinstance(await harness.stage(f"http://runner.example:{port}/x"), ops.TransferResult)
 
 
 @pytest.fixture(params=["folder", "s3"])
 async def store(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ObjectStore]:
-    """Stores that behave well, and whose refusals are their own."""
+    """Each of the two real stores, which produce their own error responses."""
     if request.param == "folder":
         async with folder_store(tmp_path_factory.mktemp("store")) as made:
             yield made
@@ -293,29 +299,29 @@ async def store(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPat
         await s3.close()
 
 
-async def test_S83_S84_S89_real_stores_take_and_refuse(stand: Stand, store: ObjectStore) -> None:
+async def test_real_stores_accept_valid_requests_and_reject_altered_ones(harness: Harness, store: ObjectStore) -> None:
     put = await store.mint_put("out/x", content_type='video/mp4; codecs="avc1.42E01E, mp4a.40.2"')
     args = {"path": "small", "maxBytes": 100, "contentType": 'video/mp4; codecs="avc1.42E01E, mp4a.40.2"'}
     for content in (b"", b"content"):
-        (stand.folder / "small").write_bytes(content)
-        answer = await stand.ask("publish", putUrl=put, **args)
-        assert answer == ops.TransferResult(bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
+        (harness.folder / "small").write_bytes(content)
+        reply = await harness.run_op("publish", putUrl=put, **args)
+        assert reply == ops.TransferResult(bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
         head = await store.head("out/x")
         assert head is not None and (head.size_bytes, head.content_type) == (len(content), args["contentType"])
     refused = [
-        (await stand.ask("publish", putUrl=put, **(args | {"contentType": "video/mp4"})), "SignatureDoesNotMatch"),
-        (await stand.ask("publish", putUrl=put.replace("out/x", "out/y"), **args), "SignatureDoesNotMatch"),
-        (await stand.ask("publish", putUrl=await store.mint_get("out/x"), **args), "403"),
-        (await stand.ask("stage", url=put, path="in/x", maxBytes=100), "403"),
-        (await stand.ask("stage", url=await store.mint_get("out/absent"), path="in/x", maxBytes=100), "NoSuchKey"),
+        (await harness.run_op("publish", putUrl=put, **(args | {"contentType": "video/mp4"})), "SignatureDoesNotMatch"),
+        (await harness.run_op("publish", putUrl=put.replace("out/x", "out/y"), **args), "SignatureDoesNotMatch"),
+        (await harness.run_op("publish", putUrl=await store.mint_get("out/x"), **args), "403"),
+        (await harness.run_op("stage", url=put, path="in/x", maxBytes=100), "403"),
+        (await harness.run_op("stage", url=await store.mint_get("out/absent"), path="in/x", maxBytes=100), "NoSuchKey"),
     ]
-    for refusal, word in refused:
-        assert isinstance(refusal, OpError) and word in refusal.message and "http" not in refusal.message, refusal
-        assert refusal.retryable is (word != "NoSuchKey")
-    assert await store.head("out/y") is None and not (stand.folder / "in" / "x").exists()
+    for refusal, expected in refused:
+        assert isinstance(refusal, OpError) and expected in refusal.message and "http" not in refusal.message, refusal
+        assert refusal.retryable is (expected != "NoSuchKey")
+    assert await store.head("out/y") is None and not (harness.folder / "in" / "x").exists()
 
 
-async def test_what_a_store_keeps_packed_stays_packed(stand: Stand, store: ObjectStore) -> None:
+async def test_a_gzip_encoded_object_is_not_decompressed(harness: Harness, store: ObjectStore) -> None:
     packed = gzip.compress(b"content" * 10_000)
     url = URL(await store.mint_put("packed", content_type="video/mp4"), encoded=True)
     headers = {"Content-Type": "video/mp4", "Content-Encoding": "gzip"}
@@ -323,21 +329,21 @@ async def test_what_a_store_keeps_packed_stays_packed(stand: Stand, store: Objec
         assert put.status == 200
     digest = hashlib.sha256(packed).hexdigest()
     args = {"url": await store.mint_get("packed"), "path": "in/x", "maxBytes": len(packed), "sha256": digest}
-    assert await stand.ask("stage", **args) == ops.TransferResult(bytes=len(packed), sha256=digest)
+    assert await harness.run_op("stage", **args) == ops.TransferResult(bytes=len(packed), sha256=digest)
 
 
 @pytest.mark.parametrize(
     "key", ["\u00fc ~+'(1)&?.mp4", "a%2Fb", "a#b", "100%.mp4", "a=b&c;d", "@:!$*,", "[x]{y}|^`", "%"]
 )
-async def test_keys_with_odd_letters_go_there_and_back_by_their_urls(
-    stand: Stand, store: ObjectStore, key: str
+async def test_keys_with_special_characters_round_trip_through_urls(
+    harness: Harness, store: ObjectStore, key: str
 ) -> None:
     await store.write(f"odd/{key}", key.encode())
-    staged = await stand.ask("stage", url=await store.mint_get(f"odd/{key}"), path="in/x", maxBytes=100)
-    assert isinstance(staged, ops.TransferResult) and (stand.folder / "in" / "x").read_bytes() == key.encode()
+    staged = await harness.run_op("stage", url=await store.mint_get(f"odd/{key}"), path="in/x", maxBytes=100)
+    assert isinstance(staged, ops.TransferResult) and (harness.folder / "in" / "x").read_bytes() == key.encode()
     put = await store.mint_put(f"back/{key}", content_type="a/b")
     assert isinstance(
-        await stand.ask("publish", path="in/x", putUrl=put, maxBytes=100, contentType="a/b"), ops.TransferResult
+        await harness.run_op("publish", path="in/x", putUrl=put, maxBytes=100, contentType="a/b"), ops.TransferResult
     )
     assert b"".join([chunk async for chunk in store.read(f"back/{key}")]) == key.encode()
 
@@ -369,27 +375,27 @@ BODIES = st.sampled_from(
 
 @settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(head=HEADS, lines=LINES, body=BODIES)
-def test_whatever_a_store_says_is_a_file_that_came_whole_or_a_code(
+def test_any_response_yields_a_complete_file_or_an_error_code(
     tmp_path: Path, head: bytes, lines: list[bytes], body: bytes
 ) -> None:
-    """What is kept is what a reader of that text would call the whole of it, or as much as was announced."""
+    """A staged file is the complete body according to the response's framing or its Content-Length."""
 
     async def once() -> None:
-        async with stand_of(tmp_path, stall_s=0.5) as stand:
-            async with raw_server(says(head + b"".join(lines) + b"\r\n" + body)) as address:
-                answer = await stand.stage(address, bytes_max=50)
-            if isinstance(answer, OpError):
-                assert answer.code in (OpCode.STAGE_FAILED, OpCode.FILE_TOO_LARGE), answer
+        async with make_harness(tmp_path, stall_s=0.5) as harness:
+            async with raw_server(responds(head + b"".join(lines) + b"\r\n" + body)) as address:
+                reply = await harness.stage(address, bytes_max=50)
+            if isinstance(reply, OpError):
+                assert reply.code in (OpCode.STAGE_FAILED, OpCode.FILE_TOO_LARGE), reply
                 return
-            assert isinstance(answer, ops.TransferResult)
+            assert isinstance(reply, ops.TransferResult)
             kept = (tmp_path / "in" / "x").read_bytes()
             (tmp_path / "in" / "x").unlink()
-            assert answer == ops.TransferResult(bytes=len(kept), sha256=hashlib.sha256(kept).hexdigest())
+            assert reply == ops.TransferResult(bytes=len(kept), sha256=hashlib.sha256(kept).hexdigest())
             assert b" 200" in head
-            told = b"".join(lines)
-            if b"Transfer-Encoding" in told:
-                # Framed by chunks, or by something else until the end; who says both may mean either.
-                chunks, other = b"Transfer-Encoding: chunked" in told, b"Transfer-Encoding: gzip" in told
+            headers = b"".join(lines)
+            if b"Transfer-Encoding" in headers:
+                # The body is chunked, or runs until the connection closes. With both encodings, either is valid.
+                chunks, other = b"Transfer-Encoding: chunked" in headers, b"Transfer-Encoding: gzip" in headers
                 framed = b"content" if chunks and b"\r\n0\r\n" in body else body
                 assert kept == framed or (other and kept == body)
             elif any(line.startswith(b"Content-Length") for line in lines):
@@ -412,16 +418,16 @@ def test_whatever_a_store_says_is_a_file_that_came_whole_or_a_code(
         ).map("".join),
     )
 )  # fmt: skip
-def test_whatever_the_url_is_the_answer_is_a_code(tmp_path: Path, url: str) -> None:
+def test_any_url_yields_an_error_code(tmp_path: Path, url: str) -> None:
     async def once() -> None:
-        async with stand_of(tmp_path, stall_s=0.5, connect_s=0.5) as stand:
+        async with make_harness(tmp_path, stall_s=0.5, connect_s=0.5) as harness:
             (tmp_path / "film").write_bytes(b"x")
             args = {"path": "film", "putUrl": url, "maxBytes": 1, "contentType": "video/mp4"}
-            for answer, code in (
-                (await stand.ask("stage", url=url, path="in/x", maxBytes=9), OpCode.STAGE_FAILED),
-                (await stand.ask("publish", **args), OpCode.PUBLISH_FAILED),
+            for reply, code in (
+                (await harness.run_op("stage", url=url, path="in/x", maxBytes=9), OpCode.STAGE_FAILED),
+                (await harness.run_op("publish", **args), OpCode.PUBLISH_FAILED),
             ):
-                assert isinstance(answer, OpError) and answer.code in (code, OpCode.INVALID_ARGS), answer
-            assert stand.files() == []
+                assert isinstance(reply, OpError) and reply.code in (code, OpCode.INVALID_ARGS), reply
+            assert harness.files() == []
 
     asyncio.run(once())

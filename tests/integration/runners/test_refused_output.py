@@ -1,4 +1,4 @@
-"""Our engine on a real gateway, with a runner whose output is not what was asked for: everybody says the same of it."""
+"""An output that fails verification is recorded as a failure by the client, the real gateway and the usage records."""
 
 import asyncio
 import hashlib
@@ -22,7 +22,7 @@ MEDIA = b"a film" * 1000
 
 
 async def publishes(runner: Runner, store: FolderStore, sha256: str) -> dict[str, Any]:
-    """The runner takes a job and answers one publish: the bytes arrive, and this is what it says of them."""
+    """Plays a runner that accepts a job, uploads one output, and reports `sha256` as its digest."""
     assign = await runner.take()
     request = await runner.hear("op.request")
     key = request["payload"]["args"]["putUrl"].partition("?")[0].removeprefix("https://objects.invalid/")
@@ -33,11 +33,11 @@ async def publishes(runner: Runner, store: FolderStore, sha256: str) -> dict[str
     return assign
 
 
-def asks(iteration: str) -> SessionRequest:
+def session_request(iteration: str) -> SessionRequest:
     return SessionRequest("video.compile", "OrgRunner", ACME, execution_id="e", iteration=iteration)
 
 
-async def test_a_refused_output_fails_its_job_and_a_good_one_does_not(migrated_dsn: str, tmp_path: Path) -> None:
+async def test_a_rejected_output_fails_its_job_and_a_valid_one_does_not(migrated_dsn: str, tmp_path: Path) -> None:
     store = FolderStore(tmp_path, base_url="https://objects.invalid")
     async with gateway(migrated_dsn, pace=STILL) as replica, Engine(replica) as http:
         client = GatewayClient(http.base, token=TOKEN)
@@ -46,8 +46,8 @@ async def test_a_refused_output_fails_its_job_and_a_good_one_does_not(migrated_d
         try:
             async with connected(replica, device.auth()) as runner:
                 lying = asyncio.create_task(publishes(runner, store, "0" * 64))
-                with pytest.raises(rota.VerificationFailed, match="not the one"):
-                    async with sessions.session(asks("1")) as session:
+                with pytest.raises(rota.VerificationFailed, match="SHA-256 differs"):
+                    async with sessions.session(session_request("1")) as session:
                         refused = session.job_id  # type: ignore[attr-defined]
                         await session.publish("cut.mp4", to="films/cut.mp4")
                 await lying
@@ -57,9 +57,9 @@ async def test_a_refused_output_fails_its_job_and_a_good_one_does_not(migrated_d
                     "Failed", "runner", "verification_failed",
                 )  # fmt: skip
                 assert [key async for key in store.keys("")] == []
-                # The next try of the same execution is a session of its own, and ends well.
+                # The next try of the same execution gets its own session, which succeeds.
                 honest = asyncio.create_task(publishes(runner, store, hashlib.sha256(MEDIA).hexdigest()))
-                async with sessions.session(asks("2")) as session:
+                async with sessions.session(session_request("2")) as session:
                     delivered = session.job_id  # type: ignore[attr-defined]
                     assert (await session.publish("cut.mp4", to="films/cut.mp4")).key == "films/cut.mp4"
                     closing = asyncio.create_task(runner.answer(await honest, {}))

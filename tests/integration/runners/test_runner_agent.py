@@ -1,4 +1,4 @@
-"""A whole runner in this process against a stand-in gateway over real sockets: what is said, when, and what is left."""
+"""A complete runner in this process against a scripted gateway, over real sockets: its messages and its cleanup."""
 
 import asyncio
 import contextlib
@@ -40,47 +40,47 @@ CAPABILITIES = Capabilities(
 )  # fmt: skip
 
 
-class Watched:
-    """What the runner shows, for tests that wait for something."""
+class RecordingDisplay:
+    """A display that records events and commands, so that tests can wait for them."""
 
     def __init__(self) -> None:
         self.seen: list[Event | Command] = []
         self._changed = asyncio.Condition()
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def saw(self, what: Event | Command) -> None:
-        self.seen.append(what)
-        task = asyncio.ensure_future(self._tell())
+    def saw(self, item: Event | Command) -> None:
+        self.seen.append(item)
+        task = asyncio.ensure_future(self._notify())
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _tell(self) -> None:
+    async def _notify(self) -> None:
         async with self._changed:
             self._changed.notify_all()
 
-    async def until(self, wanted: Callable[[Event | Command], bool]) -> Event | Command:
+    async def until(self, predicate: Callable[[Event | Command], bool]) -> Event | Command:
         async with asyncio.timeout(WAIT_S), self._changed:
-            while not (found := [what for what in self.seen if wanted(what)]):
+            while not (found := [item for item in self.seen if predicate(item)]):
                 await self._changed.wait()
             return found[0]
 
 
-class Started:
-    """A runner that runs, and what a test needs of it."""
+class RunnerUnderTest:
+    """A running runner, with the objects that tests inspect."""
 
     def __init__(self, gateway: StandIn, folder: Path, room: DiskQuota) -> None:
         identity = Identity("", f"device-{len(gateway.devices) + 1}", "org-1", "test", new_key()[0])
         gateway.devices[identity.device_id] = identity.key.public_key().public_bytes_raw()
-        at = parse_gateway(f"ws://127.0.0.1:{gateway.port}")
+        address = parse_gateway(f"ws://127.0.0.1:{gateway.port}")
         self.made = Made()
-        self.shown = Watched()
+        self.shown = RecordingDisplay()
         self.ahead_s = 0.0
         self.folder = folder
         self.ring = RotatingLog(folder / "log")
         scratch = Scratch(folder / "scratch", prefix="runner-")
         self.runner = Runner(
-            agent=Agent(CAPABILITIES, Random(1)), gateway=at, tls=trusted(None),
-            prove=auth.of_device(lambda: identity, at), capabilities=CAPABILITIES, scratch=scratch,
+            agent=Agent(CAPABILITIES, Random(1)), gateway=address, tls=trusted(None),
+            prove=auth.of_device(lambda: identity, address), capabilities=CAPABILITIES, scratch=scratch,
             make_media=self.made, room=room, ring=self.ring, shown=self.shown,
             clock=lambda: lease_clock() + self.ahead_s,
         )  # fmt: skip
@@ -97,16 +97,16 @@ class Started:
 @contextlib.asynccontextmanager
 async def running(
     folder: Path, *, floor_bytes: int = 0, quota_bytes: int = 1 << 40
-) -> AsyncIterator[tuple[StandIn, Started]]:
+) -> AsyncIterator[tuple[StandIn, RunnerUnderTest]]:
     async with stand_in() as gateway:
-        started = Started(gateway, folder, DiskQuota(floor_bytes, quota_bytes))
+        subject = RunnerUnderTest(gateway, folder, DiskQuota(floor_bytes, quota_bytes))
         try:
-            yield gateway, started
+            yield gateway, subject
         finally:
-            started.runner.drain("the test is over", deadline_s=0.0)
-            started.task.cancel()
-            await asyncio.wait([started.task])
-            started.ring.close()
+            subject.runner.drain("the test is over", deadline_s=0.0)
+            subject.task.cancel()
+            await asyncio.wait([subject.task])
+            subject.ring.close()
 
 
 async def welcomed(gateway: StandIn) -> Connection:
@@ -117,7 +117,7 @@ async def welcomed(gateway: StandIn) -> Connection:
 
 
 async def test_a_session_from_assign_to_close(tmp_path: Path) -> None:
-    async with running(tmp_path) as (gateway, started):
+    async with running(tmp_path) as (gateway, subject):
         connection = await gateway.connected()
         hello = connection.hello["payload"]
         assert hello["capabilities"]["jobTypes"] == ["video.compile"]
@@ -138,14 +138,14 @@ async def test_a_session_from_assign_to_close(tmp_path: Path) -> None:
         assert (closed["ok"], closed["result"]) == (True, {})
         complete = await connection.expect("complete")
         assert complete["payload"]["outcome"] == "succeeded"
-        await started.shown.until(lambda what: isinstance(what, SessionEnded))
-        await until(lambda: started.sessions() == [])
+        await subject.shown.until(lambda item: isinstance(item, SessionEnded))
+        await until(lambda: subject.sessions() == [])
         assert "FIXTURE" not in (tmp_path / "log" / FILE_NAME).read_text()
 
 
-async def test_progress_goes_out_and_cancel_ends_the_op_and_the_folder(tmp_path: Path) -> None:
-    """S59 and S60 as far as a runner is concerned: its media end the programs."""
-    async with running(tmp_path) as (gateway, started):
+async def test_progress_is_sent_and_a_cancel_stops_the_op_and_deletes_the_folder(tmp_path: Path) -> None:
+    """Stopping the actual processes is the job of `MediaSession`, which has its own tests."""
+    async with running(tmp_path) as (gateway, subject):
         connection = await welcomed(gateway)
         await connection.assign(JOB)
         await connection.ask(JOB, "ffmpeg", {"argv": ["wait"], "timeoutSec": 60}, op_id="op-1")
@@ -154,12 +154,12 @@ async def test_progress_goes_out_and_cancel_ends_the_op_and_the_folder(tmp_path:
         await connection.send("cancel", {"reason": "user", "graceSec": 10}, job=JOB)
         complete = await connection.expect("complete")
         assert (complete["jobId"], complete["payload"]["outcome"]) == (JOB, "cancelled")
-        assert started.made.sessions[0].closed
-        await until(lambda: started.sessions() == [])
+        assert subject.made.sessions[0].closed
+        await until(lambda: subject.sessions() == [])
 
 
-async def test_a_runner_that_comes_back_resumes_and_repeats_no_op(tmp_path: Path) -> None:
-    async with running(tmp_path) as (gateway, started):
+async def test_a_reconnected_runner_resumes_its_job_and_repeats_no_op(tmp_path: Path) -> None:
+    async with running(tmp_path) as (gateway, subject):
         first = await welcomed(gateway)
         await first.assign(JOB, epoch=3)
         kept = await first.op(JOB, "stat", {"path": "a"}, op_id="op-1")
@@ -172,17 +172,16 @@ async def test_a_runner_that_comes_back_resumes_and_repeats_no_op(tmp_path: Path
         await second.welcome(resumed=second.hello["payload"]["running"])
         await second.expect("ready")
         await second.ask(JOB, "ffmpeg", {"argv": ["wait"], "timeoutSec": 60}, op_id="op-2")
-        started.made.sessions[0].go_on.set()
+        subject.made.sessions[0].go_on.set()
         answer = (await second.expect("op.response"))["payload"]
         assert (answer["opId"], answer["ok"]) == ("op-2", True)
         assert await second.op(JOB, "stat", {"path": "a"}, op_id="op-1") == kept
         assert (await second.op(JOB, "ffmpeg", {"argv": ["wait"], "timeoutSec": 60}, op_id="op-2")) == answer
-        assert started.made.sessions[0].ran == ["stat", "ffmpeg"]
+        assert subject.made.sessions[0].ran == ["stat", "ffmpeg"]
 
 
-async def test_the_257th_op_ages_the_first_answer_out(tmp_path: Path) -> None:
-    """S63."""
-    async with running(tmp_path) as (gateway, started):
+async def test_the_257th_op_evicts_the_first_result(tmp_path: Path) -> None:
+    async with running(tmp_path) as (gateway, subject):
         connection = await welcomed(gateway)
         await connection.assign(JOB)
         for number in range(257):
@@ -191,12 +190,12 @@ async def test_the_257th_op_ages_the_first_answer_out(tmp_path: Path) -> None:
         assert expired["error"]["code"] == "op_expired"
         stored = await connection.op(JOB, "stat", {"path": "file-1"}, op_id="op-1")
         assert stored["result"] == {"exists": False, "bytes": 0}
-        assert len(started.made.sessions[0].ran) == 257
+        assert len(subject.made.sessions[0].ran) == 257
 
 
-async def test_a_job_that_nobody_confirms_is_stopped_by_the_runner_itself(tmp_path: Path) -> None:
-    """S62: 45 seconds after the last confirmed lease, by a clock that no wall clock moves."""
-    async with running(tmp_path) as (gateway, started):
+async def test_the_runner_stops_a_job_whose_lease_is_not_confirmed(tmp_path: Path) -> None:
+    """The job stops within 45 seconds of the last confirmation, measured on a monotonic clock."""
+    async with running(tmp_path) as (gateway, subject):
         connection = await welcomed(gateway)
         await connection.assign(JOB)
         await connection.ask(JOB, "ffmpeg", {"argv": ["wait"], "timeoutSec": 60}, op_id="op-1")
@@ -204,112 +203,115 @@ async def test_a_job_that_nobody_confirms_is_stopped_by_the_runner_itself(tmp_pa
         connection.answers_heartbeats = False
         gateway.refuses = web.Response(status=503)
         connection.transport().abort()
-        await started.shown.until(
-            lambda what: isinstance(what, Notify) and what.event in ("disconnected", "no_connection")
+        await subject.shown.until(
+            lambda item: isinstance(item, Notify) and item.event in ("disconnected", "no_connection")
         )
-        started.ahead_s += 46.0
-        ended = await started.shown.until(lambda what: isinstance(what, SessionEnded))
+        subject.ahead_s += 46.0
+        ended = await subject.shown.until(lambda item: isinstance(item, SessionEnded))
         assert ended == SessionEnded(JOB, 1)
-        await until(lambda: started.sessions() == [])
+        await until(lambda: subject.sessions() == [])
         gateway.refuses = None
         second = await gateway.connected()
         assert "running" not in second.hello["payload"]
 
 
-async def test_a_machine_that_slept_dials_at_once(tmp_path: Path) -> None:
-    async with running(tmp_path) as (gateway, started):
+async def test_the_runner_reconnects_immediately_after_a_system_sleep(tmp_path: Path) -> None:
+    async with running(tmp_path) as (gateway, subject):
         first = await welcomed(gateway)
-        started.ahead_s += 600.0
+        subject.ahead_s += 600.0
         second = await welcomed(gateway)
         assert (await first.ended()) is not None
         assert second.hello["payload"]["auth"]["nonce"] != first.hello["payload"]["auth"]["nonce"]
-        assert any(isinstance(what, Notify) and what.event == "slept" for what in started.shown.seen)
+        assert any(isinstance(item, Notify) and item.event == "slept" for item in subject.shown.seen)
 
 
-async def test_a_lost_lease_stops_its_job_and_only_it(tmp_path: Path) -> None:
-    async with running(tmp_path) as (gateway, started):
+async def test_a_lost_lease_stops_only_its_own_job(tmp_path: Path) -> None:
+    async with running(tmp_path) as (gateway, subject):
         connection = await welcomed(gateway)
         connection.answers_heartbeats = False
         await connection.assign(JOB)
         await connection.assign(OTHER, epoch=4)
-        started.ahead_s += 5.0
-        while {held["jobId"] for held in (await beat_of(connection, started))["payload"]["running"]} != {JOB, OTHER}:
+        subject.ahead_s += 5.0
+        while {held["jobId"] for held in (await next_heartbeat(connection, subject))["payload"]["running"]} != {
+            JOB,
+            OTHER,
+        }:
             pass
         leases = [{"jobId": JOB, "ok": False}, {"jobId": OTHER, "ok": True}]
         for _ in range(3):
             await connection.send("heartbeat", {"serverTime": "2026-01-02T03:04:05Z", "leases": leases})
-        assert await started.shown.until(lambda what: isinstance(what, SessionEnded)) == SessionEnded(JOB, 1)
+        assert await subject.shown.until(lambda item: isinstance(item, SessionEnded)) == SessionEnded(JOB, 1)
         stat = await connection.op(OTHER, "stat", {"path": "a"})
         assert stat["ok"]
         assert not any(frame["type"] in ("complete", "fail") for frame in connection.seen)
 
 
-async def beat_of(connection: Connection, started: Started) -> dict[str, object]:
-    started.ahead_s += 8.0
+async def next_heartbeat(connection: Connection, subject: RunnerUnderTest) -> dict[str, object]:
+    subject.ahead_s += 8.0
     return await connection.expect("heartbeat")
 
 
-async def test_sigterm_while_an_assign_is_on_the_wire(tmp_path: Path) -> None:
-    """S65: drain is said, the assign that crosses it is declined with `shutting_down`, then goodbye, and status 0."""
-    async with running(tmp_path) as (gateway, started):
+async def test_an_assignment_that_crosses_a_drain_is_rejected(tmp_path: Path) -> None:
+    """The runner announces the drain, rejects the job with `shutting_down`, sends bye and exits with status 0."""
+    async with running(tmp_path) as (gateway, subject):
         connection = await welcomed(gateway)
-        started.runner.drain("stopped here", deadline_s=0.0)
+        subject.runner.drain("stopped here", deadline_s=0.0)
         answer = await connection.assign(JOB)
         assert (answer["type"], answer["payload"]["reason"]) == ("reject", "shutting_down")
         await connection.expect("bye")
         assert await connection.ended() == 1000
-        assert await started.status() == 0
+        assert await subject.status() == 0
         kinds = [frame["type"] for frame in connection.seen]
         assert kinds.index("drain") < kinds.index("reject") < kinds.index("bye")
         assert not list((tmp_path / "scratch").iterdir())
 
 
-async def test_a_patient_drain_lets_the_session_end_and_an_impatient_one_does_not(tmp_path: Path) -> None:
-    async with running(tmp_path) as (gateway, started):
+async def test_a_drain_waits_for_sessions_until_it_gets_a_deadline(tmp_path: Path) -> None:
+    async with running(tmp_path) as (gateway, subject):
         connection = await welcomed(gateway)
         await connection.assign(JOB)
-        started.runner.drain("stopped here", deadline_s=None)
+        subject.runner.drain("stopped here", deadline_s=None)
         await connection.expect("drain")
         assert (await connection.op(JOB, "stat", {"path": "a"}))["ok"]
-        started.runner.drain("stopped here", deadline_s=0.0)
+        subject.runner.drain("stopped here", deadline_s=0.0)
         await connection.expect("bye")
-        assert await started.status() == 0
+        assert await subject.status() == 0
         assert not list((tmp_path / "scratch").iterdir())
 
 
-async def test_below_the_floor_of_free_disk_it_takes_no_work(tmp_path: Path) -> None:
-    async with running(tmp_path, floor_bytes=1 << 62) as (gateway, started):
-        await started.shown.until(lambda what: isinstance(what, Notify) and what.event == "no room on disk")
+async def test_no_jobs_are_accepted_below_the_free_disk_minimum(tmp_path: Path) -> None:
+    async with running(tmp_path, floor_bytes=1 << 62) as (gateway, subject):
+        await subject.shown.until(lambda item: isinstance(item, Notify) and item.event == "no room on disk")
         connection = await gateway.connected()
         assert connection.hello["payload"]["capabilities"]["jobTypes"] == []
         await connection.welcome()
         assert (await connection.expect("ready"))["payload"] == {"freeSlots": 0}
         reject = await connection.assign(JOB)
         assert reject["type"] == "reject"
-        assert started.sessions() == []
+        assert subject.sessions() == []
 
 
-async def test_a_full_quota_breaks_the_largest_session(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """S80: no session can fill the machine."""
+async def test_exceeding_the_quota_fails_the_largest_session(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Sessions must not be able to fill the machine's disk."""
     monkeypatch.setattr(driver, "DISK_CHECK_INTERVAL_S", 0.01)
-    async with running(tmp_path, quota_bytes=1_000_000) as (gateway, started):
+    async with running(tmp_path, quota_bytes=1_000_000) as (gateway, subject):
         connection = await welcomed(gateway)
         await connection.assign(JOB)
-        await until(lambda: len(started.made.sessions) == 1)
-        (started.made.sessions[0].folder / "big").write_bytes(b"x" * 4_000_000)
+        await until(lambda: len(subject.made.sessions) == 1)
+        (subject.made.sessions[0].folder / "big").write_bytes(b"x" * 4_000_000)
         fail = (await connection.expect("fail"))["payload"]
         assert (fail["class"], fail["code"]) == ("runner", "disk_full")
-        await until(lambda: started.sessions() == [])
+        await until(lambda: subject.sessions() == [])
 
 
-async def test_a_folder_that_is_removed_is_made_anew_and_takes_work(tmp_path: Path) -> None:
-    """What cleans up temp folders may remove it while nothing runs."""
-    async with running(tmp_path) as (gateway, started):
+async def test_a_deleted_scratch_folder_is_recreated(tmp_path: Path) -> None:
+    """A cleaner of temporary files may delete it while the runner is idle."""
+    async with running(tmp_path) as (gateway, subject):
         connection = await welcomed(gateway)
         shutil.rmtree(tmp_path / "scratch")
         await connection.assign(JOB)
         assert (await connection.op(JOB, "stat", {"path": "a"}))["ok"]
-        (session,) = started.sessions()
+        (session,) = subject.sessions()
         assert session.is_dir()
 
 
@@ -322,29 +324,27 @@ async def test_a_folder_that_is_removed_is_made_anew_and_takes_work(tmp_path: Pa
         ("runner_scratch", "/proc/none"),
     ],
 )
-async def test_a_folder_that_cannot_be_used_is_named_with_its_setting(
-    setting: str, folder: str, tmp_path: Path
-) -> None:
+async def test_an_unusable_folder_is_reported_with_its_setting(setting: str, folder: str, tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     plain = Settings(runner_gateway="ws://127.0.0.1:1", runner_credential="c", runner_state=str(tmp_path / "state"))
-    settings, ability = replace(plain, **{setting: str(tmp_path / folder)}), HostCapabilities(CAPABILITIES, None)
+    settings, host = replace(plain, **{setting: str(tmp_path / folder)}), HostCapabilities(CAPABILITIES, None)
     with pytest.raises(SettingsError, match=f"{setting}: .* cannot be used: "):
-        await run_runner(settings, is_who=who(settings, pool=True), ability=ability, shown=LogDisplay())
+        await run_runner(settings, identity=who(settings, pool=True), host=host, display=LogDisplay())
 
 
-async def test_a_clock_that_is_off_is_told_and_tried_once_more(tmp_path: Path) -> None:
-    """S52: the gateway's goodbye tells its time, and the runner tries once with the difference applied."""
-    async with running(tmp_path) as (gateway, started):
+async def test_a_wrong_clock_is_reported_and_corrected_for_one_retry(tmp_path: Path) -> None:
+    """The gateway's bye contains its time, and the runner retries once with the difference applied."""
+    async with running(tmp_path) as (gateway, subject):
         first = await gateway.connected()
         await first.send("bye", {"reason": "the runner's clock is 300 s behind", "serverTime": "2031-01-02T03:04:05Z"})
         await first.socket.close(code=4401)
         second = await gateway.connected()
         assert second.hello["payload"]["auth"]["ts"].startswith("2031-01-02T03:04:")
-        assert any(isinstance(what, Notify) and what.event == "clock" for what in started.shown.seen)
+        assert any(isinstance(item, Notify) and item.event == "clock" for item in subject.shown.seen)
 
 
-async def until(holds: Callable[[], bool]) -> None:
-    """Waits for what a thread does."""
+async def until(condition: Callable[[], bool]) -> None:
+    """Polls until a condition holds, for work that happens in a thread."""
     async with asyncio.timeout(WAIT_S):
-        while not holds():
+        while not condition():
             await asyncio.sleep(0.01)

@@ -1,4 +1,4 @@
-"""`rota runner pair` and `rota runner run` as a person calls them, with real ffmpeg, against a stand-in gateway."""
+"""The commands `rota runner pair` and `rota runner run`, with a real ffmpeg, against a scripted gateway."""
 
 import asyncio
 import hashlib
@@ -15,7 +15,7 @@ from typer.testing import CliRunner
 
 from rota.cli.main import app
 from rota.errors import MediaError, RotaError
-from rota.runners.agent.io import main as running_of_runners
+from rota.runners.agent.io import main
 from rota.runners.media.io.tools import find_tools
 from tests.integration.object_stands import small_disk
 from tests.integration.programs import ROTA, nothing_runs, running
@@ -27,17 +27,17 @@ PATHS = {"PYTHONPATH": os.environ.get("PYTHONPATH", "")}
 
 
 def environ(folder: Path, gateway: StandIn, **more: str) -> dict[str, str]:
-    told = {"ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{gateway.port}", "ROTA_RUNNER_STATE": str(folder / "state")}
-    return PATHS | told | {"ROTA_RUNNER_NAME": "mac-7", "ROTA_RUNNER_FLOOR_MIB": "0"} | more
+    base = {"ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{gateway.port}", "ROTA_RUNNER_STATE": str(folder / "state")}
+    return PATHS | base | {"ROTA_RUNNER_NAME": "mac-7", "ROTA_RUNNER_FLOOR_MIB": "0"} | more
 
 
-async def rota(folder: Path, gateway: StandIn, *words: str) -> Result:
-    """Calls a command in a thread of this process, while the gateway of this loop answers it."""
-    return await asyncio.to_thread(CliRunner().invoke, app, list(words), env=environ(folder, gateway))
+async def rota(folder: Path, gateway: StandIn, *arguments: str) -> Result:
+    """Runs a command in a thread, so that the gateway on this event loop can respond to it."""
+    return await asyncio.to_thread(CliRunner().invoke, app, list(arguments), env=environ(folder, gateway))
 
 
 def error_of(result: Result) -> str:
-    """What a person is told."""
+    """Returns the error message that the user would see."""
     assert isinstance(result.exception, RotaError), result
     return str(result.exception)
 
@@ -63,8 +63,8 @@ def folder(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def film(tmp_path: Path) -> bytes:
-    """Two seconds of moving picture."""
+def video(tmp_path: Path) -> bytes:
+    """A two-second test video."""
     try:
         tools = find_tools()
     except MediaError as error:
@@ -75,7 +75,7 @@ def film(tmp_path: Path) -> bytes:
     return path.read_bytes()
 
 
-async def test_pairing_keeps_a_key_and_says_what_is_next(folder: Path) -> None:
+async def test_pairing_stores_a_key_and_prints_the_next_step(folder: Path) -> None:
     async with stand_in() as gateway:
         gateway.codes |= {"ABCD-EFGH-JKMN": "org-1", "ABCD-EFGH-JKMP": "org-2"}
         done = await rota(folder, gateway, "runner", "pair", " ABCD-EFGH-JKMN ")
@@ -84,10 +84,10 @@ async def test_pairing_keeps_a_key_and_says_what_is_next(folder: Path) -> None:
         assert "rota runner run" in done.output
         assert key.stat().st_mode & 0o777 == 0o600
         assert "--again" in error_of(await rota(folder, gateway, "runner", "pair", "ABCD-EFGH-JKMP"))
-        anew = await rota(folder, gateway, "runner", "pair", "ABCD-EFGH-JKMP", "--again", "--json")
-        assert (anew.exit_code, len(gateway.devices)) == (0, 2)
-        told = json.loads(anew.stdout)
-        assert (told["device_id"], told["org_id"], told["name"], told["file"]) == (
+        repaired = await rota(folder, gateway, "runner", "pair", "ABCD-EFGH-JKMP", "--again", "--json")
+        assert (repaired.exit_code, len(gateway.devices)) == (0, 2)
+        printed = json.loads(repaired.stdout)
+        assert (printed["device_id"], printed["org_id"], printed["name"], printed["file"]) == (
             "device-2",
             "org-2",
             "mac-7",
@@ -98,29 +98,33 @@ async def test_pairing_keeps_a_key_and_says_what_is_next(folder: Path) -> None:
         assert "ABCD-EFGH" not in used
 
 
-async def test_what_is_missing_is_said_with_the_next_step(folder: Path) -> None:
+async def test_missing_configuration_is_reported_with_the_next_step(folder: Path) -> None:
     async with stand_in() as gateway:
         assert "rota runner pair CODE" in error_of(await rota(folder, gateway, "runner", "run"))
         assert "ROTA_RUNNER_CREDENTIAL" in error_of(await rota(folder, gateway, "runner", "run", "--pool"))
         plain = ["runner", "pair", "CODE", "--gateway", "ws://runner.example"]
-        assert "without TLS" in error_of(await rota(folder, gateway, *plain))
+        assert "TLS is required" in error_of(await rota(folder, gateway, *plain))
 
 
-async def test_a_session_with_real_media_from_stage_to_publish_and_sigterm(folder: Path, film: bytes) -> None:
+async def test_a_session_with_real_media_from_stage_to_publish_and_sigterm(folder: Path, video: bytes) -> None:
     async with stand_in() as gateway:
         await paired(folder, gateway)
-        gateway.objects["in"] = film
+        gateway.objects["in"] = video
         store = f"http://127.0.0.1:{gateway.port}/objects"
         with running([*ROTA, "runner", "run"], folder=folder, environ=environ(folder, gateway)) as program:
             connection = await welcomed(gateway)
-            can = connection.hello["payload"]["capabilities"]
-            assert set(can["jobTypes"]) == {"video.compile", "video.analyze.extract"}
-            assert (can["container"], can["slots"], can["runtimeImageDigest"]) == ("none", 1, None)
-            assert can["ffmpegVersion"][0].isdigit() or can["ffmpegVersion"].startswith(("n", "N"))
+            capabilities = connection.hello["payload"]["capabilities"]
+            assert set(capabilities["jobTypes"]) == {"video.compile", "video.analyze.extract"}
+            assert (capabilities["container"], capabilities["slots"], capabilities["runtimeImageDigest"]) == (
+                "none",
+                1,
+                None,
+            )
+            assert capabilities["ffmpegVersion"][0].isdigit() or capabilities["ffmpegVersion"].startswith(("n", "N"))
             assert (await connection.assign(JOB))["type"] == "accept"
             args: dict[str, Any] = {"url": f"{store}/in?signature=canary", "path": "in.mp4", "maxBytes": 10_000_000}
             staged = await connection.op(JOB, "stage", args)
-            assert staged["result"] == {"bytes": len(film), "sha256": hashlib.sha256(film).hexdigest()}
+            assert staged["result"] == {"bytes": len(video), "sha256": hashlib.sha256(video).hexdigest()}
             probe = ["-v", "error", "-show_entries", "format=duration", "-of", "csv=p=0", "in.mp4"]
             probed = await connection.op(JOB, "ffprobe", {"argv": probe, "timeoutSec": 60})
             assert probed["result"]["stdout"].strip() == "2.000000"
@@ -136,15 +140,15 @@ async def test_a_session_with_real_media_from_stage_to_publish_and_sigterm(folde
             await connection.expect("drain")
             await connection.expect("bye")
             assert await asyncio.to_thread(program.status) == 0
-            said = program.out + program.err + (folder / "state" / "log" / "runner.log").read_text()
+            output = program.out + program.err + (folder / "state" / "log" / "runner.log").read_text()
         assert not list((folder / "state" / "scratch").iterdir())
-        assert "FIXTURE.job.token" not in said
-        assert "canary" not in said
+        assert "FIXTURE.job.token" not in output
+        assert "canary" not in output
         nothing_runs(folder)
 
 
-async def test_what_a_killed_runner_left_is_removed_by_the_next_which_resumes_nothing(folder: Path) -> None:
-    """S82 with real processes, and the pool's way to connect."""
+async def test_a_new_runner_deletes_the_files_of_a_killed_one_and_resumes_nothing(folder: Path) -> None:
+    """This uses real processes, and the second runner connects as a member of the pool."""
     async with stand_in() as gateway:
         await paired(folder, gateway)
         scratch = folder / "state" / "scratch"
@@ -170,8 +174,8 @@ async def test_what_a_killed_runner_left_is_removed_by_the_next_which_resumes_no
         assert not list(scratch.iterdir())
 
 
-async def test_a_second_runner_with_the_same_key_does_not_begin(folder: Path) -> None:
-    """Each would end the other's connections and sessions for ever."""
+async def test_a_second_runner_with_the_same_state_folder_does_not_start(folder: Path) -> None:
+    """The two would disconnect each other forever."""
     async with stand_in() as gateway:
         await paired(folder, gateway)
         with running([*ROTA, "runner", "run"], folder=folder, environ=environ(folder, gateway)) as program:
@@ -188,8 +192,8 @@ async def test_a_second_runner_with_the_same_key_does_not_begin(folder: Path) ->
         nothing_runs(folder)
 
 
-async def test_a_disk_that_is_full_at_the_start_is_told_and_waited_for(folder: Path) -> None:
-    """It takes no more names, so not even the folder of sessions can be made."""
+async def test_a_runner_starts_on_a_full_disk_and_reports_it(folder: Path) -> None:
+    """The disk has no free inodes, so even the scratch folder cannot be created."""
     more = {"ROTA_RUNNER_SCRATCH": str(folder / "disk")}
     with small_disk(folder / "disk", "nr_inodes=1"):
         async with stand_in() as gateway:
@@ -199,10 +203,10 @@ async def test_a_disk_that_is_full_at_the_start_is_told_and_waited_for(folder: P
                 assert connection.hello["payload"]["capabilities"]["jobTypes"] == []
                 program.signal(signal.SIGTERM)
                 assert await asyncio.to_thread(program.status) == 0
-                assert program.err.count("cannot be used: No space left") == 1, "what is urgent is told, and once"
+                assert program.err.count("cannot be used: No space left") == 1, "a warning is logged exactly once"
 
 
-async def test_what_happens_is_told_once(folder: Path) -> None:
+async def test_a_notice_is_logged_once(folder: Path) -> None:
     async with stand_in() as gateway:
         await paired(folder, gateway)
         with running([*ROTA, "runner", "run"], folder=folder, environ=environ(folder, gateway)) as program:
@@ -215,7 +219,7 @@ async def test_what_happens_is_told_once(folder: Path) -> None:
             assert program.err.count("moving house") == 1
 
 
-async def test_the_first_ctrl_c_lets_a_session_end(folder: Path) -> None:
+async def test_the_first_ctrl_c_lets_a_session_finish(folder: Path) -> None:
     async with stand_in() as gateway:
         await paired(folder, gateway)
         with running([*ROTA, "runner", "run"], folder=folder, environ=environ(folder, gateway)) as program:
@@ -228,11 +232,11 @@ async def test_the_first_ctrl_c_lets_a_session_end(folder: Path) -> None:
             await connection.expect("bye")
             assert await asyncio.to_thread(program.status) == 0
             assert "session begins" in program.err
-            assert running_of_runners.PATIENT in program.err
-            assert running_of_runners.AT_ONCE not in program.err
+            assert main.GRACEFUL_NOTICE in program.err
+            assert main.IMMEDIATE_NOTICE not in program.err
 
 
-async def test_a_terminal_that_closes_says_goodbye_and_a_hangup_after_ctrl_c_is_nothing(folder: Path) -> None:
+async def test_sighup_shuts_down_but_is_ignored_after_ctrl_c(folder: Path) -> None:
     async with stand_in() as gateway:
         await paired(folder, gateway)
         with running([*ROTA, "runner", "run"], folder=folder, environ=environ(folder, gateway)) as program:

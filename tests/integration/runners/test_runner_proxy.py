@@ -1,5 +1,6 @@
-"""A runner behind a company's proxy: pairing, its link and its transfers take the same way, and nobody is told the
-proxy's account."""
+"""A runner behind a corporate proxy: pairing, the WebSocket and transfers all use it, and never leak its
+credentials.
+"""
 
 import asyncio
 import base64
@@ -16,7 +17,7 @@ from rota.errors import RunnerError, SettingsError
 from rota.io.net.tls import proxy_to, trusted, with_plain_account
 from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.events import BytesReceived, Connected, DialFailed
-from rota.runners.agent.io.connection import GatewayConnection, LinkEvent
+from rota.runners.agent.io.connection import ConnectionEvent, GatewayConnection
 from rota.runners.agent.io.pairing import pair
 from rota.runners.agent.io.sessions.transfers import Transfers, TransferSettings
 from rota.runners.failures import OpFailure
@@ -25,23 +26,23 @@ from tests.integration.runners.stand_in_gateway import stand_in
 
 CODE = "ABCD-EFGH-JKMN"
 HOST = "gateway.test"
-ACCOUNT = "us@er:p%41ss:canary%"
+CREDENTIALS = "us@er:p%41ss:canary%"
 ENCODED = "us%40er:p%2541ss:canary%25"
 
 
 class Proxy:
-    """A proxy that wants an account; for tests it finds every name on this machine."""
+    """A proxy that requires credentials, and resolves every host name to loopback."""
 
     def __init__(self) -> None:
-        self.asked: list[str] = []
+        self.requests: list[str] = []
         self.answer: bytes | None = None
         self.port = 0
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.suppress(OSError, asyncio.IncompleteReadError):
             head = (await reader.readuntil(b"\r\n\r\n")).decode()
-            self.asked.append(head.splitlines()[0])
-            wanted = f"Proxy-Authorization: Basic {base64.b64encode(ACCOUNT.encode()).decode()}\r\n"
+            self.requests.append(head.splitlines()[0])
+            wanted = f"Proxy-Authorization: Basic {base64.b64encode(CREDENTIALS.encode()).decode()}\r\n"
             if self.answer is not None:
                 writer.write(self.answer)
             elif wanted not in head:
@@ -65,32 +66,32 @@ Setting = Callable[[str], None]
 
 
 @pytest.fixture
-def named(monkeypatch: pytest.MonkeyPatch) -> Setting:
-    """Names a proxy in the environment."""
+def set_proxy(monkeypatch: pytest.MonkeyPatch) -> Setting:
+    """Returns a function that sets HTTPS_PROXY."""
     for name in ("NO_PROXY", "no_proxy", "HTTP_PROXY", "http_proxy", "https_proxy"):
         monkeypatch.delenv(name, raising=False)
     return lambda address: monkeypatch.setenv("HTTPS_PROXY", address)
 
 
 @pytest.fixture
-async def proxy(named: Setting) -> AsyncIterator[Proxy]:
+async def proxy(set_proxy: Setting) -> AsyncIterator[Proxy]:
     made = Proxy()
     server = await asyncio.start_server(made.serve, "127.0.0.1", 0)
     made.port = server.sockets[0].getsockname()[1]
-    named(f"http://{ENCODED}@127.0.0.1:{made.port}")
+    set_proxy(f"http://{ENCODED}@127.0.0.1:{made.port}")
     yield made
     server.close()
     await server.wait_closed()
 
 
-async def linked(gateway: GatewayAddress, tls: ssl.SSLContext) -> LinkEvent:
-    """What a link says first."""
-    told: asyncio.Queue[LinkEvent] = asyncio.Queue()
-    link = GatewayConnection(1, gateway, tls=tls, say=told.put_nowait)
-    while isinstance(first := await told.get(), BytesReceived):
+async def first_event(gateway: GatewayAddress, tls: ssl.SSLContext) -> ConnectionEvent:
+    """Connects, and returns the connection's first event."""
+    events: asyncio.Queue[ConnectionEvent] = asyncio.Queue()
+    connection = GatewayConnection(1, gateway, tls=tls, say=events.put_nowait)
+    while isinstance(first := await events.get(), BytesReceived):
         pass
-    link.drop()
-    await link.closed()
+    connection.drop()
+    await connection.closed()
     return first
 
 
@@ -99,13 +100,13 @@ async def paired(gateway: GatewayAddress, tls: ssl.SSLContext, folder: Path) -> 
 
 
 async def fetched(port: int, tls: ssl.SSLContext) -> bytes:
-    """What an object is, of a store of which only the proxy knows where it is."""
+    """Downloads an object from a store whose name only the proxy can resolve."""
     got = bytearray()
     transfers = Transfers(TransferSettings(tls=tls, near=False, gateway=HOST))
     try:
         await transfers.get(
             f"https://store.test:{port}/a?X-Amz-Signature=canary", got.extend, bytes_max=10,
-            too_large=OpFailure("file_too_large", ""), moved=lambda _count, _of: None,
+            too_large=OpFailure("file_too_large", ""), on_bytes=lambda _count, _total: None,
         )  # fmt: skip
     finally:
         await transfers.close()
@@ -126,18 +127,18 @@ async def store(tls: ssl.SSLContext) -> AsyncIterator[int]:
     await served.cleanup()
 
 
-async def test_all_that_goes_out_takes_the_proxy_with_its_account(proxy: Proxy, tmp_path: Path) -> None:
+async def test_all_outgoing_traffic_uses_the_proxy_with_its_credentials(proxy: Proxy, tmp_path: Path) -> None:
     ca, server = make_authority(tmp_path)
     tls = trusted(str(ca))
     tls.check_hostname = False
     async with stand_in(tls=server, host=HOST) as gateway, store(server) as store_port:
         gateway.codes[CODE] = "org-1"
-        there = GatewayAddress(HOST, gateway.port, True)
-        assert await paired(there, tls, tmp_path) == "device-1"
-        assert await linked(there, tls) == Connected(1)
+        gateway_address = GatewayAddress(HOST, gateway.port, True)
+        assert await paired(gateway_address, tls, tmp_path) == "device-1"
+        assert await first_event(gateway_address, tls) == Connected(1)
         assert await fetched(store_port, tls) == b"film"
-        place = f"CONNECT {HOST}:{gateway.port} HTTP/1.1"
-        assert proxy.asked == [place, place, f"CONNECT store.test:{store_port} HTTP/1.1"]
+        request_line = f"CONNECT {HOST}:{gateway.port} HTTP/1.1"
+        assert proxy.requests == [request_line, request_line, f"CONNECT store.test:{store_port} HTTP/1.1"]
 
 
 @pytest.mark.parametrize(
@@ -149,23 +150,23 @@ async def test_all_that_goes_out_takes_the_proxy_with_its_account(proxy: Proxy, 
         (b"", "o"),
     ],
 )
-async def test_a_proxy_that_refuses_is_told_and_its_account_is_not(
-    answer: bytes, word: str, proxy: Proxy, tmp_path: Path, caplog: pytest.LogCaptureFixture
+async def test_a_proxy_error_is_reported_without_the_credentials(
+    answer: bytes, expected: str, proxy: Proxy, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.DEBUG)
     proxy.answer, tls = answer, trusted(None)
-    there = GatewayAddress(HOST, 443, True)
-    with pytest.raises(RunnerError, match=word) as at_pairing:
-        await paired(there, tls, tmp_path)
-    with pytest.raises(OpFailure, match=word) as at_stage:
+    gateway_address = GatewayAddress(HOST, 443, True)
+    with pytest.raises(RunnerError, match=expected) as at_pairing:
+        await paired(gateway_address, tls, tmp_path)
+    with pytest.raises(OpFailure, match=expected) as at_stage:
         await fetched(443, tls)
-    at_link = await linked(there, tls)
-    assert isinstance(at_link, DialFailed)
-    assert word in at_link.reason
+    at_connect = await first_event(gateway_address, tls)
+    assert isinstance(at_connect, DialFailed)
+    assert expected in at_connect.reason
     assert at_stage.value.error.retryable
-    for told in (str(at_pairing.value), str(at_stage.value.error), at_link.reason, caplog.text):
-        assert "canary" not in told
-        assert "us%40er" not in told
+    for text in (str(at_pairing.value), str(at_stage.value.error), at_connect.reason, caplog.text):
+        assert "canary" not in text
+        assert "us%40er" not in text
 
 
 @pytest.mark.parametrize(
@@ -179,25 +180,25 @@ async def test_a_proxy_that_refuses_is_told_and_its_account_is_not(
         ("http://", "not like"),
     ],
 )
-async def test_a_proxy_that_is_none_is_told_everywhere(
-    address: str, word: str, named: Setting, tmp_path: Path, caplog: pytest.LogCaptureFixture
+async def test_an_invalid_proxy_url_is_reported_by_every_client(
+    address: str, expected: str, set_proxy: Setting, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.DEBUG)
-    named(address)
-    there, tls = GatewayAddress(HOST, 443, True), trusted(None)
-    with pytest.raises(SettingsError, match=word) as at_pairing:
-        await paired(there, tls, tmp_path)
-    with pytest.raises(OpFailure, match=word) as at_stage:
+    set_proxy(address)
+    gateway_address, tls = GatewayAddress(HOST, 443, True), trusted(None)
+    with pytest.raises(SettingsError, match=expected) as at_pairing:
+        await paired(gateway_address, tls, tmp_path)
+    with pytest.raises(OpFailure, match=expected) as at_stage:
         await fetched(443, tls)
-    at_link = await linked(there, tls)
-    assert isinstance(at_link, DialFailed)
-    assert word in at_link.reason
-    for told in (str(at_pairing.value), str(at_stage.value.error), at_link.reason, caplog.text):
-        assert "canary" not in told
+    at_connect = await first_event(gateway_address, tls)
+    assert isinstance(at_connect, DialFailed)
+    assert expected in at_connect.reason
+    for text in (str(at_pairing.value), str(at_stage.value.error), at_connect.reason, caplog.text):
+        assert "canary" not in text
 
 
-def test_which_proxy_it_is(named: Setting, monkeypatch: pytest.MonkeyPatch) -> None:
-    named("proxy.test:3128")
+def test_proxy_selection_follows_the_environment(set_proxy: Setting, monkeypatch: pytest.MonkeyPatch) -> None:
+    set_proxy("proxy.test:3128")
     assert proxy_to(HOST, 443, tls=True) == "http://proxy.test:3128"
     assert proxy_to(HOST, 80, tls=False) is None
     for here in ("localhost", "127.0.0.1", "::1"):
@@ -219,14 +220,14 @@ def test_which_proxy_it_is(named: Setting, monkeypatch: pytest.MonkeyPatch) -> N
         ("https://a:%2541@h", "https://a:%41@h"),
     ],
 )
-def test_an_account_is_written_as_it_is_sent(address: str, plain: str) -> None:
+def test_proxy_credentials_are_percent_decoded(address: str, plain: str) -> None:
     assert with_plain_account(address) == plain
 
 
 @pytest.mark.parametrize(
     "account", ["a:%2Fcanary", "a:canary%3F", "a:canary%23", "a%3Ab:canary", "a:canary%C3%A9", "a:%5Bcanary"]
 )
-def test_an_account_that_cannot_be_written_so_is_refused(account: str) -> None:
+def test_proxy_credentials_that_cannot_be_decoded_safely_are_rejected(account: str) -> None:
     with pytest.raises(SettingsError, match="account has characters") as refused:
         with_plain_account(f"http://{account}@h:1")
     assert "canary" not in str(refused.value)

@@ -1,6 +1,6 @@
-"""A whole runner against gateways and balancers that refuse it, say nothing or hang up: it dials again, and says why.
+"""A complete runner reconnects, and reports why, when a gateway or load balancer rejects, ignores or drops it.
 
-How long it waits is in `tests/unit/runners/agent/test_machine.py`; time is moved on here.
+These tests speed up the runner's clock. The delays are tested in `tests/unit/runners/agent/test_machine.py`.
 """
 
 import asyncio
@@ -16,26 +16,26 @@ from rota.runners.agent.events import DialFailed, Disconnect, Dropped
 from rota.runners.agent.io import driver
 from rota.runners.codes import CloseCode
 from tests.integration.runners.stand_in_gateway import WAIT_S
-from tests.integration.runners.test_runner_agent import Started, running, welcomed
+from tests.integration.runners.test_runner_agent import RunnerUnderTest, running, welcomed
 
 GUIDE = Path(__file__).parents[3] / "docs" / "guide" / "runner-machines.md"
 
 
 @pytest.fixture(autouse=True)
-def looks_often(monkeypatch: pytest.MonkeyPatch) -> None:
+def fast_polling(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(driver, "TIMER_MAX_S", 0.01)
 
 
 @asynccontextmanager
-async def hurried(started: Started) -> AsyncIterator[None]:
-    """Lets its time go faster than it is, but never by so much at once that it takes it for sleep."""
+async def fast_clock(subject: RunnerUnderTest) -> AsyncIterator[None]:
+    """Speeds up the runner's clock, in steps too small to be mistaken for a system sleep."""
 
-    async def hurry() -> None:
+    async def advance() -> None:
         while True:
             await asyncio.sleep(0.005)
-            started.ahead_s += 0.3
+            subject.ahead_s += 0.3
 
-    task = asyncio.create_task(hurry())
+    task = asyncio.create_task(advance())
     try:
         yield
     finally:
@@ -50,15 +50,15 @@ async def hurried(started: Started) -> AsyncIterator[None]:
         (301, {"Location": "http://127.0.0.1:9/v1/connect"}, "status 301"),
     ],
 )  # fmt: skip
-async def test_what_a_balancer_answers_is_told_and_it_dials_again(
+async def test_an_http_error_is_reported_and_the_runner_reconnects(
     tmp_path: Path, status: int, headers: dict[str, str], says: str
 ) -> None:
-    async with running(tmp_path) as (gateway, started):
+    async with running(tmp_path) as (gateway, subject):
         connection = await welcomed(gateway)
         gateway.refuses = web.Response(status=status, headers=headers)
         connection.transport().abort()
-        async with hurried(started):
-            failed = await started.shown.until(lambda what: isinstance(what, DialFailed))
+        async with fast_clock(subject):
+            failed = await subject.shown.until(lambda item: isinstance(item, DialFailed))
             assert isinstance(failed, DialFailed)
             assert says in failed.reason
             assert failed.retry_after_s == (7.0 if "Retry-After" in headers else None)
@@ -66,39 +66,39 @@ async def test_what_a_balancer_answers_is_told_and_it_dials_again(
             await welcomed(gateway)
 
 
-async def test_whatever_the_close_code_it_comes_back(tmp_path: Path) -> None:
-    async with running(tmp_path) as (gateway, started):
+async def test_the_runner_reconnects_after_any_close_code(tmp_path: Path) -> None:
+    async with running(tmp_path) as (gateway, subject):
         for code in (*CloseCode, 4999):
-            async with hurried(started):
+            async with fast_clock(subject):
                 connection = await welcomed(gateway)
             await connection.socket.close(code=int(code), message=b"because")
-            dropped = await started.shown.until(
-                lambda what, code=code: isinstance(what, Dropped) and what.code == code  # type: ignore[misc]
+            dropped = await subject.shown.until(
+                lambda item, code=code: isinstance(item, Dropped) and item.code == code  # type: ignore[misc]
             )
             assert isinstance(dropped, Dropped) and dropped.reason == "because"
 
 
-async def test_a_gateway_that_takes_the_hello_and_says_nothing_is_given_up(tmp_path: Path) -> None:
-    async with running(tmp_path) as (gateway, started):
+async def test_an_unanswered_hello_times_out(tmp_path: Path) -> None:
+    async with running(tmp_path) as (gateway, subject):
         first = await gateway.connected()
-        async with hurried(started):
+        async with fast_clock(subject):
             await welcomed(gateway)
         assert first.seen == []
 
 
-async def test_a_gateway_that_does_not_answer_the_upgrade_is_given_up(tmp_path: Path) -> None:
-    async with running(tmp_path) as (gateway, started):
+async def test_an_unanswered_upgrade_times_out(tmp_path: Path) -> None:
+    async with running(tmp_path) as (gateway, subject):
         connection = await welcomed(gateway)
         gateway.silent = True
         connection.transport().abort()
-        async with hurried(started):
+        async with fast_clock(subject):
             await asyncio.wait_for(gateway.taken.wait(), WAIT_S)
             gateway.silent = False
             await welcomed(gateway)
-        assert isinstance(await started.shown.until(lambda what: isinstance(what, Disconnect)), Disconnect)
+        assert isinstance(await subject.shown.until(lambda item: isinstance(item, Disconnect)), Disconnect)
 
 
-def test_the_guide_tells_of_each_close_code() -> None:
+def test_the_guide_lists_every_close_code() -> None:
     table = GUIDE.read_text(encoding="utf-8").partition("## Reconnecting")[2].partition("\n## ")[0]
-    told = {int(code) for code in re.findall(r"\b(\d{4})\b", table)}
-    assert set(CloseCode) <= told
+    documented = {int(code) for code in re.findall(r"\b(\d{4})\b", table)}
+    assert set(CloseCode) <= documented

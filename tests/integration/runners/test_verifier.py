@@ -1,4 +1,4 @@
-"""Outputs of runners are judged by the platform, promoted by copy, or removed; late uploads change nothing (I11)."""
+"""Outputs of runners are verified, and then promoted by copy or deleted. Late uploads cannot change them."""
 
 import asyncio
 import hashlib
@@ -27,18 +27,18 @@ from rota.runners.media.sandbox import Sandbox
 from tests.integration.object_stands import folder_store
 
 MIB = 1024 * 1024
-FILM = Media(duration_s=2, video="mpeg4", audio=False, width=64, height=48, format="mp4")
+VIDEO = Media(duration_s=2, video="mpeg4", audio=False, width=64, height=48, format="mp4")
 
 
 @pytest.fixture(scope="session")
-def film(tmp_path_factory: pytest.TempPathFactory) -> bytes:
+def video(tmp_path_factory: pytest.TempPathFactory) -> bytes:
     path = tmp_path_factory.mktemp("film") / "film.mp4"
     source = ["-f", "lavfi", "-i", "testsrc=size=64x48:rate=5:duration=2", "-c:v", "mpeg4"]
     subprocess.run([find_tools().ffmpeg, "-v", "error", *source, path], check=True)
     return path.read_bytes()
 
 
-class Stand:
+class Harness:
     def __init__(self, store: ObjectStore, tools: ToolRunner) -> None:
         self.store = store
         self.verifier = Verifier(store, tools)
@@ -65,104 +65,102 @@ async def tools() -> AsyncIterator[ToolRunner]:
 
 
 @pytest.fixture
-async def stand(tmp_path: Path, tools: ToolRunner) -> AsyncIterator[Stand]:
+async def harness(tmp_path: Path, tools: ToolRunner) -> AsyncIterator[Harness]:
     async with folder_store(tmp_path / "store") as store:
-        yield Stand(store, tools)
+        yield Harness(store, tools)
 
 
 @pytest.fixture(params=["folder", "s3"])
-async def each_stand(request: pytest.FixtureRequest, tmp_path: Path, tools: ToolRunner) -> AsyncIterator[Stand]:
-    """With each kind of store."""
+async def each_harness(request: pytest.FixtureRequest, tmp_path: Path, tools: ToolRunner) -> AsyncIterator[Harness]:
+    """A harness for each kind of store."""
     if request.param == "folder":
         async with folder_store(tmp_path / "store") as folder:
-            yield Stand(folder, tools)
+            yield Harness(folder, tools)
         return
     store = S3ObjectStore(request.getfixturevalue("s3_server").settings)
-    stand = Stand(store, tools)
-    await stand.clear()
-    yield stand
+    harness = Harness(store, tools)
+    await harness.clear()
+    yield harness
     await store.close()
 
 
-async def test_what_was_asked_for_is_promoted(each_stand: Stand, film: bytes) -> None:
-    stand = each_stand
-    await stand.store.write(stand.staged, film, content_type="video/mp4")
-    digest = hashlib.sha256(film).hexdigest()
-    done = await stand.verifier.promote(
-        stand.staged, "project/final.mp4", bytes_max=MIB, expect=FILM, sha256_hint=digest.upper()
+async def test_a_matching_output_is_promoted(each_harness: Harness, video: bytes) -> None:
+    harness = each_harness
+    await harness.store.write(harness.staged, video, content_type="video/mp4")
+    digest = hashlib.sha256(video).hexdigest()
+    done = await harness.verifier.promote(
+        harness.staged, "project/final.mp4", bytes_max=MIB, expect=VIDEO, sha256_hint=digest.upper()
     )
-    assert (done.key, done.size_bytes, done.sha256) == ("project/final.mp4", len(film), digest)
-    assert await stand.keys() == ["project/final.mp4"] and await stand.read("project/final.mp4") == film
-    head = await stand.store.head("project/final.mp4")
+    assert (done.key, done.size_bytes, done.sha256) == ("project/final.mp4", len(video), digest)
+    assert await harness.keys() == ["project/final.mp4"] and await harness.read("project/final.mp4") == video
+    head = await harness.store.head("project/final.mp4")
     assert head is not None and head.content_type == "video/mp4"
 
 
 @pytest.mark.parametrize(
     ("content", "bytes_max", "expect", "hint", "word"),  # None: the film
     [
-        (None, 100, FILM, None, "asked for"),
-        (None, MIB, FILM, "0" * 64, "said"),
+        (None, 100, VIDEO, None, "100 are allowed"),
+        (None, MIB, VIDEO, "0" * 64, "SHA-256 differs"),
         (None, MIB, Media(duration_s=5), None, "lasts 2 s"),
         (None, MIB, Media(video="h264"), None, "mpeg4"),
         (None, MIB, Media(audio=True), None, "no audio"),
         (None, MIB, Media(width=1920), None, "width"),
-        (b"", MIB, FILM, None, "no media"),
-        (b"these are words and no film", MIB, FILM, None, "no media"),
-        (b"#EXTM3U\n#EXT-X-TARGETDURATION:10\n#EXTINF:10,\nfile:///etc/passwd\n", MIB, FILM, None, "no media"),
+        (b"", MIB, VIDEO, None, "no media"),
+        (b"these are words and no film", MIB, VIDEO, None, "no media"),
+        (b"#EXTM3U\n#EXT-X-TARGETDURATION:10\n#EXTINF:10,\nfile:///etc/passwd\n", MIB, VIDEO, None, "no media"),
         (b"ffconcat version 1.0\nfile /etc/passwd\n", MIB, Media(), None, "no media"),
         (b"\0\0\0\x18ftypmp42" + b"\xff" * 100_000, MIB, Media(), None, "no media"),
     ],
 )
-async def test_what_was_not_asked_for_is_removed(  # noqa: PLR0917 - one argument for each column
-    stand: Stand, film: bytes, content: bytes | None, bytes_max: int, expect: Media, hint: str | None, word: str
+async def test_a_mismatching_output_is_deleted(  # noqa: PLR0917 - one argument for each column
+    harness: Harness, video: bytes, content: bytes | None, bytes_max: int, expect: Media, hint: str | None, word: str
 ) -> None:
-    await stand.store.write("project/final.mp4", b"before")
-    await stand.store.write(stand.staged, film if content is None else content)
-    if bytes_max == 100:
-        word = "100 are allowed"
+    await harness.store.write("project/final.mp4", b"before")
+    await harness.store.write(harness.staged, video if content is None else content)
     with pytest.raises(VerificationFailed, match=word):
-        await stand.verifier.promote(
-            stand.staged, "project/final.mp4", bytes_max=bytes_max, expect=expect, sha256_hint=hint
+        await harness.verifier.promote(
+            harness.staged, "project/final.mp4", bytes_max=bytes_max, expect=expect, sha256_hint=hint
         )
-    assert await stand.keys() == ["project/final.mp4"] and await stand.read("project/final.mp4") == b"before"
+    assert await harness.keys() == ["project/final.mp4"] and await harness.read("project/final.mp4") == b"before"
 
 
-async def test_a_truncated_film_is_no_film(each_stand: Stand, film: bytes) -> None:
-    stand = each_stand
-    await stand.store.write(stand.staged, film[:-200])
+async def test_a_truncated_video_is_rejected(each_harness: Harness, video: bytes) -> None:
+    harness = each_harness
+    await harness.store.write(harness.staged, video[:-200])
     with pytest.raises(VerificationFailed):
-        await stand.verifier.promote(stand.staged, "project/final.mp4", bytes_max=MIB, expect=FILM)
-    assert await stand.keys() == []
+        await harness.verifier.promote(harness.staged, "project/final.mp4", bytes_max=MIB, expect=VIDEO)
+    assert await harness.keys() == []
 
 
-async def test_nothing_published_and_keys_that_are_none_of_staged_objects(stand: Stand) -> None:
+async def test_a_missing_upload_and_non_staging_keys_are_rejected(harness: Harness) -> None:
     with pytest.raises(VerificationFailed, match="Nothing was published"):
-        await stand.verifier.promote(stand.staged, "project/final.mp4", bytes_max=MIB)
-    await stand.store.write("project/other.mp4", b"not staged")
+        await harness.verifier.promote(harness.staged, "project/final.mp4", bytes_max=MIB)
+    await harness.store.write("project/other.mp4", b"not staged")
     for key in ("project/other.mp4", "runner-staging/1/2/3", "runner-staging/x"):
-        with pytest.raises(Exception, match="no staged object"):
-            await stand.verifier.promote(key, "project/final.mp4", bytes_max=MIB)
-    assert await stand.keys() == ["project/other.mp4"]
+        with pytest.raises(Exception, match="not a staging key"):
+            await harness.verifier.promote(key, "project/final.mp4", bytes_max=MIB)
+    assert await harness.keys() == ["project/other.mp4"]
 
 
-async def test_what_is_no_media_is_delivered_as_it_is(stand: Stand) -> None:
-    await stand.store.write(stand.staged, b'{"shots": []}')
-    await stand.verifier.promote(stand.staged, "project/shots.json", bytes_max=MIB)
-    assert await stand.read("project/shots.json") == b'{"shots": []}'
+async def test_without_an_expectation_any_content_is_promoted(harness: Harness) -> None:
+    await harness.store.write(harness.staged, b'{"shots": []}')
+    await harness.verifier.promote(harness.staged, "project/shots.json", bytes_max=MIB)
+    assert await harness.read("project/shots.json") == b'{"shots": []}'
 
 
-ASTRAY = {
+MISBEHAVIOURS = {
     "waits": "import time; time.sleep(600)",
     "takes memory": "held = []\nwhile True: held.append(bytes(10_000_000))",
     "says too much": "print('[' * 9**6)",
 }
 
 
-@pytest.mark.parametrize("does", ASTRAY.values(), ids=ASTRAY)
-async def test_what_ffprobe_cannot_be_got_through_is_no_media(
-    stand: Stand, tmp_path: Path, film: bytes, monkeypatch: pytest.MonkeyPatch, does: str
+@pytest.mark.parametrize("does", MISBEHAVIOURS.values(), ids=MISBEHAVIOURS)
+async def test_a_file_that_makes_ffprobe_misbehave_is_rejected(
+    harness: Harness, tmp_path: Path, video: bytes, monkeypatch: pytest.MonkeyPatch, does: str
 ) -> None:
-    """A stand-in for an ffprobe that a hostile file has led astray."""
+    """A script plays an ffprobe that a hostile file causes to hang, exhaust memory or flood its output."""
     program = tmp_path / "ffprobe"
     program.write_text(f"#!/usr/bin/python3\n{does}\n")
     program.chmod(0o755)
@@ -170,118 +168,118 @@ async def test_what_ffprobe_cannot_be_got_through_is_no_media(
     tools = ToolRunner(Tools(ffmpeg=program, ffprobe=program, source="settings"), bare, memory_bytes_max=100 * MIB)
     if "sleep" in does:
         monkeypatch.setattr("rota.runners.client.io.verifier.PROBE_S", 0.5)
-    await stand.store.write(stand.staged, film)
+    await harness.store.write(harness.staged, video)
     try:
         with pytest.raises(VerificationFailed, match="no media"):
-            await Verifier(stand.store, tools).promote(stand.staged, "project/x.mp4", bytes_max=MIB, expect=FILM)
+            await Verifier(harness.store, tools).promote(harness.staged, "project/x.mp4", bytes_max=MIB, expect=VIDEO)
     finally:
         await tools.close()
-    assert await stand.keys() == []
+    assert await harness.keys() == []
 
 
 async def upload(url: str, content: bytes) -> int:
-    """What a runner does with a URL that it has."""
+    """Uploads through a presigned URL as a runner would, and returns the HTTP status."""
     async with (
         aiohttp.ClientSession() as client,
-        client.put(URL(url, encoded=True), data=content, headers={"Content-Type": "video/mp4"}) as answer,
+        client.put(URL(url, encoded=True), data=content, headers={"Content-Type": "video/mp4"}) as response,
     ):
-        return answer.status
+        return response.status
 
 
 @pytest.mark.parametrize("when", ["during", "after"])
-async def test_a_late_upload_changes_nothing(each_stand: Stand, film: bytes, when: str) -> None:
-    stand = each_stand
-    url = await stand.store.mint_put(stand.staged, content_type="video/mp4")
-    assert await upload(url, film) == 200
+async def test_a_late_upload_changes_nothing(each_harness: Harness, video: bytes, when: str) -> None:
+    harness = each_harness
+    url = await harness.store.mint_put(harness.staged, content_type="video/mp4")
+    assert await upload(url, video) == 200
     if when == "during":
-        copy = stand.store.copy
+        copy = harness.store.copy
 
         async def copy_then_upload(source: str, target: str) -> None:
-            # The staged bytes change right after they were copied to where they are judged.
+            # The staged object changes right after it has been copied for verification.
             await copy(source, target)
             await upload(url, b"something else")
 
-        stand.store.copy = copy_then_upload  # type: ignore[method-assign]
-    await stand.verifier.promote(stand.staged, "project/final.mp4", bytes_max=MIB, expect=FILM)
+        harness.store.copy = copy_then_upload  # type: ignore[method-assign]
+    await harness.verifier.promote(harness.staged, "project/final.mp4", bytes_max=MIB, expect=VIDEO)
     if when == "after":
-        # The URL is good still, and writes what nobody reads any more.
+        # The URL is still valid, but it writes an object that is never read.
         assert await upload(url, b"something else") == 200
-    assert await stand.read("project/final.mp4") == film
+    assert await harness.read("project/final.mp4") == video
 
 
-async def test_two_judgements_of_one_output_do_not_meet(each_stand: Stand, film: bytes) -> None:
-    """One has judged the film; before it delivers it, a late upload comes, and a second one copies that."""
-    stand = each_stand
-    await stand.store.write(stand.staged, film)
-    copy = stand.store.copy
+async def test_concurrent_verifications_of_one_output_do_not_interfere(each_harness: Harness, video: bytes) -> None:
+    """Between one verification and its promotion, a late upload arrives and a second verification copies it."""
+    harness = each_harness
+    await harness.store.write(harness.staged, video)
+    copy = harness.store.copy
     copied: list[str] = []
 
     async def copied_twice(source: str, target: str) -> None:
         copied.append(target)
         if target == "project/final.mp4" and len(copied) == 2:
-            await stand.store.write(stand.staged, b"something else")
+            await harness.store.write(harness.staged, b"something else")
             with pytest.raises(VerificationFailed):
-                await stand.verifier.promote(stand.staged, target, bytes_max=MIB, expect=FILM)
+                await harness.verifier.promote(harness.staged, target, bytes_max=MIB, expect=VIDEO)
         await copy(source, target)
 
-    stand.store.copy = copied_twice  # type: ignore[method-assign]
-    await stand.verifier.promote(stand.staged, "project/final.mp4", bytes_max=MIB, expect=FILM)
+    harness.store.copy = copied_twice  # type: ignore[method-assign]
+    await harness.verifier.promote(harness.staged, "project/final.mp4", bytes_max=MIB, expect=VIDEO)
     assert len(copied) == 3
-    assert await stand.read("project/final.mp4") == film
-    assert await stand.keys() == ["project/final.mp4"]
+    assert await harness.read("project/final.mp4") == video
+    assert await harness.keys() == ["project/final.mp4"]
 
 
-async def test_no_url_of_a_runner_reaches_what_is_judged_or_delivered(each_stand: Stand, film: bytes) -> None:
-    stand = each_stand
-    await stand.store.write("project/in.mp4", film)
-    had = [
-        await stand.store.mint_get("project/in.mp4"),
-        await stand.store.mint_put(stand.staged, content_type="video/mp4"),
+async def test_a_runners_urls_cannot_write_verified_or_final_objects(each_harness: Harness, video: bytes) -> None:
+    harness = each_harness
+    await harness.store.write("project/in.mp4", video)
+    urls = [
+        await harness.store.mint_get("project/in.mp4"),
+        await harness.store.mint_put(harness.staged, content_type="video/mp4"),
     ]
-    assert await upload(had[1], film) == 200
-    await stand.verifier.promote(stand.staged, "project/final.mp4", bytes_max=MIB, expect=FILM)
-    judged = stand.staged.replace("runner-staging", "runner-verifying")
-    for key in ("project/final.mp4", judged, staging_key(uuid4(), 0), f"{stand.staged}0", "project/in.mp4"):
-        for url, named in zip(had, ("project/in.mp4", stand.staged), strict=True):
+    assert await upload(urls[1], video) == 200
+    await harness.verifier.promote(harness.staged, "project/final.mp4", bytes_max=MIB, expect=VIDEO)
+    verifying = harness.staged.replace("runner-staging", "runner-verifying")
+    for key in ("project/final.mp4", verifying, staging_key(uuid4(), 0), f"{harness.staged}0", "project/in.mp4"):
+        for url, named in zip(urls, ("project/in.mp4", harness.staged), strict=True):
             for other in (url.replace(named, key), url.replace(named, f"{named}/../../../{key}")):
                 status = await upload(other, b"something else")
                 assert status in (400, 403, 404), (key, other)
-    assert await stand.read("project/final.mp4") == await stand.read("project/in.mp4") == film
-    assert await stand.keys() == ["project/final.mp4", "project/in.mp4"]
+    assert await harness.read("project/final.mp4") == await harness.read("project/in.mp4") == video
+    assert await harness.keys() == ["project/final.mp4", "project/in.mp4"]
 
 
 @pytest.mark.parametrize("final", ["runner-staging/x/1", "runner-verifying/x/1", "../x", ""])
-async def test_nothing_is_delivered_to_where_runners_write(stand: Stand, final: str) -> None:
-    await stand.store.write(stand.staged, b"x")
+async def test_reserved_and_invalid_final_keys_are_rejected(harness: Harness, final: str) -> None:
+    await harness.store.write(harness.staged, b"x")
     with pytest.raises(ObjectError):
-        await stand.verifier.promote(stand.staged, final, bytes_max=MIB)
-    assert await stand.keys() == [stand.staged]
+        await harness.verifier.promote(harness.staged, final, bytes_max=MIB)
+    assert await harness.keys() == [harness.staged]
 
 
-async def test_a_store_that_gives_more_or_less_than_it_says_decides_nothing(stand: Stand, film: bytes) -> None:
-    await stand.store.write(stand.staged, film)
-    head = stand.store.head
+async def test_a_store_that_misreports_the_size_leaves_the_output_staged(harness: Harness, video: bytes) -> None:
+    await harness.store.write(harness.staged, video)
+    head = harness.store.head
     for off in (-1, 1):
 
-        async def told(key: str, off: int = off) -> Head | None:
+        async def wrong_head(key: str, off: int = off) -> Head | None:
             found = await head(key)
             return None if found is None else Head(found.size_bytes + off, found.etag)
 
-        stand.store.head = told  # type: ignore[method-assign]
-        with pytest.raises(ObjectError, match="repeat it"):
-            await stand.verifier.promote(stand.staged, "project/final.mp4", bytes_max=MIB, expect=FILM)
-        assert await stand.keys() == [stand.staged]
-    stand.store.head = head  # type: ignore[method-assign]
-    assert await stand.verifier.promote(stand.staged, "project/final.mp4", bytes_max=MIB, expect=FILM)
+        harness.store.head = wrong_head  # type: ignore[method-assign]
+        with pytest.raises(ObjectError, match="Try again"):
+            await harness.verifier.promote(harness.staged, "project/final.mp4", bytes_max=MIB, expect=VIDEO)
+        assert await harness.keys() == [harness.staged]
+    harness.store.head = head  # type: ignore[method-assign]
+    assert await harness.verifier.promote(harness.staged, "project/final.mp4", bytes_max=MIB, expect=VIDEO)
 
 
-async def test_a_key_with_an_odd_ending_is_as_good_as_another(stand: Stand, film: bytes) -> None:
+async def test_a_final_key_may_have_an_unusual_extension(harness: Harness, video: bytes) -> None:
     for final in ("project/final cut.", "project/a.b:c", "project/x.mp4 (2)", "project/-y"):
-        await stand.store.write(stand.staged, film)
-        assert (await stand.verifier.promote(stand.staged, final, bytes_max=MIB, expect=FILM)).key == final
+        await harness.store.write(harness.staged, video)
+        assert (await harness.verifier.promote(harness.staged, final, bytes_max=MIB, expect=VIDEO)).key == final
 
 
-def made(*args: str, name: str = "x.mp4") -> Callable[[Path], bytes]:
+def encoded(*args: str, name: str = "x.mp4") -> Callable[[Path], bytes]:
     def make(folder: Path) -> bytes:
         subprocess.run([find_tools().ffmpeg, "-v", "error", *args, folder / name], check=True)
         return (folder / name).read_bytes()
@@ -290,42 +288,42 @@ def made(*args: str, name: str = "x.mp4") -> Callable[[Path], bytes]:
 
 
 def longer_by_its_header(folder: Path) -> bytes:
-    """Two seconds, and a header that says ten."""
-    content = bytearray(made(*PICTURE, *MPEG4)(folder))
+    """A two-second video whose header claims ten seconds."""
+    content = bytearray(encoded(*PICTURE, *MPEG4)(folder))
     at = content.index(b"mvhd") + 4
     scale, _ = struct.unpack_from(">II", content, at + 12)
     struct.pack_into(">I", content, at + 16, 10 * scale)
     return bytes(content)
 
 
-def with_words_behind(folder: Path) -> bytes:
-    """A film, and after its end a page and an archive: other programs may look there first."""
-    return made(*PICTURE, *MPEG4)(folder) + b"<html><script>alert(1)</script>PK\x05\x06" + bytes(18)
+def with_trailing_html(folder: Path) -> bytes:
+    """A video followed by HTML and a ZIP trailer, which other programs might detect first."""
+    return encoded(*PICTURE, *MPEG4)(folder) + b"<html><script>alert(1)</script>PK\x05\x06" + bytes(18)
 
 
-def with_words_before(folder: Path) -> bytes:
-    """A playlist that is a box of a film, too: its first bytes are a length."""
-    return b"#EXTM3U\n#EXTINF:9,\nfile:///etc/passwd\n" + made(*PICTURE, *MPEG4)(folder)
+def with_leading_playlist(folder: Path) -> bytes:
+    """A playlist followed by a video. An MP4 parser would read its first bytes as the length of a box."""
+    return b"#EXTM3U\n#EXTINF:9,\nfile:///etc/passwd\n" + encoded(*PICTURE, *MPEG4)(folder)
 
 
 PICTURE = ("-f", "lavfi", "-i", "testsrc=size=64x48:rate=5:duration=2")
 SOUND = ("-f", "lavfi", "-i", "sine=duration=2")
 MPEG4 = ("-c:v", "mpeg4")
-ASKED = Media(duration_s=10, video="h264", width=1920, height=1080, format="mp4")
+EXPECTED = Media(duration_s=10, video="h264", width=1920, height=1080, format="mp4")
 
 
 @pytest.mark.parametrize(
     ("make", "expect", "word"),
     [
-        (made(*PICTURE, *MPEG4), ASKED, "mpeg4"),
-        (made(*PICTURE, *MPEG4, name="x.avi"), Media(format="mp4"), "avi"),
-        (made(*SOUND, "-c:a", "aac"), ASKED, "no video"),
-        (made(*PICTURE, *SOUND, *MPEG4), Media(video="mpeg4", streams=1), "2 streams"),
-        (made(*PICTURE, *PICTURE, "-map", "0", "-map", "1", *MPEG4), Media(streams=1), "2 streams"),
-        (made(*PICTURE, "-frames:v", "1", *MPEG4), Media(duration_s=2, video="mpeg4"), "0.2 s"),
+        (encoded(*PICTURE, *MPEG4), EXPECTED, "mpeg4"),
+        (encoded(*PICTURE, *MPEG4, name="x.avi"), Media(format="mp4"), "avi"),
+        (encoded(*SOUND, "-c:a", "aac"), EXPECTED, "no video"),
+        (encoded(*PICTURE, *SOUND, *MPEG4), Media(video="mpeg4", streams=1), "2 streams"),
+        (encoded(*PICTURE, *PICTURE, "-map", "0", "-map", "1", *MPEG4), Media(streams=1), "2 streams"),
+        (encoded(*PICTURE, "-frames:v", "1", *MPEG4), Media(duration_s=2, video="mpeg4"), "0.2 s"),
         (longer_by_its_header, Media(duration_s=10, video="mpeg4"), "lasts 2 s"),
-        (made("-f", "lavfi", "-i", "anullsrc", "-t", "10", "-c:a", "aac"), Media(duration_s=10, video=True), "no v"),
-        (with_words_before, Media(), "no media"),
+        (encoded("-f", "lavfi", "-i", "anullsrc", "-t", "10", "-c:a", "aac"), Media(duration_s=10, video=True), "no v"),
+        (with_leading_playlist, Media(), "no media"),
         (lambda _: b"", Media(), "no media"),
         (lambda _: b"\0\0\0\x18ftypisom\0\0\2\0isom" + b"\0\0\0\1moov\x7f" + b"\xff" * 7, Media(), "no media"),
         (lambda _: b"<html>", Media(), "no media"), (lambda _: b"\x7fELF" + bytes(1000), Media(), "no media"),
@@ -334,26 +332,24 @@ ASKED = Media(duration_s=10, video="h264", width=1920, height=1080, format="mp4"
          "a header that lies", "silence", "a playlist before it", "nothing", "a box without an end", "a page",
          "a program"],
 )  # fmt: skip
-async def test_containers_that_lie(
-    stand: Stand, tmp_path: Path, make: Callable[[Path], bytes], expect: Media, word: str
+async def test_misleading_containers_are_rejected(
+    harness: Harness, tmp_path: Path, make: Callable[[Path], bytes], expect: Media, word: str
 ) -> None:
-    await stand.store.write(stand.staged, make(tmp_path))
+    await harness.store.write(harness.staged, make(tmp_path))
     with pytest.raises(VerificationFailed, match=word):
-        await stand.verifier.promote(stand.staged, "project/final.mp4", bytes_max=MIB, expect=expect)
-    assert await stand.keys() == []
+        await harness.verifier.promote(harness.staged, "project/final.mp4", bytes_max=MIB, expect=expect)
+    assert await harness.keys() == []
 
 
-async def test_what_stands_behind_a_film_is_delivered_as_a_film_and_never_as_a_page(
-    stand: Stand, tmp_path: Path
-) -> None:
-    content = with_words_behind(tmp_path)
-    await stand.store.write(stand.staged, content, content_type="video/mp4")
-    await stand.verifier.promote(stand.staged, "project/final.html", bytes_max=MIB, expect=FILM)
+async def test_a_video_with_trailing_html_is_never_served_as_a_page(harness: Harness, tmp_path: Path) -> None:
+    content = with_trailing_html(tmp_path)
+    await harness.store.write(harness.staged, content, content_type="video/mp4")
+    await harness.verifier.promote(harness.staged, "project/final.html", bytes_max=MIB, expect=VIDEO)
     async with (
         aiohttp.ClientSession() as client,
-        client.get(URL(await stand.store.mint_get("project/final.html"), encoded=True)) as answer,
+        client.get(URL(await harness.store.mint_get("project/final.html"), encoded=True)) as response,
     ):
-        assert await answer.read() == content
-        assert answer.headers["Content-Type"] == "video/mp4"
-        assert answer.headers["X-Content-Type-Options"] == "nosniff"
-        assert answer.headers["Content-Disposition"] == "attachment"
+        assert await response.read() == content
+        assert response.headers["Content-Type"] == "video/mp4"
+        assert response.headers["X-Content-Type-Options"] == "nosniff"
+        assert response.headers["Content-Disposition"] == "attachment"

@@ -1,4 +1,4 @@
-"""Signed URLs of the folder store: any part that is changed breaks them."""
+"""The folder store's presigned URLs, which any change invalidates, and the validation of object keys."""
 
 from urllib.parse import parse_qsl, urlsplit
 from uuid import UUID
@@ -15,19 +15,19 @@ GRANT = Grant("PUT", "a/ü b", 1000, 60, "video/mp4")
 NO_JOB = UUID(int=1)
 
 
-def judged(
+def error_code(
     url: str, *, method: str = "PUT", key: str = "a/ü b", kind: str = "video/mp4", now: float = 1000
 ) -> str | None:
     query = dict(parse_qsl(urlsplit(url).query))
-    no = refusal(SECRET, method=method, key=key, query=query, content_type=kind, now=now)
-    return None if no is None else no.code
+    denied = refusal(SECRET, method=method, key=key, query=query, content_type=kind, now=now)
+    return None if denied is None else denied.code
 
 
-def test_what_was_granted_is_allowed_until_its_time_is_up() -> None:
+def test_a_url_is_valid_until_it_expires() -> None:
     url = signed_url("https://x.invalid/objects", SECRET, GRANT)
     assert url.startswith("https://x.invalid/objects/a/%C3%BC%20b?")
-    assert [judged(url, now=now) for now in (100, 1000, 1059.9, 1060)] == [None, None, None, "AccessDenied"]
-    assert judged(url, now=99) == "RequestTimeTooSkewed"
+    assert [error_code(url, now=now) for now in (100, 1000, 1059.9, 1060)] == [None, None, None, "AccessDenied"]
+    assert error_code(url, now=99) == "RequestTimeTooSkewed"
 
 
 @pytest.mark.parametrize(
@@ -39,20 +39,20 @@ def test_what_was_granted_is_allowed_until_its_time_is_up() -> None:
         ("expires=60", "expires=60&more=1"), ("method=PUT", "Method=PUT"), ("expires=60", f"expires={'6' * 5000}"),
     ],
 )  # fmt: skip
-def test_any_change_breaks_it(old: str, new: str) -> None:
+def test_any_change_invalidates_a_url(old: str, new: str) -> None:
     url = signed_url("https://x.invalid", SECRET, GRANT).replace(old, new)
-    assert judged(url) in ("SignatureDoesNotMatch", "AccessDenied")
+    assert error_code(url) in ("SignatureDoesNotMatch", "AccessDenied")
 
 
-def test_it_is_for_one_method_one_key_and_one_content_type() -> None:
+def test_a_url_is_bound_to_its_method_key_and_content_type() -> None:
     url = signed_url("https://x.invalid", SECRET, GRANT)
-    assert judged(url, method="GET") == "MethodNotAllowed"
-    assert judged(url, key="a/b") == "SignatureDoesNotMatch"
-    assert judged(url, kind="video/mp4;x") == "SignatureDoesNotMatch"
+    assert error_code(url, method="GET") == "MethodNotAllowed"
+    assert error_code(url, key="a/b") == "SignatureDoesNotMatch"
+    assert error_code(url, kind="video/mp4;x") == "SignatureDoesNotMatch"
 
 
 @pytest.mark.parametrize("key", ["", "/a", "a/", "a//b", ".", "a/../b", "a\\b", "a\nb", "a\0", "x" * 1025, "\udcff"])
-def test_keys_that_are_none(key: str) -> None:
+def test_invalid_keys_are_rejected(key: str) -> None:
     with pytest.raises(ObjectError):
         check_key(key)
 
@@ -66,5 +66,5 @@ def test_staging_keys() -> None:
             verifying_key(key, "a")
 
 
-def test_a_signer_does_not_show_its_secret() -> None:
+def test_a_signers_repr_omits_its_secret() -> None:
     assert "fixture" not in repr(Signer("https://x.invalid", "media", "r", "id", "fixture"))

@@ -1,4 +1,4 @@
-"""PUT URLs of S3: what is signed is what a client will send."""
+"""Presigned S3 PUT URLs: the signed headers must be exactly what a client sends."""
 
 from datetime import UTC, datetime
 from urllib.parse import urlsplit
@@ -26,8 +26,8 @@ def url_for(endpoint: str) -> str:
         ("http://[FE80::1]:80", "[fe80::1]"),
     ],
 )  # fmt: skip
-def test_S87_the_host_is_signed_as_clients_send_it(written: str, sent: str) -> None:
-    """A port that the scheme has anyway is left out by every client, and then the signature would not fit."""
+def test_the_host_is_signed_as_clients_send_it(written: str, sent: str) -> None:
+    """Clients omit the scheme's default port, so signing it would make the signature mismatch."""
     parts = urlsplit(url_for(written))
     assert parts.netloc == sent
     plain = f"{parts.scheme}://{sent}{urlsplit(written).path}"
@@ -41,13 +41,13 @@ def test_other_hosts_have_other_signatures() -> None:
 @pytest.mark.parametrize(
     "good", ["video/mp4", "Video/MP4", 'video/mp4; codecs="avc1.42E01E, mp4a.40.2"', "text/plain; charset=utf-8"]
 )
-def test_S83_content_types_that_arrive_as_they_were_signed(good: str) -> None:
+def test_valid_content_types_are_accepted(good: str) -> None:
     assert check_content_type(good) == good
 
 
 @pytest.mark.parametrize(
     "bad", ["", " ", "video/mp4 ", " video/mp4", "a/b  c", "a/b\tc", "a/b\r\nX: y", "x/\u00e9", "a/b\n", "a" * 201]
 )
-def test_S83_content_types_that_do_not_are_refused_before_a_url_is_made(bad: str) -> None:
-    with pytest.raises(ObjectError, match="no content type"):
+def test_content_types_that_could_change_in_transit_are_rejected(bad: str) -> None:
+    with pytest.raises(ObjectError, match="Invalid content type"):
         check_content_type(bad)

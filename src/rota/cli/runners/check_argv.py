@@ -1,4 +1,4 @@
-"""`rota runner check-argv`: what a runner would make of a command line."""
+"""`rota runner check-argv`: shows whether a runner would accept an ffmpeg command line, and what it would run."""
 
 import io
 import json
@@ -19,11 +19,11 @@ from rota.runners.media.io.session_folder import SessionFolder
 from rota.textfiles import encoding_of
 
 LINE_BYTES_MAX = 16 * 1024 * 1024
-"""Four times what one op may hold."""
+"""The longest input line: four times the maximum payload of an op."""
 
 
 class CheckLine(msgspec.Struct, frozen=True):
-    """One command line to judge, with the session it would run in; unknown fields are ignored."""
+    """One input line: a command line to check, and the files of its session. Unknown fields are ignored."""
 
     tool: str
     argv: list[str]
@@ -34,11 +34,11 @@ class CheckLine(msgspec.Struct, frozen=True):
 
     @property
     def session(self) -> Listing:
-        """The session's files; what is null is not there."""
+        """The session's files. A null field counts as empty."""
         return Listing(
-            [_plain(name) for name in self.files or ()],
-            {_plain(name): text for name, text in (self.contents or {}).items()},
-            {_plain(name): target for name, target in (self.symlinks or {}).items()},
+            [_normalize_name(name) for name in self.files or ()],
+            {_normalize_name(name): text for name, text in (self.contents or {}).items()},
+            {_normalize_name(name): target for name, target in (self.symlinks or {}).items()},
         )
 
 
@@ -46,7 +46,7 @@ def check_argv(
     source: Annotated[
         str,
         typer.Argument(
-            help="ffmpeg or ffprobe, then -- and its arguments; or a file of JSON lines, - for stdin.",
+            help="ffmpeg or ffprobe, followed by -- and its arguments; or a file of JSON lines (- for stdin).",
             metavar="TOOL|FILE",
         ),
     ] = "-",
@@ -54,27 +54,33 @@ def check_argv(
     folder: Annotated[
         Path,
         typer.Option(
-            "--folder", exists=True, file_okay=False, help="The session's folder, for a command line.", metavar="DIR"
+            "--folder",
+            exists=True,
+            file_okay=False,
+            help="The session folder for a single command line.",
+            metavar="DIR",
         ),
     ] = Path(),
 ) -> None:
-    """Show what the argv gate makes of a command line, or of many as JSON lines.
+    """Check one command line, or a file of them, against the argv gate.
 
-    A JSON line is {id, tool, argv, files, contents?, symlinks?}; the answer is {id, verdict, argv?, reason?}. The exit
-    status is 0 if every line could be read, whatever the verdicts are, and 2 if not; blank lines are passed over. With
-    a command line of one's own the files are those of a folder, and the exit status is 1 if it is refused.
+    Each input line is a JSON object {id, tool, argv, files, contents?, symlinks?}, and each output line is {id,
+    verdict, argv?, reason?}. Blank lines are skipped. The exit status is 0 if every line could be read, whatever the
+    verdicts, and 2 otherwise.
+
+    A single command line is checked against the files in --folder. The exit status is 1 if it is rejected.
     """
     if source in {"ffmpeg", "ffprobe"}:
         _check_one(source, arguments or [], folder)
     elif arguments:
-        raise SettingsError(f"{source!r} is no tool: write `rota runner check-argv ffmpeg -- ARGS`.")
+        raise SettingsError(f"Unknown tool {source!r}. Use `rota runner check-argv ffmpeg -- ARGS`.")
     elif source == "-":
         _check_lines(sys.stdin.buffer)
     else:
         try:
-            file = open(source, "rb")  # noqa: SIM115 - only the opening is caught
+            file = open(source, "rb")  # noqa: SIM115 - only errors from open() are handled here
         except OSError as error:
-            raise SettingsError(f"{source!r} cannot be read: {error.strerror}. It is a file of JSON lines.") from None
+            raise SettingsError(f"{source!r} cannot be read: {error.strerror}. Give a file of JSON lines.") from None
         with file:
             _check_lines(file)
 
@@ -106,36 +112,37 @@ def _lines(file: BinaryIO) -> Iterator[str | None]:
 
 
 def _check_lines(file: BinaryIO) -> None:
-    broken = 0
+    unreadable = 0
     for number, line in enumerate(_lines(file), start=1):
         if line is not None and not line.strip():
             continue
-        answer = _judged(line, number)
-        broken += "broken" in answer
-        answer.pop("broken", None)
-        write(json.dumps(answer) + "\n")
-    if broken:
+        result = _check_line(line, number)
+        unreadable += "broken" in result
+        result.pop("broken", None)
+        write(json.dumps(result) + "\n")
+    if unreadable:
         fail(
-            f"{broken} of the lines could not be read. Give one JSON object per line, not an array: "
+            f"{unreadable} of the lines could not be read. Give one JSON object per line, not an array: "
             "{id, tool, argv, files, contents?, symlinks?}.",
             status=2,
         )
 
 
-def _judged(line: str | None, number: int) -> dict[str, Any]:
+def _check_line(line: str | None, number: int) -> dict[str, Any]:
     raw: object = None
     try:
         if line is None:
             raise ValueError(f"it has more than {LINE_BYTES_MAX:,} bytes")
-        # By json, because msgspec refuses half a surrogate pair, which a command line may hold: it is answered for.
+        # Use json, not msgspec: msgspec rejects a lone surrogate, but a command line that contains one still needs a
+        # verdict.
         raw = json.loads(line)
         case = msgspec.convert(raw, CheckLine)
     except (ValueError, RecursionError) as error:
-        given = raw.get("id") if isinstance(raw, dict) else None
-        known = given if isinstance(given, str | int) else None
+        raw_id = raw.get("id") if isinstance(raw, dict) else None
+        line_id = raw_id if isinstance(raw_id, str | int) else None
         too_deep = f"it is nested deeper than the recursion limit of {sys.getrecursionlimit():,} levels"
         reason = too_deep if isinstance(error, RecursionError) else error
-        return {"id": known, "verdict": "reject", "reason": f"line {number} cannot be read: {reason}", "broken": True}
+        return {"id": line_id, "verdict": "reject", "reason": f"line {number} cannot be read: {reason}", "broken": True}
     try:
         compiled: Compiled = compile_argv(case.tool, case.argv, case.session)
     except ArgvNotAllowed as error:
@@ -143,6 +150,6 @@ def _judged(line: str | None, number: int) -> dict[str, Any]:
     return {"id": case.id, "verdict": "allow", "argv": list(compiled.argv)}
 
 
-def _plain(name: str) -> str:
-    """A name as a session holds it: what is staged is named by its composed form."""
+def _normalize_name(name: str) -> str:
+    """Returns a file name as a session stores it: staged files are named in Unicode normal form C."""
     return unicodedata.normalize("NFC", name.removeprefix("./"))

@@ -1,4 +1,4 @@
-"""`rota runner pair|rotate|run`: makes this machine a runner of a gateway, and runs it."""
+"""`rota runner pair|rotate|run`: pairs this machine with a gateway and runs it as a runner."""
 
 import asyncio
 from typing import Annotated
@@ -12,9 +12,9 @@ from rota.io import terminal
 from rota.io.logs import log
 from rota.io.net.tls import trusted
 from rota.runners.agent.io.capabilities import probe, system
-from rota.runners.agent.io.display import facts_of, shown_for
+from rota.runners.agent.io.display import make_display, startup_facts
 from rota.runners.agent.io.identity import FILE_NAME, read_identity
-from rota.runners.agent.io.instance_lock import alone
+from rota.runners.agent.io.instance_lock import lock_state_folder
 from rota.runners.agent.io.main import gateway_of, name_of, run_runner, state_folder, who
 from rota.runners.agent.io.pairing import pair as pair_with
 from rota.runners.agent.io.pairing import rotate as rotate_with
@@ -23,15 +23,16 @@ from rota.settings import Settings
 from rota.units import MINUTE_S, parse_duration
 
 app = typer.Typer(
-    help="A runner: this machine works for a gateway, which it dials.",
+    help="Run this machine as a runner, which connects to a gateway and executes its media jobs.",
     no_args_is_help=True,
 )
 
 Gateway = Annotated[
-    str | None, typer.Option("--gateway", help="The gateway, wss://host. Else ROTA_RUNNER_GATEWAY.", metavar="URL")
+    str | None,
+    typer.Option("--gateway", help="The gateway, as wss://host. Default: ROTA_RUNNER_GATEWAY.", metavar="URL"),
 ]
 Name = Annotated[
-    str | None, typer.Option("--name", help="What people call it; else the machine's name.", metavar="NAME")
+    str | None, typer.Option("--name", help="The runner's display name. Default: the host name.", metavar="NAME")
 ]
 
 
@@ -45,38 +46,43 @@ def _overlap_minutes(text: str) -> float:
     return minutes
 
 
-@app.command("pair", short_help="Pair this machine with a gateway, by a one-time code.")
+@app.command("pair", short_help="Pair this machine with a gateway, using a one-time code.")
 def pair(
     code: Annotated[str, typer.Argument(help="The one-time code from your organisation.", metavar="CODE")],
     gateway: Gateway = None,
     name: Name = None,
-    again: Annotated[bool, typer.Option("--again", help="Replace the pairing that this machine has.")] = False,
+    again: Annotated[bool, typer.Option("--again", help="Replace this machine's existing pairing.")] = False,
     as_json: Json = False,
 ) -> None:
-    """Pair this machine with a gateway: makes its key, which stays here, and registers it with a one-time code."""
+    """Pair this machine with a gateway.
+
+    Generates a key pair and registers the public key, using a one-time code. The private key stays on this machine.
+    """
     settings = _settings(gateway, name)
     folder = state_folder(settings)
-    if not again and (held := read_identity(folder)) is not None:
+    if not again and (existing := read_identity(folder)) is not None:
         raise SettingsError(
-            f"This machine is paired already, as {held.name} with {held.gateway}. Use --again to pair it anew, "
-            "and let your organisation revoke the old device."
+            f"This machine is paired already, as {existing.name} with {existing.gateway}. Use --again to replace the "
+            "pairing, and ask your organisation to revoke the old device."
         )
-    at = gateway_of(settings)
+    address = gateway_of(settings)
     os, arch = system()
     tls = trusted(settings.runner_ca)
-    made = asyncio.run(pair_with(at, code.strip(), folder, name=name_of(settings), os=os, arch=arch, tls=tls))
+    identity = asyncio.run(pair_with(address, code.strip(), folder, name=name_of(settings), os=os, arch=arch, tls=tls))
     path = folder / FILE_NAME
     if as_json:
         terminal.print_json(
-            {"device_id": made.device_id, "org_id": made.org_id, "name": made.name, "gateway": made.gateway,
-             "file": str(path)}
+            {"device_id": identity.device_id, "org_id": identity.org_id, "name": identity.name,
+             "gateway": identity.gateway, "file": str(path)}
         )  # fmt: skip
         return
-    terminal.write(f"paired as {made.name} (device {made.device_id}) of {made.org_id}; its key is in {path}\n")
+    terminal.write(
+        f"paired as {identity.name} (device {identity.device_id}) of {identity.org_id}; its key is in {path}\n"
+    )
     terminal.write("next: rota runner run\n")
 
 
-@app.command("rotate", short_help="Give this paired machine a new key.")
+@app.command("rotate", short_help="Replace the key of this paired machine.")
 def rotate(
     gateway: Gateway = None,
     overlap_minutes: Annotated[
@@ -90,39 +96,42 @@ def rotate(
     ] = None,
     as_json: Json = False,
 ) -> None:
-    """Give this paired machine a new key. A runner that runs here uses it from its next connection on."""
+    """Replace the key of this paired machine. A running runner uses the new key from its next connection on."""
     settings = _settings(gateway, None)
     folder = state_folder(settings)
-    held = read_identity(folder)
-    if held is None:
+    existing = read_identity(folder)
+    if existing is None:
         raise SettingsError("This machine is not paired. Get a code and run `rota runner pair CODE`.")
-    at = gateway_of(settings, held.gateway)
+    address = gateway_of(settings, existing.gateway)
     overlap_s = None if overlap_minutes is None else round(overlap_minutes * MINUTE_S)
-    path = asyncio.run(rotate_with(at, folder, tls=trusted(settings.runner_ca), overlap_s=overlap_s))
+    path = asyncio.run(rotate_with(address, folder, tls=trusted(settings.runner_ca), overlap_s=overlap_s))
     if as_json:
-        terminal.print_json({"device_id": held.device_id, "file": str(path)})
+        terminal.print_json({"device_id": existing.device_id, "file": str(path)})
     else:
         terminal.write(f"rotated: the new key is in {path}\n")
 
 
-@app.command("run", short_help="Work for a gateway until a signal stops it.")
+@app.command("run", short_help="Execute jobs for a gateway until stopped by a signal.")
 def run(
-    pool: Annotated[bool, typer.Option("--pool", help="As a worker of the pool, with ROTA_RUNNER_CREDENTIAL.")] = False,
+    pool: Annotated[bool, typer.Option("--pool", help="Join the pool, using ROTA_RUNNER_CREDENTIAL.")] = False,
     gateway: Gateway = None,
     name: Name = None,
 ) -> None:
-    """Work for a gateway until a signal stops it: Ctrl-C lets sessions end, a second one or SIGTERM does not."""
+    """Execute jobs for a gateway until stopped by a signal.
+
+    Ctrl-C waits for open sessions to finish. A second Ctrl-C, or SIGTERM, stops them immediately.
+    """
     settings = _settings(gateway, name)
-    is_who = who(settings, pool=pool)
-    with alone(state_folder(settings)):
+    identity = who(settings, pool=pool)
+    with lock_state_folder(state_folder(settings)):
         log.setup(settings)
-        ability = probe(settings)
-        terminal.print_facts(facts_of(ability, gateway=is_who.gateway.shown, who=is_who.name))
-        shown = shown_for()
+        host = probe(settings)
+        terminal.print_facts(startup_facts(host, gateway=identity.gateway.shown, who=identity.name))
+        display = make_display()
         try:
-            status = run_loop(run_runner(settings, is_who=is_who, ability=ability, shown=shown))
+            status = run_loop(run_runner(settings, identity=identity, host=host, display=display))
         finally:
-            shown.close()
+            display.close()
     raise typer.Exit(status)
 
 

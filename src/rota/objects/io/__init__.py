@@ -1,1 +1,1 @@
-"""The stores themselves: a folder that we serve, and S3."""
+"""The object store implementations: a local folder that the gateway serves, and S3."""

@@ -1,9 +1,13 @@
-"""A folder as a store of objects, so that a laptop needs nothing else.
+"""An object store in a local folder, so that development needs no S3 server.
 
-Each object is one file, written beside its place and moved there when it is whole: a reader never sees half of one, and
-what an upload that broke off has left is removed. A folder of a key ends in `+`, which no quoted name has, so that `a`
-and `a/b` are both objects; a name that is too long for one file goes on in a folder that ends in `++`.
-`rota.objects.io.folder_server` serves the URLs that are minted here.
+Each object is one file. It is written under a temporary name and renamed when complete, so readers never see a partial
+object and interrupted uploads leave nothing behind.
+
+Key segments are percent-encoded. Folder names end in `+`, which an encoded name never contains, so `a` and `a/b` can
+both be objects. A segment that is too long for one file name is split, and its leading pieces become folders that end
+in `++`.
+
+`rota.objects.io.folder_server` serves the URLs that this store signs.
 """
 
 import asyncio
@@ -26,24 +30,24 @@ from rota.objects.store import CONTENT_TYPE, GET_S, PUT_S, Head, check_content_t
 
 CHUNK_BYTES: Final = 1024 * 1024
 SECRET_BYTES: Final = 32
-LEFT_S: Final = 24 * 3600
-"""After so long no upload goes on, and no output waits to be judged; as the lifecycle rule that a bucket is given."""
+ABANDONED_AFTER_S: Final = 24 * 3600
+"""Partial uploads and unverified outputs older than this are deleted, like the lifecycle rule of an S3 bucket."""
 T = TypeVar("T")
 
 NAME_MAX: Final = 240
-"""Of the 255 bytes that a name of a file has on most systems: room for what is added. A letter may take twelve."""
-TYPE: Final = "+type"
-"""Ends the name of the file that holds an object's content type."""
+"""Most file systems allow 255 bytes per name; this leaves room for suffixes. One encoded character can take 12."""
+TYPE_SUFFIX: Final = "+type"
+"""The suffix of the file that stores an object's content type."""
 
 
 class FolderStore:
-    """The objects in one folder.
+    """Implements `ObjectStore` on a local folder.
 
     Args:
-        folder: is made if it is not there; nobody else may write to it.
-        base_url: where `folder_server` serves it, as a runner dials it, such as `https://media.example.org/objects`.
-        secret: signs the URLs; None: one that is kept in the folder and shared by all who use it.
-        clock: seconds since 1970.
+        folder: The folder, created if missing. Other users must not be able to write to it.
+        base_url: The URL at which runners reach `folder_server`, such as `https://media.example.org/objects`.
+        secret: The key that signs URLs. By default, a key stored in the folder is shared by all processes that use it.
+        clock: Returns the Unix time in seconds.
     """
 
     def __init__(
@@ -54,9 +58,9 @@ class FolderStore:
         for path in (folder, self._objects, self._incoming):
             path.mkdir(mode=0o700, parents=True, exist_ok=True)
         for path in (self._incoming, *(self._objects / f"{name}+" for name in (STAGING, VERIFYING))):
-            _remove_left(path, clock())
+            _remove_abandoned(path, clock())
         self._base_url = base_url.rstrip("/")
-        self.secret: Final = secret if secret is not None else _kept_secret(folder / "secret")
+        self.secret: Final = secret if secret is not None else _load_or_create_secret(folder / "secret")
         self.clock: Final = clock
 
     async def mint_get(self, key: str, *, expires_s: int = GET_S) -> str:
@@ -74,34 +78,34 @@ class FolderStore:
 
     async def keys(self, prefix: str) -> AsyncIterator[str]:
         """See `ObjectStore`."""
-        for key in await asyncio.to_thread(self._found, prefix):
+        for key in await asyncio.to_thread(self._list_keys, prefix):
             yield key
 
     async def copy(self, source: str, target: str) -> None:
         """See `ObjectStore`."""
         found, to = self._path(source), self._path(target)
 
-        def copied() -> None:
-            part = self._part()
+        def copy_file() -> None:
+            partial = self._temporary_path()
             try:
-                shutil.copyfile(found, part)
-                _place(part, to, _type_of(found))
+                shutil.copyfile(found, partial)
+                _commit(partial, to, _content_type_of(found))
             except FileNotFoundError:
                 raise ObjectNotFound(f"There is no object {source!r}.") from None
             finally:
-                part.unlink(missing_ok=True)
+                partial.unlink(missing_ok=True)
 
-        await _in_thread(copied)
+        await _in_thread(copy_file)
 
     async def delete(self, key: str) -> None:
         """See `ObjectStore`."""
         path = self._path(key)
 
-        def removed() -> None:
+        def remove_files() -> None:
             path.unlink(missing_ok=True)
             _type_path(path).unlink(missing_ok=True)
 
-        await _in_thread(removed)
+        await _in_thread(remove_files)
 
     async def read(self, key: str) -> AsyncIterator[bytes]:
         """See `ObjectStore`."""
@@ -110,26 +114,27 @@ class FolderStore:
                 yield chunk
 
     async def open(self, key: str) -> BinaryIO:
-        """The object's file; what is written to the key from now on does not change it.
+        """Opens an object's file. Later writes to the same key do not affect the open file.
 
-        Raises: ObjectNotFound.
+        Raises:
+            ObjectNotFound: The object does not exist.
         """
         path = self._path(key)
 
-        def opened() -> BinaryIO:
+        def open_file() -> BinaryIO:
             try:
                 return path.open("rb")
             except (FileNotFoundError, NotADirectoryError):
                 raise ObjectNotFound(f"There is no object {key!r}.") from None
 
-        return await _in_thread(opened)
+        return await _in_thread(open_file)
 
     async def write(self, key: str, content: bytes | AsyncIterable[bytes], *, content_type: str = CONTENT_TYPE) -> None:
         """See `ObjectStore`."""
         check_content_type(content_type)
-        path, part = self._path(key), self._part()
+        path, partial = self._path(key), self._temporary_path()
         try:
-            file = await _in_thread(lambda: part.open("xb"))
+            file = await _in_thread(lambda: partial.open("xb"))
             try:
                 if isinstance(content, bytes):
                     await _in_thread(lambda: file.write(content))
@@ -138,64 +143,63 @@ class FolderStore:
                         await _in_thread(lambda data=chunk: file.write(data))  # type: ignore[misc]
                 await _in_thread(file.flush)
             finally:
-                # What could not be written before is tried again here, and was told already.
+                # close() retries a failed flush, whose error has already been raised.
                 with contextlib.suppress(OSError):
                     file.close()
-            await _in_thread(lambda: _place(part, path, content_type))
+            await _in_thread(lambda: _commit(partial, path, content_type))
         finally:
-            part.unlink(missing_ok=True)
+            partial.unlink(missing_ok=True)
 
     async def close(self) -> None:
-        """There is nothing to let go of."""
+        """Does nothing: this store holds no connections."""
 
     def _minted(self, method: str, key: str, expires_s: int, content_type: str) -> str:
         grant = Grant(method, check_key(key), int(self.clock()), check_expires_s(expires_s), content_type)
         return signed_url(self._base_url, self.secret, grant)
 
     def _path(self, key: str) -> Path:
-        *folders, name = (_pieces(part) for part in check_key(key).split("/"))
-        ended = [[*begin, f"{end}+"] for *begin, end in folders]
-        return self._objects.joinpath(*itertools.chain(*ended, name))
+        *folders, name = (_encode_segment(segment) for segment in check_key(key).split("/"))
+        folder_names = [[*leading, f"{end}+"] for *leading, end in folders]
+        return self._objects.joinpath(*itertools.chain(*folder_names, name))
 
-    def _part(self) -> Path:
+    def _temporary_path(self) -> Path:
         return self._incoming / secrets.token_hex(16)
 
-    def _found(self, prefix: str) -> list[str]:
+    def _list_keys(self, prefix: str) -> list[str]:
         found = []
         for folder, _, names in os.walk(self._objects):
             parts = Path(folder).relative_to(self._objects).parts
-            begin = "".join(part[:-2] if part.endswith("++") else f"{part[:-1]}/" for part in parts)
+            leading = "".join(piece[:-2] if piece.endswith("++") else f"{piece[:-1]}/" for piece in parts)
             for name in names:
-                key = unquote(begin + name)
-                if not name.endswith(TYPE) and key.startswith(prefix):
+                key = unquote(leading + name)
+                if not name.endswith(TYPE_SUFFIX) and key.startswith(prefix):
                     found.append(key)
         return sorted(found)
 
 
-def _pieces(part: str) -> list[str]:
-    """The names that one part of a key has: a long one is a folder for its beginning, which ends in `++`."""
-    quoted = quote(part, safe="")
+def _encode_segment(segment: str) -> list[str]:
+    """Encodes one key segment as path components. A long segment gets leading folders that end in `++`."""
+    quoted = quote(segment, safe="")
     if len(quoted) > NAME_MAX:
-        quoted = quoted.replace(".", "%2E")  # the end alone could be a dot, or two
-    *begin, end = (quoted[at : at + NAME_MAX] for at in range(0, len(quoted), NAME_MAX))
-    return [*(f"{piece}++" for piece in begin), end]
+        quoted = quoted.replace(".", "%2E")  # otherwise the last piece could be "." or ".."
+    *leading, end = (quoted[at : at + NAME_MAX] for at in range(0, len(quoted), NAME_MAX))
+    return [*(f"{piece}++" for piece in leading), end]
 
 
 async def _in_thread(work: Callable[[], T]) -> T:
     try:
         return await asyncio.to_thread(work)
     except OSError as error:
-        raise ObjectError(f"The folder of objects cannot be used: {error.strerror}.") from None
+        raise ObjectError(f"The object store's folder cannot be used: {error.strerror}.") from None
 
 
-def _remove_left(folder: Path, now: float) -> None:
-    """Removes what nobody waits for any more: uploads to a server that was killed, and those that came when the job
-    was over."""
-    for within, _, names in os.walk(folder):
+def _remove_abandoned(folder: Path, now: float) -> None:
+    """Deletes abandoned files: uploads to a server that was killed, and uploads that arrived after their job ended."""
+    for directory, _, names in os.walk(folder):
         for name in names:
             with contextlib.suppress(OSError):
-                path = Path(within, name)
-                if path.stat().st_mtime < now - LEFT_S:
+                path = Path(directory, name)
+                if path.stat().st_mtime < now - ABANDONED_AFTER_S:
                     path.unlink()
 
 
@@ -204,36 +208,36 @@ def _head(path: Path) -> Head | None:
         found = path.stat()
     except (FileNotFoundError, NotADirectoryError):
         return None
-    return Head(found.st_size, f"{found.st_ino:x}-{found.st_mtime_ns:x}-{found.st_size:x}", _type_of(path))
+    return Head(found.st_size, f"{found.st_ino:x}-{found.st_mtime_ns:x}-{found.st_size:x}", _content_type_of(path))
 
 
 def _type_path(path: Path) -> Path:
-    return path.with_name(path.name + TYPE)
+    return path.with_name(path.name + TYPE_SUFFIX)
 
 
-def _type_of(path: Path) -> str:
+def _content_type_of(path: Path) -> str:
     with contextlib.suppress(OSError):
         return _type_path(path).read_text()
     return mimetypes.guess_type(path.name)[0] or CONTENT_TYPE
 
 
-def _place(part: Path, path: Path, content_type: str) -> None:
+def _commit(partial: Path, path: Path, content_type: str) -> None:
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    kind = part.with_name(part.name + TYPE)
-    kind.write_text(content_type)
-    os.replace(kind, _type_path(path))
-    os.replace(part, path)
+    type_file = partial.with_name(partial.name + TYPE_SUFFIX)
+    type_file.write_text(content_type)
+    os.replace(type_file, _type_path(path))
+    os.replace(partial, path)
 
 
-def _kept_secret(path: Path) -> bytes:
-    """Made by whoever comes first, whole from its first moment."""
-    own = path.with_name(f"secret-{secrets.token_hex(8)}")
-    own.write_bytes(secrets.token_bytes(SECRET_BYTES))
-    own.chmod(0o600)
+def _load_or_create_secret(path: Path) -> bytes:
+    """Returns the folder's signing key. The first process creates it atomically, so no reader sees a partial key."""
+    temporary = path.with_name(f"secret-{secrets.token_hex(8)}")
+    temporary.write_bytes(secrets.token_bytes(SECRET_BYTES))
+    temporary.chmod(0o600)
     try:
-        os.link(own, path)
+        os.link(temporary, path)
     except FileExistsError:
         pass
     finally:
-        own.unlink()
+        temporary.unlink()
     return path.read_bytes()

@@ -1,8 +1,7 @@
-"""Serves a folder store's signed URLs: one GET or one PUT of one object, and nothing else. An ASGI app to be mounted.
+"""An ASGI app that serves a folder store's presigned URLs. Each URL allows GET or PUT of one object.
 
-No listing, no ranges, no unsigned access. An upload needs its length in advance, is bounded, and is there whole or
-not at all. What is wrong is said as S3 says it, so that whoever reads one reads the other; addresses are not logged
-here.
+There are no listings, range requests or unsigned requests. An upload must declare its length, is limited in size, and
+is stored atomically. Errors use the XML format of S3, so that clients handle both stores alike. URLs are never logged.
 """
 
 import asyncio
@@ -22,22 +21,23 @@ from rota.objects.signing import refusal
 from rota.objects.store import CONTENT_TYPE
 
 UPLOAD_BYTES_MAX: Final = 5 * 1024**3
-"""What S3 takes in one PUT."""
+"""The limit of a single PUT on S3."""
 STALL_S: Final = 120.0
-"""A transfer on which nothing moves for so long is cut off, as runners do it at their end."""
-REST_BYTES_MAX: Final = 8 * 1024 * 1024
-REST_S_MAX: Final = 5.0
-"""How much of an upload that is refused is read, and for how long: who is still sending when the connection is closed
-may never see the answer."""
+"""A transfer that makes no progress for this long is aborted. Runners use the same limit."""
+DISCARD_BYTES_MAX: Final = 8 * 1024 * 1024
+DISCARD_S_MAX: Final = 5.0
+"""Limits for reading the body of a rejected upload. A client that is still sending when the connection closes may never
+receive the response.
+"""
 
 
 class FolderServer:
-    """The app.
+    """Serves the objects of a `FolderStore` over HTTP.
 
     Args:
-        store: whose URLs are served.
-        upload_bytes_max: a larger upload is refused.
-        stall_s: an upload of which nothing comes for so long is given up.
+        store: The store whose URLs are served.
+        upload_bytes_max: Larger uploads are rejected.
+        stall_s: An upload is aborted when no data arrives for this many seconds.
     """
 
     def __init__(
@@ -48,21 +48,21 @@ class FolderServer:
         self._stall_s = stall_s
 
     def app(self) -> Starlette:
-        """The ASGI app; keys stand right below where it is mounted."""
+        """Returns the ASGI app. The request path below its mount point is the object key."""
         return Starlette(routes=[Route("/{key:path}", self._serve, methods=["GET", "HEAD", "PUT"])])
 
     async def _serve(self, request: Request) -> Response:
         store, key = self._store, request.path_params["key"]
-        no = refusal(
+        denied = refusal(
             store.secret, method=request.method, key=key, query=request.query_params,
             content_type=request.headers.get("content-type"), now=store.clock(),
         )  # fmt: skip
-        answer = _error(403, no.code, no.message) if no is not None else await self._answer(request, key)
-        if request.method == "PUT" and answer.status_code not in (200, 408):
-            await _read_the_rest(request)
-        return answer
+        response = _error(403, denied.code, denied.message) if denied is not None else await self._respond(request, key)
+        if request.method == "PUT" and response.status_code not in (200, 408):
+            await _discard_body(request)
+        return response
 
-    async def _answer(self, request: Request, key: str) -> Response:
+    async def _respond(self, request: Request, key: str) -> Response:
         try:
             return await (self._put(request, key) if request.method == "PUT" else self._get(key))
         except ObjectNotFound as error:
@@ -74,50 +74,52 @@ class FolderServer:
         head, file = await self._store.head(key), await self._store.open(key)
         size = file.seek(0, 2)
         file.seek(0)
-        kind = CONTENT_TYPE if head is None or head.content_type is None else head.content_type
-        # What a runner has uploaded is never shown by a browser as a page of this host.
+        content_type = CONTENT_TYPE if head is None or head.content_type is None else head.content_type
+        # Browsers must never render a runner's upload as a page of this host.
         headers = {
             "content-length": str(size),
             "x-content-type-options": "nosniff",
             "content-disposition": "attachment",
         }
-        return StreamingResponse(_chunks(file), headers=headers, media_type=kind)
+        return StreamingResponse(_chunks(file), headers=headers, media_type=content_type)
 
     async def _put(self, request: Request, key: str) -> Response:
         length = request.headers.get("content-length", "")
         if not length.isdecimal():
-            return _error(411, "MissingContentLength", "Say how long the object is in Content-Length.")
+            return _error(411, "MissingContentLength", "The Content-Length header is required.")
         if int(length) > self._upload_bytes_max:
-            return _error(413, "EntityTooLarge", f"An object may have {self._upload_bytes_max:,} bytes.")
+            return _error(413, "EntityTooLarge", f"An object may have at most {self._upload_bytes_max:,} bytes.")
         try:
-            kind = request.headers.get("content-type", CONTENT_TYPE)
-            await self._store.write(key, _while_it_comes(request.stream(), self._stall_s), content_type=kind)
+            content_type = request.headers.get("content-type", CONTENT_TYPE)
+            await self._store.write(
+                key, _with_stall_timeout(request.stream(), self._stall_s), content_type=content_type
+            )
         except TimeoutError:
-            return _error(408, "RequestTimeout", "The upload stood still, and nothing of it was kept.")
+            return _error(408, "RequestTimeout", "The upload stalled and was discarded.")
         except ClientDisconnect:
-            return _error(400, "IncompleteBody", "The upload broke off, and nothing of it was kept.")
+            return _error(400, "IncompleteBody", "The upload was interrupted and was discarded.")
         return Response(status_code=200)
 
 
-async def _read_the_rest(request: Request) -> None:
+async def _discard_body(request: Request) -> None:
     count = 0
-    # Starlette says RuntimeError of a stream that was read to its end.
+    # Starlette raises RuntimeError if the stream has already been consumed.
     with contextlib.suppress(ClientDisconnect, TimeoutError, RuntimeError):
-        async with asyncio.timeout(REST_S_MAX):
+        async with asyncio.timeout(DISCARD_S_MAX):
             async for chunk in request.stream():
                 count += len(chunk)
-                if count > REST_BYTES_MAX:
+                if count > DISCARD_BYTES_MAX:
                     return
 
 
-async def _while_it_comes(pieces: AsyncIterator[bytes], stall_s: float) -> AsyncIterator[bytes]:
+async def _with_stall_timeout(chunks: AsyncIterator[bytes], stall_s: float) -> AsyncIterator[bytes]:
     while True:
         try:
             async with asyncio.timeout(stall_s):
-                piece = await anext(pieces)
+                chunk = await anext(chunks)
         except StopAsyncIteration:
             return
-        yield piece
+        yield chunk
 
 
 async def _chunks(file: BinaryIO) -> AsyncIterator[bytes]:
@@ -127,6 +129,6 @@ async def _chunks(file: BinaryIO) -> AsyncIterator[bytes]:
 
 
 def _error(status: int, code: str, message: str) -> Response:
-    said = f"<Error><Code>{code}</Code><Message>{escape(message)}</Message></Error>"
-    body = f'<?xml version="1.0" encoding="UTF-8"?>\n{said}'
+    element = f"<Error><Code>{code}</Code><Message>{escape(message)}</Message></Error>"
+    body = f'<?xml version="1.0" encoding="UTF-8"?>\n{element}'
     return Response(body, status_code=status, media_type="application/xml")

@@ -1,4 +1,4 @@
-"""The object store that a program's settings describe."""
+"""Builds the object store from the settings."""
 
 from typing import Final
 from urllib.parse import urlsplit
@@ -14,60 +14,63 @@ from rota.settings import Settings, path_of
 
 FOLDER: Final = "folder:"
 S3: Final = "s3://"
-SERVED_AT: Final = "/objects"
-"""Where a gateway serves a folder; `objects_url` ends so, unless a proxy before it is told otherwise."""
+MOUNT_PATH: Final = "/objects"
+"""The path at which a gateway serves a folder store. `objects_url` ends with it, unless a proxy rewrites the path."""
 
 
 def store_of(settings: Settings) -> ObjectStore:
-    """Makes the store.
+    """Returns the configured object store.
 
-    Raises: SettingsError if none is set, or a setting that it needs is missing.
+    Raises:
+        SettingsError: No store is configured, or one of its settings is missing or invalid.
     """
-    place = settings.objects
-    if place is None:
+    location = settings.objects
+    if location is None:
         raise SettingsError(
-            "No object store is set, and media of sessions has to lie somewhere. Set ROTA_OBJECTS=s3://bucket or "
-            "folder:PATH, see docs/guide/object-stores.md."
+            "No object store is set, but sessions need one for their media files. Set ROTA_OBJECTS=s3://bucket "
+            "or folder:PATH. See docs/guide/object-stores.md."
         )
-    if place.startswith(FOLDER):
+    if location.startswith(FOLDER):
         return folder_of(settings)
-    if not place.startswith(S3) or not urlsplit(place).netloc:
-        raise SettingsError(f"objects = {place!r} is no object store. Give s3://bucket or folder:PATH.")
+    if not location.startswith(S3) or not urlsplit(location).netloc:
+        raise SettingsError(f"Invalid objects setting {location!r}: use s3://bucket or folder:PATH.")
     return S3ObjectStore(
         S3Settings(
-            endpoint=_needed(settings.objects_endpoint, "objects_endpoint"),
+            endpoint=_required(settings.objects_endpoint, "objects_endpoint"),
             public_endpoint=settings.objects_url,
-            bucket=urlsplit(place).netloc,
+            bucket=urlsplit(location).netloc,
             region=settings.objects_region,
-            access_key_id=_needed(settings.objects_key_id, "objects_key_id"),
-            secret_access_key=_needed(settings.objects_secret, "objects_secret"),
+            access_key_id=_required(settings.objects_key_id, "objects_key_id"),
+            secret_access_key=_required(settings.objects_secret, "objects_secret"),
         )
     )
 
 
 def folder_of(settings: Settings) -> FolderStore:
-    """The store of a folder, which a gateway serves.
+    """Returns the configured folder store.
 
-    Raises: SettingsError as `store_of`, and if `objects` names no folder.
+    Raises:
+        SettingsError: The `objects` setting does not name a folder, or `objects_url` is missing.
     """
-    place = settings.objects or ""
-    if not place.startswith(FOLDER) or place == FOLDER:
-        raise SettingsError(f"objects = {place!r} names no folder. Give folder:PATH.")
-    url = _needed(settings.objects_url, "objects_url")
-    return FolderStore(path_of(place.removeprefix(FOLDER)), base_url=url)
+    location = settings.objects or ""
+    if not location.startswith(FOLDER) or location == FOLDER:
+        raise SettingsError(f"The objects setting {location!r} does not name a folder: use folder:PATH.")
+    url = _required(settings.objects_url, "objects_url")
+    return FolderStore(path_of(location.removeprefix(FOLDER)), base_url=url)
 
 
 def routes_of(settings: Settings) -> list[BaseRoute]:
-    """What a gateway serves beside its own routes: the objects of a folder, below /objects; nothing for other stores.
+    """Returns the routes that a gateway adds to serve a folder store below /objects. Other stores need none.
 
-    Raises: SettingsError as `store_of`.
+    Raises:
+        SettingsError: See `folder_of`.
     """
     if not (settings.objects or "").startswith(FOLDER):
         return []
-    return [Mount(SERVED_AT, FolderServer(folder_of(settings)).app())]
+    return [Mount(MOUNT_PATH, FolderServer(folder_of(settings)).app())]
 
 
-def _needed(value: str | None, name: str) -> str:
+def _required(value: str | None, name: str) -> str:
     if value is None:
-        raise SettingsError(f"The object store needs {name}: set ROTA_{name.upper()}, see docs/guide/object-stores.md.")
+        raise SettingsError(f"The object store needs {name}: set ROTA_{name.upper()}. See docs/guide/object-stores.md.")
     return value

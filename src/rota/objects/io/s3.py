@@ -1,7 +1,7 @@
-"""An S3-compatible store, through obstore; the one module that imports it.
+"""An object store on an S3-compatible server. This is the only module that imports obstore.
 
-URLs are signed for the name that runners dial, which may be another than the one that this program uses (S87). A PUT
-URL binds its content type.
+URLs are signed for the endpoint that runners use, which may differ from the one that this process uses. The signature
+of a PUT URL covers the content type.
 """
 
 from collections.abc import AsyncIterable, AsyncIterator
@@ -23,13 +23,15 @@ CHUNK_BYTES: Final = 1024 * 1024
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class S3Settings:
-    """Where a bucket is and who uses it.
+    """The location of a bucket and the credentials for it.
 
     Attributes:
-        endpoint: the address of the store, as this program dials it.
-        public_endpoint: as runners dial it; None: the same.
-        bucket, region: what they are called.
-        access_key_id, secret_access_key: the account.
+        endpoint: The URL at which this process reaches the server.
+        bucket: The name of the bucket.
+        access_key_id: The ID of the access key.
+        secret_access_key: The secret of the access key.
+        region: The region of the bucket.
+        public_endpoint: The URL at which runners reach the server. Defaults to `endpoint`.
     """
 
     endpoint: str
@@ -41,20 +43,20 @@ class S3Settings:
 
 
 class S3ObjectStore:
-    """The objects of one bucket."""
+    """Implements `ObjectStore` on one S3 bucket."""
 
     def __init__(self, settings: S3Settings) -> None:
-        outer = settings.public_endpoint or settings.endpoint
+        public_endpoint = settings.public_endpoint or settings.endpoint
         self._store = _store(settings, settings.endpoint)
-        self._outer = _store(settings, outer)
+        self._public_store = _store(settings, public_endpoint)
         self._signer = Signer(
-            outer, settings.bucket, settings.region, settings.access_key_id, settings.secret_access_key
+            public_endpoint, settings.bucket, settings.region, settings.access_key_id, settings.secret_access_key
         )
 
     async def mint_get(self, key: str, *, expires_s: int = GET_S) -> str:
         """See `ObjectStore`."""
         return await obstore.sign_async(
-            self._outer, "GET", check_key(key), timedelta(seconds=check_expires_s(expires_s))
+            self._public_store, "GET", check_key(key), timedelta(seconds=check_expires_s(expires_s))
         )
 
     async def mint_put(self, key: str, *, content_type: str = CONTENT_TYPE, expires_s: int = PUT_S) -> str:
@@ -74,20 +76,20 @@ class S3ObjectStore:
         except FileNotFoundError:
             return None
         except Exception as error:
-            raise _wrong(error) from None
-        kind = found.attributes.get("Content-Type")
-        return Head(found.meta["size"], found.meta["e_tag"] or "", None if kind is None else str(kind))
+            raise _object_error(error) from None
+        content_type = found.attributes.get("Content-Type")
+        return Head(found.meta["size"], found.meta["e_tag"] or "", None if content_type is None else str(content_type))
 
     async def keys(self, prefix: str) -> AsyncIterator[str]:
         """See `ObjectStore`."""
         folder, _, _ = prefix.rpartition("/")
         found: list[str] = []
         try:
-            # The library lists by whole parts of keys.
+            # obstore matches prefixes only by whole key segments.
             async for batch in obstore.list(self._store, folder or None):
                 found += [meta["path"] for meta in batch if meta["path"].startswith(prefix)]
         except Exception as error:
-            raise _wrong(error) from None
+            raise _object_error(error) from None
         for key in sorted(found):
             yield key
 
@@ -101,7 +103,7 @@ class S3ObjectStore:
             # Some servers, such as SeaweedFS 4.18, answer 400 and not 404 when the source is missing.
             if not isinstance(error, ObjectError) and await self.head(source) is None:
                 raise ObjectNotFound(f"There is no object {source!r}.") from None
-            raise _wrong(error) from None
+            raise _object_error(error) from None
 
     async def delete(self, key: str) -> None:
         """See `ObjectStore`."""
@@ -110,7 +112,7 @@ class S3ObjectStore:
         except FileNotFoundError:
             return
         except Exception as error:
-            raise _wrong(error) from None
+            raise _object_error(error) from None
 
     async def read(self, key: str) -> AsyncIterator[bytes]:
         """See `ObjectStore`."""
@@ -121,7 +123,7 @@ class S3ObjectStore:
         except FileNotFoundError:
             raise ObjectNotFound(f"There is no object {key!r}.") from None
         except Exception as error:
-            raise _wrong(error) from None
+            raise _object_error(error) from None
 
     async def write(self, key: str, content: bytes | AsyncIterable[bytes], *, content_type: str = CONTENT_TYPE) -> None:
         """See `ObjectStore`."""
@@ -129,14 +131,14 @@ class S3ObjectStore:
             await obstore.put_async(
                 self._store,
                 check_key(key),
-                _pieces(content),
+                _chunks(content),
                 attributes={"Content-Type": check_content_type(content_type)},
             )
         except Exception as error:
-            raise _wrong(error) from None
+            raise _object_error(error) from None
 
     async def close(self) -> None:
-        """The library closes its connections when nobody holds it."""
+        """Does nothing: obstore closes its connections when the store is garbage-collected."""
 
 
 def _store(settings: S3Settings, endpoint: str) -> S3Store:
@@ -147,7 +149,7 @@ def _store(settings: S3Settings, endpoint: str) -> S3Store:
     )  # fmt: skip
 
 
-async def _pieces(content: bytes | AsyncIterable[bytes]) -> AsyncIterator[bytes]:
+async def _chunks(content: bytes | AsyncIterable[bytes]) -> AsyncIterator[bytes]:
     if isinstance(content, bytes):
         yield content
         return
@@ -155,7 +157,7 @@ async def _pieces(content: bytes | AsyncIterable[bytes]) -> AsyncIterator[bytes]
         yield chunk
 
 
-def _wrong(error: Exception) -> ObjectError:
-    """What the library raises quotes addresses and answers at length."""
+def _object_error(error: Exception) -> ObjectError:
+    """Converts an obstore error to a short, redacted `ObjectError`. The original quotes URLs and whole responses."""
     line = redact(str(error)).partition("\n")[0][:300]
     return error if isinstance(error, ObjectError) else ObjectError(f"The object store cannot be used: {line}")

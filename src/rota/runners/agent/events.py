@@ -1,8 +1,11 @@
-"""What happens to a runner, and what it says to do. Pure data.
+"""The inputs (events) and outputs (commands) of the runner's state machine.
 
-Events come from the socket (the link), from what runs in sessions (the workshop), from the person and the operating
-system (the shell) and from the clock. `Agent.handle` takes one and gives commands, which are carried out in their
-order. A link's number is never used again; what comes from an older link than the newest is ignored.
+`Agent.handle` takes one event and returns commands, which the driver executes in order. Each docstring starts with the
+component that sends the event or executes the command: the connection, the session executor, the process (signals, disk
+checks, the display) or the clock.
+
+The `link` field is the number of a connection. Numbers are never reused, and events from any connection but the newest
+are ignored.
 """
 
 from dataclasses import dataclass
@@ -13,32 +16,34 @@ from rota.runners.messages import Assign, Capabilities, Held, JsonObject, OpErro
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """How an op ended: with a result or an error, as it travels."""
+    """The outcome of an op, either a result or an error, in its wire form."""
 
     result: JsonObject | None = None
     error: OpError | None = None
 
 
-# Events. Each says who sends it.
+# Events
 
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """Shell: begin. First of all, once."""
+    """Process: start connecting. This is the first event, and is sent once."""
 
 
 @dataclass(frozen=True, slots=True)
 class Connected:
-    """Link: answers `Dial`: the websocket stands and its subprotocol is agreed."""
+    """Connection: `Dial` succeeded. The WebSocket is open and its subprotocol has been negotiated."""
 
     link: int
 
 
 @dataclass(frozen=True, slots=True)
 class DialFailed:
-    """Link: answers `Dial`: no connection; why, in words for people, naming what failed (name, proxy, TLS, …).
+    """Connection: `Dial` failed.
 
-    `retry_after_s` is a server's Retry-After, if it sent one."""
+    `reason` is text for the operator that names what failed (DNS, proxy, TLS, …). `retry_after_s` is the value of the
+    server's Retry-After header, if there was one.
+    """
 
     link: int
     reason: str
@@ -47,7 +52,7 @@ class DialFailed:
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """Link: a frame that could be read. One that is no good is logged by the shell and told as `BytesReceived`."""
+    """Connection: a valid frame arrived. An invalid frame is logged and counts only as `BytesReceived`."""
 
     link: int
     frame: Frame
@@ -55,14 +60,14 @@ class Received:
 
 @dataclass(frozen=True, slots=True)
 class BytesReceived:
-    """Link: bytes came in, though no whole frame yet. Say it once a second at most."""
+    """Connection: bytes arrived, possibly only part of a frame. Sent at most once a second."""
 
     link: int
 
 
 @dataclass(frozen=True, slots=True)
 class Dropped:
-    """Link: the connection is gone, whoever closed it. `code` is the close code, 1006 if none came."""
+    """Connection: either side closed the connection. `code` is the close code, or 1006 if none was received."""
 
     link: int
     code: int
@@ -71,7 +76,7 @@ class Dropped:
 
 @dataclass(frozen=True, slots=True)
 class OpEnded:
-    """Workshop: answers `RunOp`, once, also when it was stopped."""
+    """Executor: the op of a `RunOp` has ended. Sent exactly once, even if the op was stopped."""
 
     job_id: str
     epoch: int
@@ -81,7 +86,7 @@ class OpEnded:
 
 @dataclass(frozen=True, slots=True)
 class OpProgressed:
-    """Workshop: an op made progress; as often as it likes, the agent sends one a second."""
+    """Executor: an op made progress. This may be sent at any rate; the agent forwards one report per second."""
 
     job_id: str
     epoch: int
@@ -93,7 +98,7 @@ class OpProgressed:
 
 @dataclass(frozen=True, slots=True)
 class Recalled:
-    """Workshop: answers `Recall`; None: it could not be read."""
+    """Executor: the reply to `LoadResult`. `answer` is `None` if the cached result could not be read."""
 
     job_id: str
     epoch: int
@@ -103,7 +108,7 @@ class Recalled:
 
 @dataclass(frozen=True, slots=True)
 class SessionBroke:
-    """Workshop: a session cannot go on (no folder, no container): its code from the op codes, and why."""
+    """Executor: a session cannot continue, for example without a folder. `code` is an op error code."""
 
     job_id: str
     epoch: int
@@ -113,7 +118,7 @@ class SessionBroke:
 
 @dataclass(frozen=True, slots=True)
 class SessionEnded:
-    """Workshop: answers `EndSession`: none of its processes lives and its folder is gone."""
+    """Executor: `EndSession` is complete. The session's processes have exited and its folder has been released."""
 
     job_id: str
     epoch: int
@@ -121,24 +126,25 @@ class SessionEnded:
 
 @dataclass(frozen=True, slots=True)
 class Changed:
-    """Shell: what the runner can do is another: the disk fell below its floor (no job types), ffmpeg went away."""
+    """Process: the capabilities changed. For example, a runner that is low on disk space offers no job types."""
 
     capabilities: Capabilities
 
 
 @dataclass(frozen=True, slots=True)
 class Paused:
-    """Shell: the person wants no new jobs, or again some."""
+    """Process: the operator paused or resumed the acceptance of new jobs."""
 
     paused: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Drain:
-    """Shell: SIGTERM or Ctrl-C: take no new jobs, then say goodbye and end.
+    """Process: shut down gracefully (SIGTERM or Ctrl-C). Accept no new jobs, then disconnect and exit.
 
-    `deadline_s`: how long what runs may go on; 0: sessions are not waited for, which is what a pool worker does; None:
-    for as long as it takes. A later one with a shorter deadline counts."""
+    `deadline_s` is how long running sessions may continue. With 0, which pool runners use, they are stopped
+    immediately; with `None` there is no limit. A later `Drain` can shorten the deadline.
+    """
 
     reason: str
     deadline_s: float | None
@@ -146,7 +152,7 @@ class Drain:
 
 @dataclass(frozen=True, slots=True)
 class Tick:
-    """Clock: the time of `next_at` has come."""
+    """Clock: the time returned by `Agent.next_at` has been reached."""
 
 
 Event = (
@@ -168,19 +174,19 @@ Event = (
 )
 
 
-# Commands. Each says who carries it out.
+# Commands
 
 
 @dataclass(frozen=True, slots=True)
 class Dial:
-    """Link: connect. `Connected` or `DialFailed` follows, within the dial's own timeout."""
+    """Connection: connect to the gateway. `Connected` or `DialFailed` follows within the connect timeout."""
 
     link: int
 
 
 @dataclass(frozen=True, slots=True)
 class SendHello:
-    """Link: make and send the hello: the time now plus `clock_offset_s`, a fresh nonce, the signature, and these."""
+    """Connection: sign and send a hello, with a fresh nonce and the current time plus `clock_offset_s`."""
 
     link: int
     frame_id: str
@@ -191,7 +197,7 @@ class SendHello:
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """Link: this frame."""
+    """Connection: send a frame."""
 
     link: int
     frame: Frame
@@ -199,7 +205,7 @@ class Send:
 
 @dataclass(frozen=True, slots=True)
 class Disconnect:
-    """Link: close it after what was sent, or, if `at_once`, without waiting for anything. `Dropped` may follow."""
+    """Connection: close after sending the queued frames, or immediately if `at_once`. `Dropped` may follow."""
 
     link: int
     code: int
@@ -209,7 +215,7 @@ class Disconnect:
 
 @dataclass(frozen=True, slots=True)
 class OpenSession:
-    """Workshop: make a session for this job: an empty folder of its own. Ops may follow at once; they wait for it."""
+    """Executor: create a session with an empty folder for this job. Ops may follow immediately."""
 
     job_id: str
     assign: Assign
@@ -217,8 +223,10 @@ class OpenSession:
 
 @dataclass(frozen=True, slots=True)
 class RunOp:
-    """Workshop: carry this op out, within its time. `OpEnded` follows. `args` is the struct of `ops.OPS` for this job
-    type; `close` never comes here, it is an `EndSession`."""
+    """Executor: execute an op within its timeout. `OpEnded` follows.
+
+    `args` is the struct that `ops.OPS` defines for this job type. The `close` op is sent as `EndSession` instead.
+    """
 
     job_id: str
     epoch: int
@@ -231,7 +239,7 @@ class RunOp:
 
 @dataclass(frozen=True, slots=True)
 class KeepAnswer:
-    """Workshop: keep this for a repeat of the op; large ones on disk, out of reach of the session's programs."""
+    """Executor: cache an op's result in case it is repeated. Large results go to disk, out of ffmpeg's reach."""
 
     job_id: str
     epoch: int
@@ -241,7 +249,7 @@ class KeepAnswer:
 
 @dataclass(frozen=True, slots=True)
 class ForgetAnswer:
-    """Workshop: it has aged out."""
+    """Executor: remove an op's result from the cache."""
 
     job_id: str
     epoch: int
@@ -250,7 +258,7 @@ class ForgetAnswer:
 
 @dataclass(frozen=True, slots=True)
 class Recall:
-    """Workshop: what was kept of this op? `Recalled` follows."""
+    """Executor: load an op's cached result. `ResultLoaded` follows."""
 
     job_id: str
     epoch: int
@@ -259,8 +267,10 @@ class Recall:
 
 @dataclass(frozen=True, slots=True)
 class EndSession:
-    """Workshop: end all that runs in it, within the grace, remove its folder and what was kept. `SessionEnded` follows,
-    always. Comes once for each session."""
+    """Executor: stop the session's processes within `grace_s`, and delete its folder and cached results.
+
+    This is sent once per session, and `SessionEnded` always follows.
+    """
 
     job_id: str
     epoch: int
@@ -270,7 +280,7 @@ class EndSession:
 
 @dataclass(frozen=True, slots=True)
 class Notify:
-    """Shell: something that the person at the machine should read. `event` is its name in the log."""
+    """Process: show a message to the operator. `event` is the name of the log event."""
 
     event: str
     text: str
@@ -279,7 +289,7 @@ class Notify:
 
 @dataclass(frozen=True, slots=True)
 class Exit:
-    """Shell: everything is over; end with this status."""
+    """Process: exit with this status."""
 
     status: int
 

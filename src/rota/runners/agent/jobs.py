@@ -1,10 +1,8 @@
-"""The jobs that a runner holds: taken, ended, told about, and stopped when their lease is over. Pure.
+"""Tracks the jobs that a runner holds: accepts them, ends them, reports their outcome and enforces their leases.
 
-A session stays until it is closed or cancelled, or until the last lease that was confirmed is about to end by this
-machine's own clock, which counts while the machine sleeps: then it stops by itself, with nobody to tell it (I2). What
-ended is told until the gateway shows that it knows.
-
-Spec: runners, "Job lifecycle, leases and fencing".
+A session lasts until it is closed or cancelled, or until its last confirmed lease is about to expire. The runner
+measures that with its own clock, which keeps counting during system sleep, and stops the session without needing to
+hear from the gateway. A job's final messages are resent until the gateway acknowledges them.
 """
 
 from collections.abc import Callable
@@ -21,16 +19,19 @@ from rota.runners.codes import CancelReason, FailureClass, Outcome, RejectReason
 from rota.runners.frames import Frame
 
 UNCONFIRMED_S: Final = 30.0
-"""How long a job may run on its assignment alone: the lease, less the 10 seconds within which the gateway hears of its
-acceptance or gives it away, less 5 for the way from the claim to the gateway."""
+"""How long a job may run before its lease is first confirmed.
+
+This is the lease, minus the 10 s that the gateway waits for an acceptance before it reassigns the job, minus 5 s for
+the claim to travel from the database to the gateway.
+"""
 STOP_MARGIN_S: Final = 1.0
-"""A session is stopped this long before its lease is over, so that its programs are dead by then."""
+"""A session is stopped this long before its lease expires, so that its processes are dead by then."""
 GRACE_S_MAX: Final = 60.0
-"""However long a gateway gives a job to stop."""
+"""The upper limit for the grace period of a cancellation, whatever the gateway requests."""
 
 
 class State(Enum):
-    """How far a session is."""
+    """The lifecycle of a held job. A `DONE` job has ended, but the gateway has not acknowledged that yet."""
 
     RUNNING = "running"
     ENDING = "ending"
@@ -42,14 +43,14 @@ class HeldJob:
     """One job that this runner holds.
 
     Attributes:
-        job_id: the job.
-        assign: what was assigned.
-        deadline: when its lease is over, as far as this runner may trust it.
-        session_id: of its session, once it was named.
-        log: its ops.
-        state: how far it is.
-        last: what to say when it has ended, and again until the gateway is seen to know.
-        progress_at: when progress may be sent next.
+        job_id: The job's ID.
+        assign: The assignment message.
+        deadline: The time until which the runner may rely on its lease.
+        session_id: The session's ID, once the gateway has sent it.
+        log: The ops that the session has received.
+        state: The job's lifecycle state.
+        final_messages: Sent when the session has ended, and resent until the gateway acknowledges them.
+        progress_at: The earliest time for the next progress report.
     """
 
     job_id: str
@@ -58,12 +59,12 @@ class HeldJob:
     session_id: str | None
     log: OpLog = field(default_factory=OpLog)
     state: State = State.RUNNING
-    last: tuple[messages.RunnerMessage, ...] = ()
+    final_messages: tuple[messages.RunnerMessage, ...] = ()
     progress_at: float = 0.0
 
     @property
     def epoch(self) -> int:
-        """Of its lease."""
+        """The epoch of the job's lease."""
         return self.assign.lease_epoch
 
 
@@ -71,97 +72,105 @@ class HeldJobs:
     """All jobs that this runner holds.
 
     Args:
-        line: where commands go.
+        outbox: Collects the resulting commands.
     """
 
-    def __init__(self, line: Outbox) -> None:
+    def __init__(self, outbox: Outbox) -> None:
         self.by_id: dict[str, HeldJob] = {}
-        self._line = line
+        self._outbox = outbox
 
-    def of(self, job_id: str, epoch: int) -> HeldJob | None:
-        """The job, if it is held under this very epoch (I3)."""
+    def get(self, job_id: str, epoch: int) -> HeldJob | None:
+        """Returns the job if it is held under exactly this epoch, so that stale events are ignored."""
         held = self.by_id.get(job_id)
         return held if held is not None and held.epoch == epoch else None
 
     @property
     def busy(self) -> int:
-        """How many take a slot."""
+        """The number of jobs that occupy a slot."""
         return sum(held.state is not State.DONE for held in self.by_id.values())
 
     def running(self) -> tuple[messages.Held, ...]:
-        """What is told of them in a hello and in heartbeats."""
+        """Returns the held jobs and their epochs, as listed in hellos and heartbeats."""
         return tuple(messages.Held(job_id=held.job_id, lease_epoch=held.epoch) for held in self.by_id.values())
 
-    def least_left_s(self) -> float | None:
-        """For how long the shortest lease of a session still holds; None without a session."""
-        left = [held.deadline - self._line.now for held in self.by_id.values() if held.state is State.RUNNING]
-        return min(left, default=None)
+    def shortest_lease_s(self) -> float | None:
+        """Returns the seconds until the first lease of a running session expires, or `None` if none is running."""
+        remaining = [held.deadline - self._outbox.now for held in self.by_id.values() if held.state is State.RUNNING]
+        return min(remaining, default=None)
 
     def stop_at(self) -> float:
-        """When the first of them is over."""
+        """Returns the next time at which a job has to be stopped or forgotten."""
         return min((_stop_at(held) for held in self.by_id.values() if held.state is not State.ENDING), default=inf)
 
-    def take(self, frame: Frame, assign: messages.Assign, declines: Callable[[], RejectReason | None]) -> None:
-        """A job is assigned: it is held from now on, or given back.
+    def take(self, frame: Frame, assign: messages.Assign, reject_reason: Callable[[], RejectReason | None]) -> None:
+        """Accepts or rejects an assigned job.
 
         Args:
-            frame: that brought it.
-            assign: what is assigned.
-            declines: why this runner does not take it, if so; asked unless it holds the job already.
+            frame: The frame that carried the assignment.
+            assign: The assignment.
+            reject_reason: Returns the reason for rejecting the job, if any. Not called if the job is already held.
         """
-        assert frame.job_id is not None  # its type needs one
+        assert frame.job_id is not None  # an assign frame always has a job ID
         older = self.by_id.get(frame.job_id)
         if older is not None and older.epoch == assign.lease_epoch:
             return
         if older is not None and older.state is State.DONE:
             del self.by_id[older.job_id]
             older = None
-        reason = RejectReason.BUSY if older is not None else declines()
+        reason = RejectReason.BUSY if older is not None else reject_reason()
         if older is not None and older.state is State.RUNNING:
-            self.end(older, "the job was assigned anew", ())
+            self.end(older, "the job was assigned again", ())
         if reason is not None:
-            self._line.send(
+            self._outbox.send(
                 messages.Reject(lease_epoch=assign.lease_epoch, job_token=assign.job_token, reason=reason), frame.job_id
             )
             return
-        self.by_id[frame.job_id] = HeldJob(frame.job_id, assign, self._line.now + UNCONFIRMED_S, frame.session_id)
-        self._line.send(messages.Accept(lease_epoch=assign.lease_epoch, job_token=assign.job_token), frame.job_id)
-        self._line.say(events.OpenSession(frame.job_id, assign))
+        self.by_id[frame.job_id] = HeldJob(frame.job_id, assign, self._outbox.now + UNCONFIRMED_S, frame.session_id)
+        self._outbox.send(messages.Accept(lease_epoch=assign.lease_epoch, job_token=assign.job_token), frame.job_id)
+        self._outbox.emit(events.OpenSession(frame.job_id, assign))
 
     def cancelled(self, frame: Frame, cancel: messages.Cancel) -> None:
-        """The gateway wants a job to stop, or shows that it knows that it has."""
+        """Handles a `cancel` message, which stops a running job or acknowledges one that has ended."""
         held = self.by_id.get(frame.job_id or "")
         if held is None:
             return
         if held.state is State.DONE:
             del self.by_id[held.job_id]
             return
-        last = () if cancel.reason == CancelReason.LEASE_LOST else (self.complete(held, Outcome.CANCELLED),)
-        self.end(held, cancel.reason, last, grace_s=min(cancel.grace_sec, GRACE_S_MAX))
+        final_messages = () if cancel.reason == CancelReason.LEASE_LOST else (self.complete(held, Outcome.CANCELLED),)
+        self.end(held, cancel.reason, final_messages, grace_s=min(cancel.grace_sec, GRACE_S_MAX))
 
     def end(
-        self, held: HeldJob, reason: str, last: tuple[messages.RunnerMessage, ...], *, grace_s: float = STOP_MARGIN_S
+        self,
+        held: HeldJob,
+        reason: str,
+        final_messages: tuple[messages.RunnerMessage, ...],
+        *,
+        grace_s: float = STOP_MARGIN_S,
     ) -> None:
-        """Ends a session; what is last said of it comes when it has ended. A lost lease takes back what would be."""
+        """Stops a session. `final_messages` are sent once it has ended.
+
+        If the session is already ending, a call without messages (after a lost lease) discards the pending ones.
+        """
         if held.state is State.RUNNING:
-            held.state, held.last = State.ENDING, last
-            self._line.say(events.EndSession(held.job_id, held.epoch, grace_s, reason))
-        elif held.state is State.ENDING and not last:
-            held.last = ()
+            held.state, held.final_messages = State.ENDING, final_messages
+            self._outbox.emit(events.EndSession(held.job_id, held.epoch, grace_s, reason))
+        elif held.state is State.ENDING and not final_messages:
+            held.final_messages = ()
 
     def end_all(self, reason: str, *, grace_s: float) -> None:
-        """Ends all sessions; nothing is said of them."""
+        """Stops all sessions without reporting an outcome for them."""
         for held in self.by_id.values():
             if held.state is State.RUNNING:
                 self.end(held, reason, (), grace_s=grace_s)
 
     def has_running(self) -> bool:
-        """Whether any session goes on."""
+        """Returns whether any session is running."""
         return any(held.state is State.RUNNING for held in self.by_id.values())
 
-    def broke(self, event: events.SessionBroke) -> None:
-        """A session cannot go on, by no fault of who asked for it."""
-        held = self.of(event.job_id, event.epoch)
+    def session_failed(self, event: events.SessionBroke) -> None:
+        """Fails a job whose session cannot continue because of a problem on the runner."""
+        held = self.get(event.job_id, event.epoch)
         if held is not None:
             fail = messages.Fail(
                 lease_epoch=held.epoch, job_token=held.assign.job_token, failure_class=FailureClass.RUNNER,
@@ -170,47 +179,44 @@ class HeldJobs:
             self.end(held, event.code, (fail,))
 
     def ended(self, event: events.SessionEnded) -> bool:
-        """A session has ended: what is last said of it is said now.
-
-        Returns: whether its slot is free now.
-        """
-        held = self.of(event.job_id, event.epoch)
+        """Sends the final messages of a session that has ended, and returns whether this freed a slot."""
+        held = self.get(event.job_id, event.epoch)
         if held is None or held.state is not State.ENDING:
             return False
-        if held.last and self._line.now < held.deadline:
+        if held.final_messages and self._outbox.now < held.deadline:
             held.state = State.DONE
-            self.say_last(held)
+            self.send_final_messages(held)
         else:
             del self.by_id[held.job_id]
         return True
 
-    def say_last(self, held: HeldJob) -> None:
-        """Says again what was last said of a job that ended."""
-        if self._line.is_open:
-            for message in held.last:
+    def send_final_messages(self, held: HeldJob) -> None:
+        """Sends or resends the final messages of an ended job, if the connection is open."""
+        if self._outbox.is_open:
+            for message in held.final_messages:
                 session_id = held.session_id if isinstance(message, messages.OpResponse) else None
-                self._line.send(message, held.job_id, session_id)
+                self._outbox.send(message, held.job_id, session_id)
 
     def confirmed(self, held: HeldJob, until: float) -> None:
-        """The gateway has said that the lease holds until then."""
+        """Extends the job's deadline after the gateway has confirmed its lease."""
         held.deadline = max(held.deadline, until)
 
     def lost(self, held: HeldJob) -> None:
-        """The gateway has said that the lease does not hold."""
+        """Stops or forgets a job after the gateway has reported its lease as lost."""
         if held.state is State.DONE:
             del self.by_id[held.job_id]
         else:
-            self.end(held, "the gateway says that the lease is lost", ())
+            self.end(held, "the gateway reported the lease as lost", ())
 
     def stop_what_is_over(self) -> None:
-        """Stops the sessions whose lease is about to end, and forgets what was told for as long as it counts."""
+        """Stops sessions whose lease is about to expire, and forgets ended jobs whose lease has expired."""
         for held in list(self.by_id.values()):
-            if self._line.now < _stop_at(held):
+            if self._outbox.now < _stop_at(held):
                 continue
             if held.state is State.RUNNING:
-                self._line.say(
+                self._outbox.emit(
                     events.Notify(
-                        "lease_over", f"Job {held.job_id} stops: its lease was not confirmed in time.", urgent=True
+                        "lease_over", f"Stopping job {held.job_id}: its lease was not confirmed in time.", urgent=True
                     )
                 )
                 self.end(held, "the lease was not confirmed in time", ())
@@ -218,7 +224,7 @@ class HeldJobs:
                 del self.by_id[held.job_id]
 
     def complete(self, held: HeldJob, outcome: Outcome) -> messages.Complete:
-        """What is said of a job that ended."""
+        """Builds the `complete` message for a job."""
         return messages.Complete(lease_epoch=held.epoch, job_token=held.assign.job_token, outcome=outcome)
 
 

@@ -1,11 +1,9 @@
-"""A runner without its socket and its programs: events in, commands out. Pure.
+"""The runner's state machine: events in, commands out, with no I/O.
 
-It dials, says hello, and holds what it is assigned: one session for each job, one op at a time in each. Connections
-come and go, and sessions stay: their rules are in `agent_jobs` and `agent_ops`. Here are the connection, with what a
-silent or a hostile gateway does to it, heartbeats, and the end. The runner distrusts what it is assigned as much as it
-is distrusted (I12): what it cannot do it declines.
-
-Spec: runners, "Connection handshake and authentication", "Job lifecycle, leases and fencing".
+The runner connects, sends a hello, and holds the jobs that it is assigned, with one session per job and one op at a
+time per session. Sessions outlive connections; their rules are in `jobs` and `ops`. This module handles the connection,
+heartbeats and shutdown, including a gateway that is unresponsive or hostile. The runner does not trust assignments, and
+rejects any that it cannot execute. See docs/protocol/runners.md.
 """
 
 from collections import deque
@@ -29,88 +27,92 @@ from rota.runners.matching import Needs, lacks, offered
 from rota.runners.messages import LEASE_S
 
 SILENCE_S: Final = 33.0
-"""After two heartbeats without an answer, and a little, a link is half open: redial while the leases still hold."""
-WELCOME_S: Final = 20.0
-"""How long a gateway may take to answer a hello: the database has its say before."""
+"""After slightly more than two unanswered heartbeats, the connection is half-open. Reconnect while leases are valid."""
+WELCOME_TIMEOUT_S: Final = 20.0
+"""The timeout for the reply to a hello, for which the gateway has to query the database."""
 HURRIED_S: Final = 3.0
-"""How long a dial, and then a welcome, may take at least while a lease runs out, of which each gets a third. A replica
-that stands still takes connections and says nothing, and another one is a dial away."""
-DIAL_S: Final = 60.0
-"""A dial that is not answered for so long is given up, whatever its own timeout is."""
+"""While a lease is running out, connecting and the hello each time out after a third of it, but at least this long.
+
+A frozen replica accepts connections without responding, and the next attempt may reach a healthy one.
+"""
+DIAL_TIMEOUT_S: Final = 60.0
+"""The state machine abandons a connection attempt after this long, whatever the connection's own timeout is."""
 SLEPT_S: Final = 10.0
-"""A clock that is so late was suspended, and the link with it."""
+"""An event that comes this much later than the timer was due means a system sleep, so the connection is stale."""
 REFUSED_S: Final = 30.0
-"""After a refusal that only a person can lift, and after another process of the same name: not before half of this."""
+"""The mean reconnect delay after a close code in `PERSISTENT_CLOSE_CODES`. The minimum is half of this."""
 GRACE_AT_DRAIN_S: Final = 5.0
-BEATS_REMEMBERED: Final = 16
-"""Answers to heartbeats that are known again by their ids: one that came twice must not confirm two."""
+REPLY_IDS_MAX: Final = 16
+"""How many heartbeat reply IDs are remembered, so that a duplicated reply does not confirm a second heartbeat."""
 RETRY_AFTER_S_MAX: Final = 3600.0
-"""However long a gateway asks to be left alone: one that is wrong about it must not lose its runners for good."""
+"""The upper limit for a delay that the gateway requests, so that a wrong value cannot keep runners away forever."""
 CLOCK_OFF_S_MAX: Final = 100 * 365.25 * 86_400
-"""A clock that has lost its battery is decades off; a gateway's time that is further away is wrong itself."""
-LEAVE_S: Final = 5.0
-"""How long a goodbye may take."""
-STUBBORN: Final = frozenset(
+"""A clock with a dead battery can be decades off. A larger difference means that the gateway's time is wrong."""
+LEAVE_TIMEOUT_S: Final = 5.0
+"""The timeout for each step of a graceful disconnect."""
+PERSISTENT_CLOSE_CODES: Final = frozenset(
     {CloseCode.UNSUPPORTED, CloseCode.UNAUTHENTICATED, CloseCode.FORBIDDEN, CloseCode.SUPERSEDED}
 )
+"""Rejections that a quick retry cannot fix: they need an operator, or another process uses the same identity."""
 
 
 @dataclass(frozen=True, slots=True)
 class PendingHeartbeat:
-    """A heartbeat that was sent and not yet answered."""
+    """A heartbeat that has been sent but not yet answered."""
 
     sent_at: float
     leases: frozenset[tuple[str, int]]
 
 
 class Agent:
-    """The whole state of one runner.
+    """The complete state of one runner.
 
     Args:
-        capabilities: what it can do.
-        random: for jitter and the ids of messages.
+        capabilities: The runner's capabilities.
+        random: The source of jitter and message IDs.
     """
 
     def __init__(self, capabilities: messages.Capabilities, random: Random) -> None:
         self.capabilities = capabilities
         self.draining: events.Drain | None = None
         self.paused = False
-        self._line = line = Outbox(random)
-        self._jobs = jobs = HeldJobs(line)
-        operations = AgentOps(line, jobs)
-        self._told = capabilities  # in the last hello
+        self._outbox = outbox = Outbox(random)
+        self._jobs = jobs = HeldJobs(outbox)
+        operations = AgentOps(outbox, jobs)
+        self._announced_capabilities = capabilities  # as sent in the last hello
         self._failures = 0
         self._dial_at: float | None = None
-        self._phase_by = inf
-        self._heard_at = 0.0
+        self._phase_deadline = inf
+        self._received_at = 0.0
         self._hello_at = 0.0
-        self._beat_at = inf
-        self._beat_every_s: float = messages.HEARTBEAT_S
+        self._heartbeat_at = inf
+        self._heartbeat_interval_s: float = messages.HEARTBEAT_S
         self._beats: deque[PendingHeartbeat] = deque()
-        self._answered: deque[str] = deque(maxlen=BEATS_REMEMBERED)
+        self._reply_ids: deque[str] = deque(maxlen=REPLY_IDS_MAX)
         self._outdated = False
         self._gateway_drains = False
-        self._drain_by = inf
-        self._drain_beat: PendingHeartbeat | None = None
+        self._drain_deadline = inf
+        self._drain_heartbeat: PendingHeartbeat | None = None
         self._leave_at = -inf
         self._clock_offset_s = 0.0
-        self._clock_tried = False
+        self._clock_corrected = False
         self._retry_after_s = 0.0
-        self._expected: float | None = None
+        self._next_tick_at: float | None = None
         self._handlers: Mapping[type, Callable[[Any], None]] = MappingProxyType(
             {
                 events.Start: self._start, events.Connected: self._connected, events.DialFailed: self._dial_failed,
-                events.Received: self._received, events.BytesReceived: self._heard, events.Dropped: self._dropped,
-                events.OpEnded: operations.ended, events.OpProgressed: operations.moved,
-                events.Recalled: operations.recalled,
-                events.SessionBroke: jobs.broke, events.SessionEnded: self._session_ended,
+                events.Received: self._received, events.BytesReceived: self._bytes_received,
+                events.Dropped: self._dropped,
+                events.OpEnded: operations.ended, events.OpProgressed: operations.progressed,
+                events.Recalled: operations.result_loaded,
+                events.SessionBroke: jobs.session_failed, events.SessionEnded: self._session_ended,
                 events.Changed: self._changed, events.Paused: self._paused, events.Drain: self._drain,
                 events.Tick: self._tick,
             }
         )  # fmt: skip
-        self._answers: Mapping[type, Callable[[Frame, Any], None]] = MappingProxyType(
+        self._message_handlers: Mapping[type, Callable[[Frame, Any], None]] = MappingProxyType(
             {
-                messages.GatewayHeartbeat: self._beat_answered, messages.Assign: self._assigned,
+                messages.GatewayHeartbeat: self._heartbeat_answered, messages.Assign: self._assigned,
                 messages.OpRequest: operations.requested, messages.Cancel: jobs.cancelled,
                 messages.Drain: self._gateway_drain, messages.Bye: self._bye,
             }
@@ -118,47 +120,45 @@ class Agent:
 
     @property
     def phase(self) -> Phase:
-        """How far the connection is."""
-        return self._line.phase
+        """The state of the connection."""
+        return self._outbox.phase
 
     @property
     def held(self) -> Mapping[str, HeldJob]:
-        """The jobs that this runner holds, by id."""
+        """The jobs that this runner holds, by ID."""
         return self._jobs.by_id
 
     def handle(self, event: Event, now: float, wall: float) -> list[Command]:
-        """Takes what happened.
+        """Handles one event and returns the commands to execute, in order.
 
         Args:
-            event: in the order in which it happened.
-            now: seconds of a clock that never steps and that counts while the machine sleeps.
-            wall: seconds since 1970, as this machine believes.
-
-        Returns: what to do, in this order.
+            event: The event. Events must be passed in the order in which they occurred.
+            now: The time in seconds on a monotonic clock that keeps counting during system sleep.
+            wall: This machine's Unix time in seconds, which may be wrong.
         """
-        late = self._expected is not None and now > self._expected + SLEPT_S
-        self._line.now, self._line.wall = now, wall
+        late = self._next_tick_at is not None and now > self._next_tick_at + SLEPT_S
+        self._outbox.now, self._outbox.wall = now, wall
         self._jobs.stop_what_is_over()
-        if late and self._line.phase in (Phase.DIALLING, Phase.GREETING, Phase.OPEN):
-            self._line.say(events.Notify("slept", "This machine was asleep, or stood still: connecting again."))
+        if late and self._outbox.phase in (Phase.DIALLING, Phase.GREETING, Phase.OPEN):
+            self._outbox.emit(events.Notify("slept", "This machine was asleep or frozen: reconnecting."))
             self._redial_now("slept")
         self._handlers[type(event)](event)
         self._leave_if_done()
-        self._expected = self.next_at()
-        return self._line.take()
+        self._next_tick_at = self.next_at()
+        return self._outbox.take()
 
     def next_at(self) -> float | None:
-        """When to say `Tick` next; None: not before something happens."""
-        if self._line.phase is Phase.OVER:
+        """Returns the time of the next `Tick`, or `None` if no timer is needed."""
+        if self._outbox.phase is Phase.OVER:
             return None
-        times = [self._phase_by, self._beat_at if self._line.is_open else inf]
+        times = [self._phase_deadline, self._heartbeat_at if self._outbox.is_open else inf]
         if self._dial_at is not None:
             times.append(self._dial_at)
-        if self._line.is_open:
-            times.append(self._heard_at + SILENCE_S)
+        if self._outbox.is_open:
+            times.append(self._received_at + SILENCE_S)
         if self.draining is not None and self._jobs.has_running():
-            times.append(self._drain_by)
-        if self._awaits_crossing() and self._line.now < self._leave_at:
+            times.append(self._drain_deadline)
+        if self._awaits_drain_reply() and self._outbox.now < self._leave_at:
             times.append(self._leave_at)
         times.append(self._jobs.stop_at())
         first = min(times)
@@ -166,7 +166,7 @@ class Agent:
 
     @property
     def free_slots(self) -> int:
-        """How many more jobs this runner takes now."""
+        """The number of additional jobs that this runner would accept."""
         if self.draining or self.paused or self._outdated or self._gateway_drains or not offered(self.capabilities):
             return 0
         return max(0, self.capabilities.slots - self._jobs.busy)
@@ -177,167 +177,179 @@ class Agent:
         self._dial()
 
     def _dial(self) -> None:
-        self._line.link += 1
-        self._line.phase, self._dial_at, self._phase_by = (
+        self._outbox.link += 1
+        self._outbox.phase, self._dial_at, self._phase_deadline = (
             Phase.DIALLING,
             None,
-            self._line.now + self._patience_s(DIAL_S),
+            self._outbox.now + self._timeout_s(DIAL_TIMEOUT_S),
         )
-        self._line.say(events.Dial(self._line.link))
+        self._outbox.emit(events.Dial(self._outbox.link))
 
-    def _patience_s(self, whole_s: float) -> float:
-        left_s = self._jobs.least_left_s()
-        return whole_s if left_s is None else min(whole_s, max(HURRIED_S, left_s / 3))
+    def _timeout_s(self, default_s: float) -> float:
+        left_s = self._jobs.shortest_lease_s()
+        return default_s if left_s is None else min(default_s, max(HURRIED_S, left_s / 3))
 
     def _connected(self, event: events.Connected) -> None:
-        if event.link != self._line.link or self._line.phase is not Phase.DIALLING:
-            self._line.say(events.Disconnect(event.link, CloseCode.NORMAL, "not needed any more"))
+        if event.link != self._outbox.link or self._outbox.phase is not Phase.DIALLING:
+            self._outbox.emit(events.Disconnect(event.link, CloseCode.NORMAL, "not needed any more"))
             return
-        self._line.phase, self._phase_by = Phase.GREETING, self._line.now + self._patience_s(WELCOME_S)
-        self._heard_at = self._hello_at = self._line.now
+        self._outbox.phase, self._phase_deadline = Phase.GREETING, self._outbox.now + self._timeout_s(WELCOME_TIMEOUT_S)
+        self._received_at = self._hello_at = self._outbox.now
         self._gateway_drains = False
         self._retry_after_s = 0.0
-        self._told = self.capabilities
-        self._line.say(
+        self._announced_capabilities = self.capabilities
+        self._outbox.emit(
             events.SendHello(
-                self._line.link, self._line.new_id(), self.capabilities, self._jobs.running(), self._clock_offset_s
+                self._outbox.link, self._outbox.new_id(), self.capabilities, self._jobs.running(), self._clock_offset_s
             )
         )
 
     def _dial_failed(self, event: events.DialFailed) -> None:
-        if event.link == self._line.link and self._line.phase is Phase.DIALLING:
-            self._line.say(events.Notify("no_connection", event.reason))
+        if event.link == self._outbox.link and self._outbox.phase is Phase.DIALLING:
+            self._outbox.emit(events.Notify("no_connection", event.reason))
             self._retry_after_s = min(event.retry_after_s or 0.0, RETRY_AFTER_S_MAX)
             self._down()
 
-    def _heard(self, event: events.BytesReceived) -> None:
-        if event.link == self._line.link:
-            self._heard_at = self._line.now
+    def _bytes_received(self, event: events.BytesReceived) -> None:
+        if event.link == self._outbox.link:
+            self._received_at = self._outbox.now
 
     def _dropped(self, event: events.Dropped) -> None:
-        if event.link != self._line.link or self._line.phase in (Phase.DOWN, Phase.OVER):
+        if event.link != self._outbox.link or self._outbox.phase in (Phase.DOWN, Phase.OVER):
             return
-        if self._line.phase is Phase.LEAVING:
-            self._over()
+        if self._outbox.phase is Phase.LEAVING:
+            self._exit()
             return
-        why = f" ({event.reason})" if event.reason else ""
-        self._line.say(
-            events.Notify("disconnected", f"The connection ended: {event.code}{why}.", urgent=event.code in STUBBORN)
+        suffix = f" ({event.reason})" if event.reason else ""
+        self._outbox.emit(
+            events.Notify(
+                "disconnected",
+                f"The connection ended: {event.code}{suffix}.",
+                urgent=event.code in PERSISTENT_CLOSE_CODES,
+            )
         )
-        self._down(event.code if event.code in STUBBORN else None)
+        self._down(event.code if event.code in PERSISTENT_CLOSE_CODES else None)
 
     def _down(self, refused: int | None = None) -> None:
-        """There is no connection: when to dial again. `refused`: with a code of those that time alone does not mend."""
+        """Schedules a reconnect. `refused` is the close code, if it is one of `PERSISTENT_CLOSE_CODES`."""
         wait_s = redial_wait_s(
-            self._line.random, self._failures, retry_after_s=self._retry_after_s, lease_left_s=self._jobs.least_left_s()
+            self._outbox.random,
+            self._failures,
+            retry_after_s=self._retry_after_s,
+            lease_left_s=self._jobs.shortest_lease_s(),
         )
         if refused is not None:
-            wait_s = max(self._retry_after_s, REFUSED_S * (0.5 + self._line.random.random()))
-            left_s = self._jobs.least_left_s()
+            wait_s = max(self._retry_after_s, REFUSED_S * (0.5 + self._outbox.random.random()))
+            left_s = self._jobs.shortest_lease_s()
             if refused == CloseCode.SUPERSEDED and left_s is not None:
-                # It may have been its own older connection, late: no session is given up for that.
+                # The other connection may have been a delayed one from this same runner. Do not lose a session to that.
                 wait_s = min(wait_s, left_s * LEASE_SHARE)
         self._failures += 1
         self._lost_link()
-        self._dial_at = self._line.now + wait_s
+        self._dial_at = self._outbox.now + wait_s
 
     def _redial_now(self, reason: str) -> None:
-        self._line.say(events.Disconnect(self._line.link, CloseCode.NORMAL, reason, at_once=True))
+        self._outbox.emit(events.Disconnect(self._outbox.link, CloseCode.NORMAL, reason, at_once=True))
         self._lost_link()
         self._dial()
 
     def _lost_link(self) -> None:
-        self._line.phase, self._phase_by, self._beat_at = Phase.DOWN, inf, inf
+        self._outbox.phase, self._phase_deadline, self._heartbeat_at = Phase.DOWN, inf, inf
         self._beats.clear()
 
     def _received(self, event: events.Received) -> None:
-        if event.link != self._line.link or self._line.phase not in (Phase.GREETING, Phase.OPEN):
+        if event.link != self._outbox.link or self._outbox.phase not in (Phase.GREETING, Phase.OPEN):
             return
-        self._heard_at = self._line.now
+        self._received_at = self._outbox.now
         message = event.frame.message
-        if self._line.phase is Phase.GREETING and isinstance(message, messages.Welcome):
+        if self._outbox.phase is Phase.GREETING and isinstance(message, messages.Welcome):
             self._welcomed(message)
-        elif isinstance(message, messages.Bye) or (self._line.is_open and not isinstance(message, messages.Welcome)):
-            self._answers[type(message)](event.frame, message)
+        elif isinstance(message, messages.Bye) or (self._outbox.is_open and not isinstance(message, messages.Welcome)):
+            self._message_handlers[type(message)](event.frame, message)
 
     def _welcomed(self, welcome: messages.Welcome) -> None:
-        self._line.phase, self._phase_by, self._failures, self._clock_tried = Phase.OPEN, inf, 0, False
+        self._outbox.phase, self._phase_deadline, self._failures, self._clock_corrected = Phase.OPEN, inf, 0, False
         minimum = welcome.min_agent_version
         self._outdated = minimum is not None and handshake.is_older(self.capabilities.agent_version, minimum)
         if self._outdated:
-            text = f"This runner is {self.capabilities.agent_version}, and {minimum} is needed: update it to get jobs."
-            self._line.say(events.Notify("outdated", text, urgent=True))
+            text = (
+                f"This runner has version {self.capabilities.agent_version}, but {minimum} is required. Update it "
+                "to get jobs."
+            )
+            self._outbox.emit(events.Notify("outdated", text, urgent=True))
         else:
-            self._line.say(events.Notify("connected", f"Connected to {welcome.gateway_instance}."))
-        for kept in welcome.resumed:
-            held = self._jobs.of(kept.job_id, kept.lease_epoch)
+            self._outbox.emit(events.Notify("connected", f"Connected to {welcome.gateway_instance}."))
+        for resumed in welcome.resumed:
+            held = self._jobs.get(resumed.job_id, resumed.lease_epoch)
             if held is not None:
                 self._jobs.confirmed(held, self._hello_at + LEASE_S)
                 if held.state is State.DONE:
-                    self._jobs.say_last(held)
-        # A gateway may want to hear of its runners more often than the protocol's 15 s; never less.
-        self._beat_every_s = max(1, min(messages.HEARTBEAT_S, welcome.heartbeat_sec))
-        self._beat_at = self._line.now
-        self._say_drain()
-        self._beat()
-        self._ready()
+                    self._jobs.send_final_messages(held)
+        # The gateway may ask for more frequent heartbeats than the protocol's 15 s, but not for less frequent ones.
+        self._heartbeat_interval_s = max(1, min(messages.HEARTBEAT_S, welcome.heartbeat_sec))
+        self._heartbeat_at = self._outbox.now
+        self._announce_drain()
+        self._send_heartbeat()
+        self._send_ready()
 
-    def _beat(self) -> None:
-        if not self._line.is_open or self._line.now < self._beat_at:
+    def _send_heartbeat(self) -> None:
+        if not self._outbox.is_open or self._outbox.now < self._heartbeat_at:
             return
         running = self._jobs.running()
         self._beats.append(
-            PendingHeartbeat(self._line.now, frozenset((job.job_id, job.lease_epoch) for job in running))
+            PendingHeartbeat(self._outbox.now, frozenset((job.job_id, job.lease_epoch) for job in running))
         )
-        self._beat_at = self._line.now + self._beat_every_s
-        self._line.send(messages.RunnerHeartbeat(free_slots=self.free_slots, running=running))
+        self._heartbeat_at = self._outbox.now + self._heartbeat_interval_s
+        self._outbox.send(messages.RunnerHeartbeat(free_slots=self.free_slots, running=running))
 
-    def _beat_answered(self, frame: Frame, answer: messages.GatewayHeartbeat) -> None:
-        if not self._beats or frame.id in self._answered:
+    def _heartbeat_answered(self, frame: Frame, answer: messages.GatewayHeartbeat) -> None:
+        if not self._beats or frame.id in self._reply_ids:
             return
-        self._answered.append(frame.id)
-        beat = self._beats.popleft()
+        self._reply_ids.append(frame.id)
+        heartbeat = self._beats.popleft()
         for lease in answer.leases:
             held = self._jobs.by_id.get(lease.job_id)
-            if held is None or (held.job_id, held.epoch) not in beat.leases:
+            if held is None or (held.job_id, held.epoch) not in heartbeat.leases:
                 continue
             if lease.ok:
-                self._jobs.confirmed(held, beat.sent_at + LEASE_S)
+                self._jobs.confirmed(held, heartbeat.sent_at + LEASE_S)
             else:
                 self._jobs.lost(held)
 
-    def _ready(self) -> None:
-        if self._line.is_open:
-            self._line.send(messages.Ready(free_slots=self.free_slots))
+    def _send_ready(self) -> None:
+        if self._outbox.is_open:
+            self._outbox.send(messages.Ready(free_slots=self.free_slots))
 
     def _gateway_drain(self, _frame: Frame, _message: messages.Drain) -> None:
         self._gateway_drains = True
 
     def _bye(self, _frame: Frame, bye: messages.Bye) -> None:
         self._retry_after_s = min(float(bye.retry_after_sec or 0), RETRY_AFTER_S_MAX)
-        self._line.say(events.Notify("goodbye", f"The gateway says goodbye: {bye.reason}.", urgent=True))
-        theirs = None if bye.server_time is None else timestamps.parse(bye.server_time)
-        if theirs is None or self._line.phase is not Phase.GREETING or self._clock_tried:
+        self._outbox.emit(
+            events.Notify("goodbye", f"The gateway is closing the connection: {bye.reason}.", urgent=True)
+        )
+        gateway_time = None if bye.server_time is None else timestamps.parse(bye.server_time)
+        if gateway_time is None or self._outbox.phase is not Phase.GREETING or self._clock_corrected:
             return
-        if abs(theirs - self._line.wall) > CLOCK_OFF_S_MAX:
+        if abs(gateway_time - self._outbox.wall) > CLOCK_OFF_S_MAX:
             return
-        self._clock_tried, self._clock_offset_s = True, theirs - self._line.wall
+        self._clock_corrected, self._clock_offset_s = True, gateway_time - self._outbox.wall
         text = (
             f"This machine's clock is off by {-self._clock_offset_s:.0f} s; trying once more with the gateway's time."
         )
-        self._line.say(events.Notify("clock", text, urgent=True))
+        self._outbox.emit(events.Notify("clock", text, urgent=True))
         self._redial_now("clock")
 
     # Jobs
 
     def _assigned(self, frame: Frame, assign: messages.Assign) -> None:
-        self._jobs.take(frame, assign, lambda: self._declines(assign))
+        self._jobs.take(frame, assign, lambda: self._reject_reason(assign))
 
     def _session_ended(self, event: events.SessionEnded) -> None:
         if self._jobs.ended(event):
-            self._ready()
+            self._send_ready()
 
-    def _declines(self, assign: messages.Assign) -> RejectReason | None:
+    def _reject_reason(self, assign: messages.Assign) -> RejectReason | None:
         if self.draining is not None:
             return RejectReason.SHUTTING_DOWN
         if self.paused:
@@ -349,75 +361,78 @@ class Agent:
             return RejectReason.CAPABILITY_MISMATCH
         return RejectReason.BUSY if self.free_slots <= 0 else None
 
-    # The person, the system and time
+    # Operator, system and timer events
 
     def _changed(self, event: events.Changed) -> None:
         self.capabilities = event.capabilities
-        if self._line.is_open and not self._jobs.by_id and event.capabilities != self._told:
-            self._redial_now("capabilities changed")  # they are told in a hello only
+        if self._outbox.is_open and not self._jobs.by_id and event.capabilities != self._announced_capabilities:
+            self._redial_now("capabilities changed")  # only a hello can report them
         else:
-            self._ready()
+            self._send_ready()
 
     def _paused(self, event: events.Paused) -> None:
         self.paused = event.paused
-        self._ready()
+        self._send_ready()
 
     def _drain(self, event: events.Drain) -> None:
-        by = inf if event.deadline_s is None else self._line.now + event.deadline_s
+        deadline = inf if event.deadline_s is None else self._outbox.now + event.deadline_s
         first, self.draining = self.draining is None, event
-        self._drain_by = min(self._drain_by, by)
+        self._drain_deadline = min(self._drain_deadline, deadline)
         if first:
-            self._say_drain()
-        self._drain_due()
+            self._announce_drain()
+        self._enforce_drain_deadline()
 
-    def _say_drain(self) -> None:
-        """Announces the drain. The heartbeat behind it is answered when the gateway has read it: whatever it assigned
-        before has come by then, and could be declined (S65)."""
-        if self.draining is None or not self._line.is_open:
+    def _announce_drain(self) -> None:
+        """Announces the drain, followed by a heartbeat.
+
+        The heartbeat's reply proves that the gateway has read the announcement. Any assignment that crossed the
+        announcement has arrived by then, and has been rejected.
+        """
+        if self.draining is None or not self._outbox.is_open:
             return
-        self._line.send(messages.Drain(reason=self.draining.reason))
-        self._beat_at = self._line.now
-        self._beat()
-        self._drain_beat, self._leave_at = self._beats[-1], self._line.now + LEAVE_S
+        self._outbox.send(messages.Drain(reason=self.draining.reason))
+        self._heartbeat_at = self._outbox.now
+        self._send_heartbeat()
+        self._drain_heartbeat, self._leave_at = self._beats[-1], self._outbox.now + LEAVE_TIMEOUT_S
 
-    def _awaits_crossing(self) -> bool:
-        return self._line.is_open and any(beat is self._drain_beat for beat in self._beats)
+    def _awaits_drain_reply(self) -> bool:
+        return self._outbox.is_open and any(heartbeat is self._drain_heartbeat for heartbeat in self._beats)
 
-    def _drain_due(self) -> None:
-        if self._line.now >= self._drain_by:
-            self._jobs.end_all("the runner ends", grace_s=GRACE_AT_DRAIN_S)
+    def _enforce_drain_deadline(self) -> None:
+        if self._outbox.now >= self._drain_deadline:
+            self._jobs.end_all("the runner is shutting down", grace_s=GRACE_AT_DRAIN_S)
 
     def _leave_if_done(self) -> None:
-        if self.draining is None or self._line.phase in (Phase.LEAVING, Phase.OVER) or self._jobs.busy:
+        if self.draining is None or self._outbox.phase in (Phase.LEAVING, Phase.OVER) or self._jobs.busy:
             return
-        if self._awaits_crossing() and self._line.now < self._leave_at:
+        if self._awaits_drain_reply() and self._outbox.now < self._leave_at:
             return
-        if self._line.is_open:
-            self._line.send(messages.Bye(reason=self.draining.reason))
-            self._line.say(events.Disconnect(self._line.link, CloseCode.NORMAL, "drained"))
-            self._line.phase, self._phase_by = Phase.LEAVING, self._line.now + LEAVE_S
+        if self._outbox.is_open:
+            self._outbox.send(messages.Bye(reason=self.draining.reason))
+            self._outbox.emit(events.Disconnect(self._outbox.link, CloseCode.NORMAL, "drained"))
+            self._outbox.phase, self._phase_deadline = Phase.LEAVING, self._outbox.now + LEAVE_TIMEOUT_S
             self._jobs.by_id.clear()
         elif not self._jobs.by_id:
-            if self._line.phase is not Phase.DOWN:
-                self._line.say(events.Disconnect(self._line.link, CloseCode.NORMAL, "drained", at_once=True))
-            self._over()
+            if self._outbox.phase is not Phase.DOWN:
+                self._outbox.emit(events.Disconnect(self._outbox.link, CloseCode.NORMAL, "drained", at_once=True))
+            self._exit()
 
-    def _over(self) -> None:
-        self._line.phase, self._dial_at, self._phase_by = Phase.OVER, None, inf
-        self._line.say(events.Exit(0))
+    def _exit(self) -> None:
+        self._outbox.phase, self._dial_at, self._phase_deadline = Phase.OVER, None, inf
+        self._outbox.emit(events.Exit(0))
 
     def _tick(self, _event: events.Tick) -> None:
-        if self._dial_at is not None and self._line.now >= self._dial_at:
+        if self._dial_at is not None and self._outbox.now >= self._dial_at:
             self._dial()
-        self._drain_due()
-        if self._line.now >= self._phase_by:
-            if self._line.phase is Phase.LEAVING:
-                self._over()
+        self._enforce_drain_deadline()
+        if self._outbox.now >= self._phase_deadline:
+            if self._outbox.phase is Phase.LEAVING:
+                self._exit()
             else:
-                self._line.say(events.Disconnect(self._line.link, CloseCode.NORMAL, "no answer came", at_once=True))
+                self._outbox.emit(events.Disconnect(self._outbox.link, CloseCode.NORMAL, "no response", at_once=True))
                 self._down()
-        elif self._line.is_open and self._line.now >= self._heard_at + SILENCE_S:
-            self._line.say(events.Notify("silence", f"Nothing came for {SILENCE_S:.0f} s: connecting again."))
+        elif self._outbox.is_open and self._outbox.now >= self._received_at + SILENCE_S:
+            self._outbox.emit(events.Notify("silence", f"Nothing received for {SILENCE_S:.0f} s: reconnecting."))
             self._redial_now("silence")
         else:
-            self._beat()
+            self._send_heartbeat()

@@ -10,57 +10,61 @@ ANSWERS_KEPT: Final = 256
 
 
 OPS_MAX: Final = 100_000
-"""Ops of one session: about seven a second for as long as a session may last. A fingerprint of each is kept, so that
-one that has aged out is known; past that number none is taken, and the engine opens another session."""
+"""The maximum number of ops per session: about seven per second for the longest session.
+
+A hash of every op ID is kept, to recognise ops whose result has been evicted. Beyond this limit, new ops are rejected
+and the client has to open another session.
+"""
 
 
 class Repeat(Enum):
-    """What a runner knows of an op that it is asked for."""
+    """The status of a requested op in the session's log."""
 
     NEW = "new"
-    """Never asked: carry it out."""
+    """Not seen before: execute it."""
     RUNNING = "running"
-    """Its answer will be sent."""
+    """Still running: its result will be sent when it ends."""
     KEPT = "kept"
-    """Send what was kept."""
+    """Finished: send the cached result."""
     EXPIRED = "expired"
-    """It was done, and its answer has aged out: `op_expired`."""
+    """Finished, but the result has been evicted: respond with `op_expired`."""
     BUSY = "busy"
-    """Another one is in flight: `op_in_flight`."""
+    """Another op is running: respond with `op_in_flight`."""
 
 
 @dataclass(slots=True)
 class OpLog:
-    """The ops of one session, at the runner. Who holds it keeps the answers themselves."""
+    """Tracks the op IDs of one session. The results themselves are stored by the session executor."""
 
     running: str | None = None
-    _kept: OrderedDict[str, None] = field(default_factory=OrderedDict)
+    _cached: OrderedDict[str, None] = field(default_factory=OrderedDict)
     _seen: set[bytes] = field(default_factory=set)
 
     def ask(self, op_id: str) -> Repeat:
-        """What to do with this op; after `NEW` it is the one that runs."""
+        """Returns the status of a requested op. An op that is `NEW` becomes the running op."""
         if op_id == self.running:
             return Repeat.RUNNING
-        if op_id in self._kept:
+        if op_id in self._cached:
             return Repeat.KEPT
-        mark = blake2b(op_id.encode(), digest_size=16).digest()
-        if mark in self._seen:
+        fingerprint = blake2b(op_id.encode(), digest_size=16).digest()
+        if fingerprint in self._seen:
             return Repeat.EXPIRED
         if self.running is not None:
             return Repeat.BUSY
         if len(self._seen) >= OPS_MAX:
             return Repeat.EXPIRED
-        self._seen.add(mark)
+        self._seen.add(fingerprint)
         self.running = op_id
         return Repeat.NEW
 
     def ended(self, op_id: str) -> list[str] | None:
-        """The op that ran has ended, and its answer is kept.
+        """Records that the running op has ended and that its result is cached.
 
-        Returns: the ids whose answers have aged out by it; None if this op does not run.
+        Returns:
+            The IDs of the results to evict, or `None` if `op_id` is not the running op.
         """
         if op_id != self.running:
             return None
         self.running = None
-        self._kept[op_id] = None
-        return [self._kept.popitem(last=False)[0] for _ in range(max(0, len(self._kept) - ANSWERS_KEPT))]
+        self._cached[op_id] = None
+        return [self._cached.popitem(last=False)[0] for _ in range(max(0, len(self._cached) - ANSWERS_KEPT))]

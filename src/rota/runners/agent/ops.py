@@ -1,9 +1,8 @@
-"""The ops of a runner's sessions: one at a time in each, and each carried out once. Pure.
+"""Handles op requests on a runner: one op at a time per session, and each op executed only once.
 
-What an op is asked for is read by the types of `ops.py` before anything else looks at it (I12). Its answer is kept, so
-that a repeat is answered and never carried out again; without a connection nothing is said: the gateway will ask again.
-
-Spec: runners, "Session ops", "Idempotency".
+An op's arguments are validated against the types in `rota.runners.ops` before anything else uses them. Results are
+cached, so a repeated request is answered without executing the op again. While the runner is disconnected, no response
+is sent; the gateway repeats the request after the reconnect.
 """
 
 from typing import Final
@@ -20,24 +19,24 @@ from rota.runners.frames import Frame, encode
 from rota.runners.messages import OpError
 
 LARGE_RESULT_BYTES: Final = 256 * 1024
-"""A result below this, in its texts, cannot be too large for a frame: escapes make six bytes of one at most."""
+"""A result with less text than this always fits into a frame, because JSON escaping grows text at most sixfold."""
 PROGRESS_EVERY_S: Final = 1.0
 
 
 class AgentOps:
-    """What is asked of sessions, and their answers.
+    """Handles op requests and their results.
 
     Args:
-        line: where commands go.
-        jobs: those that this runner holds.
+        outbox: Collects the resulting commands.
+        jobs: The jobs that this runner holds.
     """
 
-    def __init__(self, line: Outbox, jobs: HeldJobs) -> None:
-        self._line = line
+    def __init__(self, outbox: Outbox, jobs: HeldJobs) -> None:
+        self._outbox = outbox
         self._jobs = jobs
 
     def requested(self, frame: Frame, request: messages.OpRequest) -> None:
-        """The gateway asks for an op, perhaps again."""
+        """Handles an op request from the gateway, which may be a repeat."""
         held = self._jobs.by_id.get(frame.job_id or "")
         if held is None or held.state is State.ENDING:
             return
@@ -46,7 +45,7 @@ class AgentOps:
         if held.session_id != frame.session_id:
             return
         if held.state is State.DONE:
-            self._jobs.say_last(held)
+            self._jobs.send_final_messages(held)
             return
         try:
             args = ops.args_of(held.assign.job_type, request.op, request.args)
@@ -59,45 +58,45 @@ class AgentOps:
                 done = self._response(held, request.op_id, Answer({}))
                 self._jobs.end(held, "closed", (done, self._jobs.complete(held, Outcome.SUCCEEDED)))
             case Repeat.NEW:
-                self._line.say(
+                self._outbox.emit(
                     events.RunOp(
                         held.job_id, held.epoch, held.assign.job_type, request.op_id, request.op, args,
                         float(request.timeout_sec),
                     )
                 )  # fmt: skip
             case Repeat.KEPT:
-                self._line.say(events.Recall(held.job_id, held.epoch, request.op_id))
+                self._outbox.emit(events.Recall(held.job_id, held.epoch, request.op_id))
             case Repeat.EXPIRED:
                 self._respond(held, request.op_id, _EXPIRED)
             case Repeat.BUSY:
                 text = f"Op {held.log.running} is in flight; a session handles one at a time."
                 self._respond(held, request.op_id, _failed(OpCode.OP_IN_FLIGHT, text, retryable=True))
             case Repeat.RUNNING:
-                return  # its answer will come
+                return  # the response is sent when the op ends
 
     def ended(self, event: events.OpEnded) -> None:
-        """An op was carried out: its answer is kept and told."""
-        held = self._jobs.of(event.job_id, event.epoch)
+        """Caches and sends the result of an op that has ended."""
+        held = self._jobs.get(event.job_id, event.epoch)
         if held is None or held.state is not State.RUNNING:
             return
-        aged = held.log.ended(event.op_id)
-        if aged is None:
+        evicted = held.log.ended(event.op_id)
+        if evicted is None:
             return
-        answer = self._fitting(held, event.op_id, event.answer)
-        self._line.say(events.KeepAnswer(held.job_id, held.epoch, event.op_id, answer))
-        for op_id in aged:
-            self._line.say(events.ForgetAnswer(held.job_id, held.epoch, op_id))
+        answer = self._limit_size(held, event.op_id, event.answer)
+        self._outbox.emit(events.KeepAnswer(held.job_id, held.epoch, event.op_id, answer))
+        for op_id in evicted:
+            self._outbox.emit(events.ForgetAnswer(held.job_id, held.epoch, op_id))
         self._respond(held, event.op_id, answer)
 
-    def moved(self, event: events.OpProgressed) -> None:
-        """An op makes progress; it is told now and then."""
-        held = self._jobs.of(event.job_id, event.epoch)
-        if held is None or held.state is not State.RUNNING or not self._line.is_open:
+    def progressed(self, event: events.OpProgressed) -> None:
+        """Forwards an op's progress to the gateway, at most once per `PROGRESS_EVERY_S`."""
+        held = self._jobs.get(event.job_id, event.epoch)
+        if held is None or held.state is not State.RUNNING or not self._outbox.is_open:
             return
-        if self._line.now < held.progress_at:
+        if self._outbox.now < held.progress_at:
             return
-        held.progress_at = self._line.now + PROGRESS_EVERY_S
-        self._line.send(
+        held.progress_at = self._outbox.now + PROGRESS_EVERY_S
+        self._outbox.send(
             messages.Progress(
                 lease_epoch=held.epoch, job_token=held.assign.job_token, stage=event.stage, op_id=event.op_id,
                 percent=event.percent, detail=event.detail,
@@ -105,16 +104,16 @@ class AgentOps:
             held.job_id,
         )  # fmt: skip
 
-    def recalled(self, event: events.Recalled) -> None:
-        """A kept answer was looked up."""
-        held = self._jobs.of(event.job_id, event.epoch)
+    def result_loaded(self, event: events.Recalled) -> None:
+        """Answers a repeated request with the cached result."""
+        held = self._jobs.get(event.job_id, event.epoch)
         if held is not None and held.state is State.RUNNING:
             self._respond(held, event.op_id, event.answer or _EXPIRED)
 
     def _respond(self, held: HeldJob, op_id: str, answer: Answer) -> None:
-        """Answers an op. Without a connection nothing is said: the gateway will ask again."""
-        if self._line.is_open:
-            self._line.send(self._response(held, op_id, answer), held.job_id, held.session_id)
+        """Sends an op's response if the connection is open. Otherwise, the gateway will repeat the request."""
+        if self._outbox.is_open:
+            self._outbox.send(self._response(held, op_id, answer), held.job_id, held.session_id)
 
     def _response(self, held: HeldJob, op_id: str, answer: Answer) -> messages.OpResponse:
         return messages.OpResponse(
@@ -122,8 +121,8 @@ class AgentOps:
             result=(answer.result or {}) if answer.error is None else None, error=answer.error,
         )  # fmt: skip
 
-    def _fitting(self, held: HeldJob, op_id: str, answer: Answer) -> Answer:
-        """The answer, or that it is too large for a frame: it must not be found out by the socket."""
+    def _limit_size(self, held: HeldJob, op_id: str, answer: Answer) -> Answer:
+        """Returns the outcome, or an error if it is too large for a frame, so that sending it cannot fail later."""
         if sum(len(value) for value in (answer.result or {}).values() if isinstance(value, str)) < LARGE_RESULT_BYTES:
             return answer
         try:
@@ -137,4 +136,6 @@ def _failed(code: str, message: str, *, retryable: bool = False) -> Answer:
     return Answer(error=OpError(code=code, message=message, retryable=retryable))
 
 
-_EXPIRED: Final = _failed(OpCode.OP_EXPIRED, "This op was done, and its answer has aged out.")
+_EXPIRED: Final = _failed(
+    OpCode.OP_EXPIRED, "This op was already executed, and its result has been evicted from the cache."
+)

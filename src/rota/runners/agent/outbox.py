@@ -1,7 +1,7 @@
-"""What a runner says to one event, on which connection, and the time at which it happened. Pure.
+"""Collects the commands that result from one event, and holds the current time and connection state.
 
-All parts of the machine write into one `Outbox`, so that commands leave in the order in which the rules gave them. It
-knows how far the connection is, because most is said on an open one only.
+All parts of the state machine write to the same `Outbox`, so commands are executed in the order in which they were
+produced. The connection state is here because most messages may be sent only on an open connection.
 """
 
 from dataclasses import dataclass, field
@@ -16,7 +16,7 @@ from rota.runners.frames import Frame
 
 
 class Phase(Enum):
-    """How far the connection is."""
+    """The state of the connection. `GREETING` waits for the welcome, and `OVER` means that the runner exits."""
 
     DOWN = "down"
     DIALLING = "dialling"
@@ -28,14 +28,14 @@ class Phase(Enum):
 
 @dataclass(slots=True)
 class Outbox:
-    """The connection of the moment, and the commands of one event.
+    """The current connection, and the commands for the event that is being handled.
 
     Attributes:
-        random: for jitter and the ids of messages.
-        phase: how far the connection is.
-        link: its number; the last one's, if there is none.
-        now: seconds of a clock that never steps.
-        wall: seconds since 1970, as this machine believes.
+        random: The source of jitter and message IDs.
+        phase: The state of the connection.
+        link: The number of the current connection, or of the last one while disconnected.
+        now: The monotonic time of the event, in seconds.
+        wall: This machine's Unix time of the event, in seconds.
     """
 
     random: Random
@@ -50,19 +50,19 @@ class Outbox:
         """Whether the gateway has welcomed this runner."""
         return self.phase is Phase.OPEN
 
-    def say(self, command: Command) -> None:
-        """One command more."""
+    def emit(self, command: Command) -> None:
+        """Appends a command."""
         self._commands.append(command)
 
     def take(self) -> list[Command]:
-        """All that was said to this event."""
+        """Returns the collected commands and clears the list."""
         commands, self._commands = self._commands, []
         return commands
 
     def send(self, message: messages.RunnerMessage, job_id: str | None = None, session_id: str | None = None) -> None:
-        """A frame to the gateway."""
-        self.say(events.Send(self.link, Frame(self.new_id(), message, job_id, session_id)))
+        """Appends a command that sends a message to the gateway."""
+        self.emit(events.Send(self.link, Frame(self.new_id(), message, job_id, session_id)))
 
     def new_id(self) -> str:
-        """An id for a frame."""
+        """Returns a new frame ID."""
         return str(UUID(int=self.random.getrandbits(128), version=4))

@@ -1,4 +1,4 @@
-"""The argv gate: what a command line for ffmpeg or ffprobe is turned into, or why it is refused. Pure."""
+"""The argv gate: compiles an ffmpeg or ffprobe command line into a safe one, or rejects it. Start at `compiler`."""
 
 from rota.runners.argv.compiler import Compiled, compile_argv
 from rota.runners.argv.files import Entry, Listing, SessionFiles

@@ -1,10 +1,9 @@
-"""The argv gate: a command line for ffmpeg or ffprobe becomes another one that can do less, or is refused.
+"""Compiles an ffmpeg or ffprobe command line into one that cannot leave the session, or rejects it.
 
-The gate is a compiler, not a filter. The command line is parsed into typed parts, every part is judged by tables of
-what is allowed, every path is resolved in the session, and a new command line is written from the parts. What is
-not understood is refused. Before every input and every output stand the protocols and the format that it may have.
-
-Spec: runners, "Media session ops and argv validation"; the op's error is `argv_not_allowed`.
+The gate is a compiler, not a filter. It parses the command line into typed parts, checks each part against allowlists,
+resolves each path within the session, and generates a new command line from the parts. Anything that it does not
+understand is rejected, with the op error `argv_not_allowed`. Every input and output is "pinned": options placed before
+it restrict its protocols and fix its format. See docs/guide/argv-gate.md.
 """
 
 import re
@@ -14,16 +13,16 @@ from typing import Literal
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv.encoders import KINDS, compile_parameters
-from rota.runners.argv.files import SessionFiles, Touched
+from rota.runners.argv.files import FileAccess, SessionFiles
 from rota.runners.argv.filters import compile_graph
 from rota.runners.argv.inputs import pinned_input
-from rota.runners.argv.output_patterns import beside, check_older_playlist, written_pattern
+from rota.runners.argv.output_patterns import check_appended_playlist, check_sibling_name, written_pattern
 from rota.runners.argv.outputs import pinned_output
 from rota.runners.argv.probe import compile_ffprobe
-from rota.runners.argv.syntax.commandline import CommandLine, File, Given, check_elements, parse
+from rota.runners.argv.syntax.commandline import CommandLine, File, ParsedOption, check_elements, parse
 from rota.runners.argv.tables.codecs import DECODERS, ENCODER_OF_CODEC, ENCODERS
 from rota.runners.argv.tables.options import INFORMATION
-from rota.runners.argv.tee import inside_format
+from rota.runners.argv.tee import nested_format
 from rota.runners.argv.values import check_value
 
 Tool = Literal["ffmpeg", "ffprobe"]
@@ -33,191 +32,196 @@ _FRAME_MODES = {
     "passthrough": "passthrough", "cfr": "cfr", "vfr": "vfr", "auto": "auto",
 }  # fmt: skip
 
-_ON_ANYWAY = frozenset({"autorotate", "autoscale"})
-"""Switches that are on if nobody says anything; ffmpeg 5.1 takes a value for them, later ones take none."""
+_ON_BY_DEFAULT = frozenset({"autorotate", "autoscale"})
+"""Switches that are on by default. They are dropped, because ffmpeg 5.1 expects a value and later versions do not."""
 
-_TOPIC = re.compile(r"long|full|(?:decoder|encoder|demuxer|muxer|filter|bsf)=[\w-]+", re.ASCII)
+_HELP_TOPIC = re.compile(r"long|full|(?:decoder|encoder|demuxer|muxer|filter|bsf)=[\w-]+", re.ASCII)
 
 FILES_MAX = 256
-"""Inputs and outputs of one command: each is an open file."""
+"""The limit for the inputs and outputs of one command. Each is an open file."""
 
 ELEMENT_BYTES_MAX = 128 * 1024 - 1
-"""Linux starts no program with a longer argument."""
+"""The Linux limit for a single argument."""
 
 COMMAND_BYTES_MAX = 1024 * 1024
-"""macOS gives a program a MiB for all of them."""
+"""The macOS limit for all arguments together."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Compiled:
-    """A command line that may run, and what it touches."""
+    """A command line that is safe to run, and the files that it accesses."""
 
     argv: tuple[str, ...]
-    """Without the program. It runs in the session's folder, with an empty environment."""
+    """The arguments, without the program name. Run them in the session's folder, with an empty environment."""
     reads: tuple[str, ...]
     writes: tuple[str, ...]
-    """Names that it writes, as they are given; the folders that hold them have to be there."""
+    """The paths and name patterns that the command writes. Their parent folders must be created first."""
 
 
 def compile_argv(tool: str, argv: Sequence[str], files: SessionFiles) -> Compiled:
-    """Judge a command line and write it anew.
+    """Validates a command line and returns the one to run instead.
 
     Args:
         tool: `ffmpeg` or `ffprobe`.
-        argv: The elements, without the program.
+        argv: The arguments, without the program name.
         files: The session's files.
 
-    Returns:
-        The command line to run instead.
-
     Raises:
-        ArgvNotAllowed: It is refused; the error names the argument and says why.
+        ArgvNotAllowed: The command line is rejected. The error names the argument and the reason.
     """
     check_elements(argv)
-    touched = Touched(files)
-    if _asks_only(argv):
+    access = FileAccess(files)
+    if _is_help_request(argv):
         compiled = [*argv]
     elif tool == "ffmpeg":
-        compiled = _compile_ffmpeg(parse(argv), touched)
+        compiled = _compile_ffmpeg(parse(argv), access)
     elif tool == "ffprobe":
-        compiled = compile_ffprobe(argv, touched)
+        compiled = compile_ffprobe(argv, access)
     else:
-        raise ArgvNotAllowed(tool[:40], "there is no such tool: ffmpeg or ffprobe")
-    touched.check_apart()
-    _check_startable(compiled)
-    return Compiled(argv=tuple(compiled), reads=_once(touched.reads), writes=_once([*touched.writes, *touched.made]))
+        raise ArgvNotAllowed(tool[:40], "unknown tool: use ffmpeg or ffprobe")
+    access.check_no_overwrite()
+    _check_size(compiled)
+    return Compiled(
+        argv=tuple(compiled), reads=_unique(access.reads), writes=_unique([*access.writes, *access.templates])
+    )
 
 
-def _asks_only(argv: Sequence[str]) -> bool:
-    """Whether a command line only asks what the program can do."""
-    asked = [element for element in argv if element != "-hide_banner"]
-    if len(asked) == 1 and asked[0].startswith("-") and asked[0][1:] in INFORMATION:
+def _is_help_request(argv: Sequence[str]) -> bool:
+    """Returns whether the command line only prints help or a list of the program's features."""
+    arguments = [element for element in argv if element != "-hide_banner"]
+    if len(arguments) == 1 and arguments[0].startswith("-") and arguments[0][1:] in INFORMATION:
         return True
-    return len(asked) in {1, 2} and asked[0] in {"-h", "-help"} and all(map(_TOPIC.fullmatch, asked[1:]))
+    return (
+        len(arguments) in {1, 2} and arguments[0] in {"-h", "-help"} and all(map(_HELP_TOPIC.fullmatch, arguments[1:]))
+    )
 
 
-def _once(paths: list[str]) -> tuple[str, ...]:
+def _unique(paths: list[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(paths))
 
 
-def _check_startable(argv: Sequence[str]) -> None:
+def _check_size(argv: Sequence[str]) -> None:
     if any(len(element.encode()) > ELEMENT_BYTES_MAX for element in argv):
         raise ArgvNotAllowed("the command line", f"an argument has more than {ELEMENT_BYTES_MAX:,} bytes")
     if sum(len(element.encode()) + 1 for element in argv) > COMMAND_BYTES_MAX:
         raise ArgvNotAllowed("the command line", f"it has more than {COMMAND_BYTES_MAX:,} bytes")
 
 
-def _compile_ffmpeg(line: CommandLine, touched: Touched) -> list[str]:
-    if not line.inputs and not any(
-        given.rule.value in {"graph_complex", "script_complex"} for given in line.everywhere
+def _compile_ffmpeg(command: CommandLine, access: FileAccess) -> list[str]:
+    if not command.inputs and not any(
+        option.rule.value in {"graph_complex", "script_complex"} for option in command.global_options
     ):
         raise ArgvNotAllowed("the command line", "there is no input")
-    if len(line.inputs) + len(line.outputs) > FILES_MAX:
+    if len(command.inputs) + len(command.outputs) > FILES_MAX:
         raise ArgvNotAllowed("the command line", f"there are more than {FILES_MAX} inputs and outputs")
     out = ["-nostdin"]
     frames: list[str] = []
-    for given in line.everywhere:
-        if given.name == "vsync":
-            frames = ["-fps_mode", _frame_mode(given)]
-        elif given.name != "stdin":
-            out += _option(given, touched, codecs=ENCODERS, output="")
-    for index, file in enumerate(line.inputs):
-        out += _input(file, index, touched)
-    for index, file in enumerate(line.outputs):
-        out += [*frames, *_output(file, index, touched)]
+    for option in command.global_options:
+        if option.name == "vsync":
+            frames = ["-fps_mode", _frame_mode(option)]
+        elif option.name != "stdin":
+            out += _option(option, access, codecs=ENCODERS, output="")
+    for index, file in enumerate(command.inputs):
+        out += _input(file, index, access)
+    for index, file in enumerate(command.outputs):
+        out += [*frames, *_output(file, index, access)]
     return out
 
 
-def _frame_mode(given: Given) -> str:
-    """ffmpeg 9 knows -vsync no more; -fps_mode is there since 5.1, and belongs to an output."""
-    mode = _FRAME_MODES.get(given.value or "")
+def _frame_mode(option: ParsedOption) -> str:
+    """Translates `-vsync`, which ffmpeg 9 removed, to a value of `-fps_mode`, an output option since 5.1."""
+    mode = _FRAME_MODES.get(option.value or "")
     if mode is None:
-        raise ArgvNotAllowed(f"-vsync {given.value}", "its value is passthrough, cfr, vfr or auto")
+        raise ArgvNotAllowed(f"-vsync {option.value}", "the value must be passthrough, cfr, vfr or auto")
     return mode
 
 
-def _input(file: File, index: int, touched: Touched) -> list[str]:
+def _input(file: File, index: int, access: FileAccess) -> list[str]:
     argument = f"-i {file.name[:80]!r}" if index == 0 else f"-i {file.name[:80]!r} (input {index})"
-    wanted = _last(file.options, "format")
+    requested_format = _last(file.options, "format")
     pattern_type = _last(file.options, "pattern_type")
     if pattern_type not in {None, "glob", "sequence", "none"}:
-        raise ArgvNotAllowed(f"-pattern_type {pattern_type}", "the type is glob, sequence or none")
-    for given in file.options:
-        if given.rule.value == "safe" and given.value not in {"0", "1", "-1"}:
-            raise ArgvNotAllowed("-safe", "its value is 0 or 1")
+        raise ArgvNotAllowed(f"-pattern_type {pattern_type}", "the value must be glob, sequence or none")
+    for option in file.options:
+        if option.rule.value == "safe" and option.value not in {"0", "1", "-1"}:
+            raise ArgvNotAllowed("-safe", "the value must be 0 or 1")
     out: list[str] = []
-    for given in file.options:
-        if given.rule.value not in {"format", "pattern_type", "safe"}:
-            out += _option(given, touched, codecs=DECODERS, output="")
-    pins, name = pinned_input(file.name, argument=argument, wanted=wanted, pattern_type=pattern_type, touched=touched)
+    for option in file.options:
+        if option.rule.value not in {"format", "pattern_type", "safe"}:
+            out += _option(option, access, codecs=DECODERS, output="")
+    pins, name = pinned_input(
+        file.name, argument=argument, requested_format=requested_format, pattern_type=pattern_type, access=access
+    )
     return [*out, *pins, "-i", name]
 
 
-def _output(file: File, index: int, touched: Touched) -> list[str]:
+def _output(file: File, index: int, access: FileAccess) -> list[str]:
     argument = f"output {file.name[:80]!r}"
-    pins, name = pinned_output(file.name, argument=argument, options=file.options, touched=touched)
+    pins, name = pinned_output(file.name, argument=argument, options=file.options, access=access)
     out: list[str] = []
-    for given in file.options:
-        if given.rule.value != "format":
-            out += _option(given, touched, codecs=ENCODERS, output=name)
-    names = {given.name for given in file.options}
+    for option in file.options:
+        if option.rule.value != "format":
+            out += _option(option, access, codecs=ENCODERS, output=name)
+    names = {option.name for option in file.options}
     if "pass" in names and "passlogfile" not in names:
-        touched.write_pattern("-pass", "ffmpeg2pass", _pass_logs("ffmpeg2pass"))
+        access.write_pattern("-pass", "ffmpeg2pass", _pass_logs("ffmpeg2pass"))
     return [*out, *pins, name]
 
 
-def _last(options: Sequence[Given], value: str) -> str | None:
-    found = [given.value for given in options if given.rule.value == value]
+def _last(options: Sequence[ParsedOption], value: str) -> str | None:
+    found = [option.value for option in options if option.rule.value == value]
     return found[-1] if found else None
 
 
-def _option(given: Given, touched: Touched, *, codecs: frozenset[str], output: str) -> list[str]:
-    """Write one option anew."""
-    name = given.name + (f":{given.specifier}" if given.specifier else "")
-    if given.name == "hwaccel" and given.value == "auto":
-        return []  # "auto" falls back to software, which is what there is without devices
-    if given.name in _ON_ANYWAY and not given.negated:
+def _option(option: ParsedOption, access: FileAccess, *, codecs: frozenset[str], output: str) -> list[str]:
+    """Validates one option and returns the arguments that replace it."""
+    name = option.name + (f":{option.specifier}" if option.specifier else "")
+    if option.name == "hwaccel" and option.value == "auto":
+        return []  # without devices, "auto" falls back to software decoding anyway
+    if option.name in _ON_BY_DEFAULT and not option.negated:
         return []
-    if given.value is None:
-        return ["-no" + name if given.negated else "-" + name]
-    kind = given.rule.value
+    if option.value is None:
+        return ["-no" + name if option.negated else "-" + name]
+    kind = option.rule.value
     if kind in {"script", "script_complex"}:
-        # The script is judged and put in its place: ffmpeg reads no file, and ffmpeg 9 has no such option any more.
-        path, _ = touched.read(given.argument, given.value)
-        text = touched.text(given.argument, path)
-        graph = compile_graph(text, argument=f"{given.argument} {path!r}", touched=touched)
-        whole = "filter_complex" if kind == "script_complex" else "filter"
-        return [f"-{whole}" + (f":{given.specifier}" if given.specifier else ""), graph]
-    return ["-" + name, _value(kind, given, given.value, touched, codecs=codecs, output=output)]
+        # Inline the compiled script, so that ffmpeg does not read the file. ffmpeg 9 also lacks these options.
+        path, _ = access.read(option.argument, option.value)
+        text = access.text(option.argument, path)
+        graph = compile_graph(text, argument=f"{option.argument} {path!r}", access=access)
+        replacement = "filter_complex" if kind == "script_complex" else "filter"
+        return [f"-{replacement}" + (f":{option.specifier}" if option.specifier else ""), graph]
+    return ["-" + name, _value(kind, option, option.value, access, codecs=codecs, output=output)]
 
 
-def _value(kind: str, given: Given, value: str, touched: Touched, *, codecs: frozenset[str], output: str) -> str:
-    argument = given.argument
+def _value(
+    kind: str, option: ParsedOption, value: str, access: FileAccess, *, codecs: frozenset[str], output: str
+) -> str:
+    argument = option.argument
     if kind in {"graph", "graph_complex"}:
-        return compile_graph(value, argument=argument, touched=touched)
+        return compile_graph(value, argument=argument, access=access)
     if kind == "codec":
         return _codec(value, argument, codecs)
     if kind in KINDS:
-        return compile_parameters(kind, value, argument=argument, touched=touched)
+        return compile_parameters(kind, value, argument=argument, access=access)
     if kind in {"write", "read_attached"}:
         if value == "-":
-            raise ArgvNotAllowed(argument, "it needs a file of the session")
-        return "./" + touched.write(argument, value)
+            raise ArgvNotAllowed(argument, "the value must be a file in the session")
+        return "./" + access.write(argument, value)
     if kind == "attach":
-        return "./" + touched.read(argument, value)[0]
+        return "./" + access.read(argument, value)[0]
     if kind == "passlog":
-        touched.write_pattern(argument, value, _pass_logs(value))
-        return "./" + touched.resolve(argument, value)[0]
+        access.write_pattern(argument, value, _pass_logs(value))
+        return "./" + access.resolve(argument, value)[0]
     if kind == "format_inside":
-        return inside_format(value, argument)
+        return nested_format(value, argument)
     if kind == "name_pattern":
-        return "./" + written_pattern(value, argument=argument, touched=touched)
+        return "./" + written_pattern(value, argument=argument, access=access)
     if kind == "name_beside":
-        return beside(value, output.removeprefix("./"), argument=argument, touched=touched)
+        return check_sibling_name(value, output.removeprefix("./"), argument=argument, access=access)
     if kind == "hls_flags" and "append_list" in value:
-        check_older_playlist(output.removeprefix("./"), argument=argument, touched=touched)
+        check_appended_playlist(output.removeprefix("./"), argument=argument, access=access)
     if kind == "key_info":
-        return _key_info(value, argument, touched)
+        return _key_info(value, argument, access)
     return check_value(kind, value, argument=argument)
 
 
@@ -232,13 +236,14 @@ def _pass_logs(prefix: str) -> str:
     return re.escape(prefix.rpartition("/")[2]) + r"-\d+\.log(?:\.mbtree|\.cutree)?(?:\.temp)?"
 
 
-def _key_info(value: str, argument: str, touched: Touched) -> str:
-    """A key-info file: a text for the playlist, the file of the key, a vector."""
-    path, _ = touched.read(argument, value)
-    text = touched.text(argument, path).replace("\r\n", "\n")
-    # Only what ends a line for ffmpeg and for nobody else: whoever counts otherwise takes another line for the file.
+def _key_info(value: str, argument: str, access: FileAccess) -> str:
+    """Validates an HLS key info file, whose lines are the key's URI, the key's file and an optional IV."""
+    path, _ = access.read(argument, value)
+    text = access.text(argument, path).replace("\r\n", "\n")
+    # Accept only line endings that ffmpeg and this code agree on. Otherwise, ffmpeg could open a different line as the
+    # key file than the one checked here.
     lines = text.split("\n")
     if len(lines) < 2 or "\0" in text or "\r" in text:
-        raise ArgvNotAllowed(argument, f"{path!r} holds no two lines: the key's address and its file")
-    touched.read(f"{argument}, line 2 of {path!r}", lines[1])
+        raise ArgvNotAllowed(argument, f"{path!r} must have two lines: the key's URI and the key's file")
+    access.read(f"{argument}, line 2 of {path!r}", lines[1])
     return "./" + path

@@ -1,7 +1,7 @@
-"""Parameter strings of encoders: `keyint=60:scenecut=0`. Known keys only; those that name files are judged as paths.
+"""Validates encoder parameter strings such as `keyint=60:scenecut=0`.
 
-Spec: runners, scenario S71. Quotes and backslashes are refused: no harmless value needs them, and x264opts and
-x264-params read them differently.
+Only known keys are allowed, and the values of keys that name files are resolved as session paths. Quotes and
+backslashes are rejected: no safe value needs them, and x264opts and x264-params parse them differently.
 """
 
 import re
@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv.files import Touched
+from rota.runners.argv.files import FileAccess
 from rota.runners.argv.tables.words import words
 
 _VALUE = re.compile(r"[\w.,+\-/*()| ]*")
@@ -19,12 +19,12 @@ _ZONE = re.compile(r"\d+,\d+(?P<parameters>(?:,[\w=.+-]+)*)", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class Parameters:
-    """The keys that an encoder knows: harmless ones, and those that name files."""
+    """The allowed keys of one encoder: those with plain values, and those that name files."""
 
     harmless: frozenset[str]
     files: Mapping[str, Literal["read", "write"]]
     words: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    """Values of the latter that name no file."""
+    """For keys in `files`, the special values that are not file names."""
 
 
 _X264 = Parameters(
@@ -44,7 +44,7 @@ _X264 = Parameters(
         pb-factor dpb-size frameref level-idc log log-level mv-range mv-range-thread me-range qp-constant qp-max
         qp-min qp-step
         """),
-    # `cqm` is a word or, whatever else it is, a file; so x264 reads it.
+    # x264 treats any value of `cqm` other than its two keywords as a file name.
     files={"stats": "write", "qpfile": "read", "cqm": "read", "cqmfile": "read", "dump-yuv": "write"},
     words={"cqm": frozenset({"flat", "jvt"})},
 )
@@ -162,7 +162,7 @@ KINDS: Mapping[str, Parameters] = {
 
 
 def _is_zones(value: str, known: Parameters) -> bool:
-    """Zones of frames hold parameters of their own: `0,100,crf=20,no-psy/101,200,q=30`."""
+    """Validates a `zones` value, which nests further parameters: `0,100,crf=20,no-psy/101,200,q=30`."""
     for zone in value.split("/"):
         found = _ZONE.fullmatch(zone)
         if not found:
@@ -175,28 +175,25 @@ def _is_zones(value: str, known: Parameters) -> bool:
     return True
 
 
-_FURTHER = r"(?:\.(?:mbtree|cutree))?(?:\.temp)?"
+_SIDECAR_SUFFIXES = r"(?:\.(?:mbtree|cutree))?(?:\.temp)?"
 _PASS_LOGS: Mapping[str, tuple[str, ...]] = {
     "x264_params": ("x264_2pass.log",),
     "x265_params": ("x265_2pass.log", "x265_analysis.dat"),
 }
-"""Where statistics go if no name is given for them."""
+"""The default statistics files of multi-pass encoding."""
 
 
-def compile_parameters(kind: str, text: str, *, argument: str, touched: Touched) -> str:
-    """Judge a parameter string and write it anew.
+def compile_parameters(kind: str, text: str, *, argument: str, access: FileAccess) -> str:
+    """Validates a parameter string and returns it with its file names resolved.
 
     Args:
         kind: A key of `KINDS`.
         text: The string, such as `keyint=60:no-cabac`.
-        argument: Where it stands, for a message.
-        touched: Takes the files that it names.
-
-    Returns:
-        The string, files resolved.
+        argument: The option, for error messages.
+        access: Records the files that the parameters name.
 
     Raises:
-        ArgvNotAllowed: A key is unknown, or a file lies outside.
+        ArgvNotAllowed: A key or value is not allowed, or a file is outside the session.
     """
     known = KINDS[kind]
     out: list[str] = []
@@ -205,34 +202,38 @@ def compile_parameters(kind: str, text: str, *, argument: str, touched: Touched)
             continue
         key, equals, value = part.partition("=")
         name = key.strip().replace("_", "-") if known is not _RAV1E else key.strip()
-        plain = name if name in known.harmless or name in known.files else name.removeprefix("no-").removeprefix("no")
+        base_name = (
+            name if name in known.harmless or name in known.files else name.removeprefix("no-").removeprefix("no")
+        )
         where = f"{argument}, parameter {key[:40]!r}"
-        if plain in known.files and name == plain:
-            out.append(f"{name}={_file(where, plain, value, known=known, touched=touched)}")
-        elif plain not in known.harmless:
+        if base_name in known.files and name == base_name:
+            out.append(f"{name}={_file(where, base_name, value, known=known, access=access)}")
+        elif base_name not in known.harmless:
             raise ArgvNotAllowed(where, "this parameter is not allowed")
-        elif not (_is_zones(value, known) if plain == "zones" else _VALUE.fullmatch(value)):
+        elif not (_is_zones(value, known) if base_name == "zones" else _VALUE.fullmatch(value)):
             raise ArgvNotAllowed(where, f"the value {value[:40]!r} is not allowed")
         else:
             out.append(f"{name}{equals}{value}")
     if any(part.startswith("pass=") for part in out):
         for log in _PASS_LOGS.get(kind, ()):
-            touched.write_pattern(f"{argument}, parameter pass", log, re.escape(log) + _FURTHER)
+            access.write_pattern(f"{argument}, parameter pass", log, re.escape(log) + _SIDECAR_SUFFIXES)
     return ":".join(out)
 
 
-def _file(where: str, key: str, value: str, *, known: Parameters, touched: Touched) -> str:
+def _file(where: str, key: str, value: str, *, known: Parameters, access: FileAccess) -> str:
     if value in known.words.get(key, ()):
         return value
     if "\\" in value or "'" in value or value != value.strip():
-        raise ArgvNotAllowed(where, "a file's name here may hold no quote, no backslash and no blank at its ends")
+        raise ArgvNotAllowed(
+            where, "this file name must not contain quotes or backslashes, or start or end with a space"
+        )
     if known.files[key] == "read":
-        return "./" + touched.read(where, value)[0]
-    path = touched.write(where, value)
-    # Both encoders keep further files beside their statistics: `.mbtree`, `.cutree`, `.temp`.
-    touched.write_pattern(where, value, _further(path))
+        return "./" + access.read(where, value)[0]
+    path = access.write(where, value)
+    # x264 and x265 write more files next to their statistics: `.mbtree`, `.cutree` and `.temp`.
+    access.write_pattern(where, value, _sidecar_pattern(path))
     return "./" + path
 
 
-def _further(path: str) -> str:
-    return re.escape(path.rpartition("/")[2]) + _FURTHER
+def _sidecar_pattern(path: str) -> str:
+    return re.escape(path.rpartition("/")[2]) + _SIDECAR_SUFFIXES

@@ -1,10 +1,9 @@
-"""The session's files as the gate sees them, and what one command touches of them.
+"""The gate's view of a session's files, and the record of which files a command accesses.
 
-`SessionFiles` is the view that the gate is given: `Listing` holds it in memory, `rota.runners.media.io.session_folder`
-reads
-it from a folder. `Touched` resolves each path of one command in that view and keeps what is read and written.
+`SessionFiles` is the view. `Listing` implements it in memory, and `rota.runners.media.io.session_folder` implements it
+for a real folder. `FileAccess` resolves each path of one command against the view, and records reads and writes.
 
-Invariant: a path that `Touched` gives out lies in the session after every link on its way was followed.
+Invariant: every path that `FileAccess` returns is inside the session after all symbolic links have been followed.
 """
 
 import posixpath
@@ -18,58 +17,60 @@ from rota.errors import ArgvNotAllowed, PathNotAllowed
 from rota.runners.paths import session_path
 
 HEAD_BYTES = 4096
-"""What is read of a file to tell its format: each format here shows itself in its first kilobyte or two."""
+"""How much of a file is read to detect its format. Every allowed format is recognisable within 2 KiB."""
 
 TEXT_BYTES_MAX = 1024 * 1024
-"""A list, a graph or subtitles that are longer than this are not judged but refused."""
+"""Lists, graphs and subtitles that are larger than this are rejected."""
 
 PROBED_BYTES = 1024 * 1024 + 4096
-"""What a demuxer's probe sees of a file at most: ffmpeg's PROBE_BUF_MAX, and more than it adds to it."""
+"""The most that ffmpeg's format detection reads: its PROBE_BUF_MAX, plus more than the padding that it adds."""
 
 LINKS_MAX = 8
 
 READS_MAX = 20_000
-"""Files that one command may read: twice the longest list, and a bound on what judging it costs."""
+"""The limit for the files that one command reads. It is twice the longest list, and bounds the validation time."""
 
-LOOKS_MAX = 5_000_000
-"""Names that are held against patterns for one command, which takes a second or two: a packager's hundred patterns in a
-session of 50,000 files."""
+COMPARISONS_MAX = 5_000_000
+"""The limit for comparisons of file names with patterns in one command, which take a second or two.
+
+It allows a packaging command with 100 patterns in a session of 50,000 files.
+"""
 
 TEXTS_CHARACTERS_MAX = 2 * TEXT_BYTES_MAX
-"""What is read of lists, graphs and subtitles for one command: a file may be named many times."""
+"""The limit for all lists, graphs and subtitles of one command, since a file can be named many times."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Entry:
-    """One name in the session's folder."""
+    """A directory entry in the session's folder."""
 
     kind: Literal["file", "folder", "link", "other"]
     size: int | None = None
     head: bytes | None = None
-    """The first `HEAD_BYTES`; None where they are not known: the name decides then."""
+    """The first `HEAD_BYTES` of the file. If they are unknown (`None`), the format is derived from the name."""
     target: str = ""
-    """Where a link leads, as it is written in the link."""
+    """The target of a symbolic link, unresolved."""
 
 
 class SessionFiles(Protocol):
-    """A view of the session's folder that does not change while one command is judged."""
+    """A view of the session's folder. It must not change while a command is being validated."""
 
     def entry(self, path: str) -> Entry | None:
-        """What a path names itself, links unfollowed; None where there is nothing."""
+        """Returns the entry at a path without following links, or `None` if there is none."""
 
     def paths(self) -> Sequence[str]:
-        """All names that are no folders."""
+        """Returns the paths of all entries except folders."""
 
     def text(self, path: str) -> str | None:
-        """The whole text of a file; None where it is unknown, no UTF-8 or longer than `TEXT_BYTES_MAX`."""
+        """Returns a file's text, or `None` if it is unknown, not UTF-8, or longer than `TEXT_BYTES_MAX`."""
 
     def probed(self, path: str) -> bytes | None:
-        """The first `PROBED_BYTES` of a file; None where they are unknown."""
+        """Returns the first `PROBED_BYTES` of a file, or `None` if they are unknown."""
 
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """A session's files by name, in memory; what `rota runner check-argv` is given."""
+    """An in-memory implementation of `SessionFiles`, used for the input of `rota runner check-argv`."""
 
     files: Sequence[str]
     contents: Mapping[str, str] = field(default_factory=dict)
@@ -78,7 +79,7 @@ class Listing:
     _folders: frozenset[str] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        """Look the names up once: a list may name thousands."""
+        """Indexes the names, because a concat list can look up thousands of them."""
         folders: set[str] = set()
         for name in self.paths():
             folder = posixpath.dirname(name)
@@ -89,7 +90,7 @@ class Listing:
         object.__setattr__(self, "_folders", frozenset(folders))
 
     def entry(self, path: str) -> Entry | None:
-        """A listed name, or a folder of one."""
+        """Returns the entry for a listed name or for one of its parent folders."""
         if path in self.links:
             return Entry(kind="link", target=self.links[path])
         text = self.contents.get(path)
@@ -101,87 +102,76 @@ class Listing:
         return Entry(kind="folder") if path in self._folders else None
 
     def paths(self) -> Sequence[str]:
-        """The names of files and links."""
+        """Returns the paths of all files and links."""
         return [*self.files, *self.contents, *self.links]
 
     def text(self, path: str) -> str | None:
-        """The text that was given."""
+        """Returns a file's text, if it is in `contents`."""
         return self.contents.get(path)
 
     def probed(self, path: str) -> bytes | None:
-        """The beginning of the text that was given."""
+        """Returns the start of a file's text, if it is in `contents`."""
         text = self.contents.get(path)
         return None if text is None else text.encode(errors="surrogatepass")[:PROBED_BYTES]
 
 
 @dataclass(slots=True)
-class Touched:
-    """What one command reads and writes."""
+class FileAccess:
+    """Resolves the paths of one command, and records what the command reads and writes.
+
+    In every method, `argument` names the part of the command line that an error message should point to.
+    """
 
     files: SessionFiles
     reads: list[str] = field(default_factory=list)
     writes: list[str] = field(default_factory=list)
     patterns: list[str] = field(default_factory=list)
-    """Regular expressions of further names that may be written: numbered files, segments, logs of a pass."""
-    made: list[str] = field(default_factory=list)
-    """The names with numbers in them, as they are given."""
+    """Regular expressions for other names that may be written: numbered files, segments and multi-pass logs."""
+    templates: list[str] = field(default_factory=list)
+    """The name templates, such as `frame%03d.png`, that `patterns` were derived from."""
     _names: Sequence[str] | None = None
     _characters: int = 0
-    _looks: int = 0
+    _comparisons: int = 0
 
     def names(self, argument: str) -> Sequence[str]:
-        """All names of the session that are no folders, to be held against a pattern; looked up once for a command.
+        """Returns the paths of all session files, for matching against a pattern. They are listed once per command.
 
         Raises:
-            ArgvNotAllowed: The command has looked at too many already.
+            ArgvNotAllowed: The command has exceeded `COMPARISONS_MAX`.
         """
         if self._names is None:
             self._names = self.files.paths()
-        self._look(argument, len(self._names))
+        self._count_comparisons(argument, len(self._names))
         return self._names
 
-    def _look(self, argument: str, count: int) -> None:
-        self._looks += 1 + count
-        if self._looks > LOOKS_MAX:
-            raise ArgvNotAllowed(argument, "the command has too many patterns of names for a session of this size")
+    def _count_comparisons(self, argument: str, count: int) -> None:
+        self._comparisons += 1 + count
+        if self._comparisons > COMPARISONS_MAX:
+            raise ArgvNotAllowed(argument, "the command has too many file name patterns for a session of this size")
 
     def text(self, argument: str, path: str) -> str:
-        """The text of a file that the command reads.
-
-        Args:
-            argument: Where the file is named, for a message.
-            path: Its path, resolved.
-
-        Returns:
-            The whole text.
+        """Returns the whole text of the file at a resolved path.
 
         Raises:
-            ArgvNotAllowed: It is unknown, no UTF-8, or too long.
+            ArgvNotAllowed: The text is unknown, not UTF-8, or too long.
         """
         text = self.files.text(path)
         if text is None or any("\ud800" <= character <= "\udfff" for character in text):
-            raise ArgvNotAllowed(argument, f"{_short(path)} is no UTF-8 text of at most a MiB")
+            raise ArgvNotAllowed(argument, f"{_short(path)} is not UTF-8 text of at most 1 MiB")
         self._characters += len(text)
         self._check_characters(argument)
         return text
 
     def probed(self, argument: str, path: str) -> bytes:
-        """What a demuxer's probe may see of a file that the command reads, whatever its encoding.
-
-        Args:
-            argument: Where the file is named, for a message.
-            path: Its path, resolved.
-
-        Returns:
-            Its first bytes.
+        """Returns the bytes that ffmpeg's format detection may read from the file at a resolved path.
 
         Raises:
-            ArgvNotAllowed: They are unknown, or too many files are looked at like this.
+            ArgvNotAllowed: The file cannot be read, or the command has exceeded `TEXTS_CHARACTERS_MAX`.
         """
         head = self.files.probed(path)
         if head is None:
             raise ArgvNotAllowed(argument, f"{_short(path)} cannot be read")
-        # One search goes through it, which takes a tenth of what judging a text of this size does.
+        # These bytes are only searched once, which costs a tenth of parsing a text of the same size.
         self._characters += len(head) // 10
         self._check_characters(argument)
         return head
@@ -189,21 +179,21 @@ class Touched:
     def _check_characters(self, argument: str) -> None:
         if self._characters > TEXTS_CHARACTERS_MAX:
             raise ArgvNotAllowed(
-                argument, f"the texts that are named have more than {TEXTS_CHARACTERS_MAX:,} characters"
+                argument, f"the command's text files have more than {TEXTS_CHARACTERS_MAX:,} characters in total"
             )
 
     def resolve(self, argument: str, text: str) -> tuple[str, Entry | None]:
-        """Find what a path names, through links.
+        """Resolves a path, following symbolic links.
 
         Args:
-            argument: Where the path stands, for a message.
-            text: The path as ffmpeg would see it, all escapes taken off.
+            argument: The argument that contains the path.
+            text: The path as ffmpeg would see it, after unescaping.
 
         Returns:
-            The path of the session without links, and what is there; None where nothing is.
+            The session path without links, and its entry, or `None` if it does not exist.
 
         Raises:
-            ArgvNotAllowed: The path is misspelt or leads outside.
+            ArgvNotAllowed: The path is malformed or leads outside the session.
         """
         try:
             path = session_path(text)
@@ -212,104 +202,95 @@ class Touched:
         for _ in range(LINKS_MAX):
             link = self._first_link(path)
             if link is None:
-                return self._plain(argument, path)
-            at, target = link
-            path = self._follow(argument, path, at=at, target=target)
-        raise ArgvNotAllowed(argument, f"too many links on the way of {_short(text)}")
+                return self._checked_entry(argument, path)
+            link_path, target = link
+            path = self._follow(argument, path, link_path=link_path, target=target)
+        raise ArgvNotAllowed(argument, f"too many links in {_short(text)}")
 
     def read(self, argument: str, text: str, *, exists: bool = True) -> tuple[str, Entry | None]:
-        """Resolve a file that the command reads.
-
-        Args:
-            argument: Where the path stands.
-            text: The path.
-            exists: Refuse a file that is not there.
-
-        Returns:
-            As `resolve`.
+        """Resolves a file like `resolve`, and records it as read.
 
         Raises:
-            ArgvNotAllowed: It leads outside, or is missing.
+            ArgvNotAllowed: The path is not allowed or names a folder, or the file is missing and `exists` is true.
         """
         path, entry = self.resolve(argument, text)
         if entry is None and exists:
             raise ArgvNotAllowed(argument, f"there is no {_short(path)} in the session")
         if entry is not None and entry.kind == "folder":
             raise ArgvNotAllowed(argument, f"{_short(path)} is a folder")
-        self._reads(argument, path)
+        self._record_read(argument, path)
         return path, entry
 
     def folder(self, argument: str, text: str) -> str:
-        """Resolve a folder whose files are read, and each file in it; `.` is the session's own."""
+        """Resolves a folder and records every file in it as read. `.` is the session's own folder."""
         if re.fullmatch(r"\.(?:/+\.?)*", text):
             for name in self.names(argument):
                 if "/" not in name:
-                    self._reads(argument, self.resolve(argument, "./" + name)[0])
+                    self._record_read(argument, self.resolve(argument, "./" + name)[0])
             return "."
         path, entry = self.resolve(argument, text)
         if entry is None or entry.kind != "folder":
             raise ArgvNotAllowed(argument, f"there is no folder {_short(path)} in the session")
         for name in self.names(argument):
             if name.startswith(path + "/"):
-                self._reads(argument, self.resolve(argument, "./" + name)[0])
+                self._record_read(argument, self.resolve(argument, "./" + name)[0])
         return path
 
     def write(self, argument: str, text: str) -> str:
-        """Resolve a file that the command writes; it need not be there."""
+        """Resolves a file and records it as written. The file need not exist."""
         path, entry = self.resolve(argument, text)
         if entry is not None and entry.kind == "folder":
             raise ArgvNotAllowed(argument, f"{_short(path)} is a folder")
-        # Muxers that write a file whole write it under this name first.
-        whole = self.files.entry(f"{path}.tmp")
-        if whole is not None and whole.kind == "link":
+        # Muxers that replace a file atomically write to this name first.
+        temporary = self.files.entry(f"{path}.tmp")
+        if temporary is not None and temporary.kind == "link":
             self.resolve(argument, f"./{path}.tmp")
         self.writes.append(path)
         return path
 
     def write_pattern(self, argument: str, text: str, pattern: str) -> str:
-        """Resolve a name with numbers in it.
+        """Resolves a name template, and records the files that it can expand to as written.
 
         Args:
-            argument: Where it stands.
-            text: The name as it is given to ffmpeg.
-            pattern: A regular expression of the names that come of it, for the last component.
+            argument: The argument that contains the template.
+            text: The template as ffmpeg receives it.
+            pattern: A regular expression for the last path component of the expanded names.
 
         Returns:
-            The name, resolved.
+            The resolved template.
 
         Raises:
-            ArgvNotAllowed: It, or a link that has such a name already, leads outside.
+            ArgvNotAllowed: The template, or an existing link that matches it, leads outside the session.
         """
         path, _ = self.resolve(argument, text)
         folder = posixpath.dirname(path)
-        whole = (re.escape(folder + "/") if folder else "") + pattern
-        expression = re.compile(whole)
+        full = (re.escape(folder + "/") if folder else "") + pattern
+        expression = re.compile(full)
         for name in self.names(argument):
             if expression.fullmatch(name.removesuffix(".tmp")):
                 self.resolve(argument, "./" + name)
-        self.patterns.append(whole)
-        self.made.append(path)
+        self.patterns.append(full)
+        self.templates.append(path)
         return path
 
-    def check_apart(self) -> None:
-        """Refuse a command that writes what it reads: the input would be lost, or changed after it was judged.
+    def check_no_overwrite(self) -> None:
+        """Rejects a command that writes a file that it also reads.
 
-        Raises:
-            ArgvNotAllowed: It does.
+        The input would be lost, or could change after it has been validated.
         """
-        # Folded, because two spellings are one file on macOS and Windows.
+        # Compare case-folded names, because macOS and Windows treat them as the same file.
         read = {_folded(path): path for path in self.reads}
         for path in self.writes:
             if _folded(path) in read:
                 raise ArgvNotAllowed(_short(path), "the command reads this file and would write it")
         for pattern in dict.fromkeys(self.patterns):
-            self._look(_short(pattern), len(read))
-            plain, blurred = re.compile(pattern), re.compile(_folded(pattern))
+            self._count_comparisons(_short(pattern), len(read))
+            exact_pattern, folded_pattern = re.compile(pattern), re.compile(_folded(pattern))
             for folded, path in read.items():
-                if blurred.fullmatch(folded) or plain.fullmatch(path):
+                if folded_pattern.fullmatch(folded) or exact_pattern.fullmatch(path):
                     raise ArgvNotAllowed(_short(path), "the command reads this file and would write it")
 
-    def _reads(self, argument: str, path: str) -> None:
+    def _record_read(self, argument: str, path: str) -> None:
         if len(self.reads) >= READS_MAX:
             raise ArgvNotAllowed(argument, f"the command reads more than {READS_MAX:,} files")
         self.reads.append(path)
@@ -317,34 +298,36 @@ class Touched:
     def _first_link(self, path: str) -> tuple[str, str] | None:
         parts = path.split("/")
         for count in range(1, len(parts) + 1):
-            at = "/".join(parts[:count])
-            entry = self.files.entry(at)
+            link_path = "/".join(parts[:count])
+            entry = self.files.entry(link_path)
             if entry is not None and entry.kind == "link":
-                return at, entry.target
+                return link_path, entry.target
         return None
 
-    def _follow(self, argument: str, path: str, *, at: str, target: str) -> str:
-        # A link may lead upwards inside of the session; what it leads to is then spelt like any other path.
-        folder = posixpath.dirname(at)
-        joined = posixpath.normpath(posixpath.join(folder, target) + path[len(at) :])
+    def _follow(self, argument: str, path: str, *, link_path: str, target: str) -> str:
+        # A link may point upwards within the session. Its target must then be a valid path like any other.
+        folder = posixpath.dirname(link_path)
+        joined = posixpath.normpath(posixpath.join(folder, target) + path[len(link_path) :])
         try:
             if posixpath.isabs(target):
                 raise PathNotAllowed("it is absolute")
             return session_path("./" + joined if not joined.startswith("..") else joined)
         except PathNotAllowed as error:
-            raise ArgvNotAllowed(argument, f"{_short(at)} is a link that leads outside: {error}") from None
+            raise ArgvNotAllowed(argument, f"{_short(link_path)} is a link that leads outside: {error}") from None
 
-    def _plain(self, argument: str, path: str) -> tuple[str, Entry | None]:
+    def _checked_entry(self, argument: str, path: str) -> tuple[str, Entry | None]:
         entry = self.files.entry(path)
         if entry is not None and entry.kind == "other":
-            raise ArgvNotAllowed(argument, f"{_short(path)} is neither a file nor a folder, or has a second name")
+            raise ArgvNotAllowed(
+                argument, f"{_short(path)} is neither a regular file nor a folder, or has another hard link"
+            )
         return path, entry
 
 
 def wildcard(pieces: Sequence[str]) -> str:
-    """A regular expression of names that hold these pieces in order, with anything between them.
+    """Returns a regular expression for names that contain these pieces in order, with anything in between.
 
-    It never goes back, so that no name takes long: the leftmost place of a piece in the middle is always right.
+    Atomic groups prevent backtracking, so matching is always fast. The leftmost match of a middle piece always works.
     """
     first, *middle = map(re.escape, pieces)
     last = middle.pop() if middle else None

@@ -1,8 +1,8 @@
-"""Filters of a graph: which are allowed, which options of theirs name files, and what is made of those.
+"""Validates the filters of a filter graph, and resolves the options that name files.
 
-A filter is known by its name and options in `filters_video` and `filters_audio`. Options of this module's table name
-files: what is read must be in the session, what is written may be new. `movie` opens its file without any of the
-command line's whitelists, so its demuxer and protocols are pinned in its own options.
+The allowed filters and their options are in `tables.filters_video` and `tables.filters_audio`. `ROLES` lists the
+options that name files: an input file must exist in the session, and an output file may be new. The `movie` filter
+ignores the command line's allowlists when it opens a file, so its demuxer and protocols are pinned in its own options.
 """
 
 import re
@@ -11,12 +11,12 @@ from dataclasses import replace
 from typing import Literal
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv.files import Touched
+from rota.runners.argv.files import FileAccess
 from rota.runners.argv.output_patterns import written_pattern
 from rota.runners.argv.sendcmd import compile_commands
 from rota.runners.argv.sniff import check_subtitles, demuxer_of
 from rota.runners.argv.syntax.graph import Filter, Graph, Option, emit, parse
-from rota.runners.argv.syntax.tokens import Cursor, escape, take
+from rota.runners.argv.syntax.tokens import Cursor, escape, read_token
 from rota.runners.argv.tables import filters_audio, filters_video
 from rota.runners.argv.tables.formats import DEMUXER_NAMES, DEMUXERS, PROBED, STILL_EXTENSIONS, extension
 from rota.runners.argv.values import check_value
@@ -27,15 +27,15 @@ Role = Literal[
 ]  # fmt: skip
 
 
-def _paragraphs(table: str) -> Mapping[str, frozenset[str]]:
+def _parse_table(table: str) -> Mapping[str, frozenset[str]]:
     rows = table.strip().replace("\n    ", " ").splitlines()
     return {words[0]: frozenset(words[1:]) for words in map(str.split, rows)}
 
 
-OPTIONS: Mapping[str, frozenset[str]] = {**_paragraphs(filters_video.TABLE), **_paragraphs(filters_audio.TABLE)}
+OPTIONS: Mapping[str, frozenset[str]] = {**_parse_table(filters_video.TABLE), **_parse_table(filters_audio.TABLE)}
 
 GENERIC = frozenset({"enable", "threads"})
-"""What libavfilter gives every filter; one that has no timeline refuses `enable` itself."""
+"""Options that libavfilter adds to every filter. A filter without timeline support rejects `enable` itself."""
 
 ROLES: Mapping[str, Mapping[str, Role]] = {
     "movie": {"filename": "media", "format_opts": "refuse"},
@@ -76,7 +76,7 @@ ROLES: Mapping[str, Mapping[str, Role]] = {
     "sendcmd": {"commands": "commands", "filename": "commands"},
     "asendcmd": {"commands": "commands", "filename": "commands"},
 }
-"""The options that name files, by filter. A test holds them against ffmpeg's own lists of options of type string."""
+"""The options that name files, by filter. A test compares them with the string options that ffmpeg lists."""
 
 _ALIASES: Mapping[str, Mapping[str, str]] = {
     "movie": {"f": "format_name", "si": "stream_index", "sp": "seek_point", "s": "streams"},
@@ -95,7 +95,7 @@ _ALIASES: Mapping[str, Mapping[str, str]] = {
     "asendcmd": {"c": "commands", "f": "filename"},
 }
 
-_PLACES: Mapping[str, str] = {
+_POSITIONAL: Mapping[str, str] = {
     "movie": "filename format_name stream_index seek_point streams loop discontinuity dec_threads",
     "amovie": "filename format_name stream_index seek_point streams loop discontinuity dec_threads",
     "subtitles": "filename original_size fontsdir alpha charenc stream_index force_style",
@@ -134,7 +134,7 @@ _PLACES: Mapping[str, str] = {
     "sendcmd": "commands filename",
     "asendcmd": "commands filename",
 }
-"""The order of options by place, for filters that name files: there each option is written with its name."""
+"""The order of positional options, for the filters in `ROLES`. The compiled graph names each of their options."""
 
 _DEFAULT_FILES: Mapping[str, tuple[str, str]] = {
     "vidstabdetect": ("result", "transforms.trf"),
@@ -143,7 +143,7 @@ _DEFAULT_FILES: Mapping[str, tuple[str, str]] = {
 }
 
 _FONT = re.compile(
-    # showcqt takes `|` for the colon, which would have to be escaped three times.
+    # showcqt accepts `|` in place of the colon, which would have to be escaped three times.
     r"[\w ,.&'+-]+(?:[:|](?:style|weight|slant|width)=[\w ]+|[:|](?:bold|italic|oblique|medium|light))*"
 )
 
@@ -151,172 +151,169 @@ _MODEL_KEY = re.compile(r"[A-Za-z]\w*(?:\.\w+)?", re.ASCII)
 _MODEL_VALUE = re.compile(r"[\w.+-]*", re.ASCII)
 
 
-def compile_graph(text: str, *, argument: str, touched: Touched) -> str:
-    """Judge a graph and write it anew.
+def compile_graph(text: str, *, argument: str, access: FileAccess) -> str:
+    """Validates a filter graph and returns it in canonical form, with every file resolved and pinned.
 
     Args:
-        text: The graph as it stands in the argv.
-        argument: Where it stands, for a message.
-        touched: Takes the files that the graph names.
-
-    Returns:
-        The graph in one spelling, with every file resolved and pinned.
+        text: The graph as it appears on the command line.
+        argument: The option, for error messages.
+        access: Records the files that the graph names.
 
     Raises:
-        ArgvNotAllowed: It does not parse, or holds something that is not allowed.
+        ArgvNotAllowed: The graph is malformed or contains something that is not allowed.
     """
     graph = parse(text, argument=argument)
-    chains = tuple(tuple(_compile_filter(each, argument, touched) for each in chain) for chain in graph.chains)
+    chains = tuple(tuple(_compile_filter(node, argument, access) for node in chain) for chain in graph.chains)
     return emit(Graph(scaler_flags=graph.scaler_flags, chains=chains))
 
 
-def _compile_filter(each: Filter, argument: str, touched: Touched) -> Filter:
-    where = f"{argument}, filter {each.name}"
-    known = OPTIONS.get(each.name)
+def _compile_filter(node: Filter, argument: str, access: FileAccess) -> Filter:
+    where = f"{argument}, filter {node.name}"
+    known = OPTIONS.get(node.name)
     if known is None:
         raise ArgvNotAllowed(where, "this filter is not allowed")
     named = False
-    for option in each.options:
+    for option in node.options:
         if option.key is None:
             if named:
-                raise ArgvNotAllowed(
-                    where, f"the value {option.value[:40]!r} has no name and stands after one that has"
-                )
+                raise ArgvNotAllowed(where, f"the positional value {option.value[:40]!r} follows a named option")
             continue
         named = True
         if option.key not in known and option.key not in GENERIC:
             raise ArgvNotAllowed(where, f"the option {option.key[:40]!r} is not allowed")
-    if each.name not in ROLES:
-        return each
-    options = _with_names(each, where)
+    if node.name not in ROLES:
+        return node
+    options = _with_names(node, where)
     out: list[Option] = []
     for key, value in options:
-        role = ROLES[each.name].get(key)
-        judged = value if role is None else _JUDGES[role](f"{where}, option {key}", value, touched)
-        if judged is not None:
-            # A file of commands is put in the place of its name.
-            out.append(Option("commands" if role == "commands" else key, judged))
-    if each.name in _DEFAULT_FILES and _DEFAULT_FILES[each.name][0] not in {key for key, _ in options}:
-        key, default = _DEFAULT_FILES[each.name]
-        judged = _JUDGES[ROLES[each.name][key]](f"{where}, option {key}", default, touched)
-        out.append(Option(key, judged or default))
-    if each.name in {"movie", "amovie"}:
-        out = _pin_movie(out, where, touched)
-    return replace(each, options=tuple(out))
+        role = ROLES[node.name].get(key)
+        compiled = value if role is None else _COMPILERS[role](f"{where}, option {key}", value, access)
+        if compiled is not None:
+            # The content of a command file replaces its name.
+            out.append(Option("commands" if role == "commands" else key, compiled))
+    if node.name in _DEFAULT_FILES and _DEFAULT_FILES[node.name][0] not in {key for key, _ in options}:
+        key, default = _DEFAULT_FILES[node.name]
+        compiled = _COMPILERS[ROLES[node.name][key]](f"{where}, option {key}", default, access)
+        out.append(Option(key, compiled or default))
+    if node.name in {"movie", "amovie"}:
+        out = _pin_movie(out, where, access)
+    return replace(node, options=tuple(out))
 
 
-def _with_names(each: Filter, where: str) -> list[tuple[str, str]]:
-    places = _PLACES[each.name].split()
-    aliases = _ALIASES.get(each.name, {})
+def _with_names(node: Filter, where: str) -> list[tuple[str, str]]:
+    positional = _POSITIONAL[node.name].split()
+    aliases = _ALIASES.get(node.name, {})
     found: list[tuple[str, str]] = []
     known: set[str] = set()
-    for index, option in enumerate(each.options):
-        if option.key is None and index >= len(places):
+    for index, option in enumerate(node.options):
+        if option.key is None and index >= len(positional):
             raise ArgvNotAllowed(where, f"the value {option.value[:40]!r} needs the name of its option")
-        key = places[index] if option.key is None else aliases.get(option.key, option.key)
-        if key in known and key in ROLES[each.name]:
+        key = positional[index] if option.key is None else aliases.get(option.key, option.key)
+        if key in known and key in ROLES[node.name]:
             raise ArgvNotAllowed(where, f"the option {key} is given twice")
         known.add(key)
         found.append((key, option.value))
     if {"commands", "filename"} <= known:
-        raise ArgvNotAllowed(where, "give commands or a file of them")
+        raise ArgvNotAllowed(where, "give either commands or a command file, not both")
     return found
 
 
-def _read(where: str, value: str, touched: Touched) -> str:
-    return "./" + touched.read(where, value)[0]
+def _read(where: str, value: str, access: FileAccess) -> str:
+    return "./" + access.read(where, value)[0]
 
 
-def _image(where: str, value: str, touched: Touched) -> str:
-    path, entry = touched.read(where, value)
+def _image(where: str, value: str, access: FileAccess) -> str:
+    path, entry = access.read(where, value)
     demuxer = demuxer_of(where, path, entry)
     if extension(path) not in STILL_EXTENSIONS and not (demuxer or "").endswith("_pipe"):
-        raise ArgvNotAllowed(where, f"{path!r} is no image")
+        raise ArgvNotAllowed(where, f"{path!r} is not an image")
     if {"%", "*", "?", "[", "{"} & set(path):
-        raise ArgvNotAllowed(where, f"the name of the image {path!r} holds a character of patterns")
+        raise ArgvNotAllowed(where, f"the image name {path!r} contains a pattern character")
     return "./" + path
 
 
-def _media(where: str, value: str, touched: Touched) -> str:
-    return "./" + touched.read(where, value)[0]
+def _media(where: str, value: str, access: FileAccess) -> str:
+    return "./" + access.read(where, value)[0]
 
 
-def _subtitles(where: str, value: str, touched: Touched) -> str:
-    path, entry = touched.read(where, value)
-    check_subtitles(where, path, entry, touched)
+def _subtitles(where: str, value: str, access: FileAccess) -> str:
+    path, entry = access.read(where, value)
+    check_subtitles(where, path, entry, access)
     return "./" + path
 
 
-def _folder(where: str, value: str, touched: Touched) -> str:
-    return "./" + touched.folder(where, value)
+def _folder(where: str, value: str, access: FileAccess) -> str:
+    return "./" + access.folder(where, value)
 
 
-def _write(where: str, value: str, touched: Touched) -> str | None:
+def _write(where: str, value: str, access: FileAccess) -> str | None:
     if value == "-":
-        # ffmpeg's standard output is not part of an op's result; without a file the filter writes to the log.
+        # stdout is not part of an op's result. Without a file, the filter writes to the log instead.
         return None
-    return "./" + touched.write(where, value)
+    return "./" + access.write(where, value)
 
 
-def _numbered(where: str, value: str, touched: Touched) -> str:
-    # One file for each input: `sig%d.xml` becomes sig0.xml and sig1.xml.
-    return "./" + written_pattern(value, argument=where, touched=touched)
+def _numbered(where: str, value: str, access: FileAccess) -> str:
+    # There is one file per input: `sig%d.xml` becomes sig0.xml and sig1.xml.
+    return "./" + written_pattern(value, argument=where, access=access)
 
 
-def _models(where: str, value: str, touched: Touched) -> str:
-    """Models or features of libvmaf: `version=vmaf_v0.6.1:name=a|path=model.json`, with one more level of quotes."""
+def _models(where: str, value: str, access: FileAccess) -> str:
+    """Validates libvmaf's models or features, which add a level of quoting: `version=vmaf_v0.6.1|path=m.json`."""
     models: list[str] = []
     for text in value.split("|"):
         options: list[str] = []
         cursor = Cursor(text)
         while cursor.next:
-            key, equals, given = take(cursor, ":").partition("=")
+            key, equals, setting = read_token(cursor, ":").partition("=")
             cursor.at += 1
             if not equals or not _MODEL_KEY.fullmatch(key):
-                raise ArgvNotAllowed(where, f"{key[:40]!r} is no option of a model or feature")
+                raise ArgvNotAllowed(where, f"{key[:40]!r} is not an option of a model or feature")
             if key == "path":
-                given = "./" + touched.read(where, given)[0]
-            elif not _MODEL_VALUE.fullmatch(given):
-                raise ArgvNotAllowed(where, f"the value {given[:40]!r} of {key} is not allowed")
-            options.append(f"{key}={escape(given, ':|')}")
+                setting = "./" + access.read(where, setting)[0]
+            elif not _MODEL_VALUE.fullmatch(setting):
+                raise ArgvNotAllowed(where, f"the value {setting[:40]!r} of {key} is not allowed")
+            options.append(f"{key}={escape(setting, ':|')}")
         models.append(":".join(options))
     return "|".join(models)
 
 
-def _font(where: str, value: str, touched: Touched) -> str:
+def _font(where: str, value: str, access: FileAccess) -> str:
     if not _FONT.fullmatch(value):
-        raise ArgvNotAllowed(where, "a font is a family's name with style or weight; give a file with fontfile")
+        raise ArgvNotAllowed(
+            where, "a font must be a family name with an optional style or weight; use fontfile for a file"
+        )
     return value
 
 
-def _charset(where: str, value: str, touched: Touched) -> str:
+def _charset(where: str, value: str, access: FileAccess) -> str:
     return check_value("charset", value, argument=where)
 
 
-def _refuse(where: str, value: str, touched: Touched) -> str:
+def _refuse(where: str, value: str, access: FileAccess) -> str:
     raise ArgvNotAllowed(where, "this option is not allowed")
 
 
-def _commands(where: str, value: str, touched: Touched) -> str:
-    def judged(where: str, name: str, options: tuple[Option, ...]) -> tuple[Option, ...]:
-        each = Filter(inputs=(), name=name, instance=None, options=options, outputs=())
+def _commands(where: str, value: str, access: FileAccess) -> str:
+    def check(where: str, name: str, options: tuple[Option, ...]) -> tuple[Option, ...]:
+        node = Filter(inputs=(), name=name, instance=None, options=options, outputs=())
         if any(option.key is None for option in options):
-            raise ArgvNotAllowed(where, f"options of {name} have names here")
-        return _compile_filter(each, where, touched).options
+            raise ArgvNotAllowed(where, f"the options of {name} must be named here")
+        return _compile_filter(node, where, access).options
 
     if where.endswith("filename"):
-        path, _ = touched.read(where, value)
-        value = touched.text(where, path)
-    return compile_commands(where, value, refused=_never_set, judge=judged)
+        path, _ = access.read(where, value)
+        value = access.text(where, path)
+    return compile_commands(where, value, refused=_protected_options, check_options=check)
 
 
-def _never_set(name: str) -> frozenset[str]:
-    # `all` and names that nobody knows may be any filter.
+def _protected_options(name: str) -> frozenset[str]:
+    # The target `all`, or an unknown name, could match any filter.
     names = {name} if name in OPTIONS else ROLES.keys()
-    return frozenset(option for each in names for option in (*ROLES.get(each, {}), *_ALIASES.get(each, {})))
+    return frozenset(option for node in names for option in (*ROLES.get(node, {}), *_ALIASES.get(node, {})))
 
 
-_JUDGES: Mapping[Role, Callable[[str, str, Touched], str | None]] = {
+_COMPILERS: Mapping[Role, Callable[[str, str, FileAccess], str | None]] = {
     "read": _read,
     "image": _image,
     "media": _media,
@@ -332,19 +329,19 @@ _JUDGES: Mapping[Role, Callable[[str, str, Touched], str | None]] = {
 }
 
 
-def _pin_movie(options: list[Option], where: str, touched: Touched) -> list[Option]:
+def _pin_movie(options: list[Option], where: str, access: FileAccess) -> list[Option]:
     values = {option.key: option.value for option in options}
     filename = values.get("filename")
     if not filename:
         raise ArgvNotAllowed(where, "it names no file")
-    wanted = values.get("format_name")
-    path, entry = touched.resolve(where, filename)
+    requested_format = values.get("format_name")
+    path, entry = access.resolve(where, filename)
     sniffed = demuxer_of(where, path, entry)
-    if wanted is not None:
-        wanted = DEMUXER_NAMES.get(wanted, wanted)
-        if wanted not in DEMUXERS:
-            raise ArgvNotAllowed(where, f"the format {wanted[:40]!r} is not allowed")
-    demuxer = wanted or sniffed
+    if requested_format is not None:
+        requested_format = DEMUXER_NAMES.get(requested_format, requested_format)
+        if requested_format not in DEMUXERS:
+            raise ArgvNotAllowed(where, f"the format {requested_format[:40]!r} is not allowed")
+    demuxer = requested_format or sniffed
     kept = [option for option in options if option.key != "format_name"]
     if demuxer is not None:
         kept.append(Option("format_name", demuxer))

@@ -1,55 +1,52 @@
-"""Local HLS playlists, compiled away: their segments, to be read one after the other.
+"""Replaces a local HLS playlist with the list of its segments.
 
-No playlist demuxer is ever opened, because a playlist can name other files and addresses in many ways, and demuxers
-have followed them in ways nobody wanted (CVE-2016-1897, CVE-2017-9993, CVE-2026-107697). What such a demuxer does
-with a plain media playlist is to read its segments in order; so the command line names them itself. A playlist of one
-variant is that variant. What changes what is read (keys, byte ranges, several variants) is refused; no other tag
-matters, because ffmpeg never sees it.
+ffmpeg's playlist demuxers are never used. A playlist can refer to other files and URLs in many ways, which has caused
+vulnerabilities (CVE-2016-1897, CVE-2017-9993, CVE-2026-107697). For a plain media playlist, the demuxer would only read
+the segments in order, so the compiled command line names them directly. A master playlist with one variant is replaced
+by that variant. Tags that change what is read (keys, byte ranges, multiple variants) are rejected. Other tags are
+irrelevant, because ffmpeg never sees the playlist.
 """
 
 import posixpath
 import re
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv.files import Entry, Touched
+from rota.runners.argv.files import Entry, FileAccess
 from rota.runners.argv.sniff import demuxer_of, is_playlist
 from rota.runners.argv.tables.formats import extension
 
 SEGMENTS_MAX = 500
-"""All of them are open at once."""
+"""ffmpeg opens all segments at once."""
 
 NAME_CHARACTERS_MAX = 100_000
-"""Linux gives a single argument 128 KiB."""
+"""The segment names form one argument, which Linux limits to 128 KiB."""
 
 _HARMLESS = re.compile(
     r"#EXTINF:[\d.]+(?:,.*)?|#EXT-X-KEY:METHOD=NONE|#(?!EXT).*"
     r"|#EXT(?!INF|-X-(?:KEY|MAP|BYTERANGE|STREAM-INF|MEDIA|DEFINE|SKIP|PART)(?![\w-]))(?!.*(?:URI=|://)).*"
 )
-"""A tag that is not known is none of those that change what is read, and names nothing."""
+"""Matches the lines that can be ignored: comments, and tags that neither change what is read nor name a URI."""
 
 _VARIANT = "#EXT-X-STREAM-INF:"
 _MAP = re.compile(r'#EXT-X-MAP:URI="([^"]*)"')
-_JOINED = frozenset({"mpegts", "mov", "aac", "mp3", "ac3", "eac3", "webvtt"})
+_CONCATENABLE = frozenset({"mpegts", "mov", "aac", "mp3", "ac3", "eac3", "webvtt"})
 
 
-def joined_segments(argument: str, path: str, touched: Touched) -> tuple[list[str], str]:
-    """Read a playlist and name its segments.
+def joined_segments(argument: str, path: str, access: FileAccess) -> tuple[list[str], str]:
+    """Returns a playlist's segments in order, and the demuxer that reads them.
 
     Args:
-        argument: Where the playlist is named.
-        path: The playlist, in the session.
-        touched: Takes the segments as files that are read.
-
-    Returns:
-        The segments in order, and the demuxer that reads them all.
+        argument: The argument that names the playlist, for error messages.
+        path: The playlist's path in the session.
+        access: Records the segments as reads.
 
     Raises:
-        ArgvNotAllowed: It is no plain media playlist, or a segment is missing or no media of the session.
+        ArgvNotAllowed: It is not a plain media playlist, or a segment is missing or is not media in the session.
     """
-    text = touched.text(argument, path)
+    text = access.text(argument, path)
     if _VARIANT in text:
-        path = _only_variant(argument, text, path, touched)
-        text = touched.text(argument, path)
+        path = _only_variant(argument, text, path, access)
+        text = access.text(argument, path)
     segments: list[str] = []
     demuxers: set[str | None] = set()
     for number, line in enumerate(text.removeprefix("\ufeff").splitlines(), start=1):
@@ -60,8 +57,8 @@ def joined_segments(argument: str, path: str, touched: Touched) -> tuple[list[st
         if line.startswith("#") and not found:
             raise ArgvNotAllowed(where, f"the tag {line[:40]!r} is not allowed")
         if found and segments:
-            raise ArgvNotAllowed(where, "a map stands before the first segment only")
-        segment, demuxer = _segment(where, found[1] if found else line, posixpath.dirname(path), touched)
+            raise ArgvNotAllowed(where, "EXT-X-MAP is allowed only before the first segment")
+        segment, demuxer = _segment(where, found[1] if found else line, posixpath.dirname(path), access)
         segments.append(segment)
         demuxers.add(demuxer)
         if len(segments) > SEGMENTS_MAX:
@@ -69,35 +66,37 @@ def joined_segments(argument: str, path: str, touched: Touched) -> tuple[list[st
     if not segments or sum(map(len, segments)) > NAME_CHARACTERS_MAX:
         raise ArgvNotAllowed(argument, f"the playlist {path!r} names no file, or too many")
     demuxer = next(iter(demuxers))
-    if len(demuxers) > 1 or demuxer not in _JOINED:
-        raise ArgvNotAllowed(argument, f"the segments of {path!r} are not all of one format that can be joined")
+    if len(demuxers) > 1 or demuxer not in _CONCATENABLE:
+        raise ArgvNotAllowed(
+            argument, f"the segments of {path!r} must all have the same format, and one that can be concatenated"
+        )
     return segments, demuxer
 
 
-def _only_variant(argument: str, text: str, path: str, touched: Touched) -> str:
+def _only_variant(argument: str, text: str, path: str, access: FileAccess) -> str:
     names: list[str] = []
     for number, line in enumerate(text.removeprefix("\ufeff").splitlines(), start=1):
         if line.startswith("#") and not line.startswith(_VARIANT) and not _HARMLESS.fullmatch(line):
             raise ArgvNotAllowed(f"{argument}, line {number} of {path!r}", f"the tag {line[:40]!r} is not allowed")
         names += [line] if line.strip() and not line.startswith("#") else []
     if len(names) != 1 or text.count(_VARIANT) != 1:
-        raise ArgvNotAllowed(argument, f"{path!r} names several playlists: give the one that is meant")
-    variant, entry = _local(f"{argument}, in {path!r}", names[0], posixpath.dirname(path), touched)
+        raise ArgvNotAllowed(argument, f"{path!r} names several playlists: use one of them as the input")
+    variant, entry = _resolve_entry(f"{argument}, in {path!r}", names[0], posixpath.dirname(path), access)
     if extension(variant) not in {"m3u8", "m3u"} or not is_playlist(entry):
-        raise ArgvNotAllowed(argument, f"{variant!r} is no playlist")
+        raise ArgvNotAllowed(argument, f"{variant!r} is not a playlist")
     return variant
 
 
-def _local(where: str, name: str, folder: str, touched: Touched) -> tuple[str, Entry | None]:
-    touched.resolve(where, "./" + name if name.startswith("-") else name)
+def _resolve_entry(where: str, name: str, folder: str, access: FileAccess) -> tuple[str, Entry | None]:
+    access.resolve(where, "./" + name if name.startswith("-") else name)
     if "|" in name or name.startswith("/") or ".." in name.split("/"):
-        raise ArgvNotAllowed(where, "a name in a playlist holds neither '|' nor '..'")
-    return touched.read(where, "./" + posixpath.join(folder, name))
+        raise ArgvNotAllowed(where, "a name in a playlist must not contain '|' or '..'")
+    return access.read(where, "./" + posixpath.join(folder, name))
 
 
-def _segment(where: str, name: str, folder: str, touched: Touched) -> tuple[str, str | None]:
-    path, entry = _local(where, name, folder, touched)
+def _segment(where: str, name: str, folder: str, access: FileAccess) -> tuple[str, str | None]:
+    path, entry = _resolve_entry(where, name, folder, access)
     if "|" in path:
-        raise ArgvNotAllowed(where, "a segment's path holds no '|'")
+        raise ArgvNotAllowed(where, "a segment's path must not contain '|'")
     demuxer = demuxer_of(where, path, entry)
     return path, "mov" if path.endswith(".m4s") and demuxer in {None, "mov"} else demuxer

@@ -1,4 +1,4 @@
-"""Inputs: what a name after `-i` may be, and the demuxer and whitelists that are pinned before it."""
+"""Validates the name after `-i`, and pins the input's demuxer and allowed protocols."""
 
 import fnmatch
 import posixpath
@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv.concat import check_list, is_list
-from rota.runners.argv.files import Touched
+from rota.runners.argv.files import FileAccess
 from rota.runners.argv.filters import compile_graph
 from rota.runners.argv.hls import joined_segments
 from rota.runners.argv.sniff import demuxer_of, is_playlist
@@ -19,100 +19,110 @@ _NUMBERED = re.compile(r"%(?:0?\d*)d")
 
 
 def pinned_input(
-    name: str, *, argument: str, wanted: str | None, pattern_type: str | None, touched: Touched
+    name: str, *, argument: str, requested_format: str | None, pattern_type: str | None, access: FileAccess
 ) -> tuple[list[str], str]:
-    """Judge an input and pin how it is opened.
+    """Validates an input and pins how ffmpeg opens it.
 
     Args:
-        name: What follows `-i`.
-        argument: Where it stands, for a message.
-        wanted: The format that the caller gave with `-f`.
-        pattern_type: The caller's `-pattern_type`.
-        touched: Takes the files that are read.
+        name: The value of `-i`.
+        argument: The argument, for error messages.
+        requested_format: The format given with `-f`, if any.
+        pattern_type: The value of `-pattern_type`, if any.
+        access: Records the files that are read.
 
     Returns:
         The options to put before `-i`, and the name to put after it.
 
     Raises:
-        ArgvNotAllowed: It is no file of the session, or one that could name others.
+        ArgvNotAllowed: The input is not a session file, or could refer to other files.
     """
-    if wanted == "lavfi":
-        graph = compile_graph(name, argument=argument, touched=touched)
+    if requested_format == "lavfi":
+        graph = compile_graph(name, argument=argument, access=access)
         return [*PROTOCOLS, "-format_whitelist", "lavfi", "-f", "lavfi"], graph
     if name == "-":
         raise ArgvNotAllowed(argument, "there is no standard input")
-    if wanted in {"concat", "ffconcat"} or (wanted is None and is_list(*touched.resolve(argument, name))):
-        path, _ = touched.read(argument, name)
-        check_list(argument, path, touched)
+    if requested_format in {"concat", "ffconcat"} or (
+        requested_format is None and is_list(*access.resolve(argument, name))
+    ):
+        path, _ = access.read(argument, name)
+        check_list(argument, path, access)
         return [*PROTOCOLS, "-format_whitelist", f"concat,image2,{PROBED}", "-f", "concat", "-safe", "0"], "./" + path
-    if pattern_type == "glob" or (pattern_type is None and wanted in {None, "image2"} and _is_numbered(name, touched)):
-        return _images(name, argument=argument, glob=pattern_type == "glob", wanted=wanted, touched=touched)
+    if pattern_type == "glob" or (
+        pattern_type is None and requested_format in {None, "image2"} and _is_numbered(name, access)
+    ):
+        return _images(
+            name, argument=argument, glob=pattern_type == "glob", requested_format=requested_format, access=access
+        )
     if pattern_type == "sequence" and _NUMBERED.search(name):
-        return _images(name, argument=argument, glob=False, wanted=wanted, touched=touched)
-    return _one_file(name, argument=argument, wanted=wanted, touched=touched)
+        return _images(name, argument=argument, glob=False, requested_format=requested_format, access=access)
+    return _one_file(name, argument=argument, requested_format=requested_format, access=access)
 
 
-def _one_file(name: str, *, argument: str, wanted: str | None, touched: Touched) -> tuple[list[str], str]:
-    path, entry = touched.read(argument, name, exists=False)
-    if wanted in {None, "hls"} and extension(path) in {"m3u8", "m3u"} and is_playlist(entry):
-        # ffmpeg never sees the playlist: its segments are named one after the other.
-        segments, demuxer = joined_segments(argument, path, touched)
+def _one_file(name: str, *, argument: str, requested_format: str | None, access: FileAccess) -> tuple[list[str], str]:
+    path, entry = access.read(argument, name, exists=False)
+    if requested_format in {None, "hls"} and extension(path) in {"m3u8", "m3u"} and is_playlist(entry):
+        # ffmpeg never sees the playlist, only its segments.
+        segments, demuxer = joined_segments(argument, path, access)
         pins = ["-protocol_whitelist", "concat,file,pipe", "-format_whitelist", demuxer, "-f", demuxer]
         return pins, "concat:" + "|".join("./" + segment for segment in segments)
     sniffed = demuxer_of(argument, path, entry)
-    if wanted is None:
+    if requested_format is None:
         if sniffed is None:
             return [*PROTOCOLS, "-format_whitelist", PROBED], "./" + path
         return [*PROTOCOLS, "-format_whitelist", sniffed, "-f", sniffed], "./" + path
-    if wanted == "image2":
+    if requested_format == "image2":
         if extension(path) not in STILL_EXTENSIONS:
-            raise ArgvNotAllowed(argument, f"{path!r} is not named like an image")
+            raise ArgvNotAllowed(argument, f"{path!r} does not have an image extension")
         return [*PROTOCOLS, "-format_whitelist", "image2", "-f", "image2", "-pattern_type", "none"], "./" + path
-    demuxer = checked_demuxer(wanted, argument=argument)
+    demuxer = checked_demuxer(requested_format, argument=argument)
     return [*PROTOCOLS, "-format_whitelist", demuxer, "-f", demuxer], "./" + path
 
 
-def checked_demuxer(wanted: str, *, argument: str) -> str:
-    """One spelling of a demuxer that may be named.
+def checked_demuxer(requested_format: str, *, argument: str) -> str:
+    """Returns the canonical name of a demuxer.
 
     Raises:
-        ArgvNotAllowed: It is not allowed: a device, a playlist or a script.
+        ArgvNotAllowed: The demuxer is not allowed, such as one for a device, a playlist or a script.
     """
-    demuxer = DEMUXER_NAMES.get(wanted, wanted)
+    demuxer = DEMUXER_NAMES.get(requested_format, requested_format)
     if demuxer not in DEMUXERS:
-        raise ArgvNotAllowed(f"{argument} with -f {wanted[:40]}", "this input format is not allowed")
+        raise ArgvNotAllowed(f"{argument} with -f {requested_format[:40]}", "this input format is not allowed")
     return demuxer
 
 
-def _is_numbered(name: str, touched: Touched) -> bool:
-    # A staged file with this very name is that file, whatever ffmpeg would make of the name.
+def _is_numbered(name: str, access: FileAccess) -> bool:
+    # If a staged file has exactly this name, it is that file and not a pattern.
     if not _NUMBERED.search(name) or extension(name) not in STILL_EXTENSIONS:
         return False
     clean = name.removeprefix("./")
-    return touched.files.entry(clean) is None
+    return access.files.entry(clean) is None
 
 
-def _images(name: str, *, argument: str, glob: bool, wanted: str | None, touched: Touched) -> tuple[list[str], str]:
-    if wanted not in {None, "image2"}:
-        raise ArgvNotAllowed(argument, "a pattern of names is for images only")
+def _images(
+    name: str, *, argument: str, glob: bool, requested_format: str | None, access: FileAccess
+) -> tuple[list[str], str]:
+    if requested_format not in {None, "image2"}:
+        raise ArgvNotAllowed(argument, "a file name pattern is allowed only for images")
     if extension(name) not in STILL_EXTENSIONS:
-        raise ArgvNotAllowed(argument, "a pattern of names must end like an image")
+        raise ArgvNotAllowed(argument, "a file name pattern must have an image extension")
     folder, last = posixpath.split(name)
     special = "%*?[{\\" if glob else "%"
     if any(character in special for character in folder) or (glob and set("{}\\%") & set(last)):
-        raise ArgvNotAllowed(argument, "a pattern may stand in the last part of a path only, and without braces or '%'")
+        raise ArgvNotAllowed(
+            argument, "a pattern is allowed only in the last part of a path, and without braces or '%'"
+        )
     if not glob and not len(_NUMBERED.findall(last)) == last.count("%") == 1:
-        raise ArgvNotAllowed(argument, "a numbered name holds one number such as %03d")
-    path, _ = touched.resolve(argument, name)
-    for found in matches(path, glob=glob, names=touched.names(argument)):
-        real, entry = touched.read(argument, "./" + found)
+        raise ArgvNotAllowed(argument, "a numbered name must contain exactly one number, such as %03d")
+    path, _ = access.resolve(argument, name)
+    for found in matches(path, glob=glob, names=access.names(argument)):
+        real, entry = access.read(argument, "./" + found)
         demuxer_of(argument, real, entry)
     kind = "glob" if glob else "sequence"
     return [*PROTOCOLS, "-format_whitelist", "image2", "-f", "image2", "-pattern_type", kind], "./" + path
 
 
 def matches(path: str, *, glob: bool, names: Sequence[str]) -> list[str]:
-    """The staged names that a pattern stands for."""
+    """Returns the staged files that match a glob or a numbered pattern."""
     folder, last = posixpath.split(path)
     expression = fnmatch.translate(last) if glob else numbered_expression(last)
     return sorted(
@@ -123,5 +133,5 @@ def matches(path: str, *, glob: bool, names: Sequence[str]) -> list[str]:
 
 
 def numbered_expression(last: str) -> str:
-    """A regular expression of the names that a numbered name stands for."""
+    """Returns a regular expression for the names that a numbered pattern expands to."""
     return r"-?\d+".join(re.escape(part) for part in _NUMBERED.split(last))

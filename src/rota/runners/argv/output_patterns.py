@@ -1,117 +1,108 @@
-"""Names that muxers of many files make of the one that they are given: numbered, dated, beside it.
+"""Validates the names that multi-file muxers derive from their output name: numbered, dated and sibling files.
 
-None of them may lead out of the session, not even through a link that is there already.
+None of these names may lead out of the session, including through an existing symbolic link.
 """
 
 import posixpath
 import re
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv.files import Touched, wildcard
+from rota.runners.argv.files import FileAccess, wildcard
 
 MANY_FILES = frozenset({"hls", "dash", "segment", "stream_segment", "ssegment", "image2"})
-"""The muxers that write more than the one file that they are given."""
+"""The muxers that write other files besides the named output."""
 
 _CONVERSION = re.compile(r"%(?:0?\d*d|[aAbBFHIYjmdMpSsTuwyGV]|v|%)")
-"""Numbers, a variant, and the parts of dates without a slash."""
+"""The allowed conversions: numbers, the variant name, and date fields that cannot produce a slash."""
 
 _DASH_FIELD = re.compile(r"\$(?:RepresentationID|Number|Bandwidth|Time|ext|SubNumber)?(?:%0?\d*d)?\$")
 
 
-def written_files(muxer: str, name: str, *, argument: str, touched: Touched) -> str:
-    """Resolve the name of an output of a muxer of many files, and the names that it makes of it unasked.
+def written_files(muxer: str, name: str, *, argument: str, access: FileAccess) -> str:
+    """Resolves the output name of a multi-file muxer, and records the other files that it writes by default.
 
     Args:
         muxer: One of `MANY_FILES`.
-        name: The name as it is given to ffmpeg.
-        argument: Where it stands, for a message.
-        touched: Takes the names that may come of it.
-
-    Returns:
-        The name, resolved.
+        name: The output name as ffmpeg receives it.
+        argument: The argument, for error messages.
+        access: Records the files that may be written.
 
     Raises:
-        ArgvNotAllowed: One of them leads outside.
+        ArgvNotAllowed: One of the names leads outside the session.
     """
-    path = written_pattern(name, argument=argument, touched=touched)
+    path = written_pattern(name, argument=argument, access=access)
     if muxer == "dash":
         names = r"(?:init|chunk)-stream.*|master\.m3u8|media_\d+\.m3u8"
-        touched.write_pattern(argument, "./" + path, f"(?:{names})")
+        access.write_pattern(argument, "./" + path, f"(?:{names})")
     if muxer == "hls":
         stem = re.escape(posixpath.splitext(posixpath.basename(path))[0])
         names = stem + r"-?\d*\.(?:ts|m4s|vtt|mp4)|init\.mp4|" + stem + r"_vtt\.m3u8"
-        touched.write_pattern(argument, "./" + path, f"(?:{names})")
+        access.write_pattern(argument, "./" + path, f"(?:{names})")
     return path
 
 
-def written_pattern(name: str, *, argument: str, touched: Touched) -> str:
-    """Resolve a name that may hold numbers, dates or, for DASH, fields.
+def written_pattern(name: str, *, argument: str, access: FileAccess) -> str:
+    """Resolves an output name that may contain numbers, dates or DASH template fields.
 
     Args:
-        name: The name as it is given to ffmpeg.
-        argument: Where it stands, for a message.
-        touched: Takes the names that may come of it.
-
-    Returns:
-        The name, resolved.
+        name: The name as ffmpeg receives it.
+        argument: The argument, for error messages.
+        access: Records the files that may be written.
 
     Raises:
-        ArgvNotAllowed: It leads outside, or holds a conversion that could.
+        ArgvNotAllowed: The name leads outside the session, or has a conversion that could.
     """
     if "%" in _CONVERSION.sub("", name):
-        raise ArgvNotAllowed(argument, "a name holds numbers (%03d), dates (%Y%m%d-%H%M%S), %v or %% only")
+        raise ArgvNotAllowed(argument, "a name may contain only numbers (%03d), dates (%Y%m%d-%H%M%S), %v and %%")
     bare = _DASH_FIELD.sub("", _CONVERSION.sub("", name))
     if "%" not in name and bare == name:
-        return touched.write(argument, name)
+        return access.write(argument, name)
     folder, last = posixpath.split(name)
     if _CONVERSION.sub("", folder.replace("%v", "")) != folder.replace("%v", ""):
-        raise ArgvNotAllowed(argument, "numbers and dates stand in the last part of a name only")
+        raise ArgvNotAllowed(argument, "numbers and dates are allowed only in the last part of a name")
     if "%T" in last:
-        raise ArgvNotAllowed(argument, "%T makes colons, which are not allowed in names")
+        raise ArgvNotAllowed(argument, "%T produces colons, which are not allowed in names")
     pieces = re.split(_CONVERSION.pattern + r"|\$(?:\w*)(?:%0?\d*d)?\$", last)
-    return touched.write_pattern(argument, name, wildcard(pieces))
+    return access.write_pattern(argument, name, wildcard(pieces))
 
 
-def check_older_playlist(output: str, *, argument: str, touched: Touched) -> None:
-    """Judge the playlist that `append_list` goes on with: its segments may be deleted.
+def check_appended_playlist(output: str, *, argument: str, access: FileAccess) -> None:
+    """Validates the existing playlist that `append_list` continues, because ffmpeg may delete its segments.
 
     Args:
-        output: The playlist's path, resolved.
-        argument: Where the flag stands, for a message.
-        touched: Knows the session's files.
+        output: The resolved path of the playlist.
+        argument: The option, for error messages.
+        access: Provides the session's files.
 
     Raises:
-        ArgvNotAllowed: Its text is not known, or it names something that is not below its folder.
+        ArgvNotAllowed: The playlist cannot be read, or names a file that is not below its folder.
     """
     if "%" in output:
-        raise ArgvNotAllowed(argument, "append_list goes with one playlist, without numbers in its name")
-    if touched.files.entry(output) is None:
+        raise ArgvNotAllowed(argument, "append_list requires a single playlist, without numbers in its name")
+    if access.files.entry(output) is None:
         return
-    for line in re.split(r"[\r\n\0]", touched.text(argument, output)):
+    for line in re.split(r"[\r\n\0]", access.text(argument, output)):
         if line and not line.startswith("#"):
-            beside(line, output, argument=f"{argument}, {output!r}", touched=touched)
+            check_sibling_name(line, output, argument=f"{argument}, {output!r}", access=access)
 
 
-def beside(name: str, output: str, *, argument: str, touched: Touched) -> str:
-    """Judge a name that a muxer joins to the folder of its output.
+def check_sibling_name(name: str, output: str, *, argument: str, access: FileAccess) -> str:
+    """Validates a name that a muxer resolves relative to its output's folder, and returns it unchanged.
 
     Args:
-        name: The name as it is given.
+        name: The name as given.
         output: The path of the output.
-        argument: Where it stands, for a message.
-        touched: Takes the names that may come of it.
-
-    Returns:
-        The name, still relative to the folder of the output.
+        argument: The option, for error messages.
+        access: Records the files that may be written.
 
     Raises:
-        ArgvNotAllowed: It leads outside.
+        ArgvNotAllowed: The name leads outside the output's folder.
     """
     if name.startswith("/") or ".." in name.split("/"):
         raise ArgvNotAllowed(argument, f"the path is not below the output's folder ({name[:60]!r})")
-    touched.resolve(argument, name)
+    access.resolve(argument, name)
     folder = posixpath.dirname(output)
-    # Where the folder holds `%v`, the hls muxer puts the master playlist beside the folders of the variants.
+    # If the folder contains `%v`, the hls muxer writes the master playlist next to the variants' folders.
     for each in {folder, posixpath.dirname(folder)} if "%v" in folder else {folder}:
-        written_pattern("./" + posixpath.join(each, name), argument=argument, touched=touched)
+        written_pattern("./" + posixpath.join(each, name), argument=argument, access=access)
     return name

@@ -1,10 +1,10 @@
-"""The command line of ffprobe: one input, what to show of it, and how."""
+"""Validates an ffprobe command line: one input, the sections to show, and the output format."""
 
 import re
 from collections.abc import Mapping, Sequence
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv.files import Touched
+from rota.runners.argv.files import FileAccess
 from rota.runners.argv.inputs import pinned_input
 from rota.runners.argv.syntax.commandline import split_option
 from rota.runners.argv.tables.codecs import DECODERS
@@ -18,10 +18,10 @@ _SWITCHES = words("""
     show_library_versions show_versions show_pixel_formats show_private_data private count_frames count_packets
     bitexact find_stream_info analyze_frames sections
     """)
-_OF_THE_PROGRAM = frozenset({
+_NO_INPUT_NEEDED = frozenset({
     "show_program_version", "show_library_versions", "show_versions", "show_pixel_formats", "sections",
 })  # fmt: skip
-"""What needs no input."""
+"""Options that describe the program itself, and so need no input."""
 
 _NEGATED = frozenset({"show_private_data", "private", "find_stream_info", "hide_banner"})
 
@@ -41,27 +41,24 @@ _VALUES: Mapping[str, re.Pattern[str]] = {
 _WRITER = re.compile(r"(?:default|compact|csv|flat|ini|json|xml|mermaid|mermaidhtml)(?:=[^\x00-\x08\x0e-\x1f]*)?")
 
 
-def compile_ffprobe(argv: Sequence[str], touched: Touched) -> list[str]:
-    """Judge a command line of ffprobe and write it anew.
+def compile_ffprobe(argv: Sequence[str], access: FileAccess) -> list[str]:
+    """Validates an ffprobe command line and returns the arguments to run instead.
 
     Args:
-        argv: The elements, without the program.
-        touched: Takes the files that it names.
-
-    Returns:
-        The command line to run instead.
+        argv: The arguments, without the program name.
+        access: Records the files that the command names.
 
     Raises:
-        ArgvNotAllowed: It is refused.
+        ArgvNotAllowed: The command line is rejected.
     """
     out: list[str] = []
     names: list[tuple[str, str]] = []
-    wanted: str | None = None
+    requested_format: str | None = None
     pattern_type: str | None = None
-    at = 0
-    while at < len(argv):
-        element = argv[at]
-        at += 1
+    index = 0
+    while index < len(argv):
+        element = argv[index]
+        index += 1
         if not element.startswith("-") or element == "-":
             names.append((repr(element[:80]), element))
             continue
@@ -69,33 +66,33 @@ def compile_ffprobe(argv: Sequence[str], touched: Touched) -> list[str]:
         if not specifier and (name in _SWITCHES or (name.startswith("no") and name[2:] in _NEGATED)):
             out.append("-" + name)
             continue
-        if at >= len(argv):
+        if index >= len(argv):
             raise ArgvNotAllowed(element[:60], "its value is missing, or the option is not allowed")
-        value = argv[at]
-        at += 1
+        value = argv[index]
+        index += 1
         if name == "i" and not specifier:
             names.append((f"-i {value[:80]!r}", value))
         elif name == "f" and not specifier:
-            wanted = value
+            requested_format = value
         elif name == "pattern_type":
             pattern_type = value
         else:
-            out += _option(name, specifier, value, touched)
+            out += _option(name, specifier, value, access)
     if len(names) != 1:
         if names:
-            for argument, each in names:
-                touched.resolve(argument, each)
+            for argument, input_name in names:
+                access.resolve(argument, input_name)
             raise ArgvNotAllowed(names[1][0], "ffprobe reads one input")
-        if _OF_THE_PROGRAM & {option.removeprefix("-") for option in out}:
+        if _NO_INPUT_NEEDED & {option.removeprefix("-") for option in out}:
             return out
         raise ArgvNotAllowed("the command line", "there is no input")
     pins, path = pinned_input(
-        names[0][1], argument=names[0][0], wanted=wanted, pattern_type=pattern_type, touched=touched
+        names[0][1], argument=names[0][0], requested_format=requested_format, pattern_type=pattern_type, access=access
     )
     return [*out, *pins, "-i", path]
 
 
-def _option(name: str, specifier: str, value: str, touched: Touched) -> list[str]:
+def _option(name: str, specifier: str, value: str, access: FileAccess) -> list[str]:
     argument = "-" + name + (f":{specifier}" if specifier else "")
     if not specifier and name in _VALUES:
         if not _VALUES[name].fullmatch(value):
@@ -106,7 +103,7 @@ def _option(name: str, specifier: str, value: str, touched: Touched) -> list[str
             raise ArgvNotAllowed(argument, f"the writer {value[:60]!r} is not allowed")
         return [argument, value]
     if not specifier and name == "o":
-        return [argument, "./" + touched.write(argument, value)]
+        return [argument, "./" + access.write(argument, value)]
     if name in {"codec", "c", "vcodec", "acodec", "scodec"}:
         if value not in DECODERS:
             raise ArgvNotAllowed(f"{argument} {value[:40]}", "this codec is not allowed")
@@ -115,7 +112,7 @@ def _option(name: str, specifier: str, value: str, touched: Touched) -> list[str
         return []
     rule = RULES.get(name)
     if rule is not None and rule.value == "hwaccel":
-        # ffprobe decodes in software and knows no such option; what is meant by `auto` is what it does.
+        # ffprobe has no such option. It always decodes in software, which is what `auto` would fall back to.
         check_value(rule.value, value, argument=argument)
         return []
     if rule is None or "input" not in rule.places or rule.value not in {"plain", "number", "text", "word", "charset"}:

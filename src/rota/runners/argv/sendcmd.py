@@ -1,8 +1,7 @@
-"""Commands that `sendcmd` and `asendcmd` give to filters while a graph runs: read as they read them, and written anew.
+"""Parses, validates and regenerates the commands that `sendcmd` and `asendcmd` send to filters at run time.
 
-Most set an option of a filter to another value, by its name. One that names a file is not set by such a command, but
-by drawtext's `reinit`, which takes options of its own: there a file is judged like any other. A file of commands is
-put in the place of its name.
+Most commands set one filter option by name. They may not set an option that names a file. The exception is drawtext's
+`reinit`, which takes a list of options that is validated like the filter's own. A command file is inlined.
 """
 
 import re
@@ -10,7 +9,7 @@ from collections.abc import Callable
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv.syntax.graph import Option, parse_options
-from rota.runners.argv.syntax.tokens import Cursor, escape, take
+from rota.runners.argv.syntax.tokens import Cursor, escape, read_token
 
 _SPACES = " \f\t\n\r"
 _DELIMITERS = _SPACES + ",;"
@@ -19,39 +18,38 @@ _INTERVAL = re.compile(r"[\d:.]+(?:-[\d:.]+)?", re.ASCII)
 _COMMAND = re.compile(r"-?\w+", re.ASCII)
 _TARGET = re.compile(r"(?:Parsed_(?P<parsed>\w+)_\d+|(?P<plain>\w+))(?:@[\w.-]*)?", re.ASCII)
 
-JudgeOptions = Callable[[str, str, tuple[Option, ...]], tuple[Option, ...]]
-"""Judges the options of a filter: where they stand, its name, the options; raises ArgvNotAllowed."""
+CheckOptions = Callable[[str, str, tuple[Option, ...]], tuple[Option, ...]]
+"""Validates a filter's options, given their location and the filter's name. Raises `ArgvNotAllowed`."""
 
-Refused = Callable[[str], frozenset[str]]
-"""By a filter's name, or a name that nobody knows: the options that no command sets."""
+ProtectedOptions = Callable[[str], frozenset[str]]
+"""Returns the options that commands may not set, given a target name, which need not be a known filter."""
 
 
-def compile_commands(where: str, text: str, *, refused: Refused, judge: JudgeOptions) -> str:
-    """Judge a list of commands and write it anew.
+def compile_commands(where: str, text: str, *, refused: ProtectedOptions, check_options: CheckOptions) -> str:
+    """Validates a list of commands and returns it without comments.
 
     Args:
-        where: Where it stands, for a message.
+        where: The location of the list, for error messages.
         text: The list, such as `1.5-2 [enter] hue s 0; 3 drawtext@t reinit text=end`.
-        refused: The options that no command sets.
-        judge: Judges what `reinit` gives to a filter.
-
-    Returns:
-        The list, without comments.
+        refused: Returns the options that commands may not set.
+        check_options: Validates the options of a `reinit` command.
 
     Raises:
-        ArgvNotAllowed: It does not parse, or a command is not allowed.
+        ArgvNotAllowed: The list is malformed, or a command is not allowed.
     """
     cursor = Cursor(text)
     intervals: list[str] = []
     while _skip_comments(cursor):
-        interval = take(cursor, _DELIMITERS)
+        interval = read_token(cursor, _DELIMITERS)
         if not _INTERVAL.fullmatch(interval):
-            raise ArgvNotAllowed(where, f"{interval[:40]!r} is no time of a command")
+            raise ArgvNotAllowed(where, f"{interval[:40]!r} is not a valid time interval")
         commands: list[str] = []
-        while _skip(cursor) and cursor.next != ";":
-            commands.append(_command(where, cursor, refused, judge))
-            if _skip(cursor) and cursor.next not in ",;":
-                raise ArgvNotAllowed(where, "a command has a target, a name and one argument: quote one with blanks")
+        while _skip_spaces(cursor) and cursor.next != ";":
+            commands.append(_command(where, cursor, refused, check_options))
+            if _skip_spaces(cursor) and cursor.next not in ",;":
+                raise ArgvNotAllowed(
+                    where, "a command has a target, a name and one argument: quote an argument that contains spaces"
+                )
             if cursor.next == ",":
                 cursor.at += 1
         cursor.at += 1
@@ -59,32 +57,32 @@ def compile_commands(where: str, text: str, *, refused: Refused, judge: JudgeOpt
     return ";".join(intervals)
 
 
-def _skip(cursor: Cursor) -> str:
+def _skip_spaces(cursor: Cursor) -> str:
     while cursor.next and cursor.next in _SPACES:
         cursor.at += 1
     return cursor.next
 
 
 def _skip_comments(cursor: Cursor) -> str:
-    while _skip(cursor) == "#":
+    while _skip_spaces(cursor) == "#":
         end = cursor.text.find("\n", cursor.at)
         cursor.at = len(cursor.text) if end < 0 else end + 1
     return cursor.next
 
 
-def _command(where: str, cursor: Cursor, refused: Refused, judge: JudgeOptions) -> str:
+def _command(where: str, cursor: Cursor, refused: ProtectedOptions, check_options: CheckOptions) -> str:
     flags = _FLAGS.match(cursor.text, cursor.at)
     if flags:
         cursor.at = flags.end()
-    target, command, argument = (_skip(cursor) and take(cursor, _DELIMITERS) for _ in range(3))
+    target, command, argument = (_skip_spaces(cursor) and read_token(cursor, _DELIMITERS) for _ in range(3))
     found = _TARGET.fullmatch(target)
     if not found or not _COMMAND.fullmatch(command):
-        raise ArgvNotAllowed(where, f"the command {target[:40]!r} {command[:40]!r} cannot be read")
+        raise ArgvNotAllowed(where, f"the command {target[:40]!r} {command[:40]!r} is malformed")
     name = found["parsed"] or found["plain"]
     if command == "reinit":
         if name != "drawtext":
-            raise ArgvNotAllowed(where, "the command reinit is for drawtext, by its name")
-        argument = ":".join(option.written for option in judge(where, name, parse_options(argument)))
+            raise ArgvNotAllowed(where, "the command reinit is allowed only with drawtext as its target")
+        argument = ":".join(option.written for option in check_options(where, name, parse_options(argument)))
     elif command in refused(name):
         raise ArgvNotAllowed(where, f"the command {command[:40]!r} is not allowed")
     before = f"{flags[0]} " if flags else ""

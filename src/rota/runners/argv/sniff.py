@@ -1,14 +1,14 @@
-"""What a file is, by its first bytes: the demuxer to pin, or why the file may not be opened at all.
+"""Detects a file's format from its first bytes, to choose the demuxer to pin or to reject the file.
 
-A name proves nothing (scenario S69: `clip.mp4` is a playlist). A demuxer that is pinned cannot be led to another
-one, so a wrong guess among safe ones costs an error of ffmpeg's and nothing else; what must be right is the refusal
-of texts that name other files.
+File names cannot be trusted: `clip.mp4` may be a playlist. A pinned demuxer cannot switch to another one, so a wrong
+guess among the safe demuxers only makes ffmpeg fail. What must be reliable is the rejection of text formats that refer
+to other files.
 """
 
 import re
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv.files import Entry, Touched
+from rota.runners.argv.files import Entry, FileAccess
 from rota.runners.argv.tables.formats import DEMUXER_OF_EXTENSION, SUBTITLES, extension
 from rota.runners.argv.tables.words import words
 
@@ -20,12 +20,12 @@ _SCRIPTS = re.compile(
     rb"|(?P<index>\# VobSub index)",
     re.IGNORECASE,
 )
-"""Texts that name other files: m3u8, ffconcat, DASH and its like, SVG, IMF, SDP, RealMedia and ASX, VobSub."""
+"""Text formats that refer to other files: m3u8, ffconcat, DASH and similar, SVG, IMF, SDP, RealMedia, ASX, VobSub."""
 
 _SCRIPT_EXTENSIONS = words("m3u8 m3u mpd sdp ffconcat svg avs avsi vpy ism isml idx pls asx xspf smil ram")
 
 _DANGER_IN_TEXT = re.compile(r"#EXTM3U|ffconcat|<MPD|^c=IN IP|^v=0|<CompositionPlaylist", re.IGNORECASE | re.MULTILINE)
-"""What a probe of a demuxer that opens other files looks for anywhere in a text."""
+"""The markers that demuxers which open other files search for anywhere in a text."""
 
 _MAGIC: tuple[tuple[int, bytes, str], ...] = (
     (4, b"ftyp", "mov"), (4, b"moov", "mov"), (4, b"mdat", "mov"), (4, b"wide", "mov"), (4, b"free", "mov"),
@@ -49,30 +49,27 @@ _RIFF = {b"WAVE": "wav", b"AVI ": "avi", b"WEBP": "webp_pipe", b"XWMA": "xwma"}
 
 
 def demuxer_of(argument: str, path: str, entry: Entry | None) -> str | None:
-    """The demuxer that reads a file, by its content, and by its name where that does not show it.
+    """Returns the demuxer for a file, based on its content or else its name, or `None` if neither identifies it.
 
     Args:
-        argument: Where the file is named, for a message.
-        path: The path in the session.
-        entry: What is there; None for a missing file, which ffmpeg itself will report.
-
-    Returns:
-        A demuxer's name; None where neither says anything.
+        argument: The argument that names the file, for error messages.
+        path: The file's path in the session.
+        entry: The file's entry, or `None` for a missing file, which ffmpeg itself will report.
 
     Raises:
-        ArgvNotAllowed: The file is a playlist or a script, which could name other files.
+        ArgvNotAllowed: The file is a playlist or a script, which could refer to other files.
     """
-    named = DEMUXER_OF_EXTENSION.get(extension(path))
+    by_extension = DEMUXER_OF_EXTENSION.get(extension(path))
     if entry is None or entry.head is None:
         _check_name(argument, path)
-        return named
-    found = by_head(entry.head)
+        return by_extension
+    found = detect_format(entry.head)
     if found is not None and found.startswith("!"):
         raise ArgvNotAllowed(argument, f"{path!r} is {found[1:]}, which could name other files")
     if found is None:
         _check_name(argument, path)
-    # Text subtitles and raw streams show little: a name that claims one of them is as good.
-    return found or named
+    # Text subtitles and raw streams have no reliable signature, so fall back to the extension.
+    return found or by_extension
 
 
 def _check_name(argument: str, path: str) -> None:
@@ -81,18 +78,16 @@ def _check_name(argument: str, path: str) -> None:
 
 
 def is_playlist(entry: Entry | None) -> bool:
-    """Whether a file is an m3u8 playlist by its content."""
-    return entry is not None and entry.head is not None and by_head(entry.head) == "!a playlist"
+    """Returns whether a file's content is an m3u8 playlist."""
+    return entry is not None and entry.head is not None and detect_format(entry.head) == "!a playlist"
 
 
-def by_head(head: bytes) -> str | None:
-    """Tell a format by its first bytes.
-
-    Args:
-        head: The first bytes of the file.
+def detect_format(head: bytes) -> str | None:
+    """Detects a format from the first bytes of a file.
 
     Returns:
-        A demuxer's name; `!` and words for a text that could name other files; None if nothing is known of it.
+        The name of a demuxer, or `None` if the format is unknown. For a text format that could refer to other files,
+        `!` followed by a description, such as `!a playlist`.
     """
     for offset, magic, name in _MAGIC:
         if head.startswith(magic, offset):
@@ -106,44 +101,44 @@ def by_head(head: bytes) -> str | None:
     return _text_format(head) or _stream_format(head)
 
 
-def check_subtitles(argument: str, path: str, entry: Entry | None, touched: Touched) -> None:
-    """Check a file that the `subtitles` filter opens: nothing pins its demuxer, so it may hold nothing but subtitles.
+def check_subtitles(argument: str, path: str, entry: Entry | None, access: FileAccess) -> None:
+    """Validates a file for the `subtitles` filter. Its demuxer cannot be pinned, so the content must be unambiguous.
 
     Args:
-        argument: Where it is named.
-        path: The path in the session.
-        entry: What is there.
-        touched: Takes what is read of it.
+        argument: The option that names the file, for error messages.
+        path: The file's path in the session.
+        entry: The file's entry.
+        access: Reads the file's content.
 
     Raises:
-        ArgvNotAllowed: It is neither text subtitles nor a film, or another demuxer might take it.
+        ArgvNotAllowed: The file is neither text subtitles nor a video container, or another demuxer might claim it.
     """
     found = demuxer_of(argument, path, entry)
     if found in {"mov", "matroska"}:
         _check_binary(argument, path, entry)
         return
     if found not in SUBTITLES:
-        raise ArgvNotAllowed(argument, f"{path!r} holds no subtitles")
+        raise ArgvNotAllowed(argument, f"{path!r} is not a subtitle file")
     if entry is None or entry.head is None:
         return
-    text = touched.probed(argument, path)
+    text = access.probed(argument, path)
     if text.startswith((b"\xff\xfe", b"\xfe\xff")):
-        # UTF-16: no probe that looks for words sees one in it, but nothing is lost by looking.
+        # ffmpeg's probes do not find markers in UTF-16 text, but checking anyway costs nothing.
         text = text.replace(b"\0", b"")
     if b"\0" in text:
-        raise ArgvNotAllowed(argument, f"{path!r} holds a NUL")
-    # The words are plain ASCII, so the encoding of the rest does not matter.
+        raise ArgvNotAllowed(argument, f"{path!r} contains a NUL")
+    # The markers are ASCII, so the encoding of the rest does not matter.
     if _DANGER_IN_TEXT.search(text.decode("latin-1")):
-        raise ArgvNotAllowed(argument, f"{path!r} holds words of a playlist, which could name other files")
+        raise ArgvNotAllowed(argument, f"{path!r} contains playlist markers, and a playlist could name other files")
 
 
 def _check_binary(argument: str, path: str, entry: Entry | None) -> None:
-    """A film that begins with a long text: the demuxers that look for words in a text stop at its first NUL."""
+    """Rejects a video container that starts with text. Probes search for markers only up to the first NUL."""
     if entry is None or entry.head is None:
         return
     text, nul, _ = entry.head.partition(b"\0")
     if not nul or _DANGER_IN_TEXT.search(text.decode("latin-1")):
-        raise ArgvNotAllowed(argument, f"{path!r} begins with a text, as no film does")
+        raise ArgvNotAllowed(argument, f"{path!r} starts with text, which a video file does not")
 
 
 def _is_transport_stream(head: bytes) -> bool:
@@ -158,7 +153,7 @@ def _text_format(head: bytes) -> str | None:
     text = head
     for bom in _BOMS:
         text = text.removeprefix(bom)
-    # UTF-16 hides the words; no demuxer that names files reads it, but its look is taken apart all the same.
+    # Remove NULs to detect UTF-16 too. No demuxer that opens other files reads UTF-16, so this is a precaution.
     flat = text.replace(b"\0", b"")[:HEAD_OF_TEXT_BYTES]
     script = _SCRIPTS.match(flat)
     if script:

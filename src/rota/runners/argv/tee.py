@@ -1,15 +1,15 @@
-"""The tee muxer: several outputs in one argument, `[f=mp4]a.mp4|[f=mpegts]b.ts`.
+"""Validates the tee muxer, which takes several outputs in one argument: `[f=mp4]a.mp4|[f=mpegts]b.ts`.
 
-Each is judged like an output of its own and written with its format pinned. Quotes and backslashes come off twice, as
-the muxer takes them off: once where the outputs are told apart, once in the options of each.
+Each output is validated like a separate one, and its format is pinned. As in the muxer, quoting is removed twice: once
+to split the outputs, and once for the options of each.
 """
 
 import re
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv.files import Touched
+from rota.runners.argv.files import FileAccess
 from rota.runners.argv.output_patterns import written_files, written_pattern
-from rota.runners.argv.syntax.tokens import Cursor, escape, take
+from rota.runners.argv.syntax.tokens import Cursor, escape, read_token
 from rota.runners.argv.tables.formats import MUXER_OF_EXTENSION, MUXERS, extension
 from rota.runners.argv.values import check_value
 
@@ -18,76 +18,73 @@ _STREAMS = re.compile(r"[\w:#,-]+", re.ASCII)
 _MANY_FILES = frozenset({"hls", "segment"})
 
 
-def tee_outputs(name: str, *, argument: str, touched: Touched) -> str:
-    """Judge the outputs of a tee and write them anew.
+def tee_outputs(name: str, *, argument: str, access: FileAccess) -> str:
+    """Validates the outputs of a tee, and returns the argument with formats pinned and paths resolved.
 
     Args:
-        name: The word that ends the output.
-        argument: Where it stands, for a message.
-        touched: Takes the files that are written.
-
-    Returns:
-        The word with every format pinned and every path resolved.
+        name: The output argument.
+        argument: The argument, for error messages.
+        access: Records the files that are written.
 
     Raises:
-        ArgvNotAllowed: One of them is not allowed.
+        ArgvNotAllowed: One of the outputs is not allowed.
     """
     cursor = Cursor(name)
     out: list[str] = []
     while cursor.next or not out:
-        slave = take(cursor, "|")
+        spec = read_token(cursor, "|")
         cursor.at += 1
-        given, output = _parts(slave, argument)
-        options = dict(_option(key, value, argument, touched) for key, value in given)
-        wanted = options.pop("f", None) or MUXER_OF_EXTENSION.get(extension(output), "")
-        if wanted in _MANY_FILES:
-            path = written_files(wanted, output, argument=argument, touched=touched)
+        raw_options, output = _split_output(spec, argument)
+        options = dict(_option(key, value, argument, access) for key, value in raw_options)
+        requested_format = options.pop("f", None) or MUXER_OF_EXTENSION.get(extension(output), "")
+        if requested_format in _MANY_FILES:
+            path = written_files(requested_format, output, argument=argument, access=access)
         else:
-            path = touched.write(argument, output)
-            wanted = inside_format(wanted, argument)
-        if wanted == "segment" and "segment_format" not in options:
-            options["segment_format"] = inside_format(MUXER_OF_EXTENSION.get(extension(path), ""), argument)
-        pinned = {"f": wanted, **options}
+            path = access.write(argument, output)
+            requested_format = nested_format(requested_format, argument)
+        if requested_format == "segment" and "segment_format" not in options:
+            options["segment_format"] = nested_format(MUXER_OF_EXTENSION.get(extension(path), ""), argument)
+        pinned = {"f": requested_format, **options}
         written = ":".join(f"{key}={escape(value, ':]')}" for key, value in pinned.items())
         out.append(escape(f"[{written}]./{path}", "|"))
     return "|".join(out)
 
 
-def _parts(slave: str, argument: str) -> tuple[list[tuple[str, str]], str]:
-    """The options and the name of one output."""
-    if not slave.startswith("["):
-        return [], slave
-    cursor = Cursor(slave, 1)
+def _split_output(spec: str, argument: str) -> tuple[list[tuple[str, str]], str]:
+    """Splits one output into its options and its name."""
+    if not spec.startswith("["):
+        return [], spec
+    cursor = Cursor(spec, 1)
     found: list[tuple[str, str]] = []
     while cursor.next != "]":
-        key = _KEY.match(slave, cursor.at)
+        key = _KEY.match(spec, cursor.at)
         if not key:
-            raise ArgvNotAllowed(argument, f"{slave[:60]!r} is no output of a tee")
+            raise ArgvNotAllowed(argument, f"{spec[:60]!r} is not a valid tee output")
         cursor.at = key.end()
-        found.append((key[1], take(cursor, ":]")))
+        found.append((key[1], read_token(cursor, ":]")))
         if cursor.next == ":":
             cursor.at += 1
-    return found, slave[cursor.at + 1 :]
+    return found, spec[cursor.at + 1 :]
 
 
-def inside_format(wanted: str, argument: str) -> str:
-    """A muxer of one file, for what is written inside of another.
+def nested_format(requested_format: str, argument: str) -> str:
+    """Returns the name of a muxer that is used inside another one, such as for segments.
 
     Raises:
-        ArgvNotAllowed: It is not allowed there.
+        ArgvNotAllowed: It is not an allowed single-file muxer.
     """
-    if wanted not in MUXERS:
-        raise ArgvNotAllowed(argument, f"the format {wanted[:40]!r} is not allowed inside of another")
-    return wanted
+    if requested_format not in MUXERS:
+        raise ArgvNotAllowed(argument, f"the format {requested_format[:40]!r} is not allowed inside another format")
+    return requested_format
 
 
-def _option(key: str, value: str, argument: str, touched: Touched) -> tuple[str, str]:
+def _option(key: str, value: str, argument: str, access: FileAccess) -> tuple[str, str]:
     if key == "f":
-        return key, value if value in _MANY_FILES else inside_format(value, argument)
+        return key, value if value in _MANY_FILES else nested_format(value, argument)
     if key == "segment_format":
-        return key, inside_format(value, argument)
+        return key, nested_format(value, argument)
     if key == "hls_segment_filename":
-        return key, "./" + written_pattern(value, argument=argument, touched=touched)
+        return key, "./" + written_pattern(value, argument=argument, access=access)
     if key == "hls_flags":
         if "append_list" in value:
             raise ArgvNotAllowed(argument, "the flag append_list is not allowed in a tee")

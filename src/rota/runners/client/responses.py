@@ -1,9 +1,7 @@
-"""What an engine reads from the gateway's internal API: a job, the answer to an op, and each refusal as an error. Pure.
+"""Parses the responses of the gateway's internal API, and converts its error responses to exceptions.
 
-The API is served to engines in any language, so both answers and codes are read with the care of a stranger: unknown
-fields and codes are let be, and what is missing is said.
-
-Spec: runners, "Gateway internal API (engine-facing)".
+Parsing is tolerant, as it must be for a client in any language: unknown fields and error codes are accepted, and a
+missing field is reported. See docs/protocol/runners.md.
 """
 
 from http import HTTPStatus
@@ -27,16 +25,16 @@ from rota.errors import (
 from rota.runners.codes import OpCode
 from rota.runners.messages import JsonObject, OpError
 
-AGAIN_S: Final = 30.0
-"""How long a job waits whose gateway is away: a gateway is back or replaced within that."""
+UNAVAILABLE_RETRY_S: Final = 30.0
+"""The retry delay for a job whose gateway is unavailable. A gateway is normally restarted or replaced by then."""
 ABSENT_S: Final = 300.0
-"""How long one waits that finds no gateway at all: somebody has to set one up."""
+"""The retry delay for a job that finds no gateway configured, which an operator has to fix."""
 T = TypeVar("T")
 TERMINAL: Final = frozenset({"Succeeded", "Failed", "Cancelled", "Expired"})
 
 
 class JobView(Struct, frozen=True, rename="camel"):
-    """A runner job as the API shows it."""
+    """A runner job as the API returns it."""
 
     job_id: str
     state: str
@@ -46,17 +44,17 @@ class JobView(Struct, frozen=True, rename="camel"):
 
     @property
     def ended(self) -> bool:
-        """Whether it will not change any more."""
+        """Whether the job is in a final state."""
         return self.state in TERMINAL
 
     @property
     def open_session(self) -> str | None:
-        """The session that takes ops: its runner has accepted the job."""
+        """The session's ID if a runner has accepted the job and ops can be sent, otherwise `None`."""
         return self.session_id if self.state == "Running" else None
 
 
 class OpAnswer(Struct, frozen=True, rename="camel"):
-    """A runner's answer to an op, passed through."""
+    """A runner's response to an op, as relayed by the gateway."""
 
     ok: bool
     result: JsonObject | None = None
@@ -64,13 +62,13 @@ class OpAnswer(Struct, frozen=True, rename="camel"):
 
 
 class Staging(Struct, frozen=True):
-    """A number of a staging key."""
+    """A newly allocated number for a staging key."""
 
     n: Annotated[int, Meta(ge=0)]
 
 
 class Refusal(Struct, frozen=True):
-    """Why the API did not do something."""
+    """The body of an error response."""
 
     code: str
     message: str = ""
@@ -78,86 +76,79 @@ class Refusal(Struct, frozen=True):
 
 
 def read_job(body: bytes) -> JobView:
-    """A job.
-
-    Raises: SessionError if it is none.
-    """
+    """Parses a job. Raises `GatewayRefused` if the body is malformed."""
     return _read(body, JobView)
 
 
 def read_staging(body: bytes) -> int:
-    """A number of a staging key.
-
-    Raises: SessionError if it is none.
-    """
+    """Parses a staging number. Raises `GatewayRefused` if the body is malformed."""
     return _read(body, Staging).n
 
 
-def read_answer(body: bytes) -> OpAnswer:
-    """The answer to an op.
-
-    Raises: SessionError if it is none.
-    """
+def read_op_response(body: bytes) -> OpAnswer:
+    """Parses the response to an op. Raises `GatewayRefused` if the body is malformed."""
     return _read(body, OpAnswer)
 
 
-def result_or_raise(op: str, answer: OpAnswer) -> JsonObject:
-    """What an op gave.
+def result_or_raise(op: str, response: OpAnswer) -> JsonObject:
+    """Returns the result of an op.
 
-    Raises: OpFailed with the runner's code; SessionLost for `op_expired`, which an engine reads as that.
+    Raises:
+        OpFailed: The op failed. The error has the runner's code.
+        SessionLost: The runner has evicted the op's result (`op_expired`), so the session's state is unknown.
     """
-    if answer.ok:
-        return answer.result or {}
-    error = answer.error or OpError("unknown", "The runner gave no reason.", False)
+    if response.ok:
+        return response.result or {}
+    error = response.error or OpError("unknown", "The runner gave no reason.", False)
     if error.code == OpCode.OP_EXPIRED:
         raise SessionLost(
-            f"The runner has forgotten what it answered to this {op}: the session is lost. Open a new one.",
+            f"The session is lost: the runner has discarded the result of this {op} op. Open a new one.",
             reason="op_expired",
         )
     raise OpFailed(
-        f"The runner could not {op} ({error.code}): {error.message[:2000]}", code=error.code, retryable=error.retryable
+        f"The {op} op failed on the runner ({error.code}): {error.message[:2000]}",
+        code=error.code,
+        retryable=error.retryable,
     )
 
 
-def refused(status: int, body: bytes) -> SessionError:
-    """The error that an answer of the API means.
-
-    Args:
-        status: its HTTP status, which is not a success.
-        body: its body.
-    """
-    refusal = _refusal(body)
+def error_for_response(status: int, body: bytes) -> SessionError:
+    """Returns the exception for an error response with this HTTP status and body."""
+    refusal = _parse_refusal(body)
     reason = refusal.reason or refusal.message or "no reason given"
     match (status, refusal.code):
         case HTTPStatus.SERVICE_UNAVAILABLE, "internal_api_disabled":
             return GatewayAbsent(
-                "The gateway serves no engine: it has no token. Set ROTA_GATEWAY_TOKEN there and here.",
+                "The gateway's internal API is disabled because it has no token. Set ROTA_GATEWAY_TOKEN on the "
+                "gateway and in this process.",
                 after_s=ABSENT_S,
             )
         case HTTPStatus.NOT_FOUND, "session_not_found":
-            return SessionNotFound("No such session was ever opened at this gateway. Do not try it again.")
+            return SessionNotFound("No such session was ever opened at this gateway. Do not retry.")
         case HTTPStatus.GONE, _:
             return SessionLost(f"The session is lost: {reason[:500]}. Open a new one.", reason=refusal.reason or "")
         case HTTPStatus.CONFLICT, "op_in_flight":
-            return OpInFlight("The session already runs an op. Wait for it, or cancel the session.")
+            return OpInFlight("The session is already running an op. Wait for it, or cancel the session.")
         case HTTPStatus.CONFLICT, "op_cancelled":
             return OpCancelled("The session was cancelled while this op ran.")
         case HTTPStatus.GATEWAY_TIMEOUT, "op_timeout":
-            return OpTimeout("The runner did not answer this op in time; it may still be at it.")
+            return OpTimeout("The runner did not answer this op in time. The op may still be running.")
         case (_, "session_owner_unreachable") | (502 | 503 | 504, _):
-            return GatewayAway(f"The gateway cannot serve this now ({status}): {reason[:500]}.", after_s=AGAIN_S)
+            return GatewayAway(
+                f"The gateway is temporarily unavailable ({status}): {reason[:500]}.", after_s=UNAVAILABLE_RETRY_S
+            )
         case _:
             return GatewayRefused(
-                f"The gateway refused this ({status} {refusal.code}): {reason[:500]}.", code=refusal.code
+                f"The gateway refused the request ({status} {refusal.code}): {reason[:500]}.", code=refusal.code
             )
 
 
-def _refusal(body: bytes) -> Refusal:
+def _parse_refusal(body: bytes) -> Refusal:
     try:
-        # The code stands at the top, or below `error`, as people who write such APIs do either.
-        found = msgspec.json.decode(body, type=dict[str, Any])
-        inner = found.get("error")
-        return msgspec.convert(inner if isinstance(inner, dict) else found, Refusal)
+        # Accept the code at the top level or nested under `error`: both layouts are common.
+        document = msgspec.json.decode(body, type=dict[str, Any])
+        inner = document.get("error")
+        return msgspec.convert(inner if isinstance(inner, dict) else document, Refusal)
     except msgspec.DecodeError:
         text = " ".join(body[:2000].decode("utf-8", "replace").split())
         return Refusal("unknown", text[:500])
@@ -168,5 +159,5 @@ def _read(body: bytes, kind: type[T]) -> T:
         return msgspec.json.decode(body, type=kind)
     except msgspec.DecodeError as error:
         raise GatewayRefused(
-            f"The gateway's answer is not the internal API's: {error}. Is ROTA_GATEWAY_URL right?", code="bad_answer"
+            f"The response is not from a gateway's internal API: {error}. Check ROTA_GATEWAY_URL.", code="bad_answer"
         ) from None

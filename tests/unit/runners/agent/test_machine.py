@@ -1,4 +1,4 @@
-"""The runner's machine: what each event makes it say."""
+"""The runner's state machine: the commands that each event produces."""
 
 from random import Random
 from typing import Any
@@ -31,8 +31,8 @@ ASSIGN = messages.Assign(
 )  # fmt: skip
 
 
-class Bench:
-    """An agent, its clock, and what it said."""
+class Harness:
+    """An agent with a manual clock. Calling the harness handles an event and returns the commands."""
 
     def __init__(self, **changes: Any) -> None:
         self.core = Agent(msgspec.structs.replace(CAPABILITIES, **changes), Random(1))
@@ -41,87 +41,87 @@ class Bench:
         self.frames = 0
 
     def __call__(self, event: Any) -> list[Any]:
-        said = self.core.handle(event, self.now, WALL + self.now)
-        for command in said:
+        commands = self.core.handle(event, self.now, WALL + self.now)
+        for command in commands:
             if isinstance(command, events.Dial):
                 self.link = command.link
-        return said
+        return commands
 
-    def hear(self, message: Any, *, job_id: str | None = None, session_id: str | None = None) -> list[Any]:
+    def receive(self, message: Any, *, job_id: str | None = None, session_id: str | None = None) -> list[Any]:
         self.frames += 1
         return self(events.Received(self.link, Frame(f"f{self.frames}", message, job_id, session_id)))
 
     def wait(self, seconds: float, *, answers: bool = False) -> list[Any]:
-        """Lets time pass with the ticks that are asked for; `answers`: heartbeats are answered, all is well."""
-        until, said = self.now + seconds, []
+        """Advances the clock and delivers every due tick. With `answers`, heartbeats confirm all leases."""
+        until, commands = self.now + seconds, []
         while (at := self.core.next_at()) is not None and at <= until:
             self.now = max(self.now, at)
-            said += self(events.Tick())
+            commands += self(events.Tick())
             if answers:
-                self.beats(said)
+                self.heartbeats(commands)
         self.now = until
-        return said
+        return commands
 
-    def beats(self, said: list[Any]) -> None:
-        for beat in [m for m in sent(said[-3:]) if isinstance(m, messages.RunnerHeartbeat)]:
-            leases = tuple(LeaseAnswer(job_id=held.job_id, ok=True) for held in beat.running)
-            self.hear(messages.GatewayHeartbeat(server_time="2026-01-02T03:04:05Z", leases=leases))
+    def heartbeats(self, commands: list[Any]) -> None:
+        for heartbeat in [m for m in sent(commands[-3:]) if isinstance(m, messages.RunnerHeartbeat)]:
+            leases = tuple(LeaseAnswer(job_id=held.job_id, ok=True) for held in heartbeat.running)
+            self.receive(messages.GatewayHeartbeat(server_time="2026-01-02T03:04:05Z", leases=leases))
 
     def connect(self, **welcome: Any) -> list[Any]:
         if self.core.phase is Phase.DOWN and self.core.next_at() is None:
             self(events.Start())
         self(events.Connected(self.link))
-        return self.hear(msgspec.structs.replace(WELCOME, **welcome))
+        return self.receive(msgspec.structs.replace(WELCOME, **welcome))
 
     def assign(self, job_id: str = JOB, **changes: Any) -> list[Any]:
-        return self.hear(msgspec.structs.replace(ASSIGN, **changes), job_id=job_id, session_id=SESSION)
+        return self.receive(msgspec.structs.replace(ASSIGN, **changes), job_id=job_id, session_id=SESSION)
 
-    def ask(self, op_id: str = "op-1", op: str = "stat", args: Any = None) -> list[Any]:
+    def request_op(self, op_id: str = "op-1", op: str = "stat", args: Any = None) -> list[Any]:
         request = messages.OpRequest(op_id=op_id, op=op, args=args or {"path": "a"}, timeout_sec=30)
-        return self.hear(request, job_id=JOB, session_id=SESSION)
+        return self.receive(request, job_id=JOB, session_id=SESSION)
 
-    def do(self, op_id: str = "op-1", answer: Answer | None = None) -> list[Any]:
-        self.ask(op_id)
+    def complete_op(self, op_id: str = "op-1", answer: Answer | None = None) -> list[Any]:
+        self.request_op(op_id)
         return self(events.OpEnded(JOB, 1, op_id, answer or Answer({"exists": True, "bytes": 1})))
 
 
-def sent(said: list[Any]) -> list[Any]:
-    return [command.frame.message for command in said if isinstance(command, events.Send)]
+def sent(commands: list[Any]) -> list[Any]:
+    return [command.frame.message for command in commands if isinstance(command, events.Send)]
 
 
-def of(kind: type, said: list[Any]) -> list[Any]:
-    return [command for command in said if isinstance(command, kind)]
+def of_type(kind: type, commands: list[Any]) -> list[Any]:
+    return [command for command in commands if isinstance(command, kind)]
 
 
-def connected(**changes: Any) -> Bench:
-    bench = Bench(**changes)
-    bench.connect()
-    return bench
+def connected(**changes: Any) -> Harness:
+    harness = Harness(**changes)
+    harness.connect()
+    return harness
 
 
-def at_work(**changes: Any) -> Bench:
-    bench = connected(**changes)
-    bench.assign()
-    return bench
+def with_job(**changes: Any) -> Harness:
+    harness = connected(**changes)
+    harness.assign()
+    return harness
 
 
-def test_it_dials_says_hello_and_is_ready() -> None:
-    bench = Bench()
-    assert bench(events.Start()) == [events.Dial(1)]
-    (hello,) = of(events.SendHello, bench(events.Connected(1)))
+def test_the_runner_connects_sends_a_hello_and_reports_ready() -> None:
+    harness = Harness()
+    assert harness(events.Start()) == [events.Dial(1)]
+    (hello,) = of_type(events.SendHello, harness(events.Connected(1)))
     assert (hello.running, hello.clock_offset_s) == ((), 0.0)
-    said = sent(bench.hear(WELCOME))
-    assert [type(message).__name__ for message in said] == ["RunnerHeartbeat", "Ready"]
-    assert [message.free_slots for message in said] == [1, 1]
+    commands = sent(harness.receive(WELCOME))
+    assert [type(message).__name__ for message in commands] == ["RunnerHeartbeat", "Ready"]
+    assert [message.free_slots for message in commands] == [1, 1]
 
 
-def test_a_job_is_accepted_and_another_declined_as_busy() -> None:
-    bench = connected()
-    said = bench.assign()
-    assert [type(message) for message in sent(said)] == [messages.Accept]
-    assert [command.job_id for command in of(events.OpenSession, said)] == [JOB]
-    assert bench.assign() == [], "the same once more"
-    assert [message.reason for message in sent(bench.assign(OTHER))] == ["busy"]
+def test_a_job_is_accepted_and_a_second_is_rejected_as_busy() -> None:
+    harness = connected()
+    commands = harness.assign()
+    assert [type(message) for message in sent(commands)] == [messages.Accept]
+    assert [command.job_id for command in of_type(events.OpenSession, commands)] == [JOB]
+    assert harness.assign() == [], "a repeated assignment is ignored"
+    assert [message.reason for message in sent(harness.assign(OTHER))] == ["busy"]
 
 
 @pytest.mark.parametrize(
@@ -134,178 +134,175 @@ def test_a_job_is_accepted_and_another_declined_as_busy() -> None:
         ({"limits": Limits(max_output_bytes=1001, idle_timeout_sec=1)}, "capability_mismatch"),
     ],
 )
-def test_it_looks_itself_at_what_it_is_assigned(changes: dict[str, Any], reason: str) -> None:
-    said = connected().assign(**changes)
-    assert [message.reason for message in sent(said)] == [reason]
-    assert of(events.OpenSession, said) == []
+def test_assignments_beyond_the_capabilities_are_rejected(changes: dict[str, Any], reason: str) -> None:
+    commands = connected().assign(**changes)
+    assert [message.reason for message in sent(commands)] == [reason]
+    assert of_type(events.OpenSession, commands) == []
 
 
-def test_a_pause_declines_and_an_old_version_takes_nothing() -> None:
-    bench = connected()
-    assert [message.free_slots for message in sent(bench(events.Paused(True)))] == [0]
-    assert [message.reason for message in sent(bench.assign())] == ["paused_by_user"]
-    assert [message.free_slots for message in sent(bench(events.Paused(False)))] == [1]
-    bench = Bench()
-    said = bench.connect(min_agent_version="1.3")
-    assert [message.free_slots for message in sent(said)] == [0, 0]
-    assert any(command.urgent and "update" in command.text for command in of(events.Notify, said))
+def test_a_paused_or_outdated_runner_accepts_no_jobs() -> None:
+    harness = connected()
+    assert [message.free_slots for message in sent(harness(events.Paused(True)))] == [0]
+    assert [message.reason for message in sent(harness.assign())] == ["paused_by_user"]
+    assert [message.free_slots for message in sent(harness(events.Paused(False)))] == [1]
+    harness = Harness()
+    commands = harness.connect(min_agent_version="1.3")
+    assert [message.free_slots for message in sent(commands)] == [0, 0]
+    assert any(command.urgent and "Update" in command.text for command in of_type(events.Notify, commands))
 
 
-def test_an_op_runs_once_and_its_repeat_is_answered_from_what_was_kept() -> None:
-    bench = at_work()
-    (run,) = of(events.RunOp, bench.ask())
+def test_an_op_runs_once_and_a_repeat_is_answered_from_the_cache() -> None:
+    harness = with_job()
+    (run,) = of_type(events.RunOp, harness.request_op())
     assert (run.op, run.args.path, run.timeout_s) == ("stat", "a", 30.0)
-    assert bench.ask() == [], "it runs: its answer will come"
-    (busy,) = sent(bench.ask("op-2"))
+    assert harness.request_op() == [], "the op is still running"
+    (busy,) = sent(harness.request_op("op-2"))
     assert (busy.error.code, busy.error.retryable) == ("op_in_flight", True)
-    said = bench(events.OpEnded(JOB, 1, "op-1", Answer({"exists": True, "bytes": 1})))
-    assert [type(command) for command in said] == [events.KeepAnswer, events.Send]
-    assert bench.ask() == [events.Recall(JOB, 1, "op-1")]
-    (again,) = sent(bench(events.Recalled(JOB, 1, "op-1", said[0].answer)))
+    commands = harness(events.OpEnded(JOB, 1, "op-1", Answer({"exists": True, "bytes": 1})))
+    assert [type(command) for command in commands] == [events.KeepAnswer, events.Send]
+    assert harness.request_op() == [events.Recall(JOB, 1, "op-1")]
+    (again,) = sent(harness(events.Recalled(JOB, 1, "op-1", commands[0].answer)))
     assert again.result == {"exists": True, "bytes": 1}
 
 
-def test_answers_age_out_after_256() -> None:
-    """S63"""
-    bench = at_work()
-    forgotten: list[str] = []
+def test_only_the_last_256_results_are_cached() -> None:
+    harness = with_job()
+    evicted: list[str] = []
     for number in range(257):
-        forgotten += [command.op_id for command in of(events.ForgetAnswer, bench.do(f"op-{number}"))]
-    assert forgotten == ["op-0"]
-    (expired,) = sent(bench.ask("op-0"))
+        evicted += [command.op_id for command in of_type(events.ForgetAnswer, harness.complete_op(f"op-{number}"))]
+    assert evicted == ["op-0"]
+    (expired,) = sent(harness.request_op("op-0"))
     assert (expired.ok, expired.error.code) == (False, "op_expired")
-    assert bench.ask("op-1") == [events.Recall(JOB, 1, "op-1")]
-    assert [m.error.code for m in sent(bench(events.Recalled(JOB, 1, "op-1", None)))] == ["op_expired"]
+    assert harness.request_op("op-1") == [events.Recall(JOB, 1, "op-1")]
+    assert [m.error.code for m in sent(harness(events.Recalled(JOB, 1, "op-1", None)))] == ["op_expired"]
 
 
 @pytest.mark.parametrize(
     ("op", "args", "code"),
     [("teleport", {}, "unsupported_op"), ("writeFile", {}, "unsupported_op"), ("stat", {"path": 7}, "invalid_args")],
 )
-def test_what_it_cannot_read_it_does_not_run(op: str, args: Any, code: str) -> None:
-    said = at_work().ask(op=op, args=args)
-    assert [message.error.code for message in sent(said)] == [code]
-    assert of(events.RunOp, said) == []
+def test_invalid_ops_are_not_executed(op: str, args: Any, code: str) -> None:
+    commands = with_job().request_op(op=op, args=args)
+    assert [message.error.code for message in sent(commands)] == [code]
+    assert of_type(events.RunOp, commands) == []
 
 
-def test_a_result_that_no_frame_can_carry_is_an_error() -> None:
-    """S48"""
-    bench = at_work()
-    bench.ask(op="read", args={"path": "a", "maxBytes": 4_194_304})
-    said = bench(events.OpEnded(JOB, 1, "op-1", Answer({"content": "\0" * 1_000_000, "encoding": "utf8", "bytes": 1})))
-    assert [message.error.code for message in sent(said)] == ["file_too_large"]
+def test_a_result_too_large_for_a_frame_becomes_an_error() -> None:
+    harness = with_job()
+    harness.request_op(op="read", args={"path": "a", "maxBytes": 4_194_304})
+    commands = harness(
+        events.OpEnded(JOB, 1, "op-1", Answer({"content": "\0" * 1_000_000, "encoding": "utf8", "bytes": 1}))
+    )
+    assert [message.error.code for message in sent(commands)] == ["file_too_large"]
 
 
-def test_close_ends_the_session_and_is_told_until_the_gateway_knows() -> None:
-    """S81"""
-    bench = at_work()
-    (end,) = of(events.EndSession, bench.ask(op="close", args={"x": 1}))
-    assert bench.ask("op-2") == []
-    said = bench(events.SessionEnded(JOB, 1))
+def test_close_ends_the_session_and_is_reported_until_acknowledged() -> None:
+    harness = with_job()
+    (end,) = of_type(events.EndSession, harness.request_op(op="close", args={"x": 1}))
+    assert harness.request_op("op-2") == []
+    commands = harness(events.SessionEnded(JOB, 1))
     assert end.reason == "closed"
-    assert [type(message).__name__ for message in sent(said)] == ["OpResponse", "Complete", "Ready"]
-    assert sent(said)[2].free_slots == 1
-    bench(events.Dropped(bench.link, 1006, ""))
-    bench.wait(2)
-    (hello,) = of(events.SendHello, bench(events.Connected(bench.link)))
+    assert [type(message).__name__ for message in sent(commands)] == ["OpResponse", "Complete", "Ready"]
+    assert sent(commands)[2].free_slots == 1
+    harness(events.Dropped(harness.link, 1006, ""))
+    harness.wait(2)
+    (hello,) = of_type(events.SendHello, harness(events.Connected(harness.link)))
     assert [held.job_id for held in hello.running] == [JOB]
     resumed = (messages.Held(job_id=JOB, lease_epoch=1),)
-    said = bench.hear(msgspec.structs.replace(WELCOME, resumed=resumed))
-    assert [type(message).__name__ for message in sent(said)][:2] == ["OpResponse", "Complete"]
-    bench.hear(messages.GatewayHeartbeat(server_time="x", leases=(LeaseAnswer(job_id=JOB, ok=False),)))
-    assert bench.core.held == {}
+    commands = harness.receive(msgspec.structs.replace(WELCOME, resumed=resumed))
+    assert [type(message).__name__ for message in sent(commands)][:2] == ["OpResponse", "Complete"]
+    harness.receive(messages.GatewayHeartbeat(server_time="x", leases=(LeaseAnswer(job_id=JOB, ok=False),)))
+    assert harness.core.held == {}
 
 
 def test_a_cancel_stops_the_session_and_is_acknowledged() -> None:
-    """S59, S60"""
-    bench = at_work()
-    bench.ask()
-    (end,) = of(events.EndSession, bench.hear(messages.Cancel(reason="user", grace_sec=10), job_id=JOB))
+    harness = with_job()
+    harness.request_op()
+    (end,) = of_type(events.EndSession, harness.receive(messages.Cancel(reason="user", grace_sec=10), job_id=JOB))
     assert (end.grace_s, end.reason) == (10, "user")
-    assert bench(events.OpEnded(JOB, 1, "op-1", Answer({}))) == [], "what it was at is of no concern any more"
-    said = sent(bench(events.SessionEnded(JOB, 1)))
-    assert [getattr(message, "outcome", "") for message in said] == ["cancelled", ""]
+    assert harness(events.OpEnded(JOB, 1, "op-1", Answer({}))) == [], "the cancelled op's result is discarded"
+    commands = sent(harness(events.SessionEnded(JOB, 1)))
+    assert [getattr(message, "outcome", "") for message in commands] == ["cancelled", ""]
 
 
-def test_a_lost_lease_stops_the_session_and_nothing_is_said_of_it() -> None:
+def test_a_lost_lease_stops_the_session_without_reporting_an_outcome() -> None:
     for lost in (
         messages.Cancel(reason="lease_lost", grace_sec=10),
         messages.GatewayHeartbeat(server_time="x", leases=(LeaseAnswer(job_id=JOB, ok=False),)),
     ):
-        bench = at_work()
-        bench.wait(16)
-        said = bench.hear(lost, job_id=JOB)
-        if isinstance(lost, messages.GatewayHeartbeat):  # the first answer is for the beat before the job
-            assert of(events.EndSession, said) == []
-            said = bench.hear(lost, job_id=JOB)
-        assert len(of(events.EndSession, said)) == 1
-        assert [type(message).__name__ for message in sent(bench(events.SessionEnded(JOB, 1)))] == ["Ready"]
-        assert bench.core.held == {}
+        harness = with_job()
+        harness.wait(16)
+        commands = harness.receive(lost, job_id=JOB)
+        if isinstance(lost, messages.GatewayHeartbeat):  # the first reply is for the heartbeat sent before the job
+            assert of_type(events.EndSession, commands) == []
+            commands = harness.receive(lost, job_id=JOB)
+        assert len(of_type(events.EndSession, commands)) == 1
+        assert [type(message).__name__ for message in sent(harness(events.SessionEnded(JOB, 1)))] == ["Ready"]
+        assert harness.core.held == {}
 
 
-def test_it_stops_by_itself_when_its_lease_is_not_confirmed() -> None:
-    """S62"""
-    bench = at_work()
-    bench.hear(messages.GatewayHeartbeat(server_time="x", leases=()))
-    said = bench.wait(15, answers=True)
-    confirmed_at = bench.now
-    bench(events.Dropped(bench.link, 1006, ""))
-    bench.wait(0.1)
-    while not of(events.EndSession, said) and bench.now < confirmed_at + 60:
-        for dial in of(events.Dial, said):
-            bench(events.DialFailed(dial.link, "refused"))
-        said = bench.wait(0.5)
-    assert confirmed_at + 43 <= bench.now <= confirmed_at + 45
+def test_a_session_stops_when_its_lease_is_not_confirmed() -> None:
+    harness = with_job()
+    harness.receive(messages.GatewayHeartbeat(server_time="x", leases=()))
+    commands = harness.wait(15, answers=True)
+    confirmed_at = harness.now
+    harness(events.Dropped(harness.link, 1006, ""))
+    harness.wait(0.1)
+    while not of_type(events.EndSession, commands) and harness.now < confirmed_at + 60:
+        for dial in of_type(events.Dial, commands):
+            harness(events.DialFailed(dial.link, "refused"))
+        commands = harness.wait(0.5)
+    assert confirmed_at + 43 <= harness.now <= confirmed_at + 45
 
 
-def test_an_answer_that_comes_twice_confirms_once() -> None:
-    bench = at_work()
-    bench.wait(31)  # three heartbeats are out
-    deadline = bench.core.held[JOB].deadline
+def test_a_duplicated_heartbeat_reply_counts_once() -> None:
+    harness = with_job()
+    harness.wait(31)  # three heartbeats are unanswered
+    deadline = harness.core.held[JOB].deadline
     answer = messages.GatewayHeartbeat(server_time="x", leases=(LeaseAnswer(job_id=JOB, ok=True),))
     for _ in range(3):
-        bench(events.Received(bench.link, Frame("same", answer)))
-    assert bench.core.held[JOB].deadline == deadline, "the first beat did not name the job"
+        harness(events.Received(harness.link, Frame("same", answer)))
+    assert harness.core.held[JOB].deadline == deadline, "the first heartbeat did not list the job"
 
 
-def test_a_machine_that_slept_dials_at_once_and_stops_what_is_over() -> None:
-    """A late timer is a suspend: nothing waits for a closing handshake."""
-    bench = at_work()
-    bench.now += 12 + 15
-    said = bench(events.Tick())
-    assert [type(command) for command in said][:3] == [events.Notify, events.Disconnect, events.Dial]
-    assert of(events.EndSession, said) == []
-    bench.now += 60
-    assert len(of(events.EndSession, bench(events.Tick()))) == 1
+def test_after_a_system_sleep_the_runner_reconnects_and_stops_expired_sessions() -> None:
+    """A late timer means a suspend, so the runner does not wait for a closing handshake."""
+    harness = with_job()
+    harness.now += 12 + 15
+    commands = harness(events.Tick())
+    assert [type(command) for command in commands][:3] == [events.Notify, events.Disconnect, events.Dial]
+    assert of_type(events.EndSession, commands) == []
+    harness.now += 60
+    assert len(of_type(events.EndSession, harness(events.Tick()))) == 1
 
 
-@pytest.mark.parametrize(("told_s", "every_s"), [(15, 15), (5, 5), (60, 15), (0, 1)])
-def test_heartbeats_come_as_often_as_the_gateway_wants_and_at_least_every_15_s(told_s: int, every_s: int) -> None:
-    bench = Bench()
-    bench.connect(heartbeat_sec=told_s)
-    beats = [m for m in sent(bench.wait(30, answers=True)) if isinstance(m, messages.RunnerHeartbeat)]
-    assert len(beats) == 30 // every_s
+@pytest.mark.parametrize(("requested_s", "every_s"), [(15, 15), (5, 5), (60, 15), (0, 1)])
+def test_heartbeats_use_the_requested_interval_up_to_15_s(requested_s: int, every_s: int) -> None:
+    harness = Harness()
+    harness.connect(heartbeat_sec=requested_s)
+    heartbeats = [m for m in sent(harness.wait(30, answers=True)) if isinstance(m, messages.RunnerHeartbeat)]
+    assert len(heartbeats) == 30 // every_s
 
 
-def test_silence_is_a_half_open_link() -> None:
-    bench = connected()
-    said = bench.wait(33)
-    assert of(events.Dial, said) == [events.Dial(2)]
-    assert of(events.Disconnect, said)[0].at_once
-    assert bench(events.Dropped(1, 1006, "")) == [], "of the old link"
+def test_a_silent_connection_is_replaced() -> None:
+    harness = connected()
+    commands = harness.wait(33)
+    assert of_type(events.Dial, commands) == [events.Dial(2)]
+    assert of_type(events.Disconnect, commands)[0].at_once
+    assert harness(events.Dropped(1, 1006, "")) == [], "events of the old connection are ignored"
 
 
-def test_it_redials_for_ever_with_jitter_under_a_cap() -> None:
-    bench = Bench()
-    bench(events.Start())
+def test_the_runner_retries_forever_with_capped_jitter() -> None:
+    harness = Harness()
+    harness(events.Start())
     waits = []
     for _ in range(200):
-        before = bench.now
-        bench(events.DialFailed(bench.link, "refused"))
-        at = bench.core.next_at()
+        before = harness.now
+        harness(events.DialFailed(harness.link, "refused"))
+        at = harness.core.next_at()
         assert at is not None
         waits.append(at - before)
-        bench.wait(at - before)
+        harness.wait(at - before)
     assert max(waits) <= 30
     assert len(set(waits)) > 190
     assert min(waits[10:]) < 5 < max(waits[10:])
@@ -318,187 +315,187 @@ def test_it_redials_for_ever_with_jitter_under_a_cap() -> None:
         *((code, (15, 45)) for code in (4400, 4401, 4403, 4409)),
     ],
 )
-def test_how_soon_it_dials_again_depends_on_why_it_was_closed(code: int, waits: tuple[int, int]) -> None:
-    """It never ends by itself. What only a person can lift is told as urgent, and tried less often."""
+def test_the_reconnect_delay_depends_on_the_close_code(code: int, waits: tuple[int, int]) -> None:
+    """The runner never gives up. A rejection that needs an operator is reported as urgent and retried less often."""
     for seed in range(20):
-        bench = connected()
-        bench.core._line.random.seed(seed)
-        said = bench(events.Dropped(bench.link, code, "why"))
-        (told,) = of(events.Notify, said)
-        assert told.urgent == (waits[0] > 0) and "why" in told.text
-        at = bench.core.next_at()
+        harness = connected()
+        harness.core._outbox.random.seed(seed)
+        commands = harness(events.Dropped(harness.link, code, "why"))
+        (notice,) = of_type(events.Notify, commands)
+        assert notice.urgent == (waits[0] > 0) and "why" in notice.text
+        at = harness.core.next_at()
         assert at is not None
-        assert waits[0] <= at - bench.now <= waits[1]
-        assert of(events.Dial, bench.wait(waits[1])) == [events.Dial(bench.link)]
+        assert waits[0] <= at - harness.now <= waits[1]
+        assert of_type(events.Dial, harness.wait(waits[1])) == [events.Dial(harness.link)]
 
 
-def test_a_session_is_not_given_up_for_a_connection_that_was_replaced() -> None:
-    """What replaced it may be an older one of its own, of which a gateway heard late."""
+def test_a_superseded_connection_does_not_cost_a_session() -> None:
+    """The superseding connection may be an older one of the same runner that reached a gateway late."""
     for seed in range(20):
-        bench = at_work()
-        bench.core._line.random.seed(seed)
-        bench(events.Dropped(bench.link, 4409, "superseded"))
-        at, (held,) = bench.core.next_at(), bench.core.held.values()
+        harness = with_job()
+        harness.core._outbox.random.seed(seed)
+        harness(events.Dropped(harness.link, 4409, "superseded"))
+        at, (held,) = harness.core.next_at(), harness.core.held.values()
         assert at is not None
-        assert of(events.Dial, bench.wait(at - bench.now)) == [events.Dial(2)]
-        assert held.deadline >= bench.now + 15
+        assert of_type(events.Dial, harness.wait(at - harness.now)) == [events.Dial(2)]
+        assert held.deadline >= harness.now + 15
 
 
-def test_a_gateway_that_says_nothing_is_given_up_sooner_while_a_lease_runs_out() -> None:
-    bench = connected()
-    bench(events.Dropped(bench.link, 1006, ""))
-    bench.wait(1)
-    bench(events.Connected(bench.link))
-    assert of(events.Disconnect, bench.wait(19.9)) == []
-    assert [hang.at_once for hang in of(events.Disconnect, bench.wait(0.2))] == [True]
-    bench = at_work()
-    bench.wait(0.1, answers=True)
-    bench(events.Dropped(bench.link, 1006, ""))
+def test_connect_timeouts_shrink_while_a_lease_is_running_out() -> None:
+    harness = connected()
+    harness(events.Dropped(harness.link, 1006, ""))
+    harness.wait(1)
+    harness(events.Connected(harness.link))
+    assert of_type(events.Disconnect, harness.wait(19.9)) == []
+    assert [disconnect.at_once for disconnect in of_type(events.Disconnect, harness.wait(0.2))] == [True]
+    harness = with_job()
+    harness.wait(0.1, answers=True)
+    harness(events.Dropped(harness.link, 1006, ""))
     for dials in range(1, 4):
-        while bench.core.phase is not Phase.DIALLING:
-            bench.wait(0.1)
-        assert bench.core.held[JOB].deadline > bench.now, f"dial {dials} is within the lease"
-        bench.wait(10)  # and nobody answers
+        while harness.core.phase is not Phase.DIALLING:
+            harness.wait(0.1)
+        assert harness.core.held[JOB].deadline > harness.now, f"dial {dials} is within the lease"
+        harness.wait(10)  # the attempt gets no response
 
 
-def test_a_machine_that_slept_while_it_dialled_dials_anew() -> None:
-    bench = Bench()
-    bench(events.Start())
-    bench.now += 600
-    said = bench(events.Tick())
-    assert [hang.link for hang in of(events.Disconnect, said)] == [1]
-    assert of(events.Dial, said) == [events.Dial(2)]
+def test_a_system_sleep_during_a_connection_attempt_restarts_it() -> None:
+    harness = Harness()
+    harness(events.Start())
+    harness.now += 600
+    commands = harness(events.Tick())
+    assert [disconnect.link for disconnect in of_type(events.Disconnect, commands)] == [1]
+    assert of_type(events.Dial, commands) == [events.Dial(2)]
 
 
-def test_a_gateway_that_is_busy_says_how_long_to_wait() -> None:
-    bench = Bench()
-    bench(events.Start())
-    bench(events.Connected(1))
-    bench.hear(messages.Bye(reason="too many at once", retry_after_sec=90))
-    bench(events.Dropped(1, 4429, ""))
-    at = bench.core.next_at()
+def test_the_runner_waits_as_long_as_a_busy_gateway_requests() -> None:
+    harness = Harness()
+    harness(events.Start())
+    harness(events.Connected(1))
+    harness.receive(messages.Bye(reason="too many at once", retry_after_sec=90))
+    harness(events.Dropped(1, 4429, ""))
+    at = harness.core.next_at()
     assert at is not None
-    assert 90 <= at - bench.now <= 135
+    assert 90 <= at - harness.now <= 135
 
 
-def test_a_wrong_clock_is_corrected_once_and_told() -> None:
-    """S52"""
-    bench = Bench()
-    bench(events.Start())
-    bench(events.Connected(1))
+def test_a_wrong_clock_is_reported_and_corrected_once() -> None:
+    harness = Harness()
+    harness(events.Start())
+    harness(events.Connected(1))
     bye = messages.Bye(reason="the runner's clock is 300 s behind", server_time="2027-01-15T08:21:40Z")
-    said = bench.hear(bye)
-    assert of(events.Dial, said) == [events.Dial(2)]
-    assert any("clock is off" in command.text for command in of(events.Notify, said))
-    (hello,) = of(events.SendHello, bench(events.Connected(2)))
+    commands = harness.receive(bye)
+    assert of_type(events.Dial, commands) == [events.Dial(2)]
+    assert any("clock is off" in command.text for command in of_type(events.Notify, commands))
+    (hello,) = of_type(events.SendHello, harness(events.Connected(2)))
     assert hello.clock_offset_s == 300.0
-    assert of(events.Dial, bench.hear(bye)) == [], "once"
+    assert of_type(events.Dial, harness.receive(bye)) == [], "once"
 
 
-def test_an_assign_that_crosses_a_drain_is_declined() -> None:
-    """S65"""
-    bench = connected()
-    bench.hear(messages.GatewayHeartbeat(server_time="2027-01-15T08:16:40Z", leases=()))
-    said = bench(events.Drain("sigterm", 0.0))
-    assert [type(message).__name__ for message in sent(said)] == ["Drain", "RunnerHeartbeat"]
-    assert [message.reason for message in sent(bench.assign(OTHER))] == ["shutting_down"]
-    said = bench.hear(messages.GatewayHeartbeat(server_time="2027-01-15T08:16:40Z", leases=()))
-    assert [type(message).__name__ for message in sent(said)] == ["Bye"], "all that crossed has come"
-    bench = at_work(slots=2)
-    said = bench(events.Drain("sigterm", 20.0))
-    assert [type(message).__name__ for message in sent(said)] == ["Drain", "RunnerHeartbeat"]
-    assert [message.reason for message in sent(bench.assign(OTHER))] == ["shutting_down"]
-    (end,) = of(events.EndSession, bench.wait(20.5, answers=True))
+def test_an_assignment_that_crosses_a_drain_is_rejected() -> None:
+    harness = connected()
+    harness.receive(messages.GatewayHeartbeat(server_time="2027-01-15T08:16:40Z", leases=()))
+    commands = harness(events.Drain("sigterm", 0.0))
+    assert [type(message).__name__ for message in sent(commands)] == ["Drain", "RunnerHeartbeat"]
+    assert [message.reason for message in sent(harness.assign(OTHER))] == ["shutting_down"]
+    commands = harness.receive(messages.GatewayHeartbeat(server_time="2027-01-15T08:16:40Z", leases=()))
+    assert [type(message).__name__ for message in sent(commands)] == ["Bye"], "no more assignments can arrive"
+    harness = with_job(slots=2)
+    commands = harness(events.Drain("sigterm", 20.0))
+    assert [type(message).__name__ for message in sent(commands)] == ["Drain", "RunnerHeartbeat"]
+    assert [message.reason for message in sent(harness.assign(OTHER))] == ["shutting_down"]
+    (end,) = of_type(events.EndSession, harness.wait(20.5, answers=True))
     assert end.job_id == JOB
-    said = bench(events.SessionEnded(JOB, 1))
-    assert [type(message).__name__ for message in sent(said)][-1] == "Bye"
-    assert [int(command.code) for command in of(events.Disconnect, said)] == [1000]
-    assert bench(events.Dropped(bench.link, 1000, "")) == [events.Exit(0)]
-    assert bench.core.next_at() is None
+    commands = harness(events.SessionEnded(JOB, 1))
+    assert [type(message).__name__ for message in sent(commands)][-1] == "Bye"
+    assert [int(command.code) for command in of_type(events.Disconnect, commands)] == [1000]
+    assert harness(events.Dropped(harness.link, 1000, "")) == [events.Exit(0)]
+    assert harness.core.next_at() is None
 
 
-def test_a_drain_that_nobody_answers_ends_all_the_same() -> None:
-    bench = connected()
-    bench(events.Drain("sigterm", 0.0))
-    said = bench.wait(5.5, answers=False)
-    assert [type(message).__name__ for message in sent(said)] == ["Bye"]
+def test_an_unanswered_drain_still_disconnects() -> None:
+    harness = connected()
+    harness(events.Drain("sigterm", 0.0))
+    commands = harness.wait(5.5, answers=False)
+    assert [type(message).__name__ for message in sent(commands)] == ["Bye"]
 
 
-def test_a_drain_without_a_connection_ends_at_once() -> None:
-    bench = connected()
-    bench(events.Dropped(bench.link, 1006, ""))
-    assert of(events.Exit, bench(events.Drain("sigterm", None))) == [events.Exit(0)]
+def test_a_drain_without_a_connection_exits_immediately() -> None:
+    harness = connected()
+    harness(events.Dropped(harness.link, 1006, ""))
+    assert of_type(events.Exit, harness(events.Drain("sigterm", None))) == [events.Exit(0)]
 
 
-def test_a_session_that_breaks_is_a_failure() -> None:
-    bench = at_work()
-    assert len(of(events.EndSession, bench(events.SessionBroke(JOB, 1, "disk_full", "no space")))) == 1
-    (fail, _) = sent(bench(events.SessionEnded(JOB, 1)))
+def test_a_failed_session_fails_its_job() -> None:
+    harness = with_job()
+    assert len(of_type(events.EndSession, harness(events.SessionBroke(JOB, 1, "disk_full", "no space")))) == 1
+    (fail, _) = sent(harness(events.SessionEnded(JOB, 1)))
     assert (fail.failure_class, fail.code) == ("runner", "disk_full")
 
 
-def test_a_job_that_is_assigned_anew_ends_the_old_session_first() -> None:
-    bench = at_work(slots=2)
-    said = bench.assign(lease_epoch=2)
-    assert [message.reason for message in sent(said)] == ["busy"]
-    assert [(command.job_id, command.epoch) for command in of(events.EndSession, said)] == [(JOB, 1)]
+def test_a_reassigned_job_ends_the_old_session_first() -> None:
+    harness = with_job(slots=2)
+    commands = harness.assign(lease_epoch=2)
+    assert [message.reason for message in sent(commands)] == ["busy"]
+    assert [(command.job_id, command.epoch) for command in of_type(events.EndSession, commands)] == [(JOB, 1)]
 
 
 def test_progress_is_sent_once_a_second() -> None:
-    bench = at_work()
-    bench.ask()
-    moved = events.OpProgressed(JOB, 1, "op-1", "ffmpeg", 10.0, "frame 1")
-    assert [message.percent for message in sent(bench(moved))] == [10.0]
-    assert bench(moved) == []
-    bench.now += 1
-    assert len(sent(bench(moved))) == 1
+    harness = with_job()
+    harness.request_op()
+    progress = events.OpProgressed(JOB, 1, "op-1", "ffmpeg", 10.0, "frame 1")
+    assert [message.percent for message in sent(harness(progress))] == [10.0]
+    assert harness(progress) == []
+    harness.now += 1
+    assert len(sent(harness(progress))) == 1
 
 
-def test_less_disk_means_no_slots_and_more_means_another_hello() -> None:
-    """A runner below its floor of free disk offers no job types."""
-    bench = connected()
-    said = bench(events.Changed(msgspec.structs.replace(CAPABILITIES, job_types=())))
-    assert len(of(events.Dial, said)) == 1
-    bench = at_work()
-    said = bench(events.Changed(msgspec.structs.replace(CAPABILITIES, job_types=())))
-    assert [message.free_slots for message in sent(said)] == [0]
+def test_changed_capabilities_cause_a_reconnect_only_when_idle() -> None:
+    """A runner that is low on disk space offers no job types."""
+    harness = connected()
+    commands = harness(events.Changed(msgspec.structs.replace(CAPABILITIES, job_types=())))
+    assert len(of_type(events.Dial, commands)) == 1
+    harness = with_job()
+    commands = harness(events.Changed(msgspec.structs.replace(CAPABILITIES, job_types=())))
+    assert [message.free_slots for message in sent(commands)] == [0]
 
 
 @pytest.mark.parametrize("wait_s", [10**9, 2**63 - 1])
-def test_a_gateway_that_asks_for_years_is_asked_again_within_two_hours(wait_s: int) -> None:
-    for says_so in (True, False):
-        bench = Bench()
-        bench(events.Start())
-        if says_so:
-            bench(events.Connected(1))
-            bench.hear(messages.Bye(reason="too many at once", retry_after_sec=wait_s))
-            bench(events.Dropped(1, 4429, ""))
+def test_a_requested_delay_of_years_is_capped(wait_s: int) -> None:
+    for via_bye in (True, False):
+        harness = Harness()
+        harness(events.Start())
+        if via_bye:
+            harness(events.Connected(1))
+            harness.receive(messages.Bye(reason="too many at once", retry_after_sec=wait_s))
+            harness(events.Dropped(1, 4429, ""))
         else:
-            bench(events.DialFailed(1, "it is not ready", float(wait_s)))
-        at = bench.core.next_at()
+            harness(events.DialFailed(1, "it is not ready", float(wait_s)))
+        at = harness.core.next_at()
         assert at is not None
-        assert 3600 <= at - bench.now <= 5400
+        assert 3600 <= at - harness.now <= 5400
 
 
 @pytest.mark.parametrize("time", ["9999-12-31T23:59:59.999999999Z", "0001-01-01T00:00:00Z"])
-def test_a_time_that_nobody_can_have_corrects_no_clock(time: str) -> None:
-    bench = Bench()
-    bench(events.Start())
-    bench(events.Connected(1))
-    assert of(events.Dial, bench.hear(messages.Bye(reason="the clock", server_time=time))) == []
+def test_an_absurd_gateway_time_does_not_correct_the_clock(time: str) -> None:
+    harness = Harness()
+    harness(events.Start())
+    harness(events.Connected(1))
+    assert of_type(events.Dial, harness.receive(messages.Bye(reason="the clock", server_time=time))) == []
 
 
 @pytest.mark.parametrize("reason", ["user", "lease_lost"])
-def test_a_job_is_stopped_within_a_minute_however_long_it_is_given(reason: str) -> None:
-    bench = at_work()
-    (end,) = of(events.EndSession, bench.hear(messages.Cancel(reason=reason, grace_sec=2**63 - 1), job_id=JOB))
+def test_the_cancel_grace_period_is_capped_at_a_minute(reason: str) -> None:
+    harness = with_job()
+    (end,) = of_type(
+        events.EndSession, harness.receive(messages.Cancel(reason=reason, grace_sec=2**63 - 1), job_id=JOB)
+    )
     assert end.grace_s == 60
 
 
 @pytest.mark.parametrize("heartbeat_s", [0, 1, 15, 2**63 - 1])
-def test_however_often_a_gateway_wants_to_hear_of_it_a_runner_says_so_every_1_to_15_s(heartbeat_s: int) -> None:
-    bench = Bench()
-    bench.connect(heartbeat_sec=heartbeat_s)
-    at = bench.core.next_at()
+def test_the_heartbeat_interval_stays_between_1_and_15_s(heartbeat_s: int) -> None:
+    harness = Harness()
+    harness.connect(heartbeat_sec=heartbeat_s)
+    at = harness.core.next_at()
     assert at is not None
-    assert 1 <= at - bench.now <= 15
+    assert 1 <= at - harness.now <= 15

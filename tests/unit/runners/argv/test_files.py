@@ -1,10 +1,10 @@
-"""Paths in a session with links, and commands that would write what they read."""
+"""Path resolution in a session with links, and commands that would overwrite their inputs."""
 
 import pytest
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv import Entry, Listing, compile_argv
-from rota.runners.argv.files import Touched
+from rota.runners.argv.files import FileAccess
 
 SESSION = Listing(
     ["in.mp4", "in/a.mp4", "dir/a.mp4", "frames/f_1.png"],
@@ -23,25 +23,27 @@ def refusal(*argv: str, session: Listing = SESSION) -> str:
     ("given", "real"),
     [("to_file", "in/a.mp4"), ("to_folder/a.mp4", "in/a.mp4"), ("dir/back", "in/a.mp4"), ("./in.mp4", "in.mp4")],
 )
-def test_a_link_inside_is_followed_and_named_by_what_it_leads_to(given: str, real: str) -> None:
-    assert Touched(SESSION).resolve("-i", given)[0] == real
+def test_a_link_within_the_session_resolves_to_its_target(given: str, real: str) -> None:
+    assert FileAccess(SESSION).resolve("-i", given)[0] == real
 
 
 @pytest.mark.parametrize("given", ["up", "away", "away/passwd", "to_folder/../../x", "loop"])
-def test_a_link_outside_is_refused(given: str) -> None:
+def test_a_link_that_leaves_the_session_is_rejected(given: str) -> None:
     with pytest.raises(ArgvNotAllowed):
-        Touched(SESSION).resolve("-i", given)
+        FileAccess(SESSION).resolve("-i", given)
 
 
 class Fifo(Listing):
-    """A session with a pipe in it."""
+    """A session that contains a FIFO."""
 
     def entry(self, path: str) -> Entry | None:
         return Entry(kind="other") if path == "pipe.mp4" else super().entry(path)
 
 
-def test_what_is_no_file_is_not_opened() -> None:
-    assert "neither a file nor a folder" in refusal("-i", "pipe.mp4", "-f", "null", "-", session=Fifo(["pipe.mp4"]))
+def test_special_files_and_folders_are_rejected() -> None:
+    assert "neither a regular file nor a folder" in refusal(
+        "-i", "pipe.mp4", "-f", "null", "-", session=Fifo(["pipe.mp4"])
+    )
     assert "is a folder" in refusal("-i", "in", "-f", "null", "-")
     assert "is a folder" in refusal("-i", "in.mp4", "-f", "mp4", "in")
 
@@ -60,11 +62,11 @@ def test_what_is_no_file_is_not_opened() -> None:
         ["-y", "-i", "in.mp4", "-vf", "metadata=print:file=in.mp4", "-f", "null", "-"],
     ],
 )
-def test_what_a_command_reads_it_does_not_write(argv: list[str]) -> None:
+def test_a_command_may_not_overwrite_its_input(argv: list[str]) -> None:
     assert "reads this file and would write it" in refusal(*argv)
 
 
-def test_a_numbered_name_is_refused_if_one_of_its_names_leads_away() -> None:
+def test_a_name_pattern_is_rejected_if_it_matches_a_link_that_leaves_the_session() -> None:
     session = Listing(["in.mp4"], {}, {"out_7.png": "/etc/x"})
     assert "link that leads outside" in refusal("-i", "in.mp4", "out_%d.png", session=session)
     session = Listing(["in.mp4"], {}, {"ffmpeg2pass-0.log": "/etc/x"})
@@ -77,7 +79,7 @@ def test_a_numbered_name_is_refused_if_one_of_its_names_leads_away() -> None:
     assert "link that leads outside" in refusal("-i", "in.mp4", *given, "o.mkv", session=session)
 
 
-def test_a_compiled_command_says_what_it_touches() -> None:
+def test_a_compiled_command_lists_its_reads_and_writes() -> None:
     compiled = compile_argv(
         "ffmpeg", ["-i", "to_file", "-vf", "vidstabdetect=result=t.trf", "-f", "null", "-", "out/x.mp4"], SESSION
     )

@@ -1,4 +1,4 @@
-"""What an input is taken for: by its content first (S69), then by its name."""
+"""How the format of an input is determined: by its content first, then by its name."""
 
 from pathlib import Path
 
@@ -6,7 +6,7 @@ import pytest
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv import Entry, Listing, compile_argv
-from rota.runners.argv.sniff import by_head, demuxer_of
+from rota.runners.argv.sniff import demuxer_of, detect_format
 from rota.runners.media.io.session_folder import SessionFolder
 
 
@@ -58,11 +58,11 @@ def pinned(argv: list[str]) -> str:
         (b"file 'a.mp4'", None),
     ],
 )
-def test_a_head_shows_what_a_file_is(head: bytes, demuxer: str | None) -> None:
-    assert by_head(head) == demuxer
+def test_formats_are_detected_from_the_first_bytes(head: bytes, demuxer: str | None) -> None:
+    assert detect_format(head) == demuxer
 
 
-def test_content_counts_for_more_than_a_name() -> None:
+def test_content_takes_precedence_over_the_extension() -> None:
     entry = Entry(kind="file", head=b"\x1a\x45\xdf\xa3")
     assert demuxer_of("-i", "clip.mp4", entry) == "matroska"
     assert demuxer_of("-i", "clip.mp4", None) == "mov"
@@ -70,7 +70,7 @@ def test_content_counts_for_more_than_a_name() -> None:
         demuxer_of("-i", "clip.mp4", Entry(kind="file", head=b"#EXTM3U"))
 
 
-def test_what_nothing_is_known_of_is_looked_at_by_ffmpeg_among_formats_that_open_nothing_else() -> None:
+def test_an_unknown_format_is_probed_only_among_safe_demuxers() -> None:
     argv = compiled("-i", "thing", files=["thing"])
     allowed = argv[argv.index("-format_whitelist") + 1].split(",")
     assert "mov" in allowed
@@ -80,12 +80,12 @@ def test_what_nothing_is_known_of_is_looked_at_by_ffmpeg_among_formats_that_open
 @pytest.mark.parametrize(
     "wanted", ["hls", "dash", "tty", "sdp", "rtsp", "x11grab", "v4l2", "vobsub", "svg_pipe", "libgme"]
 )
-def test_devices_and_scripts_are_no_formats(wanted: str) -> None:
+def test_device_and_script_demuxers_are_rejected(wanted: str) -> None:
     with pytest.raises(ArgvNotAllowed, match="format is not allowed"):
         compiled("-f", wanted, "-i", "in.mp4", files=["in.mp4"])
 
 
-def test_numbered_images_are_a_sequence_unless_a_file_has_that_very_name() -> None:
+def test_numbered_images_are_a_sequence_unless_a_file_has_that_exact_name() -> None:
     argv = compiled("-i", "f_%02d.png", files=["f_01.png", "f_02.png"])
     assert argv[argv.index("-pattern_type") + 1] == "sequence"
     assert pinned(compiled("-i", "f_%02d.png", files=["f_%02d.png"])) == "png_pipe"
@@ -108,7 +108,7 @@ def test_a_playlist_among_images_is_refused() -> None:
 SEGMENTS = ["h/0.ts", "h/1.ts"]
 
 
-def test_a_local_playlist_is_compiled_away() -> None:
+def test_a_local_playlist_is_replaced_by_its_segments() -> None:
     text = "#EXTM3U\n#EXT-X-TARGETDURATION:2\n#EXTINF:2.0,\n0.ts\n#EXTINF:2,title\n1.ts\n#EXT-X-ENDLIST\n"
     argv = compiled("-i", "h/i.m3u8", files=SEGMENTS, contents={"h/i.m3u8": text})
     assert argv[argv.index("-i") + 1] == "concat:./h/0.ts|./h/1.ts"
@@ -136,31 +136,31 @@ def test_a_local_playlist_is_compiled_away() -> None:
         "sub.mp4",
     ],
 )
-def test_a_playlist_that_is_not_plain_is_refused(line: str) -> None:
+def test_a_playlist_with_unsafe_lines_is_rejected(line: str) -> None:
     text = f"#EXTM3U\n#EXTINF:2,\n0.ts\n{line}\n"
     with pytest.raises(ArgvNotAllowed):
         compiled("-i", "h/i.m3u8", files=[*SEGMENTS, "h/sub.mp4"], contents={"h/i.m3u8": text})
 
 
-def test_a_playlist_of_one_variant_is_that_variant() -> None:
-    def judged(master: str, *, variant: str = "#EXTM3U\n#EXTINF:2,\n0.ts\n") -> list[str]:
+def test_a_master_playlist_with_one_variant_is_replaced_by_it() -> None:
+    def compile_master(master: str, *, variant: str = "#EXTM3U\n#EXTINF:2,\n0.ts\n") -> list[str]:
         texts = {"i.m3u8": "#EXTM3U\n" + master, "h/v.m3u8": variant}
         return compiled("-i", "i.m3u8", files=SEGMENTS, contents=texts)
 
     one = "#EXT-X-STREAM-INF:BANDWIDTH=1\nh/v.m3u8\n"
-    assert "concat:./h/0.ts" in judged("#EXT-X-VERSION:3\n#EXT-X-INDEPENDENT-SEGMENTS\n" + one)
+    assert "concat:./h/0.ts" in compile_master("#EXT-X-VERSION:3\n#EXT-X-INDEPENDENT-SEGMENTS\n" + one)
     tags = "#EXTM3U\n#EXT-X-DISCONTINUITY\n#EXT-X-CUE-OUT:30\n#EXTINF:2,\n0.ts\n"
-    assert "concat:./h/0.ts" in judged(one, variant=tags)
+    assert "concat:./h/0.ts" in compile_master(one, variant=tags)
     for master in (one + one, one + "h/0.ts\n", "#EXT-X-STREAM-INF:BANDWIDTH=1\n", one.replace("h/v", "../h/v"),
                    one.replace("h/v", "i"), '#EXT-X-MEDIA:TYPE=AUDIO,URI="h/v.m3u8"\n' + one):  # fmt: skip
         with pytest.raises(ArgvNotAllowed):
-            judged(master)
+            compile_master(master)
     for variant in ("not a list", "#EXTM3U\n#EXTINF:2,\n/etc/passwd\n", "#EXTM3U\n" + one.replace("h/", "")):
         with pytest.raises(ArgvNotAllowed):
-            judged(one, variant=variant)
+            compile_master(one, variant=variant)
 
 
-def test_a_list_that_says_what_it_is_needs_no_format_and_may_stand_in_a_list() -> None:
+def test_a_list_with_the_ffconcat_header_needs_no_format_and_may_be_nested() -> None:
     head = "ffconcat version 1.0\n"
     texts = {"a.ffconcat": head + "file l/b.txt\nfile a.mp4\n", "l/b.txt": head + "file c.mp4\n"}
     argv = compiled("-i", "a.ffconcat", files=["a.mp4", "l/c.mp4"], contents=texts)
@@ -169,7 +169,7 @@ def test_a_list_that_says_what_it_is_needs_no_format_and_may_stand_in_a_list() -
     for changed in ({"l/b.txt": head + "file ../c.mp4\n"}, {"l/b.txt": head + "file b.txt\n"}, {"l/b.txt": head}):
         with pytest.raises(ArgvNotAllowed):
             compiled("-i", "a.ffconcat", files=["a.mp4", "l/c.mp4"], contents=texts | changed)
-    # A list called a film, a blank before its first word, a script by its name alone.
+    # A list with a media extension, a space before the header, and a script recognised only by its extension.
     for name, text in (
         ("a.mp4", head + "file b.mp4\n"),
         ("a.txt", " " + head + "file b.mp4\n"),
@@ -180,10 +180,10 @@ def test_a_list_that_says_what_it_is_needs_no_format_and_may_stand_in_a_list() -
 
 
 @pytest.mark.parametrize("path", ["d?x/l.txt", "d#x/l.txt", "d%d/l.txt"])
-def test_a_list_is_not_where_its_names_would_be_joined_otherwise(path: str) -> None:
-    beside = path.replace("l.txt", "a.png")
-    with pytest.raises(ArgvNotAllowed, match=r"holds"):
-        compiled("-f", "concat", "-i", path, files=[beside], contents={path: "file a.png\n"})
+def test_a_list_is_rejected_if_its_folder_has_url_or_pattern_characters(path: str) -> None:
+    sibling = path.replace("l.txt", "a.png")
+    with pytest.raises(ArgvNotAllowed, match=r"contain"):
+        compiled("-f", "concat", "-i", path, files=[sibling], contents={path: "file a.png\n"})
 
 
 @pytest.mark.parametrize(
@@ -211,7 +211,7 @@ def test_a_list_is_not_where_its_names_would_be_joined_otherwise(path: str) -> N
         ("file a.mp4\x00", False),
     ],
 )
-def test_a_list_is_read_as_ffmpeg_reads_it(line: str, right: bool) -> None:
+def test_a_list_is_parsed_as_ffmpeg_parses_it(line: str, right: bool) -> None:
     session = Listing(["a.mp4", "in%d.png"], {"l.txt": line}, {"away": "/etc/passwd"})
     argv = ["-f", "concat", "-i", "l.txt", "-f", "null", "-"]
     if right:
@@ -225,7 +225,7 @@ def test_a_list_is_read_as_ffmpeg_reads_it(line: str, right: bool) -> None:
     "text",
     ["#EXTM3U\n../x.ts\n", "1\n00:00:00,500 --> 00:00:02,000\n<MPD dash:profile:isoff-live:2011\n", "plain text"],
 )
-def test_what_the_subtitles_filter_opens_holds_subtitles_only(text: str) -> None:
+def test_the_subtitles_filter_accepts_only_subtitles(text: str) -> None:
     with pytest.raises(ArgvNotAllowed):
         compiled("-i", "in.mp4", "-vf", "subtitles=s.txt", files=["in.mp4"], contents={"s.txt": text})
 
@@ -233,26 +233,26 @@ def test_what_the_subtitles_filter_opens_holds_subtitles_only(text: str) -> None
 @pytest.mark.parametrize(
     "head", [b"\x1a\x45\xdf\xa3<MPD dash:profile:isoff-live:2011", b"aaaaftypqt  <MPD ", b"aaaaftyp"]
 )
-def test_a_film_that_begins_with_a_text_is_no_subtitles(head: bytes) -> None:
-    """Nothing pins what the filter opens: a demuxer of manifests looks for its words up to the first NUL."""
+def test_the_subtitles_filter_rejects_a_video_that_starts_with_text(head: bytes) -> None:
+    """The filter's demuxer cannot be pinned, and manifest demuxers search for markers up to the first NUL."""
 
-    class Film(Listing):
+    class VideoSession(Listing):
         def entry(self, path: str) -> Entry | None:
             return Entry(kind="file", head=head) if path == "f.mkv" else super().entry(path)
 
     argv = ["-i", "in.mp4", "-vf", "subtitles=f.mkv", "-f", "null", "-"]
-    with pytest.raises(ArgvNotAllowed, match="begins with a text"):
-        compile_argv("ffmpeg", argv, Film(["in.mp4", "f.mkv"]))
+    with pytest.raises(ArgvNotAllowed, match="starts with text"):
+        compile_argv("ffmpeg", argv, VideoSession(["in.mp4", "f.mkv"]))
 
 
 @pytest.mark.parametrize("option", [["-y", "-n", "-sub_charenc", "../../x"], ["-vf", "subtitles=s.srt:charenc=../x"]])
-def test_a_character_set_is_a_name(option: list[str]) -> None:
+def test_a_character_set_may_not_be_a_path(option: list[str]) -> None:
     text = {"s.srt": "1\n00:00:00,500 --> 00:00:02,000\nHello\n"}
     with pytest.raises(ArgvNotAllowed, match="charset"):
         compile_argv("ffmpeg", [*option[2:], "-i", "s.srt", *option[:2], "o.mp4"], Listing([], text))
 
 
-def test_a_numbered_name_holds_one_number() -> None:
+def test_a_numbered_name_must_have_exactly_one_number() -> None:
     with pytest.raises(ArgvNotAllowed, match="one number"):
         compiled("-i", "%d_%d.png", files=["1_1.png"])
 
@@ -268,8 +268,8 @@ def test_a_numbered_name_holds_one_number() -> None:
         (b"1\n00:00:00,500 --> 00:00:02,000\na\0b\n", False),
     ],
 )
-def test_subtitles_are_of_any_encoding_and_length(raw: bytes, right: bool, tmp_path: Path) -> None:
-    """What they may not hold is plain ASCII in each of them, and no probe looks further than its buffer goes."""
+def test_subtitles_may_have_any_encoding_and_length(raw: bytes, right: bool, tmp_path: Path) -> None:
+    """The forbidden markers are ASCII in every encoding, and ffmpeg's probes read only a limited prefix."""
     (tmp_path / "s.srt").write_bytes(raw)
     argv = ["-f", "lavfi", "-i", "color", "-vf", "subtitles=s.srt:charenc=CP1252", "o.mp4"]
     if right:
@@ -279,8 +279,8 @@ def test_subtitles_are_of_any_encoding_and_length(raw: bytes, right: bool, tmp_p
             compile_argv("ffmpeg", argv, SessionFolder(tmp_path))
 
 
-def test_long_subtitles_are_not_looked_through_again_and_again(tmp_path: Path) -> None:
+def test_repeated_long_subtitles_exceed_the_text_limit(tmp_path: Path) -> None:
     (tmp_path / "s.srt").write_bytes(b"1\n00:00:00,500 --> 00:00:02,000\n" + b"line\n" * 300_000)
     argv = ["-f", "lavfi", "-i", "color", "-vf", ",".join(["subtitles=s.srt"] * 100), "o.mp4"]
-    with pytest.raises(ArgvNotAllowed, match="texts that are named"):
+    with pytest.raises(ArgvNotAllowed, match="characters in total"):
         compile_argv("ffmpeg", argv, SessionFolder(tmp_path))

@@ -1,10 +1,10 @@
-"""Outputs, options, encoders' parameters and ffprobe: what is judged beside paths."""
+"""Validation of outputs, options, encoder parameters and ffprobe command lines."""
 
 import pytest
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv import Listing, compile_argv, files
-from rota.runners.argv.filters import _ALIASES, _PLACES, OPTIONS, ROLES
+from rota.runners.argv.filters import _ALIASES, _POSITIONAL, OPTIONS, ROLES
 from rota.runners.argv.tables.codecs import ENCODER_OF_CODEC, ENCODERS
 from rota.runners.argv.tables.options import REFUSED, RULES
 
@@ -41,25 +41,25 @@ def test_the_muxer_is_pinned(argv: list[str], muxer: str) -> None:
     assert out[-3:-1] == ["-f", muxer]
 
 
-def test_outputs_that_are_not_allowed() -> None:
-    assert "give one with -f" in refused("o.xyz")
+def test_invalid_outputs_are_rejected_with_a_reason() -> None:
+    assert "give it with -f" in refused("o.xyz")
     assert "output format is not allowed" in refused("-f", "fifo", "o.mp4")
     assert "output format is not allowed" in refused("-f", "sdl", "o")
-    assert "no part of an op's result" in refused("-f", "wav", "-")
+    assert "not part of an op's result" in refused("-f", "wav", "-")
     assert "standard output" in refused("-f", "mp4", "-")
     assert "%03d" in refused("o_%s%n.png")
     assert "last part" in refused("%d/o.png")
     assert "not below the output's folder" in refused("-hls_fmp4_init_filename", "../i.mp4", "h/o.m3u8")
     assert "not allowed inside" in refused("-f", "segment", "-segment_format", "hls", "o_%d.ts")
-    assert "no UTF-8 text" in refused("-hls_flags", "+append_list", "old.m3u8")
+    assert "not UTF-8 text" in refused("-hls_flags", "+append_list", "old.m3u8")
     assert "append_list" in refused("-hls_flags", "append_list", "o_%v.m3u8")
     assert "stream_groups" in refused("-var_stream_map", "v:0,name:../../x", "v%v/o.m3u8")
-    assert "option of a muxer" in refused(
+    assert "not an allowed muxer option" in refused(
         "-segment_format_options", "protocol_whitelist=http", "-f", "segment", "o_%d.ts"
     )
 
 
-def test_a_tee_writes_each_of_its_outputs_in_the_session() -> None:
+def test_each_output_of_a_tee_is_validated_and_pinned() -> None:
     assert compiled("-map", "0", "-f", "tee", "[onfail=ignore]a.mp4|[f=mpegts:select=v]b")[-1] == (
         "[f=mp4:onfail=ignore]./a.mp4|[f=mpegts:select=v]./b"
     )
@@ -76,7 +76,7 @@ def test_a_tee_writes_each_of_its_outputs_in_the_session() -> None:
         refused("-f", "tee", name)
     for name in ("", "|", "a.mp4||b.mp4", "[", "[]", "[f", "[f=mp4", "[f=mp4]", "[f=mp4]'/b'", "[f='mp4:use_fifo'=1]a"):
         refused("-f", "tee", name)
-    # Quotes and backslashes come off twice, and are written so that they do.
+    # Two levels of escaping are removed, and written back.
     assert compiled("-f", "tee", "[select=\\'v:0,a\\':f=mp4]it\\'s.mp4|'a|b.mkv'")[-1] == (
         "[f=mp4:select=v\\\\:0,a]./it\\'s.mp4|[f=matroska]./a\\|b.mkv"
     )
@@ -84,13 +84,13 @@ def test_a_tee_writes_each_of_its_outputs_in_the_session() -> None:
     assert again[-1] == "[f=mp4:select=v\\\\:0,a]./it\\'s.mp4"
 
 
-def test_key_info_names_a_key_of_the_session() -> None:
+def test_a_key_info_file_may_name_a_key_in_the_session() -> None:
     assert "./ok.info" in compiled("-hls_key_info_file", "ok.info", "o.m3u8")
 
 
 @pytest.mark.parametrize("between", ["\f", "\v", "\x1c", "\x85", "\u2028", "\r", "\0"])
-def test_a_line_of_key_info_ends_where_ffmpeg_ends_it(between: str) -> None:
-    """What ends a line for one reader only would make another line the file of the key."""
+def test_key_info_lines_are_split_as_ffmpeg_splits_them(between: str) -> None:
+    """If the gate and ffmpeg split lines differently, ffmpeg would open a key file that was not validated."""
     for text in (f"u{between}q.txt\n/etc/shadow\n", f"u{between}/etc/shadow\nq.txt\n"):
         session = Listing(["in.mp4", "q.txt"], {"key.info": text})
         argv = ["-i", "in.mp4", "-hls_key_info_file", "key.info", "o.m3u8"]
@@ -101,8 +101,8 @@ def test_a_line_of_key_info_ends_where_ffmpeg_ends_it(between: str) -> None:
             assert "q.txt" in compile_argv("ffmpeg", argv, session).reads
 
 
-def test_an_older_playlist_is_gone_on_with_if_it_names_what_is_beside_it() -> None:
-    def judged(text: str) -> bool:
+def test_append_list_requires_a_playlist_that_names_only_files_below_it() -> None:
+    def is_allowed(text: str) -> bool:
         session = Listing(["in.mp4"], {"h/o.m3u8": "#EXTM3U\n#EXTINF:2,\n" + text}, {"h/away": "/etc"})
         try:
             compile_argv("ffmpeg", ["-i", "in.mp4", "-hls_flags", "+append_list", "h/o.m3u8"], session)
@@ -110,10 +110,10 @@ def test_an_older_playlist_is_gone_on_with_if_it_names_what_is_beside_it() -> No
             return False
         return True
 
-    assert judged("s0.ts\n#EXTINF:2,\ns1.ts\n")
-    assert judged("a/s0.ts\r\n")
+    assert is_allowed("s0.ts\n#EXTINF:2,\ns1.ts\n")
+    assert is_allowed("a/s0.ts\r\n")
     for text in ("../x.ts", "/etc/x.ts", "away/x.ts", "s0.ts\r../x.ts", "s0.ts\0/x.ts", "http://h/x.ts"):
-        assert not judged(text + "\n"), text
+        assert not is_allowed(text + "\n"), text
     assert "append_list" in " ".join(compiled("-hls_flags", "append_list", "new.m3u8"))
 
 
@@ -125,7 +125,7 @@ def test_an_older_playlist_is_gone_on_with_if_it_names_what_is_beside_it() -> No
         ("-x264-params", "qpfile=q.txt", True),
         ("-x264-params", "qpfile=gone.txt", False),
         ("-x264-params", "opencl-clbin=x", False),
-        # For x264 a `cqm` that is no word of its own is a file.
+        # x264 treats any `cqm` other than its keywords as a file name.
         ("-x264-params", "cqm=jvt", True),
         ("-x264-params", "cqm=q.txt", True),
         ("-x264-params", "cqm=/etc/passwd", False),
@@ -150,8 +150,8 @@ def test_an_older_playlist_is_gone_on_with_if_it_names_what_is_beside_it() -> No
         ("-aom-params", "film-grain-table=/x", False),
     ],
 )
-def test_parameters_of_encoders(option: str, value: str, right: bool) -> None:
-    """S71: harmless keys stay, those that name files are paths of the session."""
+def test_encoder_parameters_are_validated(option: str, value: str, right: bool) -> None:
+    """Safe keys pass unchanged, and file names must be session paths."""
     if right:
         assert option in compiled(option, value, "o.mkv")
     else:
@@ -185,18 +185,18 @@ def test_parameters_of_encoders(option: str, value: str, right: bool) -> None:
         ("metadata=print:file=-", True),
     ],
 )
-def test_graphs(graph: str, right: bool) -> None:
+def test_filter_graphs_are_validated(graph: str, right: bool) -> None:
     if right:
         compiled("-vf", graph, "o.mp4")
     else:
         refused("-vf", graph, "o.mp4")
 
 
-def test_what_would_go_to_standard_output_goes_to_the_log() -> None:
+def test_filter_output_to_stdout_goes_to_the_log_instead() -> None:
     assert "metadata=mode=print" in compiled("-vf", "metadata=print:file=-", "o.mp4")
 
 
-def test_an_old_option_is_written_as_ffmpeg_9_knows_it() -> None:
+def test_old_options_are_rewritten_for_ffmpeg_9() -> None:
     out = compiled("-vsync", "0", "a.mp4", "b.mp4")
     assert "-vsync" not in out
     assert out.count("-fps_mode") == 2
@@ -228,7 +228,7 @@ def test_an_old_option_is_written_as_ffmpeg_9_knows_it() -> None:
         ["-i", "in.mp4", *["o.mp4"] * 300],
     ],
 )
-def test_command_lines_that_mean_nothing_here(argv: list[str]) -> None:
+def test_malformed_command_lines_are_rejected(argv: list[str]) -> None:
     with pytest.raises(ArgvNotAllowed):
         compile_argv("ffmpeg", argv, SESSION)
 
@@ -251,7 +251,7 @@ def test_command_lines_that_mean_nothing_here(argv: list[str]) -> None:
         (["-hwaccel", "auto", "in.mp4"], True),
     ],
 )
-def test_ffprobe(argv: list[str], right: bool) -> None:
+def test_ffprobe_command_lines_are_validated(argv: list[str], right: bool) -> None:
     if right:
         compile_argv("ffprobe", argv, SESSION)
     else:
@@ -259,29 +259,29 @@ def test_ffprobe(argv: list[str], right: bool) -> None:
             compile_argv("ffprobe", argv, SESSION)
 
 
-def test_there_are_two_tools() -> None:
-    with pytest.raises(ArgvNotAllowed, match="no such tool"):
+def test_other_tools_are_rejected() -> None:
+    with pytest.raises(ArgvNotAllowed, match="unknown tool"):
         compile_argv("ffplay", ["in.mp4"], SESSION)
 
 
-def test_a_signature_is_not_repeated_in_a_reason() -> None:
+def test_an_error_does_not_quote_a_urls_signature() -> None:
     assert "s3cr3t" not in refused("-i", "https://h/x.mp4?X-Signature=s3cr3t", "o.mp4")
 
 
-def test_what_is_refused_by_name_is_in_no_table() -> None:
+def test_refused_options_have_no_rule() -> None:
     assert not set(REFUSED) & set(RULES)
 
 
-def test_each_file_of_a_filter_has_its_place_and_name() -> None:
+def test_the_filter_tables_are_consistent() -> None:
     assert set(ROLES) <= set(OPTIONS)
-    assert set(_PLACES) == set(ROLES)
+    assert set(_POSITIONAL) == set(ROLES)
     for name, roles in ROLES.items():
         assert set(roles) <= OPTIONS[name], name
         assert set(_ALIASES.get(name, {})) <= OPTIONS[name], name
-        assert set(_PLACES[name].split()) <= OPTIONS[name], name
+        assert set(_POSITIONAL[name].split()) <= OPTIONS[name], name
 
 
-def test_commands_of_sendcmd_set_options_that_name_no_files() -> None:
+def test_sendcmd_may_set_only_options_that_name_no_files() -> None:
     def graph(commands: str, contents: dict[str, str] | None = None) -> str:
         session = Listing(["in.mp4", "f.ttf"], contents or {})
         argv = ["-i", "in.mp4", "-vf", f"sendcmd={commands},hue", "o.mp4"]
@@ -289,7 +289,7 @@ def test_commands_of_sendcmd_set_options_that_name_no_files() -> None:
 
     assert graph("c='1 hue s 0; 2-3 [enter] hue h 5'") == r"sendcmd=commands=1 hue s 0\;2-3 \[enter\] hue h 5,hue"
     text = "# first\n1 drawtext@t reinit fontfile=f.ttf:text='a b';\n2 Parsed_hue_1 b 1\n"
-    # The file is put in the place of its name, and the font is named by what it resolves to.
+    # The command file is inlined, and the font's path is resolved.
     assert "fontfile=./f.ttf" in graph("f=c.txt", {"c.txt": text})
     assert "c.txt" not in graph("f=c.txt", {"c.txt": text})
     for commands in (
@@ -330,7 +330,7 @@ def test_commands_of_sendcmd_set_options_that_name_no_files() -> None:
         ("setts=ts=\x01", None),
     ],
 )
-def test_bitstream_filters_are_read_as_ffmpeg_reads_them(given: str, written: str | None) -> None:
+def test_bitstream_filters_are_parsed_as_ffmpeg_parses_them(given: str, written: str | None) -> None:
     if written is None:
         refused("-c", "copy", "-bsf:v", given, "o.mp4")
     else:
@@ -338,7 +338,7 @@ def test_bitstream_filters_are_read_as_ffmpeg_reads_them(given: str, written: st
         assert out[out.index("-bsf:v") + 1] == written
 
 
-def test_a_codec_s_name_stands_for_the_encoder_that_opens_no_device() -> None:
+def test_a_codec_name_maps_to_its_software_encoder() -> None:
     out = compiled("-c:v", "h264", "-acodec", "mp3", "o.mkv")
     assert (out[out.index("-c:v") + 1], out[out.index("-acodec") + 1]) == ("libx264", "libmp3lame")
     assert set(ENCODER_OF_CODEC.values()) <= ENCODERS
@@ -348,31 +348,31 @@ def test_a_codec_s_name_stands_for_the_encoder_that_opens_no_device() -> None:
 
 
 @pytest.mark.parametrize("value", ["0", "-0:s", "v", ":a", "0:a:m:language:eng?", "#0x100", "i:0x100", "[v]", "-1"])
-def test_a_map_may_leave_out_the_number_of_the_file(value: str) -> None:
+def test_a_map_may_omit_the_input_index(value: str) -> None:
     assert compiled("-map", value, "o.mkv")[-7:-5] == ["-map", value]
-    assert "no map" in refused("-map", "[" + value + "]]", "o.mkv")
+    assert "not a valid map" in refused("-map", "[" + value + "]]", "o.mkv")
 
 
-def test_a_target_says_the_format_and_a_playlist_may_say_where_it_will_lie() -> None:
+def test_a_target_implies_the_format_and_a_playlist_may_have_a_base_url() -> None:
     assert compiled("-target", "pal-dvd", "o.bin")[-5:] == ["-protocol_whitelist", "file,pipe", "-f", "dvd", "./o.bin"]
     assert compiled("-target", "film-dv50", "o")[-2] == "dv"
     assert "output format is not allowed" in refused("-target", "pal-../x", "o.mpg")
-    assert "no target" in refused("-target", "film-dvd-dvd", "o.mpg")
+    assert "not a valid target" in refused("-target", "film-dvd-dvd", "o.mpg")
     assert "https://cdn.example.com/v/" in compiled("-hls_base_url", "https://cdn.example.com/v/", "o.m3u8")
     for prefix in ("file:///x/", "http://h/../x", "//h/", "http://h/\n#EXT", "ftp://h/"):
         refused("-hls_base_url", prefix, "o.m3u8")
 
 
-def test_encrypted_segments_are_written_through_crypto_and_nothing_else_is() -> None:
+def test_the_crypto_protocol_is_allowed_only_for_encrypted_segments() -> None:
     assert compiled("-hls_key_info_file", "ok.info", "o.m3u8")[-5:-3] == ["-protocol_whitelist", "crypto,file,pipe"]
     assert compiled("-hls_key_info_file", "ok.info", "o.mp4")[-5:-3] == ["-protocol_whitelist", "file,pipe"]
 
 
-def test_switches_that_take_a_value_in_one_ffmpeg_and_none_in_another_are_left_out() -> None:
+def test_switches_whose_syntax_differs_between_versions_are_dropped() -> None:
     assert "-autorotate" not in compile_argv("ffmpeg", ["-autorotate", "-i", "in.mp4", "o.mp4"], SESSION).argv
     assert "-noautorotate" in compile_argv("ffmpeg", ["-noautorotate", "-i", "in.mp4", "o.mp4"], SESSION).argv
-    # With its value it would be an output's name to the gate.
-    assert "no format" in refused("-fix_sub_duration_heartbeat", "0", "o.mp4")
+    # This is a switch, so the gate takes the `0` for an output name.
+    assert "format cannot be derived" in refused("-fix_sub_duration_heartbeat", "0", "o.mp4")
     assert "1" in compiled("-copypriorss", "1", "o.mp4")
 
 
@@ -380,45 +380,45 @@ def test_switches_that_take_a_value_in_one_ffmpeg_and_none_in_another_are_left_o
     "argv",
     [["-encoders"], ["-hide_banner", "-filters"], ["-h"], ["-hide_banner", "-h", "encoder=libx264"], ["-h", "full"]],
 )
-def test_what_a_program_can_do_may_be_asked(argv: list[str]) -> None:
+def test_help_and_feature_lists_are_allowed(argv: list[str]) -> None:
     assert compile_argv("ffmpeg", argv, SESSION).argv == tuple(argv)
 
 
 @pytest.mark.parametrize(
     "argv", [["-h", "protocol=http"], ["-sources", "alsa"], ["-h", "/etc/passwd"], ["-hide_banner"]]
 )
-def test_nothing_else_may_be_asked(argv: list[str]) -> None:
+def test_other_queries_are_rejected(argv: list[str]) -> None:
     with pytest.raises(ArgvNotAllowed):
         compile_argv("ffmpeg", argv, SESSION)
 
 
-def test_patterns_are_held_against_so_many_names_and_no_more(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(files, "LOOKS_MAX", 1000)
+def test_pattern_comparisons_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(files, "COMPARISONS_MAX", 1000)
     session = Listing(["in.mp4", *(f"{index}.png" for index in range(100))])
     for argv in (
         [item for index in range(10) for item in ("-passlogfile", f"p{index}")],
         ["-vf", ",".join(f"signature=filename=s{index}_%d" for index in range(10))],
         ["-passlogfile", "p", "o.mp4"] * 4 + ["-f", "tee", "|".join(f"[f=hls]{index}.m3u8" for index in range(6))],
     ):
-        with pytest.raises(ArgvNotAllowed, match="too many patterns"):
+        with pytest.raises(ArgvNotAllowed, match="too many file name patterns"):
             compile_argv("ffmpeg", ["-i", "in.mp4", *argv, "o.mp4"], session)
     assert compile_argv("ffmpeg", ["-i", "in.mp4", "-passlogfile", "p", "o_%d.mp4"], session)
 
 
-def test_what_costs_too_much_to_judge_or_to_start_is_refused() -> None:
+def test_oversized_commands_are_rejected() -> None:
     many = Listing(
         [f"{index}.mp4" for index in range(9000)], {"l.txt": "\n".join(f"file {n}.mp4" for n in range(9000))}
     )
     with pytest.raises(ArgvNotAllowed, match="reads more than"):
         compile_argv("ffmpeg", ["-f", "concat", "-i", "l.txt"] * 3 + ["-f", "null", "-"], many)
     scripts = Listing(["in.mp4"], {"g.txt": ",".join(["null"] * 1999)})
-    with pytest.raises(ArgvNotAllowed, match="texts that are named"):
+    with pytest.raises(ArgvNotAllowed, match="characters in total"):
         compile_argv("ffmpeg", ["-i", "in.mp4", *["-filter_script", "g.txt"] * 300, "o.mp4"], scripts)
     assert "longer than 1,048,576" in refused(*["-metadata", "a=" + "x" * 60_000] * 18, "o.mp4")
     assert "an argument has more than 131,071 bytes" in refused("-x264-params", "keyint=60:" * 14_000, "o.mp4")
     assert "arguments" in refused(*["-y"] * 5000, "o.mp4")
-    # Digits without end, in a value whose shape could be read in many ways.
-    assert "is no time" in refused("-t", "1" * 60_000 + "x", "o.mp4")
-    # A pattern of many pieces beside a long name: without going back this ends at once.
+    # A long run of digits must not make the regular expression backtrack.
+    assert "not a valid time" in refused("-t", "1" * 60_000 + "x", "o.mp4")
+    # A pattern with many pieces against a long name must not backtrack either.
     session = Listing(["in.mp4", "a" * 250])
     assert compile_argv("ffmpeg", ["-i", "in.mp4", "%da" * 80 + "b.png"], session)

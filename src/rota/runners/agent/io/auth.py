@@ -1,7 +1,4 @@
-"""What a runner proves itself with in a hello: a device's signature, or the pool's secret. Neither is ever shown.
-
-Spec: runners, "Connection handshake and authentication".
-"""
+"""Builds the credentials for a runner's hello: a device's signature or the pool's secret. Neither is ever logged."""
 
 import base64
 import os
@@ -14,20 +11,22 @@ from rota.runners.handshake import sign_hello
 from rota.runners.messages import DeviceAuth, PoolAuth
 
 NONCE_BYTES: Final = 24
-"""More than the 16 that are asked for, and no padding in base64."""
+"""The protocol requires at least 16 bytes. 24 bytes need no padding in base64."""
 
 Prove = Callable[[float], DeviceAuth | PoolAuth]
-"""Makes the proof of one hello at a wall-clock time, in seconds since 1970."""
+"""Returns the credentials for one hello, given the Unix time in seconds."""
 
 
-def of_device(kept: Callable[[], Identity], gateway: GatewayAddress) -> Prove:
-    """Signs for this gateway's host with the device's key as it is kept at that time, since it may be rotated while the
-    runner runs; a fresh nonce goes into each."""
-    return lambda wall: sign(kept(), gateway, wall)
+def of_device(load_identity: Callable[[], Identity], gateway: GatewayAddress) -> Prove:
+    """Returns a function that signs a hello for this gateway's host, with a fresh nonce.
+
+    The identity is loaded for each hello, because the key may be rotated while the runner is running.
+    """
+    return lambda wall: sign(load_identity(), gateway, wall)
 
 
 def sign(identity: Identity, gateway: GatewayAddress, wall: float, *, next_key: str | None = None) -> DeviceAuth:
-    """One proof of a device; see `handshake.sign_hello`."""
+    """Returns a device's signed credentials for one request. See `handshake.sign_hello`."""
     return sign_hello(
         private_key=base64.urlsafe_b64decode(identity.private_key + "=="), device_id=identity.device_id,
         host=gateway.host, wall=wall, nonce=os.urandom(NONCE_BYTES), next_key=next_key,
@@ -35,6 +34,6 @@ def sign(identity: Identity, gateway: GatewayAddress, wall: float, *, next_key: 
 
 
 def of_pool(credential: str, worker_name: str) -> Prove:
-    """Shows the pool's secret."""
+    """Returns a function that presents the pool's secret."""
     auth = PoolAuth(credential=credential, worker_name=worker_name)
     return lambda _wall: auth

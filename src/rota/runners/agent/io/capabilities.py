@@ -1,8 +1,6 @@
-"""What this machine can do, found by trying and not by asking: the capabilities of a hello.
+"""Detects the capabilities that a runner reports in its hello, by actually running ffmpeg and the sandbox.
 
-A runner without ffmpeg has no job types, and connects all the same, so that a fleet shows it with what it lacks.
-
-Spec: runners, "Capabilities".
+A runner without ffmpeg offers no job types but still connects, so that operators can see it and what it lacks.
 """
 
 import platform
@@ -23,20 +21,20 @@ from rota.settings import Settings
 from rota.version import __version__
 
 VERSION_TIMEOUT_S: Final = 20.0
-"""A program that takes longer to say its version is broken; a cold disk takes a second or two."""
+"""The timeout for `ffmpeg -version`, which takes a second or two with a cold disk cache."""
 _ARCHES: Final = {"x86_64": "amd64", "AMD64": "amd64", "aarch64": "arm64", "arm64": "arm64"}
 _SYSTEMS: Final = {"linux": "linux", "darwin": "darwin", "win32": "windows"}
 
 
 @dataclass(frozen=True, slots=True)
 class HostCapabilities:
-    """What was found.
+    """The result of probing this machine.
 
     Attributes:
-        capabilities: what a gateway is told.
-        tools: ffmpeg and ffprobe; None: there is none.
-        isolation: what stands around them; None: there are none.
-        lacks: what is missing, in words for a person; empty: nothing.
+        capabilities: The capabilities to report to the gateway.
+        tools: The paths of ffmpeg and ffprobe, or `None` if they are unavailable.
+        isolation: The sandbox that they run in, or `None` if they are unavailable.
+        lacks: A description of what is missing, or an empty string.
     """
 
     capabilities: Capabilities
@@ -46,16 +44,16 @@ class HostCapabilities:
 
 
 def system() -> tuple[str, str]:
-    """This machine's `os` and `arch`, in the words of the protocol."""
+    """Returns this machine's `os` and `arch`, as the protocol names them."""
     machine = platform.machine()
     return _SYSTEMS.get(sys.platform, sys.platform), _ARCHES.get(machine, machine or "unknown")
 
 
 def probe(settings: Settings) -> HostCapabilities:
-    """Tries what is here; it runs programs: call it in a thread.
+    """Detects this machine's capabilities. This blocks while it runs programs.
 
     Args:
-        settings: where ffmpeg is, how many slots, how large outputs may be.
+        settings: Provides the path of ffmpeg, the number of slots and the output size limit.
     """
     tools, isolation, version, lacks = None, None, "none", ""
     try:
@@ -81,15 +79,15 @@ def probe(settings: Settings) -> HostCapabilities:
 
 
 def _version_of(tools: Tools) -> str:
-    found = ""
+    version = ""
     for program in (tools.ffprobe, tools.ffmpeg):
         try:
-            said = subprocess.run(  # noqa: S603 - the very programs that are to be run
+            output = subprocess.run(  # noqa: S603 - these are the configured ffmpeg and ffprobe
                 [program, "-version"], env={}, stdin=subprocess.DEVNULL, capture_output=True, check=True,
                 timeout=VERSION_TIMEOUT_S,
             ).stdout.decode(errors="replace")  # fmt: skip
         except (OSError, subprocess.SubprocessError) as error:
-            raise MediaError(f"{program} cannot be used: {error}. Give another one in ROTA_FFMPEG.") from None
-        match = re.match(r"ff\w+ version (\S{1,100})", said)
-        found = match[1] if match else "unknown"
-    return found
+            raise MediaError(f"{program} cannot be used: {error}. Set ROTA_FFMPEG to a working ffmpeg.") from None
+        match = re.match(r"ff\w+ version (\S{1,100})", output)
+        version = match[1] if match else "unknown"
+    return version

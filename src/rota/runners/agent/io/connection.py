@@ -1,10 +1,8 @@
-"""One connection of a runner to its gateway: a websocket that carries the messages. It dials out, and never listens.
+"""One outgoing WebSocket connection from a runner to its gateway. A runner never listens on a port.
 
-It decides nothing: it hands on what comes, sends what it is given, and says how it ended. It has no pings of its own:
-what counts as life are bytes, also of a frame that is still arriving (S47, S50). No library logs what passes here,
-because it holds signatures and tokens (I10).
-
-Spec: runners, "Transport and envelope".
+The connection makes no decisions: it reports incoming frames, sends outgoing ones, and reports how it ended. It sends
+no WebSocket pings. Any incoming bytes count as a sign of life, so a large frame on a slow network is not mistaken for a
+dead connection. The library's logging is disabled, because frames contain signatures and tokens.
 """
 
 import asyncio
@@ -25,123 +23,127 @@ from rota.runners.agent.events import BytesReceived, Connected, DialFailed, Drop
 from rota.runners.frames import READ_BYTES_MAX, SUBPROTOCOL, from_gateway
 
 OPEN_TIMEOUT_S: Final = 20.0
-"""How long dialling may take, with a proxy and TLS on a slow line."""
+"""The connect timeout, which allows for a proxy and TLS on a slow network."""
 CLOSE_TIMEOUT_S: Final = 2.0
-"""How long to wait for a peer's goodbye."""
+"""How long to wait for the peer's close frame."""
 HEARD_EVERY_S: Final = 1.0
-"""How often bytes that are no whole frame yet are told."""
+"""The minimum interval between `BytesReceived` events."""
 OUTBOX_MAX: Final = 10_000
-"""Frames that may wait to be sent: progress of many jobs on a line that stalls for long. Then the link is given up."""
+"""The connection is aborted when more frames than this are queued, such as progress reports during a long stall."""
 REASON_CHARS_MAX: Final = 300
 ABNORMAL: Final = 1006
-"""The code of a connection that ended without one. Spec: RFC 6455, 7.4.1."""
+"""The close code of a connection that ended without a close frame (RFC 6455, section 7.4.1)."""
 
-LinkEvent = Connected | DialFailed | Received | BytesReceived | Dropped
+ConnectionEvent = Connected | DialFailed | Received | BytesReceived | Dropped
 
 log = get_logger("rota.runner")
 
 
 class GatewayConnection:
-    """A websocket to a gateway.
+    """A WebSocket connection to a gateway. It starts connecting when it is created.
 
     Args:
-        number: names it in this process.
-        gateway: where to.
-        tls: which certificates to trust.
-        say: told what happens: `BytesReceived` aside, `Connected` or `DialFailed` first, `DialFailed` or `Dropped`
-        last.
+        number: Identifies the connection within this process.
+        gateway: The address to connect to.
+        tls: The TLS context, with the trusted certificates.
+        emit: Receives the connection's events. Apart from `BytesReceived`, these are either a single `DialFailed`, or
+            `Connected`, any number of `Received`, and `Dropped`.
     """
 
     def __init__(
-        self, number: int, gateway: GatewayAddress, *, tls: ssl.SSLContext, say: Callable[[LinkEvent], None]
+        self, number: int, gateway: GatewayAddress, *, tls: ssl.SSLContext, say: Callable[[ConnectionEvent], None]
     ) -> None:
         self.number = number
         self._gateway = gateway
         self._tls = tls
-        self._say = say
+        self._emit = say
         self._outbox: asyncio.Queue[bytes | tuple[int, str]] = asyncio.Queue()
-        self._told_at = 0.0
+        self._reported_at = 0.0
         self._task = asyncio.get_running_loop().create_task(self._run())
 
     def send(self, frame: bytes) -> None:
-        """Takes a frame to send; never waits."""
+        """Queues a frame without blocking."""
         self._outbox.put_nowait(frame)
         if self._outbox.qsize() > OUTBOX_MAX:
             self._task.cancel()
 
     def hang(self, code: int, reason: str) -> None:
-        """Sends what waits, then closes."""
+        """Sends the queued frames, then closes the connection."""
         self._outbox.put_nowait((code, reason))
 
     def drop(self) -> None:
-        """Ends it without waiting for anything, as for a peer that does not answer."""
+        """Aborts the connection without waiting for the peer."""
         self._task.cancel()
 
     async def closed(self) -> None:
-        """Returns when it has ended."""
+        """Waits until the connection has ended."""
         await asyncio.wait([self._task])
 
     async def _run(self) -> None:
         socket: ClientConnection | None = None
-        end: DialFailed | Dropped
+        final_event: DialFailed | Dropped
         try:
             async with asyncio.timeout(OPEN_TIMEOUT_S):
                 socket = await self._dial()
-            end = await self._carry(socket)
+            final_event = await self._serve(socket)
         except InvalidStatus as error:
-            end = self._refused(error)
+            final_event = self._rejection_event(error)
         except (OSError, WebSocketException, SettingsError, asyncio.CancelledError) as error:
-            words = _words(error)
-            end = DialFailed(self.number, words) if socket is None else Dropped(self.number, ABNORMAL, words)
+            description = _describe(error)
+            final_event = (
+                DialFailed(self.number, description) if socket is None else Dropped(self.number, ABNORMAL, description)
+            )
             if socket is not None:
                 socket.transport.abort()
-        self._say(end)
+        self._emit(final_event)
 
     async def _dial(self) -> ClientConnection:
-        heard = self._heard_bytes
+        on_bytes = self._on_bytes
 
-        class Counted(ClientConnection):
+        class ObservedConnection(ClientConnection):
             def data_received(self, data: bytes) -> None:
-                heard()
+                on_bytes()
                 super().data_received(data)
 
         gateway = self._gateway
         proxy = proxy_to(gateway.host, gateway.port, tls=gateway.tls)
-        more: dict[str, Any] = {"proxy_ssl": self._tls} if proxy and proxy.startswith("https:") else {}
-        # No redirects are followed: what is signed is for the host that is dialled.
-        return await _Straight(
+        proxy_options: dict[str, Any] = {"proxy_ssl": self._tls} if proxy and proxy.startswith("https:") else {}
+        # Do not follow redirects: the hello is signed for this host only.
+        return await _ConnectWithoutRedirects(
             gateway.connect_url, subprotocols=[Subprotocol(SUBPROTOCOL)], max_size=READ_BYTES_MAX,
             ssl=self._tls if gateway.tls else None, compression=None, user_agent_header=None, logger=SILENT,
-            ping_interval=None, open_timeout=None, close_timeout=CLOSE_TIMEOUT_S, create_connection=Counted,
-            proxy=None if proxy is None else with_plain_account(proxy), **more,
+            ping_interval=None, open_timeout=None, close_timeout=CLOSE_TIMEOUT_S, create_connection=ObservedConnection,
+            proxy=None if proxy is None else with_plain_account(proxy), **proxy_options,
         )  # fmt: skip
 
-    def _heard_bytes(self) -> None:
+    def _on_bytes(self) -> None:
         now = asyncio.get_running_loop().time()
-        if now - self._told_at >= HEARD_EVERY_S:
-            self._told_at = now
-            self._say(BytesReceived(self.number))
+        if now - self._reported_at >= HEARD_EVERY_S:
+            self._reported_at = now
+            self._emit(BytesReceived(self.number))
 
-    async def _carry(self, socket: ClientConnection) -> DialFailed | Dropped:
+    async def _serve(self, socket: ClientConnection) -> DialFailed | Dropped:
         if socket.subprotocol != SUBPROTOCOL:
             await socket.close()
-            return DialFailed(self.number, f"what answers there does not speak {SUBPROTOCOL}")
-        writing = asyncio.create_task(self._write(socket))
-        self._say(Connected(self.number))
+            return DialFailed(self.number, f"the server does not support {SUBPROTOCOL}")
+        writer = asyncio.create_task(self._write(socket))
+        self._emit(Connected(self.number))
         try:
             async for frame in socket:
-                self._heard_frame(frame)
+                self._on_frame(frame)
         except ConnectionClosed:
-            pass  # as any other end: its code is below
+            pass  # the close code is read below, as for a clean close
         finally:
-            writing.cancel()
-        came, went = socket.protocol.close_rcvd, socket.protocol.close_sent
-        if came is not None:
-            return Dropped(self.number, came.code, came.reason[:REASON_CHARS_MAX])
-        words = f"closed from here with {went.code} {went.reason}" if went is not None else "the connection broke"
-        return Dropped(self.number, ABNORMAL, words[:REASON_CHARS_MAX].rstrip())
+            writer.cancel()
+        received, sent = socket.protocol.close_rcvd, socket.protocol.close_sent
+        if received is not None:
+            return Dropped(self.number, received.code, received.reason[:REASON_CHARS_MAX])
+        description = (
+            f"closed by the runner with {sent.code} {sent.reason}" if sent is not None else "the connection broke"
+        )
+        return Dropped(self.number, ABNORMAL, description[:REASON_CHARS_MAX].rstrip())
 
-    def _heard_frame(self, text: str | bytes) -> None:
+    def _on_frame(self, text: str | bytes) -> None:
         if isinstance(text, bytes):
             log.warning("gateway sent a binary frame, ignored", bytes=len(text))
             return
@@ -151,7 +153,7 @@ class GatewayConnection:
             log.warning("gateway sent what is no message", code=error.code, why=str(error))
             return
         if frame is not None:
-            self._say(Received(self.number, frame))
+            self._emit(Received(self.number, frame))
 
     async def _write(self, socket: ClientConnection) -> None:
         with contextlib.suppress(OSError, WebSocketException):
@@ -162,34 +164,38 @@ class GatewayConnection:
                     return
                 await socket.send(frame, text=True)
 
-    def _refused(self, error: InvalidStatus) -> DialFailed:
+    def _rejection_event(self, error: InvalidStatus) -> DialFailed:
         response = error.response
         wait = response.headers.get("Retry-After", "")
-        words = {401: "it wants other credentials", 404: "there is no gateway", 503: "it is not ready"}
+        description = {
+            401: "the server requires other credentials",
+            404: "there is no gateway",
+            503: "the gateway is not ready",
+        }
         return DialFailed(
             self.number,
-            words.get(response.status_code, f"it answered with status {response.status_code}"),
+            description.get(response.status_code, f"the server answered with status {response.status_code}"),
             float(wait) if wait.isdecimal() and len(wait) < 6 else None,
         )
 
 
-class _Straight(connect):
+class _ConnectWithoutRedirects(connect):
     def process_redirect(self, exc: Exception) -> Exception | str:
         return exc
 
 
-def _words(error: BaseException) -> str:
+def _describe(error: BaseException) -> str:
     match error:
         case ssl.SSLCertVerificationError():
-            return f"TLS: its certificate is not trusted ({error.verify_message}); runner_ca names more to trust"
+            return f"TLS: the certificate is not trusted ({error.verify_message}); add its CA to runner_ca"
         case ssl.SSLError():
             return f"TLS: {error.reason or error}"
         case TimeoutError():
-            return f"it did not answer within {OPEN_TIMEOUT_S:g} s"
+            return f"the server did not answer within {OPEN_TIMEOUT_S:g} s"
         case ProxyError() | InvalidProxy():
-            # Its address may hold an account, and the library quotes it.
+            # The library's message quotes the proxy URL, which may contain credentials.
             return f"the proxy: {redact(str(error))[:REASON_CHARS_MAX]}"
         case asyncio.CancelledError():
-            return "it was given up"
+            return "the runner aborted the connection"
         case _:
             return (str(error) or type(error).__name__)[:REASON_CHARS_MAX]

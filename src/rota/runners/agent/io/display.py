@@ -1,7 +1,7 @@
-"""What a person at a runner's machine sees: what it can do, whether it is connected, and how far each session is.
+"""A runner's console output: its capabilities, its connection status and the progress of each session.
 
-On a terminal, sessions are lines with a bar that move; elsewhere each event is one line of the log. Text from a gateway
-is made harmless before it reaches a terminal.
+On a terminal, each session has a live progress bar. Otherwise, each event is logged as one line. Text from the gateway
+is sanitised before it is written to a terminal.
 """
 
 import sys
@@ -28,35 +28,35 @@ from rota.runners.agent.events import (
 )
 from rota.runners.agent.io.capabilities import HostCapabilities
 
-_WAITS: Final = "waits for an op"
+_IDLE: Final = "waiting for an op"
 _CHARS_MAX: Final = 60
-NEARLY: Final = 99.9
-_WORDS: Final[Mapping[bool, str]] = MappingProxyType({True: "bold yellow", False: "default"})
+ALMOST_FULL: Final = 99.9
+_STYLE_BY_URGENCY: Final[Mapping[bool, str]] = MappingProxyType({True: "bold yellow", False: "default"})
 
 log = get_logger("rota.runner")
 
 
-def facts_of(ability: HostCapabilities, *, gateway: str, who: str) -> list[tuple[str, str | None]]:
-    """What a runner is and can do, for `terminal.print_facts`."""
-    can = ability.capabilities
+def startup_facts(host: HostCapabilities, *, gateway: str, who: str) -> list[tuple[str, str | None]]:
+    """Returns the rows that describe a runner at startup, for `terminal.print_facts`."""
+    capabilities = host.capabilities
     return [
         ("gateway", gateway),
         ("runner", who),
-        ("system", f"{can.os}/{can.arch}, rota {can.agent_version}"),
-        ("slots", str(can.slots)),
-        ("ffmpeg", can.ffmpeg_version if ability.tools else f"none: {ability.lacks}"),
-        ("jobs", ", ".join(can.job_types) or "none, until ffmpeg is here"),
-        ("isolation", ", ".join(can.isolation) or "the argv gate alone"),
-        ("container", can.container),
+        ("system", f"{capabilities.os}/{capabilities.arch}, rota {capabilities.agent_version}"),
+        ("slots", str(capabilities.slots)),
+        ("ffmpeg", capabilities.ffmpeg_version if host.tools else f"none: {host.lacks}"),
+        ("jobs", ", ".join(capabilities.job_types) or "none, until ffmpeg is installed"),
+        ("isolation", ", ".join(capabilities.isolation) or "only the argv gate"),
+        ("container", capabilities.container),
     ]
 
 
 class LogDisplay:
-    """For logs: one line for each thing."""
+    """Logs one line per event, for output that is not a terminal."""
 
-    def saw(self, what: Event | Command) -> None:
-        """Something happened, or is about to."""
-        match what:
+    def saw(self, item: Event | Command) -> None:
+        """Logs an event or command, if it is of interest to the operator."""
+        match item:
             case Notify(event, text, urgent):
                 (log.warning if urgent else log.info)(event, text=text)
             case OpenSession(job_id, assign):
@@ -70,11 +70,11 @@ class LogDisplay:
                 pass
 
     def close(self) -> None:
-        """Nothing is left to show."""
+        """Does nothing: there is no terminal state to restore."""
 
 
 class TerminalDisplay:
-    """For people: a bar for each session, and lines above them."""
+    """Shows a progress bar for each session, with messages above the bars."""
 
     def __init__(self) -> None:
         self.progress = Progress(
@@ -85,48 +85,48 @@ class TerminalDisplay:
         self.progress.start()
         self._tasks: dict[str, TaskID] = {}
 
-    def saw(self, what: Event | Command) -> None:
-        """Something happened, or is about to."""
-        match what:
+    def saw(self, item: Event | Command) -> None:
+        """Updates the terminal for an event or command, if it is of interest to the operator."""
+        match item:
             case Notify(_, text, urgent):
-                self._line(text, style=_WORDS[urgent])
+                self._print(text, style=_STYLE_BY_URGENCY[urgent])
             case OpenSession(job_id, assign):
-                name = f"{job_id[:8]} {_short(assign.job_type)}"
-                self._tasks[job_id] = self.progress.add_task(name, total=None, percent="", detail=_WAITS)
+                name = f"{job_id[:8]} {_truncate(assign.job_type)}"
+                self._tasks[job_id] = self.progress.add_task(name, total=None, percent="", detail=_IDLE)
             case RunOp(job_id=job_id, op=op):
-                self._move(job_id, None, op)
+                self._update_bar(job_id, None, op)
             case OpProgressed(job_id=job_id, percent=percent, stage=stage, detail=detail):
-                self._move(job_id, percent, f"{stage} {detail or ''}")
+                self._update_bar(job_id, percent, f"{stage} {detail or ''}")
             case OpEnded(job_id=job_id, answer=answer):
-                self._move(job_id, None, _WAITS if answer.error is None else f"{answer.error.code}, {_WAITS}")
+                self._update_bar(job_id, None, _IDLE if answer.error is None else f"{answer.error.code}, {_IDLE}")
             case EndSession(job_id=job_id, reason=reason):
-                self._line(f"{job_id[:8]} ends: {reason}", style="dim")
+                self._print(f"{job_id[:8]} ends: {reason}", style="dim")
             case SessionEnded(job_id=job_id) if job_id in self._tasks:
                 self.progress.remove_task(self._tasks.pop(job_id))
             case _:
                 pass
 
     def close(self) -> None:
-        """Takes the bars away."""
+        """Removes the progress bars."""
         self.progress.stop()
 
-    def _move(self, job_id: str, percent: float | None, detail: str) -> None:
+    def _update_bar(self, job_id: str, percent: float | None, detail: str) -> None:
         task = self._tasks.get(job_id)
         if task is not None:
-            # One that is full would stop its clock, and this is but one op of its session.
+            # Stay below 100 %: a full bar stops its elapsed-time clock, but the session continues after this op.
             self.progress.update(
-                task, completed=min(percent or 0.0, NEARLY), total=None if percent is None else 100.0,
-                percent="" if percent is None else f"{percent:.0f} %", detail=_short(detail),
+                task, completed=min(percent or 0.0, ALMOST_FULL), total=None if percent is None else 100.0,
+                percent="" if percent is None else f"{percent:.0f} %", detail=_truncate(detail),
             )  # fmt: skip
 
-    def _line(self, text: str, *, style: str) -> None:
+    def _print(self, text: str, *, style: str) -> None:
         self.progress.console.print(Text(plain(text).plain, style=style))
 
 
-def shown_for(*, terminal: bool | None = None) -> LogDisplay | TerminalDisplay:
-    """What fits where this program writes; `terminal` says it instead."""
+def make_display(*, terminal: bool | None = None) -> LogDisplay | TerminalDisplay:
+    """Returns the display that suits stderr. `terminal` overrides the detection of a terminal."""
     return TerminalDisplay() if (sys.stderr.isatty() if terminal is None else terminal) else LogDisplay()
 
 
-def _short(text: str) -> str:
+def _truncate(text: str) -> str:
     return plain(text).plain[:_CHARS_MAX]

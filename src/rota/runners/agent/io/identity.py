@@ -1,9 +1,7 @@
-"""What a paired device keeps: its name at the gateway and its Ed25519 key, in one file that only its user may read.
+"""Stores a paired device's identity, its ID at the gateway and its Ed25519 key, in a file that only its owner can read.
 
-The key is made here and never leaves this machine; a gateway gets its public half. The file is written whole or not at
-all. One that others may read is refused, as ssh refuses such a key: it must count as known to them.
-
-Spec: runners, "Connection handshake and authentication".
+The private key is generated here and never leaves the machine. The file is written atomically. Like ssh, the runner
+rejects a key file that other users can read, because the key must be considered compromised.
 """
 
 import base64
@@ -22,15 +20,15 @@ from rota.textfiles import decode
 
 FILE_NAME: Final = "device.json"
 NEXT_NAME: Final = "device.next.json"
-"""The pairing with its next key, while that is registered: one whose answer was lost on the way is not lost itself."""
+"""Holds the new key during a rotation, so that the key survives if the gateway's response is lost."""
 MODE: Final = 0o600
 BEGUN_NAME: Final = "device.begun.json"
-"""A pairing that was asked for and not yet answered."""
+"""Holds the key of a pairing request that has not been answered yet."""
 FILE_BYTES_MAX: Final = 64 * 1024
 
 
 class Identity(msgspec.Struct, frozen=True, rename="camel"):
-    """One pairing: this device at one gateway. Its key is not shown."""
+    """The pairing of this device with one gateway. Its `repr` omits the key."""
 
     gateway: str
     device_id: str
@@ -43,104 +41,92 @@ class Identity(msgspec.Struct, frozen=True, rename="camel"):
 
     @property
     def public_key(self) -> str:
-        """The public half of its key, in base64url."""
-        return public_of(self.private_key)
+        """The public key, in base64url."""
+        return public_key_of(self.private_key)
 
     @property
     def key(self) -> Ed25519PrivateKey:
-        """The private key.
-
-        Raises: ValueError if the file holds something else.
-        """
-        return _key_of(self.private_key)
+        """The private key. Raises `ValueError` if the stored key is malformed."""
+        return _parse_key(self.private_key)
 
 
 class PendingPairing(msgspec.Struct, frozen=True, rename="camel"):
-    """A pairing that was asked for: its key, which is not shown, and for which code, as SHA-256 in hexadecimal."""
+    """An unanswered pairing request: the hexadecimal SHA-256 of its code, and its key, which `repr` omits."""
 
     code_hash: str
     private_key: str
 
     def __repr__(self) -> str:
-        return "Begun(…)"
+        return "PendingPairing(…)"
 
 
-Kept = TypeVar("Kept", Identity, PendingPairing)
+Stored = TypeVar("Stored", Identity, PendingPairing)
 
 
 def new_key() -> tuple[str, str]:
-    """A new key: its private and its public half, each 32 bytes in base64url without padding."""
+    """Generates a key pair and returns the private and the public key, each as 32 bytes in unpadded base64url."""
     key = Ed25519PrivateKey.generate()
-    return _text(key.private_bytes_raw()), _text(key.public_key().public_bytes_raw())
+    return _base64url(key.private_bytes_raw()), _base64url(key.public_key().public_bytes_raw())
 
 
 def write_identity(folder: Path, identity: Identity, *, name: str = FILE_NAME) -> Path:
-    """Keeps a pairing, in place of any older one.
-
-    Raises: OSError.
-    """
+    """Stores an identity, replacing any existing one, and returns the file's path. May raise `OSError`."""
     return _write(folder, name, identity)
 
 
-def begun_key(folder: Path, code_hash: str) -> str:
-    """The private key for a pairing with this code: that of a request before whose answer was lost, else a new one,
-    kept until `end_pairing`.
+def pending_key(folder: Path, code_hash: str) -> str:
+    """Returns the private key to pair with, and stores it until `end_pairing` is called.
 
-    Raises: OSError.
+    If a previous request with the same code got no response, its key is reused. May raise `OSError`.
     """
     try:
-        begun = _read(folder / BEGUN_NAME, PendingPairing)
+        pending = _read(folder / BEGUN_NAME, PendingPairing)
     except SettingsError:
-        begun = None  # nobody can have been promised anything by it
-    if begun is None or begun.code_hash != code_hash:
-        begun = PendingPairing(code_hash, new_key()[0])
-        _write(folder, BEGUN_NAME, begun)
-    return begun.private_key
+        pending = None  # an unreadable or exposed key must not be reused
+    if pending is None or pending.code_hash != code_hash:
+        pending = PendingPairing(code_hash, new_key()[0])
+        _write(folder, BEGUN_NAME, pending)
+    return pending.private_key
 
 
 def end_pairing(folder: Path) -> None:
-    """The pairing that was asked for is kept: its beginning is not needed any more.
-
-    Raises: OSError.
-    """
+    """Deletes the pending pairing, once the identity has been stored. May raise `OSError`."""
     (folder / BEGUN_NAME).unlink(missing_ok=True)
 
 
 def _write(folder: Path, name: str, content: Identity | PendingPairing) -> Path:
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    descriptor, made = tempfile.mkstemp(prefix=FILE_NAME, dir=folder)  # made with 0600
+    descriptor, temporary = tempfile.mkstemp(prefix=FILE_NAME, dir=folder)  # created with mode 0600
     try:
         with os.fdopen(descriptor, "wb") as file:
             os.fchmod(file.fileno(), MODE)
             file.write(msgspec.json.format(msgspec.json.encode(content)) + b"\n")
             file.flush()
             os.fsync(file.fileno())
-        os.replace(made, folder / name)
+        os.replace(temporary, folder / name)
     except BaseException:
         with contextlib.suppress(OSError):
-            os.unlink(made)
+            os.unlink(temporary)
         raise
     return folder / name
 
 
-def take_next(folder: Path) -> Path:
-    """The next key was registered: it is the device's key from now on.
-
-    Raises: OSError.
-    """
+def activate_next_key(folder: Path) -> Path:
+    """Makes the newly registered key the device's key, and returns the file's path. May raise `OSError`."""
     os.replace(folder / NEXT_NAME, folder / FILE_NAME)
     return folder / FILE_NAME
 
 
 def read_identity(folder: Path, *, name: str = FILE_NAME) -> Identity | None:
-    """The pairing that is kept here; None: this device is not paired.
+    """Returns the stored identity, or `None` if this device is not paired.
 
-    Raises: SettingsError if the file may be read by others, or is not what `write_identity` writes.
+    Raises:
+        SettingsError: The file is unreadable, malformed, or accessible to other users.
     """
     return _read(folder / name, Identity)
 
 
-def _read(path: Path, kind: type[Kept]) -> Kept | None:
+def _read(path: Path, kind: type[Stored]) -> Stored | None:
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC | os.O_NONBLOCK)
     except FileNotFoundError:
@@ -148,34 +134,35 @@ def _read(path: Path, kind: type[Kept]) -> Kept | None:
     except OSError as error:
         raise SettingsError(f"{path} cannot be read: {error.strerror}.") from None
     with os.fdopen(descriptor, "rb") as file:
-        found = os.fstat(descriptor)
-        if not stat.S_ISREG(found.st_mode):
-            raise SettingsError(f"{path} is no file. Remove it, and pair this device with `rota runner pair CODE`.")
-        if found.st_mode & 0o077:
+        status = os.fstat(descriptor)
+        if not stat.S_ISREG(status.st_mode):
             raise SettingsError(
-                f"{path} may be read by others, and it holds the key of this device. Pair it again, "
-                "or set its mode to 0600 if nobody has seen it."
+                f"{path} is not a regular file. Remove it, and pair this device with `rota runner pair CODE`."
+            )
+        if status.st_mode & 0o077:
+            raise SettingsError(
+                f"{path} holds this device's private key, but can be read by others. Pair the device again, or "
+                "set the file's mode to 0600 if you are sure that the key was not exposed."
             )
         content = file.read(FILE_BYTES_MAX)
     try:
-        kept = msgspec.json.decode(decode(content), type=kind)
-        _key_of(kept.private_key)
+        stored = msgspec.json.decode(decode(content), type=kind)
+        _parse_key(stored.private_key)
     except (msgspec.DecodeError, ValueError):
-        raise SettingsError(f"{path} holds no pairing. Pair this device again with `rota runner pair CODE`.") from None
-    return kept
+        raise SettingsError(
+            f"{path} is not a valid pairing file. Pair this device again with `rota runner pair CODE`."
+        ) from None
+    return stored
 
 
-def public_of(private_key: str) -> str:
-    """The public half of a key, in base64url.
-
-    Raises: ValueError if it is no key.
-    """
-    return _text(_key_of(private_key).public_key().public_bytes_raw())
+def public_key_of(private_key: str) -> str:
+    """Returns the public key for a private key, in base64url. Raises `ValueError` if the key is malformed."""
+    return _base64url(_parse_key(private_key).public_key().public_bytes_raw())
 
 
-def _key_of(text: str) -> Ed25519PrivateKey:
+def _parse_key(text: str) -> Ed25519PrivateKey:
     return Ed25519PrivateKey.from_private_bytes(base64.urlsafe_b64decode(text + "=="))
 
 
-def _text(raw: bytes) -> str:
+def _base64url(raw: bytes) -> str:
     return base64.urlsafe_b64encode(raw).rstrip(b"=").decode()

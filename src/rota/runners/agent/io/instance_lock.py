@@ -1,9 +1,7 @@
-"""One runner on a machine works with one state folder: two with the key of one device would end each other's
-connections for ever, because the newest wins.
+"""Ensures that only one runner uses a state folder at a time.
 
-The lock ends with the process, however that ends.
-
-Spec: runners, "Connection handshake and authentication".
+The gateway keeps only a device's newest connection, so two runners with the same key would disconnect each other
+forever. The operating system releases the lock when the process exits, for whatever reason.
 """
 
 import contextlib
@@ -19,10 +17,11 @@ LOCK_NAME: Final = "lock"
 
 
 @contextlib.contextmanager
-def alone(folder: Path) -> Iterator[None]:
-    """Holds a state folder, which is made if it is missing.
+def lock_state_folder(folder: Path) -> Iterator[None]:
+    """Locks a state folder for the duration of the block, and creates the folder if it is missing.
 
-    Raises: SettingsError if another runner holds it, or it cannot be used.
+    Raises:
+        SettingsError: Another runner holds the lock, or the folder cannot be used.
     """
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -41,8 +40,9 @@ def _lock(folder: Path, descriptor: int) -> None:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         raise SettingsError(
-            f"The state folder {folder} is used by another runner on this machine. One is enough: ROTA_RUNNER_SLOTS "
-            "says how many jobs it takes at once. Another one needs its own ROTA_RUNNER_STATE, and name or pairing."
+            f"The state folder {folder} is used by another runner on this machine. To run more jobs at once, "
+            "raise ROTA_RUNNER_SLOTS. A second runner needs its own ROTA_RUNNER_STATE, and its own name or "
+            "pairing."
         ) from None
     except OSError as error:
         raise SettingsError(f"The state folder {folder} cannot be locked: {error.strerror}.") from None

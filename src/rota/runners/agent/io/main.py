@@ -1,7 +1,4 @@
-"""Puts a runner together from settings: who it is, what it can do, where its folders are; then runs it.
-
-Spec: runners, "Overview and scope".
-"""
+"""Wires a runner process from the settings (identity, capabilities, folders, signals) and runs it."""
 
 import asyncio
 import errno
@@ -34,25 +31,27 @@ from rota.runners.media.io.run import MEMORY_SHARE, ToolRunner
 from rota.runners.messages import Assign
 from rota.settings import Settings, path_of
 
-Made = TypeVar("Made")
+T = TypeVar("T")
 
-STATE: Final = "~/.rota/runner"
-SESSIONS: Final = "runner-"
-"""How the names of runners' folders of sessions begin."""
+DEFAULT_STATE_FOLDER: Final = "~/.rota/runner"
+SCRATCH_PREFIX: Final = "runner-"
+"""The name prefix of the folder that holds one runner's sessions."""
 
-PATIENT: Final = "No new jobs are taken. What runs goes on until it is closed; Ctrl-C again ends it at once."
-AT_ONCE: Final = "No new jobs are taken, and what runs ends at once."
+GRACEFUL_NOTICE: Final = (
+    "No new jobs are accepted. Open sessions continue until they are closed; press Ctrl-C again to stop them."
+)
+IMMEDIATE_NOTICE: Final = "No new jobs are accepted, and open sessions are stopped immediately."
 
 
 @dataclass(frozen=True, slots=True)
 class RunnerIdentity:
-    """What a runner is at its gateway.
+    """How a runner identifies itself to its gateway.
 
     Attributes:
-        gateway: where it dials.
-        prove: makes the proof of a hello.
-        name: for people.
-        pooled: a worker of the pool, and no paired device.
+        gateway: The gateway's address.
+        prove: Returns the credentials for a hello.
+        name: The name for display.
+        pooled: True for a pool runner, false for a paired device.
     """
 
     gateway: GatewayAddress
@@ -62,41 +61,44 @@ class RunnerIdentity:
 
 
 def state_folder(settings: Settings) -> Path:
-    """Where a runner keeps its key and its logs.
+    """Returns the folder that holds the runner's key and logs.
 
-    Raises: SettingsError if nothing is set, and its user has no home folder.
+    Raises:
+        SettingsError: No folder is configured and the user has no home folder.
     """
-    return path_of(settings.runner_state or STATE)
+    return path_of(settings.runner_state or DEFAULT_STATE_FOLDER)
 
 
 def scratch_folder(settings: Settings) -> Path:
-    """Where the folders of its sessions are; raises as `state_folder`."""
-    named = settings.runner_scratch
-    return path_of(named) if named else state_folder(settings) / "scratch"
+    """Returns the folder that holds the sessions' files. Raises `SettingsError` like `state_folder`."""
+    configured = settings.runner_scratch
+    return path_of(configured) if configured else state_folder(settings) / "scratch"
 
 
-def gateway_of(settings: Settings, kept: str | None = None) -> GatewayAddress:
-    """The gateway that the settings name; else the one of the pairing.
+def gateway_of(settings: Settings, paired_with: str | None = None) -> GatewayAddress:
+    """Returns the configured gateway, or else the one that the device is paired with.
 
-    Raises: SettingsError if there is none, or its address is no good.
+    Raises:
+        SettingsError: Neither is set, or the address is invalid.
     """
-    named = settings.runner_gateway or kept
-    if not named:
+    configured = settings.runner_gateway or paired_with
+    if not configured:
         raise SettingsError(
             "No gateway is set. Set ROTA_RUNNER_GATEWAY=wss://host, or put runner_gateway into rota.toml."
         )
-    return parse_gateway(named, plain_allowed=settings.runner_tls == "development")
+    return parse_gateway(configured, plain_allowed=settings.runner_tls == "development")
 
 
 def name_of(settings: Settings) -> str:
-    """What people call this runner."""
+    """Returns the runner's display name."""
     return settings.runner_name or platform.node() or "runner"
 
 
 def who(settings: Settings, *, pool: bool) -> RunnerIdentity:
-    """What this runner is: a worker of the pool, or the device that was paired here.
+    """Returns the runner's identity: a member of the pool, or the device that was paired on this machine.
 
-    Raises: SettingsError that says what is missing.
+    Raises:
+        SettingsError: The pool's secret, the pairing or the gateway's address is missing.
     """
     if pool:
         if not settings.runner_credential:
@@ -105,49 +107,51 @@ def who(settings: Settings, *, pool: bool) -> RunnerIdentity:
         return RunnerIdentity(
             gateway_of(settings), auth.of_pool(settings.runner_credential, name), f"{name}, of the pool", True
         )
-    identity = read_identity(state_folder(settings))
-    if identity is None:
+    device = read_identity(state_folder(settings))
+    if device is None:
         raise SettingsError(
             "This machine is not paired. Get a code from your organisation and run `rota runner pair CODE`, "
-            "or `rota runner run --pool` for a worker of the pool."
+            "or run `rota runner run --pool` to join the pool."
         )
-    gateway = gateway_of(settings, identity.gateway)
+    gateway = gateway_of(settings, device.gateway)
     return RunnerIdentity(
         gateway,
-        auth.of_device(_kept(state_folder(settings), identity), gateway),
-        f"{identity.name}, of {identity.org_id}",
+        auth.of_device(_identity_loader(state_folder(settings), device), gateway),
+        f"{device.name}, of {device.org_id}",
         False,
     )
 
 
-def _kept(folder: Path, first: Identity) -> Callable[[], Identity]:
-    """The pairing as it is kept now; as it was at the start, should it not be readable just now."""
+def _identity_loader(folder: Path, initial: Identity) -> Callable[[], Identity]:
+    """Returns a function that reloads the identity, falling back to `initial` if the file cannot be read."""
 
     def read() -> Identity:
         try:
-            return read_identity(folder) or first
+            return read_identity(folder) or initial
         except SettingsError:
-            return first
+            return initial
 
     return read
 
 
-async def run_runner(settings: Settings, *, is_who: RunnerIdentity, ability: HostCapabilities, shown: Display) -> int:
-    """Runs a runner until it was drained by a signal, or its gateway refuses it for good.
+async def run_runner(settings: Settings, *, identity: RunnerIdentity, host: HostCapabilities, display: Display) -> int:
+    """Runs a runner until it has shut down after a signal, and returns the exit status.
 
-    SIGTERM, and a second Ctrl-C, let no session go on; the first Ctrl-C lets those that run end. SIGHUP, of a terminal
-    that closes, is like SIGTERM where it is the first of all, and nothing where it is not, or was ignored from the
-    start (nohup).
-
-    Returns: the exit status.
+    The first Ctrl-C lets open sessions finish. SIGTERM or a second Ctrl-C stops them immediately. SIGHUP, which a
+    closing terminal sends, acts like SIGTERM if it is the first signal. It has no effect after another signal, or if it
+    was ignored at startup (nohup).
     """
-    ring = await _usable(lambda: RotatingLog(state_folder(settings) / "log"), "runner_state", state_folder(settings))
+    ring = await _prepare_folder(
+        lambda: RotatingLog(state_folder(settings) / "log"), "runner_state", state_folder(settings)
+    )
     tls = trusted(settings.runner_ca)
-    develops, gateway = settings.runner_tls == "development", is_who.gateway.host
-    transfers = Transfers(TransferSettings(tls=tls, plain=develops, near=develops or is_here(gateway), gateway=gateway))
+    development, gateway = settings.runner_tls == "development", identity.gateway.host
+    transfers = Transfers(
+        TransferSettings(tls=tls, plain=development, near=development or is_here(gateway), gateway=gateway)
+    )
     tools = None
-    if ability.tools and ability.isolation:
-        tools = ToolRunner(ability.tools, ability.isolation, memory_bytes_max=_memory_bytes_of_one(settings))
+    if host.tools and host.isolation:
+        tools = ToolRunner(host.tools, host.isolation, memory_bytes_max=_memory_bytes_per_slot(settings))
 
     def make_media(files: Path, assign: Assign) -> MediaSession:
         assert tools is not None, "a runner without ffmpeg is given no jobs"
@@ -157,21 +161,23 @@ async def run_runner(settings: Settings, *, is_who: RunnerIdentity, ability: Hos
         )
         return MediaSession(files, tools, bounds, transfers)
 
-    scratch = Scratch(scratch_folder(settings), prefix=SESSIONS, left=lambda path: ring.write("folder left", path=path))
-    await _usable(lambda: _open(scratch), "runner_scratch", scratch_folder(settings))
+    scratch = Scratch(
+        scratch_folder(settings), prefix=SCRATCH_PREFIX, left=lambda path: ring.write("folder left", path=path)
+    )
+    await _prepare_folder(lambda: _open_scratch(scratch), "runner_scratch", scratch_folder(settings))
     runner = Runner(
-        agent=Agent(ability.capabilities, Random()),  # noqa: S311 - jitter, and ids for logs
-        gateway=is_who.gateway,
+        agent=Agent(host.capabilities, Random()),  # noqa: S311 - jitter, and ids for logs
+        gateway=identity.gateway,
         tls=tls,
-        prove=is_who.prove,
-        capabilities=ability.capabilities,
+        prove=identity.prove,
+        capabilities=host.capabilities,
         scratch=scratch,
         make_media=make_media,
         room=DiskQuota(settings.runner_floor_mib * MIB, settings.runner_quota_mib * MIB),
         ring=ring,
-        shown=shown,
+        shown=display,
     )
-    _on_signals(runner.drain, shown)
+    _on_signals(runner.drain, display)
     try:
         return await runner.run()
     finally:
@@ -181,38 +187,38 @@ async def run_runner(settings: Settings, *, is_who: RunnerIdentity, ability: Hos
         ring.close()
 
 
-async def _usable(make: Callable[[], Made], setting: str, folder: Path) -> Made:
+async def _prepare_folder(make: Callable[[], T], setting: str, folder: Path) -> T:
     try:
         return await asyncio.to_thread(make)
     except OSError as error:
-        raise SettingsError(f"{setting}: {folder} cannot be used: {error.strerror}. Name another folder.") from None
+        raise SettingsError(f"{setting}: {folder} cannot be used: {error.strerror}. Choose another folder.") from None
 
 
-def _open(scratch: Scratch) -> None:
+def _open_scratch(scratch: Scratch) -> None:
     try:
         scratch.open()
     except OSError as error:
-        # A disk that is full may have room again: the runner says so, and waits.
+        # A full disk may be temporary: the runner reports it and waits for free space.
         if error.errno not in (errno.ENOSPC, errno.EDQUOT):
             raise
 
 
-def _memory_bytes_of_one(settings: Settings) -> int:
+def _memory_bytes_per_slot(settings: Settings) -> int:
     if settings.runner_memory_mib is not None:
         return settings.runner_memory_mib * MIB
     return int(memory_bytes() * MEMORY_SHARE) // settings.runner_slots
 
 
-def _on_signals(drain: Callable[..., None], shown: Display) -> None:
-    asked: list[int] = []
+def _on_signals(drain: Callable[..., None], display: Display) -> None:
+    received: list[int] = []
 
     def stop(number: int) -> None:
-        if number == signal.SIGHUP and asked:
+        if number == signal.SIGHUP and received:
             return
-        patient = number == signal.SIGINT and not asked
-        asked.append(number)
-        shown.saw(Notify("draining", PATIENT if patient else AT_ONCE))
-        drain("stopped here", deadline_s=None if patient else 0.0)
+        graceful = number == signal.SIGINT and not received
+        received.append(number)
+        display.saw(Notify("draining", GRACEFUL_NOTICE if graceful else IMMEDIATE_NOTICE))
+        drain("stopped here", deadline_s=None if graceful else 0.0)
 
     loop = asyncio.get_running_loop()
     for number in stop_signals():

@@ -1,0 +1,1 @@
+"""Parsers for ffmpeg syntax: command lines (`commandline`), filter graphs (`graph`) and quoting (`tokens`)."""

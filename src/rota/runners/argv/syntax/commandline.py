@@ -1,7 +1,7 @@
-"""The command line of ffmpeg, taken apart as ffmpeg takes it apart: options, inputs, outputs.
+"""Parses an ffmpeg command line into options, inputs and outputs, the way ffmpeg does.
 
-ffmpeg reads left to right. An option that takes a value takes the next element, whatever it looks like; `-i` ends an
-input, a bare word ends an output, and what stands before it belongs to it. Nothing is judged here but the shape.
+ffmpeg reads from left to right. An option with a value consumes the next argument, whatever it looks like. `-i` names
+an input and a bare word names an output; the options before either apply to it. Values are not validated here.
 """
 
 import re
@@ -14,51 +14,51 @@ from rota.runners.argv.tables.options import REFUSED, RULES, OptionRule
 ARGUMENTS_MAX = 5000
 ARGUMENT_CHARACTERS_MAX = 256 * 1024
 CHARACTERS_MAX = 1024 * 1024
-"""Of a whole command line: no system starts a program with many more."""
+"""The limit for a whole command line. Operating systems do not allow much more."""
 
 _SPECIFIER = re.compile(r"[\w.:#+@ /-]*")
 _NAME = re.compile(r"[A-Za-z0-9_][\w.-]*")
 
 
 @dataclass(frozen=True, slots=True)
-class Given:
-    """An option as it was given."""
+class ParsedOption:
+    """An option from the command line, with its rule."""
 
     name: str
     specifier: str
     value: str | None
-    """None for a switch."""
+    """`None` for a switch."""
     negated: bool
     rule: OptionRule
 
     @property
     def argument(self) -> str:
-        """How a message names it."""
+        """The option as it appears in error messages."""
         return "-" + ("no" if self.negated else "") + self.name + (f":{self.specifier}" if self.specifier else "")
 
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """An input or an output, with the options before it."""
+    """An input or an output, with its options."""
 
     name: str
-    options: tuple[Given, ...]
+    options: tuple[ParsedOption, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class CommandLine:
-    """A whole command line."""
+    """A parsed command line."""
 
-    everywhere: tuple[Given, ...]
+    global_options: tuple[ParsedOption, ...]
     inputs: tuple[File, ...]
     outputs: tuple[File, ...]
 
 
 def check_elements(argv: Sequence[str]) -> None:
-    """Refuse what no program could be given, or what is too long to be judged.
+    """Rejects arguments that cannot be passed to a program or are too large to validate.
 
     Raises:
-        ArgvNotAllowed: An element holds a NUL or is no Unicode, or there is too much of it.
+        ArgvNotAllowed: An argument contains a NUL or is not valid Unicode, or a size limit is exceeded.
     """
     if len(argv) > ARGUMENTS_MAX:
         raise ArgvNotAllowed(f"{len(argv)} arguments", f"there are more than {ARGUMENTS_MAX}")
@@ -69,47 +69,35 @@ def check_elements(argv: Sequence[str]) -> None:
         if len(element) > ARGUMENT_CHARACTERS_MAX:
             raise ArgvNotAllowed(where, f"it is longer than {ARGUMENT_CHARACTERS_MAX} characters")
         if "\0" in element:
-            raise ArgvNotAllowed(where, "it holds a NUL")
+            raise ArgvNotAllowed(where, "it contains a NUL")
         try:
             element.encode()
         except UnicodeEncodeError:
-            raise ArgvNotAllowed(where, "it is no Unicode text") from None
+            raise ArgvNotAllowed(where, "it is not valid Unicode") from None
 
 
 def split_option(element: str) -> tuple[str, str]:
-    """Take `-name:specifier` apart.
-
-    Args:
-        element: An element that begins with `-`.
-
-    Returns:
-        The name and the specifier; an empty one if there is none.
+    """Splits `-name:specifier` into the name and the stream specifier, which may be empty.
 
     Raises:
-        ArgvNotAllowed: No option of ffmpeg is written like this.
+        ArgvNotAllowed: The argument does not have the syntax of an allowed option.
     """
     if element == "--":
         raise ArgvNotAllowed("'--'", "write a name that begins with '-' as './-name'")
     if element.startswith("-/"):
         raise ArgvNotAllowed(repr(element[:60]), "options whose value is read from a file are not allowed")
-    # An empty specifier (`-codec: copy`) means all streams, as none does.
+    # An empty specifier (`-codec: copy`) means all streams, like no specifier.
     name, _, specifier = element[1:].partition(":")
     if not _NAME.fullmatch(name) or not _SPECIFIER.fullmatch(specifier):
-        raise ArgvNotAllowed(repr(element[:60]), "this is no option that is known here")
+        raise ArgvNotAllowed(repr(element[:60]), "this is not a known option")
     return name, specifier
 
 
 def find_rule(element: str) -> tuple[str, str, OptionRule, bool]:
-    """Find the rule of an option.
-
-    Args:
-        element: An element that begins with `-`.
-
-    Returns:
-        Name, specifier, rule, and whether it is the `no` form of a switch.
+    """Returns an option's name, its specifier, its rule, and whether it is the `no` form of a switch.
 
     Raises:
-        ArgvNotAllowed: The option is unknown or refused.
+        ArgvNotAllowed: The option is unknown or not allowed.
     """
     name, specifier = split_option(element)
     rule = RULES.get(name)
@@ -126,52 +114,46 @@ def find_rule(element: str) -> tuple[str, str, OptionRule, bool]:
 
 
 def parse(argv: Sequence[str]) -> CommandLine:
-    """Take an ffmpeg command line apart.
-
-    Args:
-        argv: The elements, without the program.
-
-    Returns:
-        Its options, inputs and outputs, in order.
+    """Parses the arguments of ffmpeg, without the program name, keeping their order.
 
     Raises:
-        ArgvNotAllowed: It holds an unknown option, or one in a place where it means nothing.
+        ArgvNotAllowed: An option is unknown, lacks its value, or is in a position where it does not apply.
     """
     check_elements(argv)
-    everywhere: list[Given] = []
-    pending: list[Given] = []
+    global_options: list[ParsedOption] = []
+    pending: list[ParsedOption] = []
     inputs: list[File] = []
     outputs: list[File] = []
-    at = 0
-    while at < len(argv):
-        element = argv[at]
-        at += 1
+    position = 0
+    while position < len(argv):
+        element = argv[position]
+        position += 1
         if element == "-i":
-            if at >= len(argv):
+            if position >= len(argv):
                 raise ArgvNotAllowed("-i", "its value is missing")
-            inputs.append(_file(argv[at], pending, side="input"))
-            at += 1
+            inputs.append(_file(argv[position], pending, side="input"))
+            position += 1
         elif not element.startswith("-") or element == "-":
             outputs.append(_file(element, pending, side="output"))
         else:
             name, specifier, rule, negated = find_rule(element)
             value = None
             if rule.value != "bool":
-                if at >= len(argv):
+                if position >= len(argv):
                     raise ArgvNotAllowed(element, "its value is missing")
-                value = argv[at]
-                at += 1
-            given = Given(name, specifier, value, negated, rule)
-            (everywhere if "global" in rule.places else pending).append(given)
+                value = argv[position]
+                position += 1
+            option = ParsedOption(name, specifier, value, negated, rule)
+            (global_options if "global" in rule.places else pending).append(option)
     if pending:
         raise ArgvNotAllowed(pending[0].argument, "no input or output follows it")
-    return CommandLine(tuple(everywhere), tuple(inputs), tuple(outputs))
+    return CommandLine(tuple(global_options), tuple(inputs), tuple(outputs))
 
 
-def _file(name: str, pending: list[Given], *, side: str) -> File:
-    for given in pending:
-        if side not in given.rule.places:
-            raise ArgvNotAllowed(given.argument, f"this is no option of an {side}")
+def _file(name: str, pending: list[ParsedOption], *, side: str) -> File:
+    for option in pending:
+        if side not in option.rule.places:
+            raise ArgvNotAllowed(option.argument, f"this is not an {side} option")
     file = File(name, tuple(pending))
     pending.clear()
     return file

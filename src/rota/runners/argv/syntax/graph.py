@@ -1,8 +1,8 @@
-"""Filtergraphs: read as libavfilter reads them, and written again in one spelling.
+r"""Parses filter graphs the way libavfilter does, and writes them in a canonical form.
 
-A graph takes quotes and backslashes off once, each filter's arguments a second time; names of filters and of
-options may be hidden in both (`mo\\vie`, `te\\xtfile`), so nothing is judged before both are off. What is written
-has every special character escaped and nothing quoted: it reads back as the same graph, which makes compiling
+Quotes and backslashes are removed twice: once for the graph, and once for each filter's arguments. Either level can
+disguise the name of a filter or option (`mo\vie`, `te\xtfile`), so validation happens only after both. The output
+escapes every special character and does not rely on quotes. It parses back to the same graph, so compiling is
 idempotent.
 """
 
@@ -10,7 +10,7 @@ import re
 from dataclasses import dataclass
 
 from rota.errors import ArgvNotAllowed
-from rota.runners.argv.syntax.tokens import WHITESPACE, Cursor, escape, take
+from rota.runners.argv.syntax.tokens import WHITESPACE, Cursor, escape, read_token
 
 GRAPH_CHARACTERS_MAX = 128 * 1024
 FILTERS_MAX = 2000
@@ -24,16 +24,16 @@ _INSTANCE = re.compile(r"[\w.-]*")
 
 @dataclass(frozen=True, slots=True)
 class Option:
-    """One option of a filter; `key` is None where it is given by its place."""
+    """One option of a filter. `key` is `None` for a positional option."""
 
     key: str | None
     value: str
 
     @property
     def written(self) -> str:
-        """Its spelling, from which one level of quotes and backslashes comes off."""
-        # A value by its place must not look like `key=value`: its equals signs are escaped too.
-        # An empty one at the end would be nothing without its quotes.
+        """The option as text, with one level of escaping."""
+        # Escape `=` in a positional value, so that it does not look like `key=value`. Quote an empty value, which would
+        # otherwise disappear at the end of the list.
         if self.key is None:
             return escape(self.value, ":=") or "''"
         return f"{self.key}={escape(self.value, ':')}"
@@ -41,7 +41,7 @@ class Option:
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """One filter of a graph, with the labels before and after it."""
+    """One filter of a graph, with its input and output labels."""
 
     inputs: tuple[str, ...]
     name: str
@@ -52,24 +52,21 @@ class Filter:
 
 @dataclass(frozen=True, slots=True)
 class Graph:
-    """Chains of filters."""
+    """A parsed filter graph: chains of filters."""
 
     scaler_flags: str | None
     chains: tuple[tuple[Filter, ...], ...]
 
 
 def parse(text: str, *, argument: str) -> Graph:
-    """Read a graph.
+    """Parses a filter graph and removes all quoting and escaping.
 
     Args:
-        text: The graph as it stands in the argv.
-        argument: Where it stands, for a message.
-
-    Returns:
-        The graph, with all quotes and backslashes off.
+        text: The graph as it appears on the command line.
+        argument: The option, for error messages.
 
     Raises:
-        ArgvNotAllowed: It does not parse.
+        ArgvNotAllowed: The graph is malformed or too large.
     """
     if len(text) > GRAPH_CHARACTERS_MAX:
         raise ArgvNotAllowed(argument, f"the graph is longer than {GRAPH_CHARACTERS_MAX} characters")
@@ -86,59 +83,52 @@ def parse(text: str, *, argument: str) -> Graph:
         count += 1
         if count > FILTERS_MAX:
             raise ArgvNotAllowed(argument, f"the graph has more than {FILTERS_MAX} filters")
-        mark = cursor.next
+        separator = cursor.next
         cursor.at += 1
-        if mark in {"", ";"}:
+        if separator in {"", ";"}:
             chains.append(tuple(chain))
             chain = []
-        if mark == "":
+        if separator == "":
             return Graph(scaler_flags=flags[1] if flags else None, chains=tuple(chains))
-        if mark not in {",", ";"}:
+        if separator not in {",", ";"}:
             raise ArgvNotAllowed(argument, f"the graph does not parse at {text[cursor.at - 1 : cursor.at + 20]!r}")
         cursor.skip_blanks()
-        if mark == ";" and not cursor.next:
+        if separator == ";" and not cursor.next:
             return Graph(scaler_flags=flags[1] if flags else None, chains=tuple(chains))
 
 
 def emit(graph: Graph) -> str:
-    """Write a graph.
-
-    Args:
-        graph: The graph.
-
-    Returns:
-        Its one spelling: `parse` gives the same graph back.
-    """
+    """Returns the canonical text of a graph, which `parse` converts back to the same graph."""
     head = "" if graph.scaler_flags is None else f"sws_flags={graph.scaler_flags};"
-    return head + ";".join(",".join(_emit_filter(each) for each in chain) for chain in graph.chains)
+    return head + ";".join(",".join(_emit_filter(node) for node in chain) for chain in graph.chains)
 
 
 def parse_options(text: str) -> tuple[Option, ...]:
-    """Read the arguments of a filter, from which the graph's own escapes are off."""
+    """Parses a filter's arguments, after the graph's level of escaping has been removed."""
     cursor = Cursor(text)
     found: list[Option] = []
     while cursor.next:
         key = _KEY.match(text, cursor.at)
         if key:
             cursor.at = key.end()
-        found.append(Option(key[1] if key else None, take(cursor, ":")))
+        found.append(Option(key[1] if key else None, read_token(cursor, ":")))
         cursor.at += 1
     return tuple(found)
 
 
 def _filter(cursor: Cursor, argument: str) -> Filter:
     inputs = _labels(cursor, argument)
-    name, at, instance = take(cursor, "=,;[").partition("@")
+    name, at, instance = read_token(cursor, "=,;[").partition("@")
     if not _NAME.fullmatch(name):
-        raise ArgvNotAllowed(argument, f"the graph holds a filter without a name that can be read: {name[:40]!r}")
+        raise ArgvNotAllowed(argument, f"the graph has a filter with a missing or invalid name: {name[:40]!r}")
     if not _INSTANCE.fullmatch(instance):
         raise ArgvNotAllowed(
-            argument, f"the graph names an instance {instance!r}: letters, digits, '_', '.' and '-' only"
+            argument, f"invalid instance name {instance!r}: use only letters, digits, '_', '.' and '-'"
         )
     options: tuple[Option, ...] = ()
     if cursor.next == "=":
         cursor.at += 1
-        options = parse_options(take(cursor, "[],;"))
+        options = parse_options(read_token(cursor, "[],;"))
     outputs = _labels(cursor, argument)
     return Filter(inputs=inputs, name=name, instance=instance if at else None, options=options, outputs=outputs)
 
@@ -148,19 +138,19 @@ def _labels(cursor: Cursor, argument: str) -> tuple[str, ...]:
     cursor.skip_blanks()
     while cursor.next == "[":
         cursor.at += 1
-        label = take(cursor, "]")
+        label = read_token(cursor, "]")
         if cursor.next != "]" or not _LABEL.fullmatch(label) or label != label.strip():
-            raise ArgvNotAllowed(argument, f"the graph holds a label that cannot be read: {label[:40]!r}")
+            raise ArgvNotAllowed(argument, f"the graph has an invalid label: {label[:40]!r}")
         cursor.at += 1
         cursor.skip_blanks()
         found.append(label)
     return tuple(found)
 
 
-def _emit_filter(each: Filter) -> str:
-    name = each.name if each.instance is None else f"{each.name}@{each.instance}"
-    options = ":".join(option.written for option in each.options)
-    inside = "=" + escape(options, "[],;\n") if each.options else ""
-    labels = ("".join(f"[{label}]" for label in side) for side in (each.inputs, each.outputs))
+def _emit_filter(node: Filter) -> str:
+    name = node.name if node.instance is None else f"{node.name}@{node.instance}"
+    options = ":".join(option.written for option in node.options)
+    inside = "=" + escape(options, "[],;\n") if node.options else ""
+    labels = ("".join(f"[{label}]" for label in side) for side in (node.inputs, node.outputs))
     before, after = labels
     return before + name + inside + after

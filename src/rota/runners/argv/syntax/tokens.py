@@ -1,7 +1,7 @@
-"""ffmpeg's text tokens: how quotes and backslashes come off, and how a text is written so that they come off again.
+"""ffmpeg's quoting rules: reads a token, and escapes text so that ffmpeg reads it back unchanged.
 
-`take` is libavutil's av_get_token. A graph goes through it twice: the graph takes a filter's arguments, and the filter
-takes its options. Some options (lists of codec parameters) go through it a third time.
+`read_token` follows av_get_token from libavutil. A filter graph passes through it twice: once to extract a filter's
+arguments, and once to split them into options. Some values, such as lists of codec parameters, pass through it again.
 """
 
 import functools
@@ -13,36 +13,36 @@ WHITESPACE = " \n\t\r"
 
 @dataclass(slots=True)
 class Cursor:
-    """A place in a text."""
+    """A position in a text."""
 
     text: str
     at: int = 0
 
     @property
     def next(self) -> str:
-        """The character here; empty at the end."""
+        """The character at this position, or an empty string at the end."""
         return self.text[self.at : self.at + 1]
 
     def skip_blanks(self) -> None:
-        """Go on to what is no whitespace."""
+        """Advances past whitespace."""
         while self.next and self.next in WHITESPACE:
             self.at += 1
 
 
-def take(cursor: Cursor, terminators: str) -> str:
-    """Take a token up to a terminator that is neither quoted nor escaped, as av_get_token does.
+def read_token(cursor: Cursor, terminators: str) -> str:
+    """Reads a token up to the first terminator that is neither quoted nor escaped, like av_get_token.
 
     Args:
-        cursor: The place; it is moved to the terminator or the end.
-        terminators: Characters that end the token.
+        cursor: The start position. It is advanced to the terminator, or to the end of the text.
+        terminators: The characters that end the token.
 
     Returns:
-        The token without quotes and escapes. Blanks at both ends are dropped unless they were quoted or escaped.
+        The token without quotes and escapes. Surrounding whitespace is removed unless it is quoted or escaped.
     """
     cursor.skip_blanks()
     text, ordinary = cursor.text, _ordinary(terminators)
     out: list[str] = []
-    # What was quoted or escaped keeps its blanks: `kept` pieces are not trimmed.
+    # The first `kept` pieces end in quoted or escaped text, so their trailing whitespace is not trimmed.
     kept = 0
     while cursor.next and cursor.next not in terminators:
         run = ordinary.match(text, cursor.at)
@@ -55,7 +55,7 @@ def take(cursor: Cursor, terminators: str) -> str:
             cursor.at = len(text) if end < 0 else end + 1
             kept = len(out) if end >= 0 else kept
         else:
-            # A backslash, which is itself where nothing follows it.
+            # A backslash escapes the next character. At the end of the text, it is a literal backslash.
             escaped = text[cursor.at + 1 : cursor.at + 2]
             out.append(escaped or "\\")
             cursor.at += 1 + len(escaped)
@@ -69,14 +69,11 @@ def _ordinary(terminators: str) -> re.Pattern[str]:
 
 
 def escape(text: str, special: str) -> str:
-    """Write a text so that `take` with these terminators gives it back.
+    """Escapes text with backslashes, so that `read_token` returns it unchanged.
 
     Args:
-        text: The text.
-        special: Characters to escape beside the backslash and the quote.
-
-    Returns:
-        The text with backslashes.
+        text: The text to escape.
+        special: The terminators, which are escaped in addition to backslashes and quotes.
     """
     body = re.sub("[" + re.escape("\\'" + special) + "]", r"\\\g<0>", text)
     if text[-1:] and text[-1] in WHITESPACE and text[-1] not in special:

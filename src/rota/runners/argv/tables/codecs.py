@@ -1,7 +1,7 @@
-"""Encoders and decoders that may be named; data only.
+"""The allowed encoders and decoders.
 
-Taken from `ffmpeg -encoders` and `-decoders` of 5.1.9 and 8.1.2. Those that open a device or load a driver (nvenc, qsv,
-vaapi, v4l2 …) are left out, and librsvg, which may open what an SVG file names.
+The lists come from `ffmpeg -encoders` and `-decoders` of versions 5.1.9 and 8.1.2. They omit codecs that open a device
+or load a driver (nvenc, qsv, vaapi, v4l2, …), and librsvg, which can open files that an SVG refers to.
 """
 
 from collections.abc import Mapping
@@ -32,7 +32,7 @@ ENCODER_OF_CODEC: Mapping[str, str] = {
     "gsm": "libgsm", "gsm_ms": "libgsm_ms", "codec2": "libcodec2", "amr_nb": "libopencore_amrnb",
     "amr_wb": "libvo_amrwbenc", "dts": "dca", "dvd_subtitle": "dvdsub", "dvb_subtitle": "dvbsub",
 }  # fmt: skip
-"""The encoder that ffmpeg takes for the name of a codec, if it has it; else it might take one that opens a device."""
+"""The software encoder for each codec name. Left to itself, ffmpeg might choose an encoder that opens a device."""
 
 DECODERS = words("""
 012v 4xm 8bps 8svx_exp 8svx_fib aac aac_fixed aac_latm aasc ac3 ac3_fixed acelp.kelvin adpcm_4xm adpcm_adx adpcm_afc

@@ -1,11 +1,10 @@
-"""The audio filters that a graph may use, and the options of each; data only.
+"""The allowed audio filters and their options. Anything that is not listed is rejected.
 
-Taken from `ffmpeg -h filter=NAME` of 5.1.9, 8.1.2 and 9.0.2. Filters that run code, talk to devices or to a network
-are left out, and with them their names: what is not here is refused. Which options name files is said in
-`filters.py`.
+The table comes from `ffmpeg -h filter=NAME` of versions 5.1.9, 8.1.2 and 9.0.2. It omits filters that run code, or that
+access devices or the network. `rota.runners.argv.filters` lists the options that name files.
 """
 
-# One filter a paragraph: its name, then its options. A line that is indented goes on.
+# Each row is a filter's name followed by its options. An indented line continues the previous row.
 TABLE = """
 aap delta mu order out_mode precision projection
 abench action

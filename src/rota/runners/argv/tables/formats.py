@@ -1,9 +1,8 @@
-"""Demuxers, muxers and bitstream filters that may be named, and the ones that names of files stand for; data only.
+"""The allowed demuxers, muxers and bitstream filters, and the formats of file extensions.
 
-A demuxer is here if it reads the one file that it is given. Playlists and scripts (hls, dash, concat, sdp, imf, vobsub,
-avisynth …) and devices are not: `concat`, `lavfi`, `image2` and their like have code of their own that judges what
-they name. A muxer is here if it writes the one file that it is given; `segment`, `hls`, `dash`, `tee` and `image2`
-write more, and their options are judged one by one.
+A demuxer is listed if it reads only the file that it is given. That excludes playlists and scripts (hls, dash, concat,
+sdp, imf, vobsub, avisynth, …) and devices; `concat`, `lavfi` and `image2` have their own validation code. Likewise, a
+muxer is listed if it writes only one file; `segment`, `hls`, `dash`, `tee` and `image2` are validated separately.
 """
 
 from collections.abc import Mapping
@@ -36,10 +35,10 @@ DEMUXER_NAMES: Mapping[str, str] = {
     "matroska,webm": "matroska", "mkv": "matroska", "webm": "matroska",
     "mov,mp4,m4a,3gp,3g2,mj2": "mov", "mp4": "mov", "m4a": "mov", "3gp": "mov", "3g2": "mov", "mj2": "mov",
 }  # fmt: skip
-"""Other names that ffmpeg knows a demuxer by."""
+"""The aliases of demuxers."""
 
 PROBED = ",".join(sorted(words(_CONTAINERS) | words(_STILLS) - {"image2pipe"}))
-"""What an input may turn out to be that ffmpeg itself has to look at: all but raw formats, which nothing shows."""
+"""The demuxers that ffmpeg may choose from when it detects a format itself. Raw formats cannot be detected."""
 
 SUBTITLES = words(
     """
@@ -232,7 +231,7 @@ dash mpd
 image2 bmp dpx exr jls jpeg jpg jxl ljpg pam pbm pcx pfm pgm pgmyuv png ppm sgi tga tif tiff jp2 j2c j2k xwd sun ras
 wtv wtv
 """)
-"""The muxer that ffmpeg itself chooses for a name; `image2` also takes every image whose name holds a number."""
+"""The muxer that ffmpeg chooses for each extension. It also uses `image2` for any numbered image name."""
 
 STILL_EXTENSIONS = words(
     """
@@ -253,6 +252,6 @@ BITSTREAM_FILTERS = words("""
 
 
 def extension(path: str) -> str:
-    """The extension of a name, in lower case and without its dot; empty if there is none."""
+    """Returns a file's extension in lower case and without the dot, or an empty string if it has none."""
     name = path.rpartition("/")[2]
     return name.rpartition(".")[2].lower() if "." in name else ""

@@ -1,7 +1,8 @@
-"""Options of the ffmpeg command line: where each may stand and what its value is.
+"""The allowed ffmpeg options, with the position and the value type of each.
 
-What is in no table is refused, and what is refused on purpose has its reason in `REFUSED`. Options of codecs and
-formats with numbers come from `options_numeric`; those with texts stand here, because a text can be a path.
+An option that is not listed is rejected; `REFUSED` has the reasons for those that are left out on purpose. Numeric
+codec and format options come from `options_numeric`. Options with text values are listed individually here, because a
+text can be a path.
 """
 
 from collections.abc import Mapping
@@ -16,7 +17,7 @@ Place = Literal["global", "input", "output"]
 
 @dataclass(frozen=True, slots=True)
 class OptionRule:
-    """One option: the kind of its value, where it may stand, and whether a stream specifier may follow its name."""
+    """The rule for one option: its value type, its allowed positions, and whether it takes a stream specifier."""
 
     value: str
     places: frozenset[Place]
@@ -30,8 +31,8 @@ _PLACES: Mapping[str, frozenset[Place]] = {
     "io": frozenset({"input", "output"}),
 }
 
-# A row: the kind of value, the places (g everywhere, i before an input, o before an output), the names.
-# A colon after a name: a stream specifier may follow it.
+# Each row has a value type, the positions (g: global, i: before an input, o: before an output) and option names. A
+# colon after a name means that the option takes a stream specifier.
 _ROWS = """
 bool g y n hide_banner stats stdin copyts start_at_zero xerror benchmark benchmark_all debug_ts
 bool g ignore_unknown copy_unknown auto_conversion_filters psnr qphist print_graphs
@@ -115,9 +116,9 @@ REFUSED: Mapping[str, str] = {
     "protocol_blacklist": "which protocols may be used is decided by the runner",
     "format_whitelist": "which formats may be used is decided by the runner",
     "codec_whitelist": "which codecs may be used is decided by the runner",
-    "report": "it writes a log whose place cannot be chosen",
-    "vstats": "it writes a file whose place cannot be chosen: give one with -vstats_file",
-    "sdp_file": "a session sends nothing to a network",
+    "report": "it writes a log to a path that cannot be chosen",
+    "vstats": "it writes to a path that cannot be chosen: use -vstats_file",
+    "sdp_file": "sessions have no network access",
     "fpre": "preset files are not allowed",
     "pre": "preset files are not allowed",
     "vpre": "preset files are not allowed",
@@ -129,45 +130,45 @@ REFUSED: Mapping[str, str] = {
     "hwaccel_output_format": "devices are not opened",
     "vaapi_device": "devices are not opened",
     "qsv_device": "devices are not opened",
-    "enable_drefs": "a film may not name other files",
-    "use_absolute_path": "a film may not name other files",
+    "enable_drefs": "a media file may not refer to other files",
+    "use_absolute_path": "a media file may not refer to other files",
     "allowed_extensions": "playlists are not opened",
     "allowed_segment_extensions": "playlists are not opened",
     "extension_picky": "playlists are not opened",
     "fifo_format": "the muxer fifo is not allowed",
-    "method": "a session sends nothing to a network",
-    "headers": "a session sends nothing to a network",
-    "http_user_agent": "a session sends nothing to a network",
-    "utc_timing_url": "a session sends nothing to a network",
-    "listen": "a session listens to nothing",
-    "follow": "a file is read to its end, not for ever",
+    "method": "sessions have no network access",
+    "headers": "sessions have no network access",
+    "http_user_agent": "sessions have no network access",
+    "utc_timing_url": "sessions have no network access",
+    "listen": "sessions have no network access",
+    "follow": "it would wait forever at the end of a file",
     "max_alloc": "how much memory may be used is decided by the runner",
     "cpuflags": "it changes how ffmpeg itself runs",
     "recast_media": "it changes how ffmpeg itself runs",
     "hls_enc": "encryption is set up with -hls_key_info_file",
-    "strftime_mkdir": "folders are made by the runner",
-    "export_path_metadata": "paths of the runner are not shown",
+    "strftime_mkdir": "folders are created by the runner",
+    "export_path_metadata": "it would expose the runner's paths",
 }
 
 
 def _rules() -> Mapping[str, OptionRule]:
-    found: dict[str, OptionRule] = {}
+    numeric: dict[str, OptionRule] = {}
     for table, letters in (
-        (options_numeric.OF_INPUTS, "i"),
-        (options_numeric.OF_OUTPUTS, "o"),
-        (options_numeric.OF_BOTH, "io"),
+        (options_numeric.INPUT_OPTIONS, "i"),
+        (options_numeric.OUTPUT_OPTIONS, "o"),
+        (options_numeric.SHARED_OPTIONS, "io"),
     ):
         for name in table.split():
-            found[name] = OptionRule("plain", _PLACES[letters], specifier=True)
-    by_hand: dict[str, OptionRule] = {}
+            numeric[name] = OptionRule("plain", _PLACES[letters], specifier=True)
+    explicit: dict[str, OptionRule] = {}
     for row in _ROWS.strip().splitlines():
         value, letters, *names = row.split()
         for name in names:
             places = _PLACES[letters]
-            if name.rstrip(":") in by_hand:
-                places |= by_hand[name.rstrip(":")].places
-            by_hand[name.rstrip(":")] = OptionRule(value, places, specifier=name.endswith(":"))
-    return {**found, **by_hand}
+            if name.rstrip(":") in explicit:
+                places |= explicit[name.rstrip(":")].places
+            explicit[name.rstrip(":")] = OptionRule(value, places, specifier=name.endswith(":"))
+    return {**numeric, **explicit}
 
 
 RULES: Mapping[str, OptionRule] = _rules()
@@ -178,4 +179,4 @@ INFORMATION = words(
     sample_fmts dispositions colors L license
     """
 )
-"""Options that only print what the program can do; allowed as the only argument."""
+"""Options that only list the program's features. Each is allowed only as the sole argument."""

@@ -1,10 +1,10 @@
-"""Options of codecs and formats whose values are numbers, flags or names of constants; data only.
+"""Codec and format options whose values are numbers, flags or named constants, and so cannot be paths.
 
-Taken from `ffmpeg -h full` of 5.1.9, 8.1.2 and 9.0.2, for the demuxers, muxers and codecs that are allowed at all.
-Their type cannot hold a path. Those that change what may be opened (`enable_drefs`, `strftime_mkdir` …) are left out.
+The lists come from `ffmpeg -h full` of versions 5.1.9, 8.1.2 and 9.0.2, for the allowed demuxers, muxers and codecs.
+They omit options that change which files may be opened, such as `enable_drefs` and `strftime_mkdir`.
 """
 
-OF_INPUTS = """
+INPUT_OPTIONS = """
 advanced_editlist alllayers analyzeduration apply_cropping apply_defdispwin apply_trc auto_convert bit_rate
 bits_per_codeword blank_value bug cc_format change_field_order channel_order channels compute_clut compute_edt
 compute_pcr cons_noisegen core_only correct_ts_overflow custom_stride data_field default_delay default_fps
@@ -25,7 +25,7 @@ txt_opacity txt_top txt_transparent use_buggy_lpc use_mfra_for use_odml use_tfdt
 usebgcolor usetoc video_size width x264_build
 """
 
-OF_OUTPUTS = """
+OUTPUT_OPTIONS = """
 8x8dct a53cc aac_coder aac_is aac_ltp aac_ms aac_pce aac_pns aac_pred aac_tns ab abr ad_conv_type aiv allow_raw_vfw
 allow_skip_frames alpha_bits alphablend alternate_scan application aq-mode aq-strength arnr-max-frames arnr-maxframes
 arnr-strength arnr-type arnr_max_frames arnr_strength arnr_type aspect atomic_writing aud audio_preload
@@ -94,7 +94,7 @@ write_empty_segments write_header write_header_trailer write_id3v1 write_id3v2 w
 write_prft write_tmcd write_xing xyb
 """
 
-OF_BOTH = """
+SHARED_OPTIONS = """
 ac alpha_mode apply_phase_inv ar avioflags ch_layout channel_layout chroma_sample_location code_size color_primaries
 color_range color_trc colorspace debug err_detect export_side_data fdebug fflags field_order flags flags2
 frames_per_packet gamma height idct loop max_delay max_pixels max_samples start_number thread_type threads

@@ -1,6 +1,6 @@
-"""Tables as text: names in a row read better, and differ better, than a list of quoted ones."""
+"""Builds sets from text tables, which are easier to read and to diff than lists of quoted names."""
 
 
 def words(text: str) -> frozenset[str]:
-    """The words of a text, as a set."""
+    """Returns the whitespace-separated words of a text as a set."""
     return frozenset(text.split())

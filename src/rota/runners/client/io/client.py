@@ -1,11 +1,13 @@
-"""The engine: opens sessions on runners for handlers, one at a time for each execution, and ends what it opened.
+"""Opens sessions on runners, one at a time per execution, and makes sure that they end.
 
-A session is a runner job. Its idempotency key is made of the execution, the session's name, the run and a purpose, so
-that asking twice creates one. Whoever leaves the block in good order closes the session; whoever leaves it by an error
-cancels the job, at once and without waiting: a handler that was stopped may take no further step, so what is left to do
-is done in a task of the engine's own. Should the process die, the gateways see that the execution is over.
+The protocol calls this client the "engine". Each session is a runner job. Its idempotency key consists of the
+execution, the session's name, the iteration and a purpose, so a repeated request creates only one job.
 
-Spec: runners, "Engine to gateway", "Gateway internal API (engine-facing)".
+Leaving the `async with` block normally closes the session. Leaving it with an exception cancels the job from a
+background task, because a handler that has been stopped must not await anything more. If the process dies, the gateways
+detect that the execution has ended and cancel the job themselves.
+
+See docs/protocol/runners.md.
 """
 
 import asyncio
@@ -27,173 +29,179 @@ from rota.runners.client.responses import JobView
 from rota.runners.records import OUTPUT_BYTES, OUTPUT_BYTES_OTHER, TARGETS, idempotency_key
 
 ASSIGN_WAIT_S: Final = 5
-"""One long poll for a runner; between two of them the waiting job is said to move."""
+"""The length of one long poll for a runner. Progress is reported to the calling job between polls."""
 NO_RUNNER_WAIT_S: Final = 60.0
-"""A job that found no runner starts again a minute later, as one that found no slot."""
-END_S: Final = 30.0
-"""How long an ended session's job may take to reach its end: the protocol's grace of 10 s, and a reaper's round."""
-STOP_S: Final = 5.0
-"""How long `stop` waits for the cancels that it sent."""
-NUMBERED_MAX: Final = 10_000
-"""Of how many runs of executions the engine knows how many sessions they had; the oldest are forgotten."""
+"""A job that found no runner runs again after this delay, like a job that found no exec slot."""
+JOB_END_TIMEOUT_S: Final = 30.0
+"""How long a session's job may take to reach a final state: the protocol's 10 s grace period plus a reaper cycle."""
+STOP_TIMEOUT_S: Final = 5.0
+"""How long `stop` waits for pending cancellations."""
+COUNTERS_MAX: Final = 10_000
+"""The number of execution runs whose session counters are remembered. The least recently used are dropped."""
 
 log = get_logger("rota.engine")
 
 
 @dataclass(frozen=True, slots=True)
 class EngineOptions:
-    """What an engine can be told.
+    """The options of an `Engine`.
 
-    wait_s: how long to wait for a runner.
+    Attributes:
+        wait_s: How many seconds to wait for a runner, unless the request sets its own limit.
     """
 
     wait_s: float = 120.0
 
 
 class Engine:
-    """Implements `rota.interfaces.sessions.Sessions`. All of it runs in one event loop; `stop` may be called twice.
+    """Implements `rota.interfaces.sessions.Sessions`. An instance must be used from a single event loop.
 
     Args:
-        means: the gateway, the objects, and what judges outputs.
-        options: see `EngineOptions`.
+        services: The gateway client, the object store and the output verification.
+        options: See `EngineOptions`.
     """
 
-    def __init__(self, means: SessionServices, options: EngineOptions | None = None) -> None:
-        self._means = means
+    def __init__(self, services: SessionServices, options: EngineOptions | None = None) -> None:
+        self._services = services
         self._options = options or EngineOptions()
-        self._gates = ExecutionLocks()
-        self._ending: set[asyncio.Task[None]] = set()
-        self._numbers: OrderedDict[tuple[str, str], int] = OrderedDict()
+        self._locks = ExecutionLocks()
+        self._cleanup_tasks: set[asyncio.Task[None]] = set()
+        self._session_counts: OrderedDict[tuple[str, str], int] = OrderedDict()
 
     @property
     def client(self) -> GatewayClient:
-        """The gateway's client, for what sessions do not cover."""
-        return self._means.client
+        """The gateway's HTTP client, for requests other than sessions."""
+        return self._services.client
 
     @asynccontextmanager
-    async def session(self, ask: SessionRequest) -> AsyncIterator[Session]:
+    async def session(self, request: SessionRequest) -> AsyncIterator[Session]:
         """Opens a session; see `rota.interfaces.sessions.Sessions.session`."""
-        _check(ask)
-        execution = ask.execution_id
-        await self._gates.take(execution)
+        _check(request)
+        execution = request.execution_id
+        await self._locks.acquire(execution)
         job_id: str | None = None
         try:
-            job = await self._create(ask)
+            job = await self._create(request)
             job_id = job.job_id
-            session = await self._assigned(ask, job)
+            session = await self._wait_for_runner(request, job)
             yield session
         except BaseException:
-            # Nothing is awaited here: a stopped handler takes no further step.
-            self._end(execution, job_id, cancel=True)
+            # Do not await here: a handler that has been stopped must not continue.
+            self._release(execution, job_id, cancel=True)
             raise
-        self._gates.closing(execution)
-        await self._leave(execution, session)
+        self._locks.mark_closing(execution)
+        await self._close_session(execution, session)
 
     async def stop(self) -> None:
-        """Waits a while for what is being cancelled, and closes the connections."""
-        if self._ending:
-            await asyncio.wait(self._ending, timeout=STOP_S)
-        for task in list(self._ending):
+        """Waits briefly for pending cancellations, then closes all connections. Safe to repeat."""
+        if self._cleanup_tasks:
+            await asyncio.wait(self._cleanup_tasks, timeout=STOP_TIMEOUT_S)
+        for task in list(self._cleanup_tasks):
             task.cancel()
-        if self._ending:
-            await asyncio.wait(self._ending)
-        await self._means.client.close()
-        await self._means.outputs.close()
-        await self._means.objects.close()
+        if self._cleanup_tasks:
+            await asyncio.wait(self._cleanup_tasks)
+        await self._services.client.close()
+        await self._services.outputs.close()
+        await self._services.objects.close()
 
     # Opening
 
-    async def _create(self, ask: SessionRequest) -> JobView:
-        name = ask.name or f"session-{self._number(ask)}"
-        output_bytes_max = _output_bytes_max(ask)
+    async def _create(self, request: SessionRequest) -> JobView:
+        name = request.name or f"session-{self._next_number(request)}"
+        output_bytes_max = _output_bytes_max(request)
         body: dict[str, Any] = {
-            "idempotencyKey": idempotency_key(ask.execution_id, name, ask.iteration, "session"),
-            "executionId": ask.execution_id,
+            "idempotencyKey": idempotency_key(request.execution_id, name, request.iteration, "session"),
+            "executionId": request.execution_id,
             "stepId": name,
-            "iteration": ask.iteration,
+            "iteration": request.iteration,
             "purpose": "session",
-            "target": ask.target,
-            "orgId": ask.tenant,
-            "jobType": ask.job_type,
-            "spec": {"executionId": ask.execution_id, "stepId": name, **ask.spec},
-            "requires": {} if ask.fontset is None else {"fontsetVersion": ask.fontset},
-            "limits": {"maxOutputBytes": output_bytes_max, "idleTimeoutSec": ask.idle_s},
-            "timeoutSec": ask.timeout_s,
-            "priority": ask.priority,
+            "target": request.target,
+            "orgId": request.tenant,
+            "jobType": request.job_type,
+            "spec": {"executionId": request.execution_id, "stepId": name, **request.spec},
+            "requires": {} if request.fontset is None else {"fontsetVersion": request.fontset},
+            "limits": {"maxOutputBytes": output_bytes_max, "idleTimeoutSec": request.idle_s},
+            "timeoutSec": request.timeout_s,
+            "priority": request.priority,
         }
         try:
-            return await self._means.client.create(body)
+            return await self._services.client.create(body)
         except asyncio.CancelledError:
-            # It may be there, and no one has its id: asking again finds it.
-            self._spawn(self._cancel_unknown(body))
+            # The job may have been created without its ID reaching us. Repeating the request returns the ID.
+            self._spawn(self._cancel_if_created(body))
             raise
 
-    def _number(self, ask: SessionRequest) -> int:
-        """Which session of its run this is: a run that is repeated asks for the same ones in the same order."""
-        run = (ask.execution_id, ask.iteration)
-        number = self._numbers.pop(run, 0) + 1
-        self._numbers[run] = number
-        if len(self._numbers) > NUMBERED_MAX:
-            self._numbers.popitem(last=False)
+    def _next_number(self, request: SessionRequest) -> int:
+        """Returns the session's sequence number in its run. A repeated run gets the same numbers in the same order."""
+        run = (request.execution_id, request.iteration)
+        number = self._session_counts.pop(run, 0) + 1
+        self._session_counts[run] = number
+        if len(self._session_counts) > COUNTERS_MAX:
+            self._session_counts.popitem(last=False)
         return number
 
-    async def _assigned(self, ask: SessionRequest, job: JobView) -> RunnerSession:
-        """Waits until a runner has taken the job."""
-        wait_s = self._options.wait_s if ask.wait_s is None else ask.wait_s
+    async def _wait_for_runner(self, request: SessionRequest, job: JobView) -> RunnerSession:
+        """Waits until a runner has accepted the job."""
+        wait_s = self._options.wait_s if request.wait_s is None else request.wait_s
         until = lease_clock() + wait_s
         while job.open_session is None:
             if job.ended:
                 raise SessionLost(
-                    f"The session's job {job.job_id} ended as {job.state} before it began. Open a new session.",
+                    f"The session's job {job.job_id} ended as {job.state} before the session opened. Open a new "
+                    "session.",
                     reason=job.state,
                 )
-            left_s = until - lease_clock()
-            if left_s <= 0:
+            remaining_s = until - lease_clock()
+            if remaining_s <= 0:
                 raise NoRunner(
-                    f"No runner took this {ask.job_type} for {ask.target} within {wait_s:g} s. `rota doctor` "
-                    "says which are connected; raise wait_s if they are only busy.",
+                    f"No runner took this {request.job_type} session for {request.target} within {wait_s:g} s. "
+                    "Run `rota doctor` to see which runners are connected, or raise wait_s if they are busy.",
                     after_s=NO_RUNNER_WAIT_S,
                 )
-            window_s = min(ASSIGN_WAIT_S, math.ceil(left_s))
-            job = await self._means.client.job(job.job_id, wait_s=window_s, until="running")
-            ask.moved()
+            window_s = min(ASSIGN_WAIT_S, math.ceil(remaining_s))
+            job = await self._services.client.job(job.job_id, wait_s=window_s, until="running")
+            request.moved()
         return RunnerSession(
-            self._means, ask, session_id=job.open_session, job_id=job.job_id, output_bytes_max=_output_bytes_max(ask)
+            self._services,
+            request,
+            session_id=job.open_session,
+            job_id=job.job_id,
+            output_bytes_max=_output_bytes_max(request),
         )
 
     # Ending
 
-    async def _leave(self, execution: str, session: RunnerSession) -> None:
-        """Closes a session in good order. The block's own work was done, so a failure here is only noted."""
+    async def _close_session(self, execution: str, session: RunnerSession) -> None:
+        """Closes a session after its block has succeeded. The work is done, so a failure to close is only logged."""
         try:
             await session.close()
         except RotaError as error:
             log.warning("session was not closed in order", session_id=session.id, error=str(error))
-            self._end(execution, session.job_id, cancel=True)
+            self._release(execution, session.job_id, cancel=True)
         except BaseException:
-            self._end(execution, session.job_id, cancel=True)
+            self._release(execution, session.job_id, cancel=True)
             raise
         else:
-            self._end(execution, session.job_id, cancel=False)
+            self._release(execution, session.job_id, cancel=False)
 
-    def _end(self, execution: str, job_id: str | None, *, cancel: bool) -> None:
-        """Frees the execution's gate once the job has ended."""
+    def _release(self, execution: str, job_id: str | None, *, cancel: bool) -> None:
+        """Releases the execution's lock once the job has ended, without blocking the caller."""
         if job_id is None:
-            self._gates.free(execution)
+            self._locks.release(execution)
             return
-        self._gates.closing(execution)
-        self._spawn(self._see_to_its_end(execution, job_id, cancel=cancel))
+        self._locks.mark_closing(execution)
+        self._spawn(self._finish_job(execution, job_id, cancel=cancel))
 
-    async def _see_to_its_end(self, execution: str, job_id: str, *, cancel: bool) -> None:
+    async def _finish_job(self, execution: str, job_id: str, *, cancel: bool) -> None:
         try:
             if cancel:
-                await self._means.client.cancel(job_id)
-            if await self._ended(job_id):
+                await self._services.client.cancel(job_id)
+            if await self._wait_until_ended(job_id):
                 return
             if not cancel:
-                # Its runner has closed the session and did not say that the job is over.
-                await self._means.client.cancel(job_id)
-                if await self._ended(job_id):
+                # The runner closed the session but did not report the job as complete.
+                await self._services.client.cancel(job_id)
+                if await self._wait_until_ended(job_id):
                     return
             log.warning("job of a session has not ended in time", job_id=job_id)
         except JobNotFound:
@@ -201,34 +209,34 @@ class Engine:
         except SessionError as error:
             log.warning("job of a session may be open still", job_id=job_id, error=str(error))
         finally:
-            self._gates.free(execution)
+            self._locks.release(execution)
 
-    async def _ended(self, job_id: str) -> bool:
-        until = lease_clock() + END_S
-        while (left_s := until - lease_clock()) > 0:
-            if (await self._means.client.job(job_id, wait_s=max(1, int(left_s)))).ended:
+    async def _wait_until_ended(self, job_id: str) -> bool:
+        until = lease_clock() + JOB_END_TIMEOUT_S
+        while (remaining_s := until - lease_clock()) > 0:
+            if (await self._services.client.job(job_id, wait_s=max(1, int(remaining_s)))).ended:
                 return True
         return False
 
-    async def _cancel_unknown(self, body: dict[str, Any]) -> None:
+    async def _cancel_if_created(self, body: dict[str, Any]) -> None:
         try:
-            job = await self._means.client.create(body)
-            await self._means.client.cancel(job.job_id)
+            job = await self._services.client.create(body)
+            await self._services.client.cancel(job.job_id)
         except RotaError as error:
             log.warning("job of a session may be there unasked", error=str(error))
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.get_running_loop().create_task(work)
-        self._ending.add(task)
-        task.add_done_callback(self._ending.discard)
+        self._cleanup_tasks.add(task)
+        task.add_done_callback(self._cleanup_tasks.discard)
 
 
-def _check(ask: SessionRequest) -> None:
-    if ask.target not in TARGETS:
-        raise GatewayRefused(f"{ask.target!r} is no target. Give {' or '.join(TARGETS)}.", code="bad_target")
-    if not ask.tenant:
+def _check(request: SessionRequest) -> None:
+    if request.target not in TARGETS:
+        raise GatewayRefused(f"Invalid target {request.target!r}: use {' or '.join(TARGETS)}.", code="bad_target")
+    if not request.tenant:
         raise GatewayRefused("A session belongs to an organisation. Give tenant=….", code="bad_org")
 
 
-def _output_bytes_max(ask: SessionRequest) -> int:
-    return ask.output_bytes_max or OUTPUT_BYTES.get(ask.job_type, OUTPUT_BYTES_OTHER)
+def _output_bytes_max(request: SessionRequest) -> int:
+    return request.output_bytes_max or OUTPUT_BYTES.get(request.job_type, OUTPUT_BYTES_OTHER)

@@ -1,10 +1,7 @@
-"""The gate of executions: at most one session of an execution is outstanding, and the next queues behind it.
+"""Per-execution locks: an execution has at most one open session, and further sessions wait in order.
 
-It is held from before the job is created, since a runner may be assigned it at any instant, until the job has ended.
-Executions are independent of each other. The gate stands in one process: a queue job is an execution, and its handler
-runs in one.
-
-Spec: runners, "Job types" (One open session per execution, and the ENGINE serialises it).
+The lock is acquired before the runner job is created, since the job can be assigned at any moment, and is held until
+the job has ended. An in-process lock is enough, because an execution is a queue job, whose handler runs in one process.
 """
 
 import asyncio
@@ -14,55 +11,56 @@ from rota.errors import SessionError
 
 
 class ExecutionLocks:
-    """The gates of one event loop; an execution without sessions costs nothing."""
+    """The execution locks of one event loop. An execution without sessions uses no memory."""
 
     def __init__(self) -> None:
         self._waiting: dict[str, deque[asyncio.Future[None]]] = {}
-        self._openers: dict[str, asyncio.Task[object] | None] = {}
+        self._holders: dict[str, asyncio.Task[object] | None] = {}
 
     def __len__(self) -> int:
         return len(self._waiting)
 
-    async def take(self, execution_id: str) -> None:
-        """Waits until no session of the execution is outstanding, first in first out; then it is this caller's turn.
+    async def acquire(self, execution_id: str) -> None:
+        """Acquires the execution's lock. Waiters are served first in, first out.
 
-        Raises: SessionError if this task has the session itself that it would wait for, for ever.
+        Raises:
+            SessionError: The current task already holds the lock, so waiting would deadlock.
         """
         task = asyncio.current_task()
         queue = self._waiting.get(execution_id)
         if queue is None:
             self._waiting[execution_id] = deque()
-            self._openers[execution_id] = task
+            self._holders[execution_id] = task
             return
-        if self._openers[execution_id] is task:
+        if self._holders[execution_id] is task:
             raise SessionError(
-                "A session of this job is open, and a second one waits until it has ended: this would wait for itself. "
-                "Leave the first `async with` block, or give the other session to a job of its own."
+                "This job already has an open session, so a second one would wait for it forever. Leave the "
+                "first `async with` block, or open the other session in a separate job."
             )
-        turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        queue.append(turn)
+        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        queue.append(waiter)
         try:
-            await turn
+            await waiter
         except asyncio.CancelledError:
-            if turn.done() and not turn.cancelled():
-                self.free(execution_id)
-            elif turn in queue:
-                # Else the gate was freed meanwhile, and this one was passed over.
-                queue.remove(turn)
+            if waiter.done() and not waiter.cancelled():
+                self.release(execution_id)
+            elif waiter in queue:
+                # The waiter is missing from the queue if `release` has already skipped it.
+                queue.remove(waiter)
             raise
-        self._openers[execution_id] = task
+        self._holders[execution_id] = task
 
-    def closing(self, execution_id: str) -> None:
-        """Its session is being closed: the task that opened it may wait for that in `take`."""
-        self._openers[execution_id] = None
+    def mark_closing(self, execution_id: str) -> None:
+        """Notes that the holder's session is closing, so the same task may wait in `acquire` without a deadlock."""
+        self._holders[execution_id] = None
 
-    def free(self, execution_id: str) -> None:
-        """The session of this execution has ended: the next one goes."""
+    def release(self, execution_id: str) -> None:
+        """Releases the execution's lock and wakes the next waiter."""
         queue = self._waiting[execution_id]
-        self._openers[execution_id] = None
+        self._holders[execution_id] = None
         while queue:
-            turn = queue.popleft()
-            if not turn.done():
-                turn.set_result(None)
+            waiter = queue.popleft()
+            if not waiter.done():
+                waiter.set_result(None)
                 return
-        del self._waiting[execution_id], self._openers[execution_id]
+        del self._waiting[execution_id], self._holders[execution_id]

@@ -1,7 +1,7 @@
-"""One ffmpeg run of a session while it goes on: its answer, and the progress that the runner reports meanwhile.
+"""A running ffmpeg op: waits for its result and polls for the progress that the runner reports.
 
-Progress is a runner's claim, for people and to show that the run moves. It is read from the job once a second, so that
-a run costs the gateway next to nothing, and only while it is somebody's turn to wait for it.
+Progress is unverified, and serves only for display and to keep the calling job's lease alive. It is read from the
+runner job once a second, and only while the caller is waiting, so a run puts little load on the gateway.
 """
 
 import asyncio
@@ -18,11 +18,11 @@ class FfmpegTask:
     """Implements `rota.interfaces.sessions.FfmpegRun`. Nothing runs until it is awaited or iterated over.
 
     Args:
-        op_id: of the op, by which its progress is known.
-        run: runs it.
-        look: reads the job.
-        moved: called when the run is seen to move.
-        look_s: how often progress is read.
+        op_id: The op's ID, which identifies its progress reports.
+        run: Executes the op.
+        fetch_job: Reads the runner job, or returns `None` if the gateway is unavailable.
+        on_progress: Called whenever the progress changes.
+        poll_s: The interval between reads of the job, in seconds.
     """
 
     def __init__(
@@ -30,67 +30,67 @@ class FfmpegTask:
         op_id: str,
         *,
         run: Callable[[], Coroutine[Any, Any, FfmpegDone]],
-        look: Callable[[], Awaitable[JobView | None]],
-        moved: Callable[[], None],
-        look_s: float = LOOK_S,
+        fetch_job: Callable[[], Awaitable[JobView | None]],
+        on_progress: Callable[[], None],
+        poll_s: float = LOOK_S,
     ) -> None:
         self._op_id = op_id
         self._run = run
-        self._look = look
-        self._moved = moved
-        self._look_s = look_s
+        self._fetch_job = fetch_job
+        self._on_progress = on_progress
+        self._poll_s = poll_s
         self._done: FfmpegDone | None = None
-        self._begun = False
+        self._started = False
 
     @property
     def done(self) -> FfmpegDone:
-        """How it ended."""
+        """The result of the run."""
         if self._done is None:
-            raise RuntimeError("This ffmpeg run has not ended well: await it, or iterate to its end.")
+            raise RuntimeError("This ffmpeg run has not finished successfully: await it, or iterate to its end.")
         return self._done
 
     def __await__(self) -> Generator[Any, None, FfmpegDone]:
-        return self._whole().__await__()
+        return self._wait().__await__()
 
-    async def _whole(self) -> FfmpegDone:
+    async def _wait(self) -> FfmpegDone:
         if self._done is None:
             async for _ in self:
                 pass
         return self.done
 
     async def __aiter__(self) -> AsyncIterator[FfmpegProgress]:
-        if self._begun:
-            raise RuntimeError("This ffmpeg run was begun already. Call `s.ffmpeg(…)` again for another.")
-        self._begun = True
+        if self._started:
+            raise RuntimeError("This ffmpeg run has already started. Call `s.ffmpeg(…)` again for another run.")
+        self._started = True
         task = asyncio.get_running_loop().create_task(self._run())
         last: FfmpegProgress | None = None
         try:
-            while not (await asyncio.wait({task}, timeout=self._look_s))[0]:
-                job = await self._look()
+            while not (await asyncio.wait({task}, timeout=self._poll_s))[0]:
+                job = await self._fetch_job()
                 progress = None if job is None else progress_of(job, self._op_id)
                 if progress is not None and progress != last:
                     last = progress
-                    self._moved()
+                    self._on_progress()
                     yield progress
             self._done = task.result()
         finally:
             if not task.done():
-                # The caller went away: the session is at this op still, and whoever opened it ends that.
+                # The caller stopped waiting. The op still runs on the runner until the session is closed or cancelled.
                 task.cancel()
                 await asyncio.wait({task})
 
 
 def progress_of(job: JobView, op_id: str) -> FfmpegProgress | None:
-    """What a job's last report says of an op; None: it is about another, or is no report."""
-    told = job.progress
-    if told is None or told.get("opId", op_id) != op_id:
+    """Returns the job's latest progress report, or `None` if it is missing, malformed or about another op."""
+    report = job.progress
+    if report is None or report.get("opId", op_id) != op_id:
         return None
-    stage, percent, detail = told.get("stage"), told.get("percent"), told.get("detail")
+    stage, percent, detail = report.get("stage"), report.get("percent"), report.get("detail")
     if not isinstance(stage, str):
         return None
-    known = isinstance(percent, int | float) and not isinstance(percent, bool)
+    is_number = isinstance(percent, int | float) and not isinstance(percent, bool)
     return FfmpegProgress(
         stage,
-        min(1.0, max(0.0, float(percent) / 100)) if known and percent is not None else None,
+        min(1.0, max(0.0, float(percent) / 100)) if is_number and percent is not None else None,
         detail if isinstance(detail, str) else None,
     )

@@ -1,4 +1,4 @@
-"""The engine that a program's settings describe."""
+"""Builds the session client (`Engine`) from the settings."""
 
 from rota.errors import GatewayAbsent
 from rota.io.net.tls import trusted_gateways
@@ -12,10 +12,11 @@ from rota.settings import Settings
 
 
 def engine_of(settings: Settings) -> Engine:
-    """Makes the engine; it connects when it is first needed.
+    """Returns a new engine, which connects on first use.
 
-    Raises: GatewayAbsent if no gateway is set, so that a handler can do without; SettingsError for a setting that
-        cannot be used.
+    Raises:
+        GatewayAbsent: No gateway is configured. A handler can catch this and do the work locally.
+        SettingsError: A setting is invalid.
     """
     if settings.gateway_url is None:
         raise GatewayAbsent(

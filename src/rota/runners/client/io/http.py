@@ -1,9 +1,8 @@
-"""The engine's end of the gateway's internal API: one method for each route, over HTTP.
+"""The HTTP client for the gateway's internal API, with one method per route.
 
-A request whose answer was lost is asked again where that is safe: reads, cancels, creations by their idempotency key,
-and ops by their opId, whose answer the runner keeps. Nothing else is tried twice here.
-
-Spec: runners, "Engine to gateway", "Gateway internal API (engine-facing)", "Idempotency".
+A request whose response was lost is retried, which is safe for every route: reads and cancellations are idempotent, job
+creation has an idempotency key, and a runner caches each op's result by its opId. Requests that the gateway rejects are
+not retried. See docs/protocol/runners.md.
 """
 
 import asyncio
@@ -18,40 +17,47 @@ from rota.errors import GatewayAway, JobNotFound, OpInFlight, OpTimeout, Session
 from rota.io.clock import lease_clock
 from rota.io.logs.log import redact
 from rota.io.net.errors import why_not_reached
-from rota.runners.client.responses import AGAIN_S, JobView, OpAnswer, read_answer, read_job, read_staging, refused
+from rota.runners.client.responses import (
+    UNAVAILABLE_RETRY_S,
+    JobView,
+    OpAnswer,
+    error_for_response,
+    read_job,
+    read_op_response,
+    read_staging,
+)
 
-CONNECT_S: Final = 10.0
-"""How long a gateway, or the balancer before it, may take to accept a connection."""
-ANSWER_S: Final = 30.0
-"""How long a short request may take."""
+CONNECT_TIMEOUT_S: Final = 10.0
+"""The connect timeout for the gateway or its load balancer."""
+REQUEST_TIMEOUT_S: Final = 30.0
+"""The timeout for a request that does not wait for anything."""
 WAIT_S: Final = 30
-"""One long poll; proxies often cut at 60 s."""
-LOST_S: Final = 60.0
-"""How long a request whose answer was lost is asked again: longer than a lease, in which a runner finds another
-gateway."""
-HELD_S: Final = 20.0
-"""A request that was lost after so long was taken: a balancer's limit cut it off, and no gateway is missing."""
-AGAIN_FIRST_S: Final = 0.2
-AGAIN_MOST_S: Final = 5.0
-"""The pauses between such tries, which double."""
+"""The length of one long poll. Proxies often close idle requests after 60 s."""
+RETRY_FOR_S: Final = 60.0
+"""How long to retry a request that got no response. This exceeds a lease, within which a runner reconnects."""
+ACCEPTED_AFTER_S: Final = 20.0
+"""A request that fails after this long was accepted and then cut off by a load balancer: the gateway is not down."""
+BACKOFF_FIRST_S: Final = 0.2
+BACKOFF_MAX_S: Final = 5.0
+"""The first and the longest delay between retries. The delay doubles each time."""
 OP_SLACK_S: Final = 15.0
-"""What the gateway gets on top of an op's own time, to say itself that it is over."""
-ANSWER_BYTES_MAX: Final = 8 * 1024 * 1024
-"""An answer holds one payload of at most 4 MiB, whose text JSON may write with escapes."""
+"""Added to an op's timeout, so that the gateway can report the timeout itself."""
+RESPONSE_BYTES_MAX: Final = 8 * 1024 * 1024
+"""A response holds one payload of at most 4 MiB, which JSON escapes can enlarge."""
 
 
 class GatewayClient:
-    """Speaks to one gateway, or to the balancer before many.
+    """A client for one gateway, or for a load balancer in front of several.
 
     Args:
-        url: where it serves, such as `http://gateway:8760`.
-        token: the shared token.
-        tls: for https; None trusts what the system does.
-        lost_s: how long a request is asked again whose answer was lost.
+        url: The gateway's URL, such as `http://gateway:8760`.
+        token: The shared bearer token.
+        tls: The TLS context for https. Defaults to the system's trust store.
+        lost_s: How many seconds to keep retrying a request that gets no response.
     """
 
     def __init__(
-        self, url: str, *, token: str | None, tls: ssl.SSLContext | None = None, lost_s: float = LOST_S
+        self, url: str, *, token: str | None, tls: ssl.SSLContext | None = None, lost_s: float = RETRY_FOR_S
     ) -> None:
         self._base = url.rstrip("/") + "/internal/v1"
         self._headers = {} if token is None else {"Authorization": f"Bearer {token}"}
@@ -60,143 +66,164 @@ class GatewayClient:
         self._http: aiohttp.ClientSession | None = None
 
     async def close(self) -> None:
-        """Closes its connections; safe to repeat, and it opens new ones when it is used again."""
+        """Closes the connections. Safe to repeat; the client reconnects if it is used again."""
         http, self._http = self._http, None
         if http is not None:
             await http.close()
 
     async def create(self, body: Mapping[str, Any]) -> JobView:
-        """Creates a job, or finds the one that has its idempotency key."""
-        return read_job(await self._insist("POST", "/jobs", body=body))
+        """Creates a job, or returns the existing job with the same idempotency key."""
+        return read_job(await self._request_with_retries("POST", "/jobs", body=body))
 
     async def job(self, job_id: str, *, wait_s: int = 0, until: str = "ended") -> JobView:
-        """Reads a job; with `wait_s`, when it has ended, or the window is over; until `running`, also when a runner has
-        accepted it.
+        """Returns a job, optionally after a long poll.
 
-        Raises: JobNotFound.
+        Args:
+            job_id: The runner job.
+            wait_s: The longest time to wait for the state given by `until`.
+            until: `ended` waits for the job to end. `running` also returns once a runner has accepted it.
+
+        Raises:
+            JobNotFound: The job does not exist.
         """
         query = {} if wait_s <= 0 else {"wait": f"{wait_s}s", "until": until}
-        return read_job(await self._insist("GET", f"/jobs/{job_id}", query=query, answer_s=wait_s + ANSWER_S))
+        return read_job(
+            await self._request_with_retries(
+                "GET", f"/jobs/{job_id}", query=query, response_timeout_s=wait_s + REQUEST_TIMEOUT_S
+            )
+        )
 
     async def staging(self, job_id: str) -> int:
-        """A number for `runner-staging/{jobId}/{n}` that nobody else gets; one whose answer was lost is not used.
+        """Allocates a unique `n` for `runner-staging/{jobId}/{n}`. If a response is lost, its number stays unused.
 
-        Raises: JobNotFound.
+        Raises:
+            JobNotFound: The job does not exist.
         """
-        return read_staging(await self._insist("POST", f"/jobs/{job_id}/staging"))
+        return read_staging(await self._request_with_retries("POST", f"/jobs/{job_id}/staging"))
 
     async def verdict(self, job_id: str, message: str) -> None:
-        """Says that an output of this job was refused: it fails with class `runner`.
+        """Reports that an output of the job failed verification. The job fails with the failure class `runner`.
 
-        Raises: JobNotFound; GatewayRefused if it has ended otherwise.
+        Raises:
+            JobNotFound: The job does not exist.
+            GatewayRefused: The job has already ended in another way.
         """
-        await self._insist("POST", f"/jobs/{job_id}/verdict", body={"message": message[:2000]})
+        await self._request_with_retries("POST", f"/jobs/{job_id}/verdict", body={"message": message[:2000]})
 
     async def cancel(self, job_id: str) -> None:
-        """Cancels a job; one that has ended is let be."""
-        await self._insist("DELETE", f"/jobs/{job_id}")
+        """Cancels a job. Does nothing if the job has already ended."""
+        await self._request_with_retries("DELETE", f"/jobs/{job_id}")
 
     async def runners(self, *, org: str | None = None, caps: str | None = None) -> Any:
-        """Which runners the replica that answers has: a hint, never a promise."""
+        """Lists the runners connected to the replica that responds. This does not guarantee that one takes a job."""
         query = {name: value for name, value in (("org", org), ("caps", caps)) if value is not None}
-        return msgspec.json.decode(await self._insist("GET", "/runners", query=query))
+        return msgspec.json.decode(await self._request_with_retries("GET", "/runners", query=query))
 
     async def scaling(self) -> Any:
-        """How many slots the pool should have, and what that is made of."""
-        return msgspec.json.decode(await self._insist("GET", "/scaling"))
+        """Returns the number of slots that the pool should have, and the figures that it is based on."""
+        return msgspec.json.decode(await self._request_with_retries("GET", "/scaling"))
 
     async def op(self, session_id: str, *, op_id: str, op: str, args: Mapping[str, Any], timeout_s: int) -> OpAnswer:
-        """Runs one op and waits for its answer. Asked again with the same opId, it is not run again.
+        """Executes one op and returns the runner's response. Repeating an `op_id` does not execute the op again.
 
-        Raises: SessionLost, SessionNotFound, OpInFlight, OpCancelled, OpTimeout, GatewayAway.
+        Raises:
+            SessionLost: The session has ended.
+            SessionNotFound: The session never existed.
+            OpInFlight: Another op of the session is running.
+            OpCancelled: The session was cancelled during the op.
+            OpTimeout: The runner did not respond in time.
+            GatewayAway: The gateway is unavailable.
         """
         body = {"opId": op_id, "op": op, "args": args, "timeoutSec": timeout_s}
-        path, answer_s = f"/sessions/{session_id}/ops", timeout_s + OP_SLACK_S
-        return read_answer(await self._insist("POST", path, body=body, answer_s=answer_s, own_op=True))
+        path, response_timeout_s = f"/sessions/{session_id}/ops", timeout_s + OP_SLACK_S
+        return read_op_response(
+            await self._request_with_retries("POST", path, body=body, response_timeout_s=response_timeout_s, is_op=True)
+        )
 
-    async def _insist(
+    async def _request_with_retries(
         self,
         method: str,
         path: str,
         *,
         body: Mapping[str, Any] | None = None,
         query: Mapping[str, str] | None = None,
-        answer_s: float = ANSWER_S,
-        own_op: bool = False,
+        response_timeout_s: float = REQUEST_TIMEOUT_S,
+        is_op: bool = False,
     ) -> bytes:
-        """Asks until there is an answer, for a while."""
-        began = lease_clock()
+        """Sends a request, and retries with backoff for a limited time while the gateway is unavailable."""
+        started_at = lease_clock()
         until: float | None = None
-        pause_s = AGAIN_FIRST_S
+        backoff_s = BACKOFF_FIRST_S
         while True:
-            asked_at = lease_clock()
+            sent_at = lease_clock()
             try:
-                return await self._ask(method, path, body=body, query=query, answer_s=answer_s)
+                return await self._request(method, path, body=body, query=query, response_timeout_s=response_timeout_s)
             except GatewayAway:
                 pass
             except OpInFlight:
-                # After a lost answer this is our own op, which still runs.
-                if not own_op or until is None:
+                # After a lost response, the op in flight is this very op, so keep waiting.
+                if not is_op or until is None:
                     raise
             except OpTimeout:
-                # Before its time is over it is the gateway that ends: the runner goes on, and another gateway is asked.
-                if not own_op or lease_clock() >= began + answer_s - OP_SLACK_S:
+                # A timeout before the op's deadline means that the gateway is shutting down. The op is still running,
+                # so retry on another gateway.
+                if not is_op or lease_clock() >= started_at + response_timeout_s - OP_SLACK_S:
                     raise
             now = lease_clock()
-            if until is None or now >= asked_at + HELD_S:
-                until = min(now, began + answer_s) + self._lost_s
+            if until is None or now >= sent_at + ACCEPTED_AFTER_S:
+                until = min(now, started_at + response_timeout_s) + self._lost_s
             if now >= until:
                 raise GatewayAway(
-                    f"The gateway at {redact(self._base)} has not answered for {self._lost_s:g} s. Is `rota gateway` "
-                    "running, and is ROTA_GATEWAY_URL right?",
-                    after_s=AGAIN_S,
+                    f"The gateway at {redact(self._base)} has not answered for {self._lost_s:g} s. Check that "
+                    "`rota gateway` is running and that ROTA_GATEWAY_URL is correct.",
+                    after_s=UNAVAILABLE_RETRY_S,
                 )
-            await asyncio.sleep(pause_s)
-            pause_s = min(AGAIN_MOST_S, pause_s * 2)
+            await asyncio.sleep(backoff_s)
+            backoff_s = min(BACKOFF_MAX_S, backoff_s * 2)
 
-    async def _ask(
+    async def _request(
         self,
         method: str,
         path: str,
         *,
         body: Mapping[str, Any] | None,
         query: Mapping[str, str] | None,
-        answer_s: float,
+        response_timeout_s: float,
     ) -> bytes:
         if self._http is None:
             self._http = aiohttp.ClientSession(
                 headers=self._headers,
                 connector=aiohttp.TCPConnector(ssl=self._tls or True, limit=0),
-                timeout=aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_S),
+                timeout=aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_S),
             )
         try:
-            async with asyncio.timeout(answer_s):
+            async with asyncio.timeout(response_timeout_s):
                 async with self._http.request(
                     method, self._base + path, params=query, allow_redirects=False,
                     data=None if body is None else msgspec.json.encode(body),
                     headers={} if body is None else {"Content-Type": "application/json"},
-                ) as answer:  # fmt: skip
-                    content = await _whole(answer)
+                ) as response:  # fmt: skip
+                    content = await _read_body(response)
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
             raise GatewayAway(
-                f"The gateway does not answer: {redact(why_not_reached(error))}.", after_s=AGAIN_S
+                f"The gateway does not answer: {redact(why_not_reached(error))}.", after_s=UNAVAILABLE_RETRY_S
             ) from None
-        if answer.status < 300:
+        if response.status < 300:
             return content
-        raise _error_of(answer.status, content, path)
+        raise _error_of(response.status, content, path)
 
 
-async def _whole(answer: aiohttp.ClientResponse) -> bytes:
+async def _read_body(response: aiohttp.ClientResponse) -> bytes:
     content = bytearray()
-    async for chunk in answer.content.iter_any():
+    async for chunk in response.content.iter_any():
         content += chunk
-        if len(content) > ANSWER_BYTES_MAX:
-            raise aiohttp.ClientPayloadError(f"the answer is larger than {ANSWER_BYTES_MAX:,} bytes")
+        if len(content) > RESPONSE_BYTES_MAX:
+            raise aiohttp.ClientPayloadError(f"the response is larger than {RESPONSE_BYTES_MAX:,} bytes")
     return bytes(content)
 
 
 def _error_of(status: int, content: bytes, path: str) -> SessionError | JobNotFound:
-    error = refused(status, content)
+    error = error_for_response(status, content)
     if getattr(error, "code", None) == "job_not_found":
-        return JobNotFound(f"The gateway knows no runner job {path.rpartition('/')[2]}.")
+        return JobNotFound(f"The gateway has no runner job {path.rpartition('/')[2]}.")
     return error

@@ -1,4 +1,4 @@
-"""What becomes of a staged output: it is judged by the platform, and promoted or removed."""
+"""Connects sessions to the verifier, which promotes a staged output to its final key or deletes it."""
 
 import asyncio
 from pathlib import Path
@@ -16,54 +16,57 @@ from rota.runners.media.sandbox import Sandbox
 
 
 class Promotion:
-    """Promotes the outputs of one program's sessions.
+    """Verifies and promotes the outputs of one process's sessions.
 
-    What ffprobe is run with, and behind which walls, is found when an output first has to be judged: a program that
-    publishes nothing needs no ffprobe.
+    ffprobe and its sandbox are located on first use, so a process that publishes nothing does not need ffprobe.
 
     Args:
-        objects: where outputs are staged and delivered.
-        ffmpeg: the ffmpeg to use, whose ffprobe stands beside it; None: the one on PATH.
+        objects: The store that holds staged and final outputs.
+        ffmpeg: The path of ffmpeg; ffprobe must be in the same folder. Defaults to the one on PATH.
     """
 
     def __init__(self, objects: ObjectStore, *, ffmpeg: Path | str | None = None) -> None:
         self._objects = objects
         self._ffmpeg = ffmpeg
-        self._finding = asyncio.Lock()
+        self._setup_lock = asyncio.Lock()
         self._tools: ToolRunner | None = None
 
     async def promote(
         self, job_id: UUID, n: int, *, to: str, expect: object, bytes_max: int, claimed: Transferred
     ) -> Published:
-        """Promotes one staged output.
+        """Verifies one staged output and copies it to its final key.
 
         Args:
-            job_id, n: name the staging key.
-            to: the final key.
-            expect: what it must be: a `rota.Media`, or None.
-            bytes_max: how large it may be.
-            claimed: what the runner says of it: a hint.
+            job_id: The runner job, part of the staging key.
+            n: The staging number, part of the staging key.
+            to: The final key.
+            expect: A `rota.Media` that the output must match, or `None`.
+            bytes_max: The size limit.
+            claimed: The size and digest that the runner reported. They are not trusted.
 
-        Raises: VerificationFailed, after it was removed; MediaError if there is no ffprobe; ObjectError.
+        Raises:
+            VerificationFailed: The output is invalid and has been deleted.
+            MediaError: ffprobe is not installed.
+            ObjectError: The store is unavailable.
         """
         if expect is not None and not isinstance(expect, Media):
-            raise TypeError(f"expect is a rota.Media or None, and this is a {type(expect).__name__}")
-        async with self._finding:
+            raise TypeError(f"expect must be a rota.Media or None, not {type(expect).__name__}")
+        async with self._setup_lock:
             tools = self._tools
             if tools is None:
-                found, walls = await asyncio.to_thread(self._found)
-                tools = self._tools = ToolRunner(found, walls)
+                found, sandbox = await asyncio.to_thread(self._find_tools)
+                tools = self._tools = ToolRunner(found, sandbox)
         promoted = await Verifier(self._objects, tools).promote(
             staging_key(job_id, n), to, bytes_max=bytes_max, expect=expect, sha256_hint=claimed.sha256
         )
         return Published(promoted.key, promoted.size_bytes, promoted.sha256)
 
     async def close(self) -> None:
-        """Ends what runs; safe to repeat."""
+        """Stops any running ffprobe. Safe to repeat."""
         tools, self._tools = self._tools, None
         if tools is not None:
             await tools.close()
 
-    def _found(self) -> tuple[Tools, Sandbox]:
+    def _find_tools(self) -> tuple[Tools, Sandbox]:
         found = find_tools(None if self._ffmpeg is None else str(self._ffmpeg))
         return found, find_walls(found.ffprobe)

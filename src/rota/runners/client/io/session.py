@@ -1,10 +1,7 @@
-"""One session as its engine holds it: ops through the gateway, bytes through presigned URLs, outputs through the
-verifier.
+"""The client side of one session. Ops go through the gateway, files through presigned URLs, outputs to the verifier.
 
-A URL is minted when its op is issued and is never kept: an op that is issued anew gets a new URL, a new opId and, for
-an output, a new staging key. What a runner answers is data: it is read with care, and nothing rests on it.
-
-Spec: runners, "Media session ops and argv validation", "Presigned URLs and object storage".
+A URL is created when its op is sent and is never stored. A retried op gets a new URL, a new opId and, for an output, a
+new staging key. Responses from the runner are untrusted: they are validated, and outputs are measured independently.
 """
 
 import asyncio
@@ -47,14 +44,15 @@ from rota.runners.client.responses import JobView, result_or_raise
 from rota.runners.messages import Part
 
 TRANSFER_S: Final = 1800
-"""How long one transfer may take."""
-SHORT_S: Final = 60
-"""How long an op that only looks may take."""
+"""The timeout of a `stage` or `publish` op."""
+SHORT_OP_TIMEOUT_S: Final = 60
+"""The timeout of a `read`, `stat` or `close` op."""
 TRANSFER_TRIES: Final = 3
-"""How often an op that moves bytes is issued, where its runner says that trying again may help: a URL may have run out
-while a laptop slept (S89)."""
-STIR_S: Final = 5.0
-"""While an op with a short limit runs, its job is said to move so often."""
+"""The number of attempts for a transfer that fails with a retryable error, such as a URL that expired while the
+runner's machine was asleep.
+"""
+KEEPALIVE_S: Final = 5.0
+"""The interval at which progress is reported to the calling job while it waits for an op with a short timeout."""
 
 P = TypeVar("P", bound=Part)
 T = TypeVar("T")
@@ -63,22 +61,22 @@ log = get_logger("rota.engine")
 
 @dataclass(frozen=True, slots=True)
 class SessionServices:
-    """What a session works with: the gateway, the objects, and what judges its outputs."""
+    """The dependencies that all sessions of an engine share. `poll_s` is the interval between progress polls."""
 
     client: GatewayClient
     objects: ObjectStore
     outputs: Promotion
-    look_s: float = 1.0
+    poll_s: float = 1.0
 
 
 class RunnerSession:
     """Implements `rota.interfaces.sessions.Session`."""
 
     def __init__(
-        self, means: SessionServices, ask: SessionRequest, *, session_id: str, job_id: str, output_bytes_max: int
+        self, services: SessionServices, request: SessionRequest, *, session_id: str, job_id: str, output_bytes_max: int
     ) -> None:
-        self._means = means
-        self._ask = ask
+        self._services = services
+        self._request = request
         self._id = session_id
         self._job_id = job_id
         self._output_bytes_max = output_bytes_max
@@ -86,70 +84,72 @@ class RunnerSession:
 
     @property
     def id(self) -> str:
-        """The session's id."""
+        """The ID of the session."""
         return self._id
 
     @property
     def job_id(self) -> str:
-        """The id of its runner job."""
+        """The ID of the session's runner job."""
         return self._job_id
 
     async def stage(
         self, path: str, *, source: str, sha256: str | None = None, bytes_max: int | None = None
     ) -> Transferred:
-        """Brings an object into the session."""
-        head = await self._means.objects.head(source)
+        """See `Session.stage`."""
+        head = await self._services.objects.head(source)
         if head is None:
             raise OpFailed(f"There is no object {source!r} to stage.", code="stage_failed", retryable=False)
         limit = head.size_bytes if bytes_max is None else bytes_max
 
         async def issue() -> Transferred:
-            url = await self._means.objects.mint_get(source)
-            found = await self._op(
+            url = await self._services.objects.mint_get(source)
+            reply = await self._op(
                 "stage",
                 ops.StageArgs(url=url, path=path, max_bytes=limit, sha256=sha256),
                 ops.TransferResult,
                 TRANSFER_S,
             )
-            return Transferred(found.bytes, found.sha256.lower())
+            return Transferred(reply.bytes, reply.sha256.lower())
 
-        return await _reissued(issue)
+        return await _retry_transfer(issue)
 
     def ffmpeg(self, argv: Sequence[str], *, timeout_s: int | None = None, check: bool = True) -> FfmpegRun:
-        """Runs ffmpeg."""
-        op_id, limit_s = str(uuid4()), timeout_s or self._ask.timeout_s
+        """See `Session.ffmpeg`."""
+        op_id, limit_s = str(uuid4()), timeout_s or self._request.timeout_s
 
         async def run() -> FfmpegDone:
             args = ops.FfmpegArgs(argv=tuple(argv), timeout_sec=limit_s)
-            found = await self._op("ffmpeg", args, ops.FfmpegResult, limit_s, op_id=op_id, stirs=False)
-            done = FfmpegDone(found.exit_code, found.stderr_tail, found.duration_ms / 1000)
+            reply = await self._op("ffmpeg", args, ops.FfmpegResult, limit_s, op_id=op_id, keepalive=False)
+            done = FfmpegDone(reply.exit_code, reply.stderr_tail, reply.duration_ms / 1000)
             if check:
-                _check("ffmpeg", done.exit_code, done.stderr_tail)
+                _check_exit_code("ffmpeg", done.exit_code, done.stderr_tail)
             return done
 
-        return FfmpegTask(op_id, run=run, look=self._look, moved=self._ask.moved, look_s=self._means.look_s)
+        return FfmpegTask(
+            op_id, run=run, fetch_job=self._fetch_job, on_progress=self._request.moved, poll_s=self._services.poll_s
+        )
 
     async def ffprobe(self, argv: Sequence[str], *, timeout_s: int = 120, check: bool = True) -> Probed:
-        """Runs ffprobe."""
+        """See `Session.ffprobe`."""
         args = ops.FfmpegArgs(argv=tuple(argv), timeout_sec=timeout_s)
-        found = await self._op("ffprobe", args, ops.FfprobeResult, timeout_s)
+        reply = await self._op("ffprobe", args, ops.FfprobeResult, timeout_s)
         if check:
-            _check("ffprobe", found.exit_code, found.stderr_tail)
-        return Probed(found.exit_code, found.stdout, found.stderr_tail)
+            _check_exit_code("ffprobe", reply.exit_code, reply.stderr_tail)
+        return Probed(reply.exit_code, reply.stdout, reply.stderr_tail)
 
     async def read(self, path: str, *, bytes_max: int = READ_BYTES_MAX) -> bytes:
-        """A small file's content."""
-        found = await self._op("read", ops.ReadArgs(path=path, max_bytes=bytes_max), ops.ReadResult, SHORT_S)
+        """See `Session.read`."""
+        reply = await self._op("read", ops.ReadArgs(path=path, max_bytes=bytes_max), ops.ReadResult, SHORT_OP_TIMEOUT_S)
         try:
             content = (
-                base64.b64decode(found.content, validate=True) if found.encoding == "base64" else found.content.encode()
+                base64.b64decode(reply.content, validate=True) if reply.encoding == "base64" else reply.content.encode()
             )
         except (binascii.Error, UnicodeError):
             content = None
-        # A short read is never taken for a whole file (I9).
-        if content is None or len(content) != found.bytes or len(content) > bytes_max:
+        # Never return a truncated file as if it were complete.
+        if content is None or len(content) != reply.bytes or len(content) > bytes_max:
             raise OpFailed(
-                f"The runner's answer to read {path!r} is not the file that it says.", code="invalid_result",
+                f"The runner returned invalid or incomplete content for {path!r}.", code="invalid_result",
                 retryable=False,
             )  # fmt: skip
         return content
@@ -163,53 +163,55 @@ class RunnerSession:
         content_type: str | None = None,
         bytes_max: int | None = None,
     ) -> Published:
-        """Takes a file out, has it checked and promoted."""
+        """See `Session.publish`."""
         if to is not None:
-            check_final_key(to)  # before gigabytes are moved
+            check_final_key(to)  # fail before uploading gigabytes
         limit = min(bytes_max or self._output_bytes_max, self._output_bytes_max)
-        kind = content_type or mimetypes.guess_type(path)[0] or CONTENT_TYPE
+        mime_type = content_type or mimetypes.guess_type(path)[0] or CONTENT_TYPE
         job_id = UUID(self._job_id)
 
         async def issue() -> tuple[int, Transferred]:
-            n = await self._means.client.staging(self._job_id)
-            url = await self._means.objects.mint_put(staging_key(job_id, n), content_type=kind)
-            found = await self._op(
-                "publish", ops.PublishArgs(path=path, put_url=url, max_bytes=limit, content_type=kind),
+            n = await self._services.client.staging(self._job_id)
+            url = await self._services.objects.mint_put(staging_key(job_id, n), content_type=mime_type)
+            reply = await self._op(
+                "publish", ops.PublishArgs(path=path, put_url=url, max_bytes=limit, content_type=mime_type),
                 ops.TransferResult,
                 TRANSFER_S,
             )  # fmt: skip
-            return n, Transferred(found.bytes, found.sha256.lower())
+            return n, Transferred(reply.bytes, reply.sha256.lower())
 
-        n, claimed = await _reissued(issue)
+        n, claimed = await _retry_transfer(issue)
         final = to or f"outputs/{self._job_id}/{n}/{PurePosixPath(path).name}"
-        judging = self._means.outputs.promote(job_id, n, to=final, expect=expect, bytes_max=limit, claimed=claimed)
+        verification = self._services.outputs.promote(
+            job_id, n, to=final, expect=expect, bytes_max=limit, claimed=claimed
+        )
         try:
-            return await self._stirring(judging)
+            return await self._with_keepalive(verification)
         except VerificationFailed as error:
-            await self._refuse(str(error))
+            await self._report_rejection(str(error))
             raise
 
-    async def _refuse(self, why: str) -> None:
-        """Ends the session of a runner whose output is not what was asked for. Who counts failures looks at its job."""
+    async def _report_rejection(self, reason: str) -> None:
+        """Fails the runner job after a verification failure. This ends the session and records the failure."""
         try:
-            await self._means.client.verdict(self._job_id, why)
+            await self._services.client.verdict(self._job_id, reason)
             self.closed = True
         except (SessionError, JobNotFound) as error:
             log.warning("job of a refused output was not failed", job_id=self._job_id, error=str(error))
 
     async def stat(self, path: str) -> Stat:
-        """Whether a file is there."""
-        found = await self._op("stat", ops.PathArgs(path=path), ops.StatResult, SHORT_S)
-        return Stat(found.exists, found.bytes)
+        """See `Session.stat`."""
+        reply = await self._op("stat", ops.PathArgs(path=path), ops.StatResult, SHORT_OP_TIMEOUT_S)
+        return Stat(reply.exists, reply.bytes)
 
     async def close(self) -> None:
-        """Ends the session."""
+        """See `Session.close`."""
         if self.closed:
             return
         try:
-            await self._op("close", ops.Nothing(), ops.Nothing, SHORT_S)
+            await self._op("close", ops.Nothing(), ops.Nothing, SHORT_OP_TIMEOUT_S)
         except SessionLost:
-            # What was wanted is so.
+            # The session has already ended, which is the goal.
             log.info("session was over before it was closed", session_id=self._id, job_id=self._job_id)
         self.closed = True
 
@@ -221,40 +223,42 @@ class RunnerSession:
         timeout_s: int,
         *,
         op_id: str | None = None,
-        stirs: bool = True,
+        keepalive: bool = True,
     ) -> P:
         if self.closed:
             raise SessionLost("This session is closed. Open a new one.", reason="closed")
-        asked = self._means.client.op(
+        pending = self._services.client.op(
             self._id, op_id=op_id or str(uuid4()), op=op, args=ops.plain(args), timeout_s=timeout_s
         )
-        answer = await (self._stirring(asked) if stirs else asked)
-        self._ask.moved()
-        found = ops.result_of(self._ask.job_type, op, result_or_raise(op, answer))
-        if not isinstance(found, result):
-            raise SessionError(f"A {self._ask.job_type} session has another {op}. Use the ops of its type.")
-        return found
+        response = await (self._with_keepalive(pending) if keepalive else pending)
+        self._request.moved()
+        reply = ops.result_of(self._request.job_type, op, result_or_raise(op, response))
+        if not isinstance(reply, result):
+            raise SessionError(
+                f"A {self._request.job_type} session defines {op} differently. Use the ops of that job type."
+            )
+        return reply
 
-    async def _stirring(self, work: Awaitable[T]) -> T:
-        """Awaits something that takes a limited time, which is why its job counts as moving meanwhile."""
+    async def _with_keepalive(self, work: Awaitable[T]) -> T:
+        """Awaits `work` while reporting progress periodically. This is safe only for work that has a timeout."""
         task = asyncio.ensure_future(work)
         try:
-            while not (await asyncio.wait({task}, timeout=STIR_S))[0]:
-                self._ask.moved()
+            while not (await asyncio.wait({task}, timeout=KEEPALIVE_S))[0]:
+                self._request.moved()
             return task.result()
         finally:
             task.cancel()
 
-    async def _look(self) -> JobView | None:
-        """The job, for its progress. Who cannot be asked now may be asked a second later."""
+    async def _fetch_job(self) -> JobView | None:
+        """Reads the job for its progress. Returns `None` if the gateway is unavailable; the next poll tries again."""
         try:
-            return await self._means.client.job(self._job_id)
+            return await self._services.client.job(self._job_id)
         except GatewayAway:
             return None
 
 
-async def _reissued(issue: Callable[[], Awaitable[T]]) -> T:
-    """An op that moves bytes, issued anew, with all that belongs to it, where its runner says that this may help."""
+async def _retry_transfer(issue: Callable[[], Awaitable[T]]) -> T:
+    """Calls `issue`, which sends a transfer op with a fresh URL, again after each retryable failure."""
     tries = 0
     while True:
         tries += 1
@@ -266,7 +270,7 @@ async def _reissued(issue: Callable[[], Awaitable[T]]) -> T:
             log.info("op is issued anew", code=error.code, tries=tries)
 
 
-def _check(program: str, exit_code: int, stderr_tail: str) -> None:
+def _check_exit_code(program: str, exit_code: int, stderr_tail: str) -> None:
     if exit_code != 0:
         raise ProgramFailed(
             f"{program} ended with status {exit_code} on the runner: {stderr_tail[-500:].strip()}",

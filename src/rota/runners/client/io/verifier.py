@@ -1,11 +1,9 @@
-"""Judges what a runner has published, and promotes it by copy, or removes it. Runs where the platform runs.
+"""Verifies an output that a runner has uploaded, then copies it to its final key or deletes it.
 
-The staged object is copied first to a key that no URL of a runner's has ever named, and that no other judgement has,
-and that copy is what is measured, hashed, probed and promoted. So a late upload through a URL that is still good
-changes nothing that was judged, and nothing that was delivered. What a runner has said of its output is a hint: if it
-does not fit, something is wrong.
-
-Spec: runners, "Presigned URLs and object storage".
+This code runs on the trusted side. It first copies the staged object to a unique key for which no runner ever had a
+URL, and then measures, hashes, probes and promotes that copy. A late upload through a URL that is still valid therefore
+cannot change what was verified or delivered. The digest that the runner reported is not trusted, but a mismatch fails
+the verification.
 """
 
 import asyncio
@@ -32,16 +30,16 @@ from rota.runners.media.io.session_folder import SessionFolder
 
 _EXTENSION: Final = re.compile(r"\.[A-Za-z0-9]{1,9}")
 PROBE_S: Final = 60.0
-"""How long ffprobe may take for one output: it reads the heads of its streams, and nothing whole."""
+"""The timeout for ffprobe, which reads only the stream headers of an output."""
 PROBE_BYTES_MAX: Final = 8 * 1024 * 1024
-"""ffprobe's words on a file with thousands of streams; whoever needs more is no output of ours."""
+"""The limit for ffprobe's output. It is enough for a file with thousands of streams."""
 ROOM_BYTES: Final = 1024 * 1024
-"""What ffprobe may write beside the file: nothing, in truth."""
+"""The disk allowance for ffprobe beyond the probed file. It is not expected to write anything."""
 
 
 @dataclass(frozen=True, slots=True)
 class Promoted:
-    """What was delivered, as the platform has measured it."""
+    """A delivered output, with the size and digest that the verifier measured."""
 
     key: str
     size_bytes: int
@@ -49,12 +47,12 @@ class Promoted:
 
 
 class Verifier:
-    """What judges.
+    """Verifies and promotes staged outputs.
 
     Args:
-        store: where outputs are staged and delivered.
-        tools: runs ffprobe.
-        folder: where objects lie while they are probed; None: the system's for such files.
+        store: The store that holds staged and final outputs.
+        tools: Runs ffprobe.
+        folder: Where objects are downloaded for probing. Defaults to the system's temporary folder.
     """
 
     def __init__(self, store: ObjectStore, tools: ToolRunner, *, folder: Path | None = None) -> None:
@@ -65,50 +63,52 @@ class Verifier:
     async def promote(
         self, staged: str, final: str, *, bytes_max: int, expect: Media | None = None, sha256_hint: str | None = None
     ) -> Promoted:
-        """Judges a staged object and makes it `final`, or removes it.
+        """Verifies a staged object and moves it to `final`, or deletes it if it is invalid.
 
         Args:
-            staged: its key, of `staging_key`.
-            final: where it is delivered: a key that runners are never lent for writing.
-            bytes_max: how large it may be.
-            expect: what ffprobe has to see; None: any content, for what is no media.
-            sha256_hint: what the runner said it uploaded.
+            staged: The staging key, from `staging_key`.
+            final: The destination key, which must be outside the prefixes reserved for unverified outputs.
+            bytes_max: The size limit.
+            expect: What ffprobe must find. `None` accepts any content, for outputs that are not media files.
+            sha256_hint: The digest that the runner reported.
 
         Raises:
-            VerificationFailed: it is not what was asked for; it is removed, and the step fails with class `runner`.
-            ObjectError: the store cannot be used; nothing was decided, and the call can be repeated.
+            VerificationFailed: The output is invalid and has been deleted. The job fails with the class `runner`.
+            ObjectError: The store is unavailable. Nothing was decided, and the call can be repeated.
         """
         check_final_key(final)
-        judged = verifying_key(staged, secrets.token_hex(8))
+        private_copy = verifying_key(staged, secrets.token_hex(8))
         try:
             try:
-                await self._measured(staged, bytes_max)
-                await self._store.copy(staged, judged)
-                promoted = await self._judged(judged, final, bytes_max, expect, sha256_hint)
+                await self._check_size(staged, bytes_max)
+                await self._store.copy(staged, private_copy)
+                promoted = await self._verify(private_copy, final, bytes_max, expect, sha256_hint)
             except ObjectNotFound:
                 raise VerificationFailed("Nothing was published: there is no staged object.") from None
-            await self._store.copy(judged, final)
+            await self._store.copy(private_copy, final)
         except VerificationFailed:
             await self._store.delete(staged)
             raise
         finally:
-            await self._store.delete(judged)
+            await self._store.delete(private_copy)
         await self._store.delete(staged)
         return promoted
 
-    async def _measured(self, key: str, bytes_max: int) -> Head:
+    async def _check_size(self, key: str, bytes_max: int) -> Head:
         head = await self._store.head(key)
         if head is None:
             raise ObjectNotFound(f"There is no object {key!r}.")
         if head.size_bytes > bytes_max:
-            raise VerificationFailed(f"The output has {head.size_bytes:,} bytes, and {bytes_max:,} are allowed.")
+            raise VerificationFailed(
+                f"The output has {head.size_bytes:,} bytes, but at most {bytes_max:,} are allowed."
+            )
         return head
 
-    async def _judged(
+    async def _verify(
         self, key: str, final: str, bytes_max: int, expect: Media | None, sha256_hint: str | None
     ) -> Promoted:
-        # What was copied may be another than what was measured.
-        head = await self._measured(key, bytes_max)
+        # Check the size again: the staged object may have been replaced before it was copied.
+        head = await self._check_size(key, bytes_max)
         digest, size = hashlib.sha256(), 0
         with tempfile.TemporaryDirectory(prefix="rota-verify-", dir=self._folder) as folder:
             path = Path(folder) / f"output{_extension(final)}"
@@ -122,38 +122,40 @@ class Verifier:
                         if expect is not None:
                             await asyncio.to_thread(file.write, chunk)
             except OSError as error:
-                raise ObjectError(f"There is no room here to judge an output: {error.strerror}. Free some.") from None
-            if size != head.size_bytes:
-                # That is the store's doing: no runner can write there.
                 raise ObjectError(
-                    f"The store gave {size:,} bytes or more of an object of {head.size_bytes:,}: repeat it."
+                    f"Cannot download the output for verification: {error.strerror}. Free some disk space."
+                ) from None
+            if size != head.size_bytes:
+                # Runners cannot write to this key, so the store is at fault.
+                raise ObjectError(
+                    f"The store returned {size:,} bytes or more for an object of {head.size_bytes:,} bytes. Try again."
                 )
             if sha256_hint is not None and sha256_hint.lower() != digest.hexdigest():
-                raise VerificationFailed("The output is not the one that the runner said it has published.")
+                raise VerificationFailed("The output's SHA-256 differs from the one that the runner reported.")
             if expect is not None:
-                wrong = mismatch(expect, await self._probed(Path(folder), path.name, size))
-                if wrong is not None:
-                    raise VerificationFailed(f"The output is not what was asked for: {wrong}.")
+                difference = mismatch(expect, await self._probe(Path(folder), path.name, size))
+                if difference is not None:
+                    raise VerificationFailed(f"The output does not match the expectation: {difference}.")
         return Promoted(final, size, digest.hexdigest())
 
-    async def _probed(self, folder: Path, name: str, size: int) -> dict[str, Any]:
-        asked = ["-v", "error", "-show_format", "-show_streams", "-of", "json", name]
+    async def _probe(self, folder: Path, name: str, size: int) -> dict[str, Any]:
+        arguments = ["-v", "error", "-show_format", "-show_streams", "-of", "json", name]
         out = bytearray()
 
-        def take(data: bytes) -> None:
+        def collect(data: bytes) -> None:
             out.extend(data[: PROBE_BYTES_MAX - len(out)])
 
         try:
-            argv = (await asyncio.to_thread(compile_argv, "ffprobe", asked, SessionFolder(folder))).argv
-            end = await self._tools.run(
-                "ffprobe", argv, folder=folder, timeout_s=PROBE_S, bytes_left=lambda: size + ROOM_BYTES, stdout=take,
+            argv = (await asyncio.to_thread(compile_argv, "ffprobe", arguments, SessionFolder(folder))).argv
+            result = await self._tools.run(
+                "ffprobe", argv, folder=folder, timeout_s=PROBE_S, bytes_left=lambda: size + ROOM_BYTES, stdout=collect,
                 stderr=StderrTail().take,
             )  # fmt: skip
-            probed = json.loads(bytes(out)) if end.exit_code == 0 else {}
+            probed = json.loads(bytes(out)) if result.exit_code == 0 else {}
         except (ArgvNotAllowed, ValueError, RecursionError):
             probed = {}
         except OpFailure as failure:
-            # A file that ffprobe cannot be got through is no output; what else went wrong says nothing about it.
+            # A file that makes ffprobe run out of time or memory is invalid. Other failures are not the file's fault.
             if failure.error.code not in (OpCode.TIMEOUT, OpCode.OUT_OF_MEMORY):
                 raise
             probed = {}
@@ -161,6 +163,6 @@ class Verifier:
 
 
 def _extension(key: str) -> str:
-    """It may tell what a file's first bytes do not; nothing else of the key is taken."""
+    """Returns the key's file extension, which identifies formats that have no signature, or "" if it is unusual."""
     found = _EXTENSION.fullmatch(posixpath.splitext(key)[1])
     return found[0] if found else ""

@@ -1,4 +1,4 @@
-"""What a person sees of a runner: bars that follow the ops, lines without tricks, and facts."""
+"""A runner's console output: progress bars, sanitised log lines and the startup summary."""
 
 import pytest
 
@@ -13,7 +13,7 @@ from rota.runners.agent.events import (
     SessionEnded,
 )
 from rota.runners.agent.io.capabilities import HostCapabilities
-from rota.runners.agent.io.display import LogDisplay, TerminalDisplay, facts_of, shown_for
+from rota.runners.agent.io.display import LogDisplay, TerminalDisplay, make_display, startup_facts
 from rota.runners.messages import Assign, Capabilities, Limits, OpError, Requires
 from rota.runners.ops import PathArgs
 
@@ -36,63 +36,65 @@ SEEN = [
 ]
 
 
-def test_elsewhere_than_on_a_terminal_events_are_log_lines(caplog: pytest.LogCaptureFixture) -> None:
+def test_without_a_terminal_events_are_logged(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level("INFO")
-    shown = LogDisplay()
-    for what in SEEN:
-        shown.saw(what)
-    shown.close()
+    display = LogDisplay()
+    for item in SEEN:
+        display.saw(item)
+    display.close()
     events = [record.message.partition(" job_id")[0].partition(" text")[0] for record in caplog.records]
     assert events == ["goodbye", "session begins", "op ended", "op ended", "session ends"]
     assert "code='timeout'" in caplog.text
     assert "canary" not in caplog.text
 
 
-def test_on_a_terminal_sessions_are_bars_that_follow_their_ops(capfd: pytest.CaptureFixture[str]) -> None:
-    shown = TerminalDisplay()
+def test_on_a_terminal_each_session_has_a_progress_bar(capfd: pytest.CaptureFixture[str]) -> None:
+    display = TerminalDisplay()
     bars: list[tuple[str, str]] = []
     try:
-        for what in SEEN:
-            shown.saw(what)
-            bars += [(task.fields["percent"], task.fields["detail"]) for task in shown.progress.tasks]
+        for item in SEEN:
+            display.saw(item)
+            bars += [(task.fields["percent"], task.fields["detail"]) for task in display.progress.tasks]
     finally:
-        shown.close()
+        display.close()
     assert [detail for _, detail in bars] == [
-        "waits for an op", "stat", "ffmpeg frame \\x1b]0;title\\x07 25", "timeout, waits for an op", "waits for an op",
-        "waits for an op",
+        "waiting for an op", "stat", "ffmpeg frame \\x1b]0;title\\x07 25", "timeout, waiting for an op",
+        "waiting for an op", "waiting for an op",
     ]  # fmt: skip
     assert [percent for percent, _ in bars] == ["", "", "25 %", "", "", ""]
-    said = capfd.readouterr().err
-    assert "canary" not in said
-    assert "\x1b[2J" not in said
-    assert "goodbye" in said
+    output = capfd.readouterr().err
+    assert "canary" not in output
+    assert "\x1b[2J" not in output
+    assert "goodbye" in output
 
 
-def test_the_clock_of_a_session_goes_on_when_an_op_is_done() -> None:
-    shown = TerminalDisplay()
+def test_a_sessions_elapsed_time_keeps_running_after_an_op_completes() -> None:
+    display = TerminalDisplay()
     try:
-        shown.saw(OpenSession(JOB, ASSIGN))
-        shown.saw(OpProgressed(JOB, 1, "op", "stage", 100.0, None))
-        (task,) = shown.progress.tasks
+        display.saw(OpenSession(JOB, ASSIGN))
+        display.saw(OpProgressed(JOB, 1, "op", "stage", 100.0, None))
+        (task,) = display.progress.tasks
         assert task.fields["percent"] == "100 %"
         assert not task.finished
     finally:
-        shown.close()
+        display.close()
 
 
-def test_the_facts_say_what_a_runner_lacks() -> None:
-    can = Capabilities(
+def test_the_startup_summary_shows_what_is_missing() -> None:
+    capabilities = Capabilities(
         protocol_version="1.0", agent_version="1", os="linux", arch="amd64", slots=1, container="none",
         runtime_image_digest=None, ffmpeg_version="none", fontset_version="0", job_types=(), max_output_bytes=1,
     )  # fmt: skip
-    facts = dict(facts_of(HostCapabilities(can, None, lacks="ffmpeg is missing"), gateway="wss://g", who="mac-7"))
+    facts = dict(
+        startup_facts(HostCapabilities(capabilities, None, lacks="ffmpeg is missing"), gateway="wss://g", who="mac-7")
+    )
     assert facts["ffmpeg"] == "none: ffmpeg is missing"
-    assert facts["jobs"] == "none, until ffmpeg is here"
-    assert facts["isolation"] == "the argv gate alone"
+    assert facts["jobs"] == "none, until ffmpeg is installed"
+    assert facts["isolation"] == "only the argv gate"
 
 
 def test_a_terminal_gets_bars_and_a_log_gets_lines() -> None:
-    assert isinstance(shown_for(terminal=False), LogDisplay)
-    shown = shown_for(terminal=True)
-    assert isinstance(shown, TerminalDisplay)
-    shown.close()
+    assert isinstance(make_display(terminal=False), LogDisplay)
+    display = make_display(terminal=True)
+    assert isinstance(display, TerminalDisplay)
+    display.close()

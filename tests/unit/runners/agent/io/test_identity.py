@@ -1,4 +1,4 @@
-"""The key file of a device: who may read it, and what a bad one says."""
+"""A device's key file: its permissions, the errors for an invalid one, and signing with it."""
 
 import base64
 import os
@@ -8,15 +8,15 @@ import pytest
 
 from rota.errors import SettingsError
 from rota.runners.agent.address import GatewayAddress
-from rota.runners.agent.io import auth as proof
+from rota.runners.agent.io import auth
 from rota.runners.agent.io.identity import (
     BEGUN_NAME,
     FILE_NAME,
     Identity,
-    begun_key,
     end_pairing,
     new_key,
-    public_of,
+    pending_key,
+    public_key_of,
     read_identity,
     write_identity,
 )
@@ -24,39 +24,39 @@ from rota.runners.handshake import verify_device
 from rota.runners.messages import DeviceAuth
 
 
-def made() -> Identity:
+def make_identity() -> Identity:
     return Identity("wss://runner.example", "device-1", "org-1", "mac-7", new_key()[0])
 
 
-def test_a_pairing_is_kept_for_its_user_alone(tmp_path: Path) -> None:
-    kept = made()
-    path = write_identity(tmp_path / "state", kept)
+def test_the_identity_is_readable_only_by_its_owner(tmp_path: Path) -> None:
+    stored = make_identity()
+    path = write_identity(tmp_path / "state", stored)
     assert (path.stat().st_mode & 0o777, path.parent.stat().st_mode & 0o777) == (0o600, 0o700)
-    assert read_identity(tmp_path / "state") == kept
+    assert read_identity(tmp_path / "state") == stored
     assert [entry.name for entry in path.parent.iterdir()] == [FILE_NAME]
-    assert kept.private_key not in repr(kept)
+    assert stored.private_key not in repr(stored)
 
 
-def test_there_may_be_none(tmp_path: Path) -> None:
+def test_an_unpaired_device_has_no_identity(tmp_path: Path) -> None:
     assert read_identity(tmp_path) is None
     assert read_identity(tmp_path / "nowhere") is None
 
 
 @pytest.mark.parametrize("mode", [0o640, 0o604, 0o666, 0o620])
-def test_a_key_that_others_may_read_is_refused(tmp_path: Path, mode: int) -> None:
-    write_identity(tmp_path, made()).chmod(mode)
-    with pytest.raises(SettingsError, match="may be read by others"):
+def test_a_key_file_accessible_to_others_is_rejected(tmp_path: Path, mode: int) -> None:
+    write_identity(tmp_path, make_identity()).chmod(mode)
+    with pytest.raises(SettingsError, match="can be read by others"):
         read_identity(tmp_path)
 
 
-def test_a_pipe_in_its_place_is_not_waited_for(tmp_path: Path) -> None:
+def test_a_fifo_is_rejected_without_blocking(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / FILE_NAME, 0o600)
-    with pytest.raises(SettingsError, match="is no file"):
+    with pytest.raises(SettingsError, match="is not a regular file"):
         read_identity(tmp_path)
 
 
-def test_a_link_in_its_place_is_refused(tmp_path: Path) -> None:
-    path = write_identity(tmp_path / "a", made())
+def test_a_symlink_is_rejected(tmp_path: Path) -> None:
+    path = write_identity(tmp_path / "a", make_identity())
     (tmp_path / "b").mkdir()
     (tmp_path / "b" / FILE_NAME).symlink_to(path)
     with pytest.raises(SettingsError, match="cannot be read"):
@@ -64,7 +64,7 @@ def test_a_link_in_its_place_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("content", ["", "{}", "[1]", '{"gateway": "g", "deviceId": "d", "orgId": "o", "name": "n"}'])
-def test_a_file_that_is_no_pairing_says_what_to_do(tmp_path: Path, content: str) -> None:
+def test_a_malformed_file_suggests_pairing_again(tmp_path: Path, content: str) -> None:
     path = tmp_path / FILE_NAME
     path.write_text(content)
     path.chmod(0o600)
@@ -72,17 +72,17 @@ def test_a_file_that_is_no_pairing_says_what_to_do(tmp_path: Path, content: str)
         read_identity(tmp_path)
 
 
-def test_a_file_with_another_key_says_what_to_do(tmp_path: Path) -> None:
+def test_a_malformed_key_is_rejected(tmp_path: Path) -> None:
     write_identity(tmp_path, Identity("wss://g", "d", "o", "n", "c2hvcnQ"))
-    with pytest.raises(SettingsError, match="holds no pairing"):
+    with pytest.raises(SettingsError, match="not a valid pairing file"):
         read_identity(tmp_path)
 
 
-def test_a_device_signs_for_the_host_that_it_dials() -> None:
+def test_a_signature_is_valid_only_for_the_dialled_host() -> None:
     private, public = new_key()
     identity = Identity("wss://runner.example", "device-1", "org-1", "mac-7", private)
     key, other = (decoded(text) for text in (public, new_key()[1]))
-    prove = proof.of_device(lambda: identity, GatewayAddress("runner.example", 443, True))
+    prove = auth.of_device(lambda: identity, GatewayAddress("runner.example", 443, True))
     first, second = prove(1_800_000_000.0), prove(1_800_000_000.0)
     assert isinstance(first, DeviceAuth)
     assert isinstance(second, DeviceAuth)
@@ -96,22 +96,22 @@ def decoded(text: str) -> bytes:
     return base64.urlsafe_b64decode(text + "==")
 
 
-def test_the_secret_of_the_pool_is_not_shown() -> None:
-    auth = proof.of_pool("s3cret", "vm-1")(0.0)
-    assert "s3cret" not in repr(auth)
+def test_the_pools_secret_is_omitted_from_repr() -> None:
+    credentials = auth.of_pool("s3cret", "vm-1")(0.0)
+    assert "s3cret" not in repr(credentials)
 
 
-def test_a_pairing_that_was_begun_keeps_its_key_for_its_code(tmp_path: Path) -> None:
-    first = begun_key(tmp_path, "code-1")
-    assert begun_key(tmp_path, "code-1") == first
+def test_a_pending_pairing_reuses_its_key_for_the_same_code(tmp_path: Path) -> None:
+    first = pending_key(tmp_path, "code-1")
+    assert pending_key(tmp_path, "code-1") == first
     assert (tmp_path / BEGUN_NAME).stat().st_mode & 0o777 == 0o600
-    second = begun_key(tmp_path, "code-2")
-    assert second != first and public_of(second) != public_of(first)
-    (tmp_path / BEGUN_NAME).chmod(0o644)  # somebody may have seen it
-    third = begun_key(tmp_path, "code-2")
+    second = pending_key(tmp_path, "code-2")
+    assert second != first and public_key_of(second) != public_key_of(first)
+    (tmp_path / BEGUN_NAME).chmod(0o644)  # the key may have been exposed
+    third = pending_key(tmp_path, "code-2")
     assert third != second
     (tmp_path / BEGUN_NAME).write_text("{}")
-    assert begun_key(tmp_path, "code-2") != third
+    assert pending_key(tmp_path, "code-2") != third
     end_pairing(tmp_path)
     end_pairing(tmp_path)
     assert list(tmp_path.iterdir()) == []

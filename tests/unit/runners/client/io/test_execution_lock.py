@@ -1,4 +1,4 @@
-"""The gate of executions: one after the other, whoever stops waiting."""
+"""Per-execution locks: first-in-first-out order, deadlock detection and cancelled waiters."""
 
 import asyncio
 
@@ -8,59 +8,59 @@ from rota.errors import SessionError
 from rota.runners.client.io.execution_lock import ExecutionLocks
 
 
-async def waiting(gates: ExecutionLocks, *names: str) -> list[asyncio.Task[None]]:
-    tasks = [asyncio.create_task(gates.take("e"), name=name) for name in names]
+async def waiting(locks: ExecutionLocks, *names: str) -> list[asyncio.Task[None]]:
+    tasks = [asyncio.create_task(locks.acquire("e"), name=name) for name in names]
     await asyncio.sleep(0)
     return tasks
 
 
-async def test_they_go_first_in_first_out_and_nothing_is_kept_of_them() -> None:
-    gates = ExecutionLocks()
-    await gates.take("e")
-    await gates.take("another")
-    first, second = await waiting(gates, "first", "second")
-    gates.free("e")
+async def test_waiters_are_served_in_order_and_leave_no_state() -> None:
+    locks = ExecutionLocks()
+    await locks.acquire("e")
+    await locks.acquire("another")
+    first, second = await waiting(locks, "first", "second")
+    locks.release("e")
     await first
     assert not second.done()
-    gates.free("e")
+    locks.release("e")
     await second
-    gates.free("e")
-    gates.free("another")
-    assert len(gates) == 0
+    locks.release("e")
+    locks.release("another")
+    assert len(locks) == 0
 
 
-async def test_a_task_that_would_wait_for_itself_is_told_so() -> None:
-    gates = ExecutionLocks()
-    await gates.take("e")
-    with pytest.raises(SessionError, match="this would wait for itself"):
-        await gates.take("e")
+async def test_a_task_that_would_deadlock_gets_an_error() -> None:
+    locks = ExecutionLocks()
+    await locks.acquire("e")
+    with pytest.raises(SessionError, match="would wait for it forever"):
+        await locks.acquire("e")
 
 
 @pytest.mark.parametrize("freed", ["never", "before", "meanwhile"])
-async def test_who_is_cancelled_leaves_the_line_to_the_next(freed: str) -> None:
-    gates = ExecutionLocks()
-    await gates.take("e")
-    first, second = await waiting(gates, "first", "second")
+async def test_a_cancelled_waiter_passes_the_lock_to_the_next(freed: str) -> None:
+    locks = ExecutionLocks()
+    await locks.acquire("e")
+    first, second = await waiting(locks, "first", "second")
     if freed == "before":
-        gates.free("e")  # it is its turn, and it has not heard of it
+        locks.release("e")  # the waiter is granted the lock but has not resumed yet
     first.cancel()
     if freed == "meanwhile":
-        gates.free("e")  # it is cancelled, and still in the line
+        locks.release("e")  # the waiter is cancelled but still in the queue
     with pytest.raises(asyncio.CancelledError):
         await first
     if freed == "never":
-        gates.free("e")
+        locks.release("e")
     await second
-    gates.free("e")
-    assert len(gates) == 0
+    locks.release("e")
+    assert len(locks) == 0
 
 
-async def test_the_last_one_is_cancelled_when_the_gate_is_freed() -> None:
-    gates = ExecutionLocks()
-    await gates.take("e")
-    (only,) = await waiting(gates, "only")
+async def test_releasing_the_lock_after_the_last_waiter_is_cancelled_leaves_no_state() -> None:
+    locks = ExecutionLocks()
+    await locks.acquire("e")
+    (only,) = await waiting(locks, "only")
     only.cancel()
-    gates.free("e")
+    locks.release("e")
     with pytest.raises(asyncio.CancelledError):
         await only
-    assert len(gates) == 0
+    assert len(locks) == 0

@@ -1,7 +1,7 @@
-"""How much disk there is, and how much of it a runner's sessions take.
+"""Measures free disk space and the disk usage of a runner's sessions.
 
-Blocks count and not lengths, so that a sparse file costs what it costs; so does each name, because a disk also runs
-out of inodes (S80). What vanishes while it is counted counts as nothing.
+Usage is counted in allocated blocks, not file sizes, so a sparse file counts only for what it occupies. Each directory
+entry adds a fixed amount, because a disk can also run out of inodes. Files that disappear during the scan are skipped.
 """
 
 import os
@@ -12,18 +12,18 @@ from typing import Final
 
 MIB: Final = 1024 * 1024
 FULL_BYTES: Final = 256 * 1024
-"""Less is as good as nothing: a program that writes has ended with an error before the last block."""
+"""A disk with less free space counts as full, because writes start to fail before the last block is used."""
 NAME_BYTES: Final = 4096
-"""What a file or folder counts beside its blocks: a block of the usual size."""
+"""The amount added for each file or folder: one block of the usual size."""
 
 
 @dataclass(frozen=True, slots=True)
 class DiskShortage:
-    """Why no work can be taken now.
+    """The reason why the runner cannot accept work at the moment.
 
     Attributes:
-        why: in words for a person.
-        over_quota: the sessions themselves take too much.
+        why: A description for the operator.
+        over_quota: True if the sessions exceed their quota, false if the disk is short of space for another reason.
     """
 
     why: str
@@ -32,48 +32,46 @@ class DiskShortage:
 
 @dataclass(frozen=True, slots=True)
 class DiskQuota:
-    """The bounds of a runner's folder of sessions.
+    """The disk limits for a runner's sessions.
 
     Attributes:
-        floor_bytes: with less free disk than this there is no room for more work.
-        quota_bytes: what its sessions may take together.
+        floor_bytes: The runner accepts no work while less space than this is free.
+        quota_bytes: The most that all sessions may use together.
     """
 
     floor_bytes: int
     quota_bytes: int
 
     def lacks(self, folder: Path) -> DiskShortage | None:
-        """Why there is no room; None: there is. It reads the disk: call it in a thread.
+        """Returns the current shortage, or `None` if there is enough space. This blocks, so call it in a thread.
 
         Args:
-            folder: of all sessions.
+            folder: The folder that contains all sessions.
 
-        Raises: OSError if the folder cannot be read.
+        Raises:
+            OSError: The folder cannot be read.
         """
         used = used_bytes(folder)
         if used >= self.quota_bytes:
             return DiskShortage(
-                f"the sessions take {used // MIB:,} MiB of disk; allowed are {self.quota_bytes // MIB:,}", True
+                f"the sessions use {used // MIB:,} MiB of disk; the quota is {self.quota_bytes // MIB:,} MiB", True
             )
         free = shutil.disk_usage(folder).free
         if free < self.floor_bytes:
             return DiskShortage(
-                f"only {free // MIB:,} MiB of disk are free; {self.floor_bytes // MIB:,} must stay", False
+                f"only {free // MIB:,} MiB of disk are free; the minimum is {self.floor_bytes // MIB:,} MiB", False
             )
         return None
 
 
 def is_full(folder: Path) -> bool:
-    """Whether the disk that a folder lies on takes no more: no bytes, or no names.
-
-    Raises: OSError if the folder cannot be read.
-    """
+    """Returns whether the folder's file system is out of space or inodes. May raise `OSError`."""
     disk = os.statvfs(folder)
     return disk.f_bavail * disk.f_frsize < FULL_BYTES or (disk.f_files > 0 and disk.f_favail == 0)
 
 
 def used_bytes(folder: Path | str) -> int:
-    """What the files below a folder take."""
+    """Returns the disk usage of everything below a folder."""
     used, folders = 0, [os.fspath(folder)]
     while folders:
         try:

@@ -1,10 +1,8 @@
-"""The sessions of a runner: folders, the one op that runs in each, and the answers that are kept. It carries out the
-agent's commands and tells what came of them; it decides nothing about jobs.
+"""Manages a runner's sessions: their folders, their running ops and their cached results.
 
-What an op does is not known here either: a `MediaSession` does it. Each op is answered once, whatever happens, and each
-session's end is told once, when none of its processes lives and its folder is on its way out.
-
-Spec: runners, "Job types", "Media session ops and argv validation".
+The executor carries out the state machine's commands and reports back with events. It makes no decisions about jobs,
+and leaves the ops themselves to `MediaSession`. Every op produces exactly one `OpEnded`. Every session produces exactly
+one `SessionEnded`, after its processes have exited and its folder has been scheduled for deletion.
 """
 
 import asyncio
@@ -40,19 +38,19 @@ from rota.runners.messages import Assign, OpError, Part
 from rota.runners.ops import plain
 
 FILES: Final = "files"
-ANSWERS: Final = "answers"
-LATE_S: Final = 5.0
-"""How much longer than its time an op may take before it is ended from here: the media session counts it, too."""
-END_SHARE: Final = 0.5
-"""How much of a cancel's grace an op gets to stop by itself; the rest is for killing and cleaning."""
+RESULTS: Final = "answers"
+TIMEOUT_SLACK_S: Final = 5.0
+"""Added to an op's timeout before the executor stops the op. `MediaSession` normally enforces the timeout first."""
+GRACE_SHARE: Final = 0.5
+"""The share of the grace period in which an op may stop on its own. The rest is for killing it and cleaning up."""
 
-WorkshopCommand = OpenSession | RunOp | KeepAnswer | ForgetAnswer | Recall | EndSession
+ExecutorCommand = OpenSession | RunOp | KeepAnswer | ForgetAnswer | Recall | EndSession
 
 log = get_logger("rota.runner")
 
 
 class Media(Protocol):
-    """What carries out the ops of one session."""
+    """Executes the ops of one session."""
 
     async def run(
         self,
@@ -63,26 +61,26 @@ class Media(Protocol):
         progress: Callable[[float | None, str | None], None],
         cancelled: asyncio.Event,
     ) -> Part | OpError:
-        """Carries out one op. When `cancelled` is set, it ends what runs and returns soon."""
+        """Executes one op. When `cancelled` is set, stops the op and returns promptly."""
         ...
 
     async def close(self) -> None:
-        """Ends whatever still runs."""
+        """Stops any op that is still running."""
         ...
 
 
 MakeMedia = Callable[[Path, Assign], Media]
-"""What makes a session's ops work: its folder of files, and the job."""
+"""Creates the op implementation for a session, given its folder and its job assignment."""
 
 
 class SessionExecutor:
-    """All sessions of one runner.
+    """Manages all sessions of one runner.
 
     Args:
-        scratch: where their folders are.
-        make_media: makes what carries out a session's ops.
-        say: told what came of each command.
-        ring: where it is written down which ops ran.
+        scratch: Provides the session folders.
+        make_media: Creates the op implementation for each session.
+        emit: Receives the events that result from commands.
+        audit_log: The local log that records which ops ran.
     """
 
     def __init__(
@@ -90,15 +88,17 @@ class SessionExecutor:
     ) -> None:
         self._scratch = scratch
         self._make_media = make_media
-        self._say = say
-        self._ring = ring
+        self._emit = say
+        self._audit_log = ring
         self._sessions: dict[tuple[str, int], _Session] = {}
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def obey(self, command: WorkshopCommand) -> None:
-        """Carries out one command; what came of it is told later, or at once."""
+    def obey(self, command: ExecutorCommand) -> None:
+        """Executes one command. The resulting event may be emitted immediately or later."""
         if isinstance(command, OpenSession):
-            session = _Session(command, self._scratch, make_media=self._make_media, say=self._say, ring=self._ring)
+            session = _Session(
+                command, self._scratch, make_media=self._make_media, say=self._emit, ring=self._audit_log
+            )
             self._sessions[command.job_id, command.assign.lease_epoch] = session
             return
         key = command.job_id, command.epoch
@@ -112,21 +112,21 @@ class SessionExecutor:
             case RunOp():
                 session.run(command)
             case KeepAnswer():
-                session.answers.keep(command.op_id, command.answer)
+                session.results.store(command.op_id, command.answer)
             case ForgetAnswer():
-                session.answers.forget(command.op_id)
+                session.results.evict(command.op_id)
             case Recall():
-                self._say(Recalled(*key, command.op_id, session.answers.recall(command.op_id)))
+                self._emit(Recalled(*key, command.op_id, session.results.load(command.op_id)))
 
     def break_largest(self, message: str) -> None:
-        """Ends the session that takes the most disk, because there is too little for all."""
+        """Reports the session with the highest disk usage as failed, to free space for the others."""
         sizes = {key: used_bytes(session.folder) for key, session in self._sessions.items() if session.folder}
         if sizes:
             job_id, epoch = max(sizes, key=lambda key: sizes[key])
-            self._say(SessionBroke(job_id, epoch, OpCode.DISK_FULL, message))
+            self._emit(SessionBroke(job_id, epoch, OpCode.DISK_FULL, message))
 
     async def close(self) -> None:
-        """Ends every session at once and removes every folder; safe to repeat."""
+        """Stops all sessions immediately and deletes their folders. Safe to repeat."""
         for session in self._sessions.values():
             await session.end(0.0)
         self._sessions.clear()
@@ -137,8 +137,8 @@ class SessionExecutor:
     async def _end(self, session: "_Session | None", command: EndSession) -> None:
         if session is not None:
             await session.end(command.grace_s)
-        self._ring.write("session ended", job_id=command.job_id, epoch=command.epoch, reason=command.reason)
-        self._say(SessionEnded(command.job_id, command.epoch))
+        self._audit_log.write("session ended", job_id=command.job_id, epoch=command.epoch, reason=command.reason)
+        self._emit(SessionEnded(command.job_id, command.epoch))
 
 
 class _Session:
@@ -152,40 +152,40 @@ class _Session:
         ring: RotatingLog,
     ) -> None:
         self.folder = ""
-        self.answers = OpResults(Path("."))
+        self.results = OpResults(Path("."))
         self._job_id = command.job_id
         self._assign = command.assign
         self._scratch = scratch
         self._make_media = make_media
-        self._say = say
-        self._ring = ring
+        self._emit = say
+        self._audit_log = ring
         self._media: Media | None = None
         self._cancelled = asyncio.Event()
         self._op: asyncio.Task[None] | None = None
         self._open()
 
     def _open(self) -> None:
-        self._ring.write("session begins", job_id=self._job_id, job_type=self._assign.job_type)
+        self._audit_log.write("session begins", job_id=self._job_id, job_type=self._assign.job_type)
         try:
             self.folder = self._scratch.take()
             files = Path(self.folder) / FILES
             os.mkdir(files, 0o700)
-            self.answers = OpResults(Path(self.folder) / ANSWERS)
+            self.results = OpResults(Path(self.folder) / RESULTS)
             self._media = self._make_media(files, self._assign)
         except OSError as error:
-            why = f"no folder could be made for this session: {error.strerror}"
-            self._say(SessionBroke(self._job_id, self._assign.lease_epoch, OpCode.DISK_FULL, why))
+            reason = f"cannot create a folder for this session: {error.strerror}"
+            self._emit(SessionBroke(self._job_id, self._assign.lease_epoch, OpCode.DISK_FULL, reason))
 
     def run(self, command: RunOp) -> None:
-        """Begins an op; the agent gives one at a time."""
+        """Starts an op. The state machine sends only one at a time."""
         self._op = asyncio.create_task(self._run(command))
 
     async def end(self, grace_s: float) -> None:
-        """Ends the op that runs, gently and then not, and gives the folder back."""
+        """Asks the running op to stop, cancels it if it does not, and releases the folder."""
         self._cancelled.set()
         op = self._op
         if op is not None:
-            await asyncio.wait([op], timeout=grace_s * END_SHARE)
+            await asyncio.wait([op], timeout=grace_s * GRACE_SHARE)
             op.cancel()
             await asyncio.wait([op])
         if self._media is not None:
@@ -196,49 +196,51 @@ class _Session:
             self.folder = ""
 
     async def _run(self, command: RunOp) -> None:
-        began_at = asyncio.get_running_loop().time()
+        started_at = asyncio.get_running_loop().time()
         answer = Answer(
             error=OpError(code=OpCode.CANCELLED, message="the session was ended while this op ran", retryable=False)
         )
         try:
-            answer = await self._answered(command)
+            answer = await self._execute(command)
         except asyncio.CancelledError:
-            pass  # it is answered, and that is the task's end
+            pass  # the op is reported as cancelled below, which ends the task
         except Exception as error:
-            # The words of an error may hold an address with its signature (I10).
+            # The error message may contain a presigned URL.
             trace = redact(traceback.format_exc())
             log.error("op broke", job_id=self._job_id, op_id=command.op_id, op=command.op, trace=trace)
-            text = f"the runner failed at this op ({type(error).__name__})"
+            text = f"internal error in the runner while executing this op ({type(error).__name__})"
             answer = Answer(error=OpError(code="internal_error", message=text, retryable=True))
-        self._ring.write(
+        self._audit_log.write(
             "op ended", job_id=self._job_id, op_id=command.op_id, op=command.op,
             code="ok" if answer.error is None else answer.error.code,
-            duration_s=round(asyncio.get_running_loop().time() - began_at, 3),
+            duration_s=round(asyncio.get_running_loop().time() - started_at, 3),
         )  # fmt: skip
         self._op = None
-        self._say(OpEnded(command.job_id, command.epoch, command.op_id, answer))
+        self._emit(OpEnded(command.job_id, command.epoch, command.op_id, answer))
 
-    async def _answered(self, command: RunOp) -> Answer:
+    async def _execute(self, command: RunOp) -> Answer:
         if self._media is None:
             return Answer(error=OpError(code=OpCode.DISK_FULL, message="this session has no folder", retryable=True))
 
-        def moved(fraction: float | None, detail: str | None) -> None:
+        def on_progress(fraction: float | None, detail: str | None) -> None:
             percent = None if fraction is None else round(min(max(fraction, 0.0), 1.0) * 100, 2)
-            self._say(OpProgressed(command.job_id, command.epoch, command.op_id, command.op, percent, detail))
+            self._emit(OpProgressed(command.job_id, command.epoch, command.op_id, command.op, percent, detail))
 
         try:
-            async with asyncio.timeout(command.timeout_s + LATE_S):
-                made = await self._media.run(
+            async with asyncio.timeout(command.timeout_s + TIMEOUT_SLACK_S):
+                outcome = await self._media.run(
                     command.op,
                     plain(command.args),
                     timeout_s=command.timeout_s,
-                    progress=moved,
+                    progress=on_progress,
                     cancelled=self._cancelled,
                 )
         except TimeoutError:
             return Answer(
-                error=OpError(code=OpCode.TIMEOUT, message=f"it took over {command.timeout_s:g} s", retryable=True)
+                error=OpError(
+                    code=OpCode.TIMEOUT, message=f"the op took more than {command.timeout_s:g} s", retryable=True
+                )
             )
-        if isinstance(made, OpError):
-            return Answer(error=made)
-        return Answer(result=plain(made))
+        if isinstance(outcome, OpError):
+            return Answer(error=outcome)
+        return Answer(result=plain(outcome))

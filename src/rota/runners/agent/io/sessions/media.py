@@ -1,10 +1,8 @@
-"""One media session on a runner: its folder, and the ops that work in it.
+"""Implements the ops of a media session on a runner: stage, ffmpeg, ffprobe, read, stat and publish.
 
-Each op is judged here, whatever the gateway or the engine thought of it (I12): paths and argv are resolved in the
-folder, bytes are counted as they come, and what does not go well leaves nothing behind that looks as if it had. An op
-answers with a result or with an error; what it raises is a fault of ours.
-
-Spec: runners, "Media session ops and argv validation".
+The runner validates every op itself and does not rely on checks by the gateway or the client. Paths and command lines
+are resolved within the session's folder, bytes are counted as they arrive, and a failed op leaves no partial output
+behind. An op returns a result or an `OpError`; an exception indicates a bug.
 """
 
 import asyncio
@@ -33,21 +31,21 @@ from rota.runners.media.io.session_folder import SessionFolder
 from rota.runners.messages import OpError, Part
 
 OnProgress = Callable[[float | None, str | None], None]
-"""Told how far an op is, 0.0 to 1.0 where that is known, and a few words."""
+"""Receives an op's progress: a fraction from 0.0 to 1.0 if it is known, and a short description."""
 
 STDOUT_BYTES_MAX: Final = PAYLOAD_BYTES_MAX
-"""What ffprobe may say inline."""
+"""The limit for ffprobe's output, which must fit into one message."""
 PROGRESS_ARGS: Final = ("-progress", "pipe:1", "-nostats", "-stats_period", "1")
-"""ffmpeg's own report. Its stdout is free for it: outputs of a session are files."""
+"""Makes ffmpeg report progress on stdout, which is free because a session's outputs are always files."""
 
 
 @dataclass(frozen=True, slots=True)
 class MediaLimits:
-    """What one session may use.
+    """The resource limits of one session.
 
     Attributes:
-        output_bytes_max: the largest object that it may publish.
-        session_bytes_max: the disk that all its files may take.
+        output_bytes_max: The size limit for each published object.
+        session_bytes_max: The disk space that all of the session's files may use.
     """
 
     output_bytes_max: int
@@ -55,13 +53,13 @@ class MediaLimits:
 
 
 class MediaSession:
-    """A session's ops, one at a time.
+    """Executes the ops of one session, one at a time.
 
     Args:
-        folder: its files; empty, and nobody else's.
-        tools: runs ffmpeg and ffprobe.
-        limits: what it may use.
-        transfers: moves bytes by presigned URLs.
+        folder: The session's own folder, initially empty.
+        tools: Runs ffmpeg and ffprobe.
+        limits: The session's resource limits.
+        transfers: Downloads and uploads through presigned URLs.
     """
 
     def __init__(self, folder: Path, tools: ToolRunner, limits: MediaLimits, transfers: Transfers) -> None:
@@ -80,24 +78,25 @@ class MediaSession:
         progress: OnProgress,
         cancelled: asyncio.Event,
     ) -> Part | OpError:
-        """Carries out one op.
+        """Executes one op.
 
         Args:
-            op: its name.
-            args: as they came.
-            timeout_s: after which it is stopped: `timeout`.
-            progress: is told how far it is.
-            cancelled: set to stop it: `cancelled`.
+            op: The name of the op.
+            args: Its arguments as received, not yet validated.
+            timeout_s: After this many seconds, the op is stopped with the error `timeout`.
+            progress: Receives progress reports.
+            cancelled: When this is set, the op is stopped with the error `cancelled`.
 
-        Returns: its result of `rota.runners.ops`, or why there is none.
+        Returns:
+            The op's result struct from `rota.runners.ops`, or an error.
         """
         try:
-            typed = ops.args_of(JobType.COMPILE, op, dict(args))
+            parsed = ops.args_of(JobType.COMPILE, op, dict(args))
         except ProtocolError as error:
             return OpError(code=error.code, message=str(error), retryable=False)
         if cancelled.is_set():
-            return _stopped(cancelled, timeout_s)
-        self._running = work = asyncio.create_task(self._work(typed, op, timeout_s, progress))
+            return _stop_error(cancelled, timeout_s)
+        self._running = work = asyncio.create_task(self._dispatch(parsed, op, timeout_s, progress))
         stop = asyncio.create_task(cancelled.wait())
         try:
             await asyncio.wait({work, stop}, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
@@ -105,28 +104,28 @@ class MediaSession:
             stop.cancel()
             if not work.done():
                 work.cancel()
-                _, gone = await run_shielded(_ended(work))
-                if gone:
+                _, interrupted = await run_shielded(_wait_for(work))
+                if interrupted:
                     raise asyncio.CancelledError
         if work.cancelled():
-            return _stopped(cancelled, timeout_s)
-        broken = work.exception()
-        if broken is None:
+            return _stop_error(cancelled, timeout_s)
+        exception = work.exception()
+        if exception is None:
             return work.result()
-        if isinstance(broken, OpFailure):
-            return broken.error
-        if isinstance(broken, OSError) and broken.errno in (errno.ENOSPC, errno.EDQUOT):
+        if isinstance(exception, OpFailure):
+            return exception.error
+        if isinstance(exception, OSError) and exception.errno in (errno.ENOSPC, errno.EDQUOT):
             return OpError(code=OpCode.DISK_FULL, message="The runner's disk is full.", retryable=True)
-        raise broken
+        raise exception
 
     async def close(self) -> None:
-        """Ends what runs; safe to repeat. The folder is its owner's to remove."""
+        """Stops the running op. Safe to repeat. The caller is responsible for deleting the folder."""
         work = self._running
         if work is not None and not work.done():
             work.cancel()
-            await run_shielded(_ended(work))
+            await run_shielded(_wait_for(work))
 
-    def _work(self, args: Part, op: str, timeout_s: float, progress: OnProgress) -> Coroutine[None, None, Part]:
+    def _dispatch(self, args: Part, op: str, timeout_s: float, progress: OnProgress) -> Coroutine[None, None, Part]:
         match args:
             case ops.StageArgs():
                 return self._stage(args, progress)
@@ -141,34 +140,34 @@ class MediaSession:
             case ops.PathArgs():
                 return asyncio.to_thread(_stat, self._folder, args)
             case _:
-                return _nothing()
+                return _empty_result()
 
     async def _stage(self, args: ops.StageArgs, progress: OnProgress) -> Part:
-        room = await asyncio.to_thread(self._bytes_left)
-        if room <= 0:
-            # Also for an empty object: a name takes room, too (S80).
-            raise OpFailure(OpCode.DISK_FULL, "The session's files take all that they may: nothing more is staged.")
-        bytes_max = min(args.max_bytes, room)
+        available = await asyncio.to_thread(self._bytes_left)
+        if available <= 0:
+            # Reject empty objects too, because a directory entry also uses space.
+            raise OpFailure(OpCode.DISK_FULL, "The session has used up its disk quota, so nothing more can be staged.")
+        bytes_max = min(args.max_bytes, available)
         too_large = (
             OpFailure(OpCode.FILE_TOO_LARGE, f"The object has more than {args.max_bytes:,} bytes.")
             if bytes_max == args.max_bytes
             else OpFailure(
-                OpCode.DISK_FULL, f"The object has more bytes than this session may take: {bytes_max:,} are left."
+                OpCode.DISK_FULL, f"The object exceeds the session's disk quota: {bytes_max:,} bytes are left."
             )
         )
-        part = await asyncio.to_thread(NewFile, self._folder, args.path)
+        new_file = await asyncio.to_thread(NewFile, self._folder, args.path)
         try:
-            moved = await self._transfers.get(
-                args.url, part.write, bytes_max=bytes_max, too_large=too_large, moved=_told(progress)
+            transferred = await self._transfers.get(
+                args.url, new_file.write, bytes_max=bytes_max, too_large=too_large, on_bytes=_byte_progress(progress)
             )
-            if args.sha256 is not None and args.sha256.lower() != moved.sha256:
+            if args.sha256 is not None and args.sha256.lower() != transferred.sha256:
                 raise OpFailure(
-                    OpCode.STAGE_FAILED, "What came does not have the SHA-256 that was named.", retryable=True
+                    OpCode.STAGE_FAILED, "The downloaded object does not have the expected SHA-256.", retryable=True
                 )
-            await asyncio.to_thread(part.keep)
+            await asyncio.to_thread(new_file.commit)
         finally:
-            await run_shielded(asyncio.to_thread(part.discard))
-        return moved
+            await run_shielded(asyncio.to_thread(new_file.discard))
+        return transferred
 
     async def _publish(self, args: ops.PublishArgs, progress: OnProgress) -> Part:
         with await asyncio.to_thread(open_to_read, self._folder, args.path) as file:
@@ -176,71 +175,72 @@ class MediaSession:
             bytes_max = min(args.max_bytes, self._limits.output_bytes_max)
             if size > bytes_max:
                 raise OpFailure(
-                    OpCode.OUTPUT_TOO_LARGE, f"The file has {size:,} bytes, and {bytes_max:,} may be published."
+                    OpCode.OUTPUT_TOO_LARGE, f"The file has {size:,} bytes, but at most {bytes_max:,} may be published."
                 )
             return await self._transfers.put(
-                args.put_url, file, size=size, content_type=args.content_type, moved=_told(progress)
+                args.put_url, file, size=size, content_type=args.content_type, on_bytes=_byte_progress(progress)
             )
 
     async def _ffmpeg(self, args: ops.FfmpegArgs, timeout_s: float, progress: OnProgress) -> Part:
-        compiled = await asyncio.to_thread(self._compiled, "ffmpeg", args)
+        compiled = await asyncio.to_thread(self._compile, "ffmpeg", args)
         before = await asyncio.to_thread(_snapshot, self._folder)
-        said, report = StderrTail(), ProgressReader(None)
+        stderr, report = StderrTail(), ProgressReader(None)
         furthest = 0.0
 
-        def reported(data: bytes) -> None:
+        def on_report(data: bytes) -> None:
             nonlocal furthest
             fraction = report.feed(data)
-            expected = expected_s(args.argv, said.duration_s)
+            expected = expected_s(args.argv, stderr.duration_s)
             if fraction == 1.0:
                 progress(1.0, None)
             elif fraction is not None and report.out_time_s is not None:
                 if expected:
-                    # What is expected may grow while more inputs are named.
+                    # The expected duration can grow as ffmpeg lists more inputs. Progress must not go backwards.
                     furthest = max(furthest, min(0.999, report.out_time_s / expected))
                 progress(furthest if expected else None, f"{report.out_time_s:.1f} s written")
 
-        good = False
+        succeeded = False
         try:
-            # An option that the gate passed on counts more than ours: it comes later.
-            end = await self._tools.run(
+            # The caller's options come last, so they override the progress options.
+            result = await self._tools.run(
                 "ffmpeg", (*PROGRESS_ARGS, *compiled.argv), folder=self._folder, timeout_s=timeout_s,
-                bytes_left=self._bytes_left, stdout=reported, stderr=said.take,
+                bytes_left=self._bytes_left, stdout=on_report, stderr=stderr.take,
             )  # fmt: skip
-            good = end.exit_code == 0
-            if not good and await asyncio.to_thread(is_full, self._folder):
-                # Before what it has begun is removed, which makes room again.
+            succeeded = result.exit_code == 0
+            if not succeeded and await asyncio.to_thread(is_full, self._folder):
+                # Check this before the partial outputs are deleted, which frees space.
                 raise OpFailure(OpCode.DISK_FULL, "The runner's disk is full.", retryable=True)
         finally:
-            if not good:
-                # What a failed run has begun is never taken for its output.
+            if not succeeded:
+                # Partial files from a failed run must never be mistaken for outputs.
                 await run_shielded(asyncio.to_thread(_remove_new, self._folder, before))
-        return ops.FfmpegResult(exit_code=end.exit_code, stderr_tail=said.tail, duration_ms=end.duration_ms)
+        return ops.FfmpegResult(exit_code=result.exit_code, stderr_tail=stderr.tail, duration_ms=result.duration_ms)
 
     async def _ffprobe(self, args: ops.FfmpegArgs, timeout_s: float) -> Part:
-        compiled = await asyncio.to_thread(self._compiled, "ffprobe", args)
-        said, out, over = StderrTail(), bytearray(), False
+        compiled = await asyncio.to_thread(self._compile, "ffprobe", args)
+        stderr, out, overflowed = StderrTail(), bytearray(), False
 
-        def take(data: bytes) -> None:
-            nonlocal over
-            over = over or len(out) + len(data) > STDOUT_BYTES_MAX
-            if not over:
+        def collect(data: bytes) -> None:
+            nonlocal overflowed
+            overflowed = overflowed or len(out) + len(data) > STDOUT_BYTES_MAX
+            if not overflowed:
                 out.extend(data)
 
-        end = await self._tools.run(
+        result = await self._tools.run(
             "ffprobe", compiled.argv, folder=self._folder, timeout_s=timeout_s, bytes_left=self._bytes_left,
-            stdout=take, stderr=said.take,
+            stdout=collect, stderr=stderr.take,
         )  # fmt: skip
-        if over:
-            # A part of it could be taken for all (I9).
+        if overflowed:
+            # Truncated output could be mistaken for complete output.
             raise OpFailure(
-                OpCode.OUTPUT_TOO_LARGE, f"ffprobe said more than {STDOUT_BYTES_MAX:,} bytes: ask for less at a time."
+                OpCode.OUTPUT_TOO_LARGE,
+                f"ffprobe wrote more than {STDOUT_BYTES_MAX:,} bytes. Request less output per call.",
             )
         return ops.FfprobeResult(
-            exit_code=end.exit_code, stdout=bytes(out).decode(errors="replace"), stderr_tail=said.tail
+            exit_code=result.exit_code, stdout=bytes(out).decode(errors="replace"), stderr_tail=stderr.tail
         )
 
-    def _compiled(self, tool: str, args: ops.FfmpegArgs) -> Compiled:
+    def _compile(self, tool: str, args: ops.FfmpegArgs) -> Compiled:
         try:
             compiled = compile_argv(tool, args.argv, SessionFolder(self._folder))
         except ArgvNotAllowed as error:
@@ -256,7 +256,7 @@ class MediaSession:
 def _read(folder: Path, args: ops.ReadArgs) -> Part:
     with open_to_read(folder, args.path) as file:
         content = bytearray()
-        # Until the end and not as many bytes as the file had: one that grows is whole or too large, never cut.
+        # Read to the end instead of trusting the file's size, so that a growing file is never returned truncated.
         while chunk := file.read(args.max_bytes + 1 - len(content)):
             content += chunk
             if len(content) > args.max_bytes:
@@ -276,18 +276,18 @@ def _stat(folder: Path, args: ops.PathArgs) -> Part:
     return ops.StatResult(exists=size is not None, bytes=size or 0)
 
 
-async def _nothing() -> Part:
+async def _empty_result() -> Part:
     return ops.Nothing()
 
 
-def _told(progress: OnProgress) -> Callable[[int, int | None], None]:
-    def moved(count: int, of: int | None) -> None:
-        progress(count / of if of else None, f"{count:,} bytes")
+def _byte_progress(progress: OnProgress) -> Callable[[int, int | None], None]:
+    def on_bytes(count: int, total: int | None) -> None:
+        progress(count / total if total else None, f"{count:,} bytes")
 
-    return moved
+    return on_bytes
 
 
-def _stopped(cancelled: asyncio.Event, timeout_s: float) -> OpError:
+def _stop_error(cancelled: asyncio.Event, timeout_s: float) -> OpError:
     if cancelled.is_set():
         return OpError(code=OpCode.CANCELLED, message="The op was stopped.", retryable=False)
     return OpError(
@@ -295,7 +295,7 @@ def _stopped(cancelled: asyncio.Event, timeout_s: float) -> OpError:
     )
 
 
-async def _ended(work: "asyncio.Task[Part]") -> None:
+async def _wait_for(work: "asyncio.Task[Part]") -> None:
     await asyncio.wait([work])
 
 
@@ -303,19 +303,19 @@ Snapshot = dict[str, tuple[int, int, int]]
 
 
 def _snapshot(folder: Path) -> Snapshot:
-    """Each file with what changes when it is written."""
-    found: Snapshot = {}
+    """Returns the inode, modification time and size of every file, to detect later writes."""
+    files: Snapshot = {}
     for path, _, names in os.walk(folder):
         for name in names:
             with contextlib.suppress(OSError):
-                whole = os.path.join(path, name)
-                seen = os.lstat(whole)
-                found[whole] = (seen.st_ino, seen.st_mtime_ns, seen.st_size)
-    return found
+                full_path = os.path.join(path, name)
+                state = os.lstat(full_path)
+                files[full_path] = (state.st_ino, state.st_mtime_ns, state.st_size)
+    return files
 
 
 def _remove_new(folder: Path, before: Snapshot) -> None:
-    for path, seen in _snapshot(folder).items():
-        if before.get(path) != seen:
+    for path, state in _snapshot(folder).items():
+        if before.get(path) != state:
             with contextlib.suppress(OSError):
                 os.unlink(path)

@@ -1,9 +1,9 @@
-"""Moves bytes between a session and an object store, by URLs that are secrets.
+"""Downloads and uploads a session's files through presigned URLs.
 
-A URL is used as it is, once, and never told: not in logs, not in errors, not in what is raised (I10, S66). No
-redirect is followed, nothing is decompressed: what is counted and hashed is what arrives. Reading stops at the first
-byte that is too many. An upload always says its length, never begins if it is too long, and is done when all of it was
-taken. In neither direction is a silent store waited for.
+A URL is a secret: it is used once, unchanged, and never appears in logs or errors. Redirects are not followed and
+nothing is decompressed, so the bytes that are counted and hashed are those on the wire. A download stops as soon as it
+exceeds its limit. An upload declares its length, and succeeds only once the whole file has been sent. Transfers in both
+directions time out when the store stops responding.
 """
 
 import asyncio
@@ -29,36 +29,39 @@ from rota.runners.failures import OpFailure
 from rota.runners.ops import TransferResult
 
 CHUNK_BYTES: Final = 1024 * 1024
-PIECE_BYTES: Final = 256 * 1024
-"""What an upload moves at a time: a line that takes less than this in `STALL_S` is taken to be dead."""
+UPLOAD_CHUNK_BYTES: Final = 256 * 1024
+"""The chunk size of uploads. A connection that cannot send one chunk within `STALL_S` is considered dead."""
 CONNECT_S: Final = 30.0
 STALL_S: Final = 120.0
-"""No byte for this long: the other end is taken to be gone. An op's own timeout bounds what is merely slow."""
-NEAR: Final = "The URL of the object leads to the runner's own machine, and its gateway is elsewhere."
+"""A transfer fails after this long without a byte. The op's own timeout limits transfers that are merely slow."""
+LOCAL_ADDRESS_ERROR: Final = (
+    "The object's URL points to the runner's own machine, which is not allowed with a remote gateway."
+)
 ERROR_BYTES_MAX: Final = 16 * 1024
-"""What is read of a store's answer to find its code."""
+"""How much of an error response is read to find the store's error code."""
 
 _CODE: Final = re.compile(rb"<Code>([A-Za-z0-9_.]{1,80})</Code>")
 _CLOCK: Final = re.compile(rb"RequestTimeTooSkewed|expired|not yet valid|X-Amz-Date", re.IGNORECASE)
 _SENDABLE: Final = re.compile(r"[!-~]+")
-_PASSING: Final = frozenset({403, 408, 409, 425, 429})
-"""Answers after which a fresh URL, or patience, may help; as may all from 500 on."""
+_RETRYABLE_STATUSES: Final = frozenset({403, 408, 409, 425, 429})
+"""The statuses below 500 after which a retry with a fresh URL may succeed. All 5xx statuses are retryable too."""
 
 OnBytes = Callable[[int, int | None], None]
-"""Told how many bytes have moved, and of how many."""
+"""Receives the number of bytes transferred so far, and the total if it is known."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TransferSettings:
-    """How a runner reaches object stores.
+    """How a runner connects to object stores.
 
     Attributes:
-        tls: whom it trusts; None: whom the system trusts.
-        plain: also without TLS beyond this machine, for development.
-        near: also to this machine itself. A gateway elsewhere has no store here, and whatever else listens here is none
-            of its business.
-        gateway: the name that the gateway is dialled by, which is a store's, too, wherever it leads.
-        connect_s, stall_s: patience with a connection that does not come up, and with one that is silent.
+        tls: The TLS context. `None` uses the system's trust store.
+        plain: Whether to allow plain HTTP to other machines, for development.
+        near: Whether to allow URLs that point to this machine. A remote gateway has no store here, and must not be able
+            to reach other local services through the runner.
+        gateway: The gateway's host name, which is allowed as a store wherever it resolves to.
+        connect_s: The connect timeout in seconds.
+        stall_s: How many seconds a transfer may go without progress.
     """
 
     tls: ssl.SSLContext | None = None
@@ -70,30 +73,32 @@ class TransferSettings:
 
 
 class Transfers:
-    """The transfers of one runner; make it in the event loop that uses it."""
+    """The HTTP client for a runner's transfers. Create it in the event loop that uses it."""
 
     def __init__(self, settings: TransferSettings | None = None) -> None:
         self._settings = settings if settings is not None else TransferSettings()
         self._session: aiohttp.ClientSession | None = None
-        self._names = _Names({self._settings.gateway})
+        self._resolver = _RemoteOnlyResolver({self._settings.gateway})
 
     async def get(
-        self, url: str, write: Callable[[bytes], None], *, bytes_max: int, too_large: OpFailure, moved: OnBytes
+        self, url: str, write: Callable[[bytes], None], *, bytes_max: int, too_large: OpFailure, on_bytes: OnBytes
     ) -> TransferResult:
-        """Reads an object.
+        """Downloads an object.
 
         Args:
-            url: of it, presigned.
-            write: takes the pieces, in a thread.
-            bytes_max: more are not read.
-            too_large: is raised then.
-            moved: is told how far it is.
+            url: The presigned URL.
+            write: Receives each chunk. It is called in a thread.
+            bytes_max: The size limit.
+            too_large: The error to raise if the object exceeds the limit.
+            on_bytes: Receives progress reports.
 
-        Returns: how much came, and its digest.
+        Returns:
+            The size and digest of the downloaded data.
 
-        Raises: OpFailure with `stage_failed`, or `too_large`.
+        Raises:
+            OpFailure: `too_large`, or an error with the code `stage_failed`.
         """
-        address = _address(url, self._settings, OpCode.STAGE_FAILED)
+        address = _validate_url(url, self._settings, OpCode.STAGE_FAILED)
         proxy = self._proxy(address, OpCode.STAGE_FAILED)
         digest, count = hashlib.sha256(), 0
 
@@ -101,85 +106,91 @@ class Transfers:
             nonlocal count
             async with self._client().get(
                 address, allow_redirects=False, proxy=proxy, headers={"Accept-Encoding": "identity"}
-            ) as answer:
-                if answer.status != 200:
-                    raise await _refused(answer, OpCode.STAGE_FAILED)
-                if answer.content_length is not None and answer.content_length > bytes_max:
+            ) as response:
+                if response.status != 200:
+                    raise await _response_failure(response, OpCode.STAGE_FAILED)
+                if response.content_length is not None and response.content_length > bytes_max:
                     raise too_large
-                async for chunk in answer.content.iter_chunked(CHUNK_BYTES):
+                async for chunk in response.content.iter_chunked(CHUNK_BYTES):
                     count += len(chunk)
                     if count > bytes_max:
                         raise too_large
-                    await asyncio.to_thread(_take, chunk, digest.update, write)
-                    moved(count, answer.content_length)
+                    await asyncio.to_thread(_hash_and_write, chunk, digest.update, write)
+                    on_bytes(count, response.content_length)
 
         try:
-            await self._while_it_moves(read(), lambda: count)
-        except (aiohttp.ClientError, OSError, TimeoutError, ValueError, _NearError) as error:
-            raise _broken(error, OpCode.STAGE_FAILED) from None
+            await self._with_stall_timeout(read(), lambda: count)
+        except (aiohttp.ClientError, OSError, TimeoutError, ValueError, _LocalAddressError) as error:
+            raise _transport_failure(error, OpCode.STAGE_FAILED) from None
         return TransferResult(bytes=count, sha256=digest.hexdigest())
 
-    async def put(self, url: str, file: BinaryIO, *, size: int, content_type: str, moved: OnBytes) -> TransferResult:
-        """Writes an object: the first `size` bytes of a file, which has to hold as many.
+    async def put(self, url: str, file: BinaryIO, *, size: int, content_type: str, on_bytes: OnBytes) -> TransferResult:
+        """Uploads the first `size` bytes of a file.
 
         Args:
-            url: of it, presigned.
-            file: opened, at its beginning.
-            size: how long the object is.
-            content_type: is sent exactly as it stands here: it may be part of the signature (S83).
-            moved: is told how far it is.
+            url: The presigned URL.
+            file: The open file, positioned at its start. It must have at least `size` bytes.
+            size: The length of the object.
+            content_type: The Content-Type header. It is sent unchanged, because the signature may cover it.
+            on_bytes: Receives progress reports.
 
-        Returns: how much went, and its digest.
+        Returns:
+            The size and digest of the uploaded data.
 
-        Raises: OpFailure with `publish_failed`.
+        Raises:
+            OpFailure: An error with the code `publish_failed`.
         """
-        address = _address(url, self._settings, OpCode.PUBLISH_FAILED)
+        address = _validate_url(url, self._settings, OpCode.PUBLISH_FAILED)
         proxy = self._proxy(address, OpCode.PUBLISH_FAILED)
         digest = hashlib.sha256()
         sent = 0
-        short = OpFailure(OpCode.PUBLISH_FAILED, "The file became shorter while it was read.", retryable=True)
+        truncated = OpFailure(OpCode.PUBLISH_FAILED, "The file became shorter while it was read.", retryable=True)
 
-        async def pieces() -> AsyncIterator[bytes]:
+        async def chunks() -> AsyncIterator[bytes]:
             nonlocal sent
             while sent < size:
-                chunk = await asyncio.to_thread(_give, file, min(PIECE_BYTES, size - sent), digest.update)
+                chunk = await asyncio.to_thread(
+                    _read_and_hash, file, min(UPLOAD_CHUNK_BYTES, size - sent), digest.update
+                )
                 if not chunk:
-                    raise short
+                    raise truncated
                 sent += len(chunk)
                 yield chunk
-                moved(sent, size)
+                on_bytes(sent, size)
 
         async def write() -> None:
             async with self._client().put(
-                address, allow_redirects=False, proxy=proxy, data=pieces() if size else b"",
+                address, allow_redirects=False, proxy=proxy, data=chunks() if size else b"",
                 headers={"Content-Type": content_type, "Content-Length": str(size)},
-            ) as answer:  # fmt: skip
-                if answer.status not in (200, 201, 204):
-                    raise await _refused(answer, OpCode.PUBLISH_FAILED)
+            ) as response:  # fmt: skip
+                if response.status not in (200, 201, 204):
+                    raise await _response_failure(response, OpCode.PUBLISH_FAILED)
                 if sent < size:
                     raise OpFailure(
-                        OpCode.PUBLISH_FAILED, "The object store said yes before it had the whole file.", retryable=True
+                        OpCode.PUBLISH_FAILED,
+                        "The object store reported success before it had received the whole file.",
+                        retryable=True,
                     )
 
         try:
-            await self._while_it_moves(write(), lambda: sent)
-        except (aiohttp.ClientError, OSError, TimeoutError, ValueError, _NearError) as error:
-            if sent < size and _caused_by(error, short):
-                raise short from None
-            raise _broken(error, OpCode.PUBLISH_FAILED) from None
+            await self._with_stall_timeout(write(), lambda: sent)
+        except (aiohttp.ClientError, OSError, TimeoutError, ValueError, _LocalAddressError) as error:
+            if sent < size and _caused_by(error, truncated):
+                raise truncated from None
+            raise _transport_failure(error, OpCode.PUBLISH_FAILED) from None
         return TransferResult(bytes=size, sha256=digest.hexdigest())
 
     async def close(self) -> None:
-        """Closes all connections; safe to repeat."""
+        """Closes all connections. Safe to repeat."""
         session, self._session = self._session, None
         if session is not None:
             await session.close()
 
-    async def _while_it_moves(self, work: Coroutine[None, None, None], count: Callable[[], int]) -> None:
-        """Waits for a transfer as long as bytes move. The client's own limit knows reading only: a store that takes
-        no more of an upload, or says "go on" for ever, would be waited for.
+    async def _with_stall_timeout(self, work: Coroutine[None, None, None], count: Callable[[], int]) -> None:
+        """Awaits a transfer, and raises `TimeoutError` if `count` stops increasing.
 
-        Raises: TimeoutError, and what the transfer raises.
+        aiohttp's own timeout covers only reads. It would wait forever for a store that stops accepting an upload, or
+        that keeps sending "100 Continue".
         """
         task, seen = asyncio.ensure_future(work), count()
         try:
@@ -199,8 +210,8 @@ class Transfers:
         except SettingsError as error:
             raise OpFailure(code, str(error), retryable=True) from None
         if proxy is not None:
-            # It is looked up here, and may stand here; what is behind it is looked up there.
-            self._names.trusted.add(urlsplit(proxy).hostname or "")
+            # The proxy itself may be on this machine. The proxy, not this resolver, resolves the store's name.
+            self._resolver.trusted.add(urlsplit(proxy).hostname or "")
         return proxy
 
     def _client(self) -> aiohttp.ClientSession:
@@ -209,24 +220,24 @@ class Transfers:
             self._session = aiohttp.ClientSession(
                 connector=aiohttp.TCPConnector(
                     ssl=True if settings.tls is None else settings.tls,
-                    resolver=None if settings.near else self._names,
+                    resolver=None if settings.near else self._resolver,
                 ),
                 timeout=aiohttp.ClientTimeout(total=None, sock_connect=settings.connect_s, sock_read=settings.stall_s),
                 auto_decompress=False,
                 cookie_jar=aiohttp.DummyCookieJar(),
                 skip_auto_headers=["User-Agent", "Content-Type"],
                 read_bufsize=CHUNK_BYTES,
-                trust_env=False,  # a .netrc would add an account to what the URL alone allows
+                trust_env=False,  # a .netrc file would add credentials beyond what the URL grants
             )
         return self._session
 
 
-class _NearError(Exception):
-    """A name leads to this machine."""
+class _LocalAddressError(Exception):
+    """A host name resolves only to addresses of this machine."""
 
 
-class _Names(AbstractResolver):
-    """Names are looked up, and what leads to this machine leads nowhere, except for those that are trusted."""
+class _RemoteOnlyResolver(AbstractResolver):
+    """A DNS resolver that drops this machine's own addresses, except for trusted host names."""
 
     def __init__(self, trusted: set[str]) -> None:
         self.trusted = trusted
@@ -236,96 +247,99 @@ class _Names(AbstractResolver):
     ) -> list[ResolveResult]:
         found = await aiohttp.ThreadedResolver().resolve(host, port, family)
         if host not in self.trusted:
-            found = [place for place in found if not is_near(place["host"])]
+            found = [result for result in found if not is_near(result["host"])]
             if not found:
-                raise _NearError
+                raise _LocalAddressError
         return found
 
     async def close(self) -> None:
-        """There is nothing to let go of."""
+        """Does nothing: the resolver holds no resources."""
 
 
-def _take(chunk: bytes, update: Callable[[bytes], None], write: Callable[[bytes], None]) -> None:
+def _hash_and_write(chunk: bytes, update: Callable[[bytes], None], write: Callable[[bytes], None]) -> None:
     update(chunk)
     write(chunk)
 
 
-def _give(file: BinaryIO, size: int, update: Callable[[bytes], None]) -> bytes:
+def _read_and_hash(file: BinaryIO, size: int, update: Callable[[bytes], None]) -> bytes:
     chunk = os.read(file.fileno(), size)
     update(chunk)
     return chunk
 
 
-def _address(url: str, settings: TransferSettings, code: str) -> URL:
-    """The URL as it is: decoding and encoding it again could break its signature. What is not plain ASCII is none that
-    a store has signed, and could begin a line of its own in the request."""
+def _validate_url(url: str, settings: TransferSettings, code: str) -> URL:
+    """Validates a URL and returns it without re-encoding it, which could break its signature.
+
+    Only printable ASCII is allowed. Stores sign nothing else, and other characters could inject a line into the
+    request.
+    """
     if not _SENDABLE.fullmatch(url):
-        raise OpFailure(code, "The URL of the object has characters that no URL has: percent-encode them.")
+        raise OpFailure(code, "The object's URL contains invalid characters: percent-encode them.")
     try:
         parts = urlsplit(url)
         host, address = parts.hostname, URL(url, encoded=True)
         _ = parts.port
     except ValueError:
-        raise OpFailure(code, "The URL of the object is no URL.") from None
+        raise OpFailure(code, "The object's URL is malformed.") from None
     if parts.scheme not in ("https", "http") or not host or parts.username is not None:
-        raise OpFailure(code, "The URL of the object is not one of https with a host and no account.")
+        raise OpFailure(code, "The object's URL must use https, have a host, and contain no credentials.")
     if not settings.near and host != settings.gateway and is_near(host):
-        raise OpFailure(code, NEAR)
+        raise OpFailure(code, LOCAL_ADDRESS_ERROR)
     if parts.scheme == "http" and not settings.plain and not is_here(host):
-        raise OpFailure(code, "The URL of the object is not https, and this runner is not in development.")
+        raise OpFailure(code, "The object's URL is not https, which is allowed only in development mode.")
     return address
 
 
-async def _refused(answer: aiohttp.ClientResponse, code: str) -> OpFailure:
-    """What a store's refusal is, in the store's word for it and none of its other words, which may quote the URL."""
-    if 300 <= answer.status < 400:
-        return OpFailure(code, f"The object store answered {answer.status}: redirects are not followed.")
+async def _response_failure(response: aiohttp.ClientResponse, code: str) -> OpFailure:
+    """Converts a store's error response. Only its error code is kept, because the message may quote the URL."""
+    if 300 <= response.status < 400:
+        return OpFailure(code, f"The object store answered {response.status}: redirects are not followed.")
     try:
         async with asyncio.timeout(5):
-            body = await answer.content.read(ERROR_BYTES_MAX)
+            body = await response.content.read(ERROR_BYTES_MAX)
     except (aiohttp.ClientError, OSError, TimeoutError):
         body = b""
     found = _CODE.search(body)
-    word = f" ({found[1].decode()})" if found else ""
-    clock = (
-        " The URL's time is up or not yet come: mint a fresh one, and look at the clocks."
+    store_code = f" ({found[1].decode()})" if found else ""
+    clock_hint = (
+        " The URL has expired or is not valid yet: create a new one, and check the clocks."
         if _CLOCK.search(body)
         else ""
     )
-    retryable = answer.status in _PASSING or answer.status >= 500
-    return OpFailure(code, f"The object store answered {answer.status}{word}.{clock}", retryable=retryable)
+    retryable = response.status in _RETRYABLE_STATUSES or response.status >= 500
+    return OpFailure(code, f"The object store answered {response.status}{store_code}.{clock_hint}", retryable=retryable)
 
 
-def _broken(error: Exception, code: str) -> OpFailure:
-    """What a failed transfer is: by its kind, because the texts of libraries may quote the URL."""
+def _transport_failure(error: Exception, code: str) -> OpFailure:
+    """Converts a transport error by its type only, because the library's message may quote the URL."""
     match error:
-        case _NearError():
-            return OpFailure(code, NEAR)
+        case _LocalAddressError():
+            return OpFailure(code, LOCAL_ADDRESS_ERROR)
         case aiohttp.ClientConnectorCertificateError() | aiohttp.ClientConnectorSSLError() | aiohttp.ClientSSLError():
-            return OpFailure(code, "The object store's certificate is not trusted here. See runner_ca.")
+            return OpFailure(code, "The object store's certificate is not trusted. Add its CA to runner_ca.")
         case aiohttp.ClientProxyConnectionError():
-            return OpFailure(code, f"The proxy cannot be reached ({_errno(error)}).", retryable=True)
+            return OpFailure(code, f"The proxy cannot be reached ({_describe_os_error(error)}).", retryable=True)
         case aiohttp.ClientConnectorError():
-            return OpFailure(code, f"The object store cannot be reached ({_errno(error)}).", retryable=True)
+            return OpFailure(code, f"The object store cannot be reached ({_describe_os_error(error)}).", retryable=True)
         case TimeoutError():
-            return OpFailure(code, "The object store was silent for too long.", retryable=True)
+            return OpFailure(code, "The object store stopped responding.", retryable=True)
         case aiohttp.ClientPayloadError():
-            return OpFailure(code, "The transfer broke off before its end.", retryable=True)
+            return OpFailure(code, "The transfer was interrupted.", retryable=True)
         case aiohttp.InvalidURL() | ValueError():
             return OpFailure(code, "The URL or the content type cannot be sent.")
         case aiohttp.ClientHttpProxyError():
             return OpFailure(code, f"The proxy answered {error.status}.", retryable=True)
         case aiohttp.ClientResponseError():
-            return OpFailure(code, "The object store's answer is no good HTTP.", retryable=True)
+            return OpFailure(code, "The object store's response is not valid HTTP.", retryable=True)
         case _:
             return OpFailure(
                 code, f"The connection to the object store broke ({type(error).__name__}).", retryable=True
             )
 
 
-def _errno(error: aiohttp.ClientConnectorError) -> str:
+def _describe_os_error(error: aiohttp.ClientConnectorError) -> str:
     if isinstance(error.os_error, socket.gaierror):
-        return "its name is not known here"
+        return "its host name cannot be resolved"
     return os.strerror(error.os_error.errno) if error.os_error.errno else type(error.os_error).__name__
 
 

@@ -1,4 +1,4 @@
-"""The bounds of a runner's disk: what counts, and what is said."""
+"""A runner's disk accounting and limits."""
 
 import os
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 from rota.runners.agent.io.sessions.disk import MIB, DiskQuota, used_bytes
 
 
-def test_a_sparse_file_costs_what_it_takes_and_many_names_cost_too(tmp_path: Path) -> None:
+def test_usage_counts_blocks_and_directory_entries(tmp_path: Path) -> None:
     with (tmp_path / "sparse").open("wb") as file:
         os.truncate(file.fileno(), 1024 * MIB)
     assert used_bytes(tmp_path) < MIB
@@ -19,7 +19,7 @@ def test_a_sparse_file_costs_what_it_takes_and_many_names_cost_too(tmp_path: Pat
     assert used_bytes(tmp_path / "gone") == 0
 
 
-def test_a_room_says_what_it_lacks(tmp_path: Path) -> None:
+def test_the_quota_reports_which_limit_is_exceeded(tmp_path: Path) -> None:
     assert DiskQuota(floor_bytes=0, quota_bytes=MIB).lacks(tmp_path) is None
     floor = DiskQuota(floor_bytes=2**62, quota_bytes=MIB).lacks(tmp_path)
     assert floor is not None

@@ -1,4 +1,4 @@
-"""The workshop: each op is answered once, each session ends once, and its folder with it."""
+"""The session executor: each op and each session ends exactly once, and a session's folder is deleted with it."""
 
 import asyncio
 import os
@@ -25,7 +25,7 @@ from rota.runners.agent.events import (
     SessionBroke,
     SessionEnded,
 )
-from rota.runners.agent.io.sessions import executor as workshop_module
+from rota.runners.agent.io.sessions import executor
 from rota.runners.agent.io.sessions.executor import SessionExecutor
 from rota.runners.messages import Assign, Limits, Requires
 from rota.runners.ops import PathArgs, args_of
@@ -45,8 +45,8 @@ def assign(epoch: int = 1) -> Assign:
     )  # fmt: skip
 
 
-class Bench:
-    """A workshop, and what it told."""
+class Harness:
+    """A session executor and the events that it has emitted."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -55,7 +55,7 @@ class Bench:
         self.ring = RotatingLog(folder / "log")
         self.left: list[str] = []
         scratch = Scratch(folder / "scratch", prefix="runner-", left=self.left.append)
-        self.workshop = SessionExecutor(scratch, make_media=self.made, say=self.events.put_nowait, ring=self.ring)
+        self.executor = SessionExecutor(scratch, make_media=self.made, say=self.events.put_nowait, ring=self.ring)
 
     async def next(self, kind: type[E]) -> E:
         async with asyncio.timeout(WAIT_S):
@@ -64,11 +64,11 @@ class Bench:
         return event
 
     def open(self, job_id: str = JOB, *, epoch: int = 1) -> None:
-        self.workshop.obey(OpenSession(job_id, assign(epoch)))
+        self.executor.obey(OpenSession(job_id, assign(epoch)))
 
     def run(self, op: str, args: dict[str, object], *, op_id: str = "op-1", timeout_s: float = 60.0) -> None:
         typed = args_of("video.compile", op, args)
-        self.workshop.obey(RunOp(JOB, 1, "video.compile", op_id, op, typed, timeout_s))
+        self.executor.obey(RunOp(JOB, 1, "video.compile", op_id, op, typed, timeout_s))
 
     def ffmpeg(self, *argv: str, timeout_s: float = 60.0) -> None:
         self.run("ffmpeg", {"argv": list(argv), "timeoutSec": 60}, timeout_s=timeout_s)
@@ -78,123 +78,123 @@ class Bench:
 
 
 @pytest.fixture
-def bench(tmp_path: Path) -> Iterator[Bench]:
-    bench = Bench(tmp_path)
-    yield bench
-    bench.ring.close()
+def harness(tmp_path: Path) -> Iterator[Harness]:
+    harness = Harness(tmp_path)
+    yield harness
+    harness.ring.close()
 
 
-async def test_ops_run_in_a_folder_of_the_sessions_own(bench: Bench) -> None:
-    bench.open()
-    bench.run("stage", {"url": "https://store.invalid/a", "path": "in.mp4", "maxBytes": 100})
-    staged = await bench.next(OpEnded)
+async def test_ops_run_in_the_sessions_own_folder(harness: Harness) -> None:
+    harness.open()
+    harness.run("stage", {"url": "https://store.invalid/a", "path": "in.mp4", "maxBytes": 100})
+    staged = await harness.next(OpEnded)
     assert (staged.job_id, staged.epoch, staged.op_id) == (JOB, 1, "op-1")
     assert staged.answer.result is not None
     assert staged.answer.result["bytes"] == 23
-    (folder,) = bench.folders()
+    (folder,) = harness.folders()
     assert (folder.stat().st_mode & 0o777, os.listdir(folder / "files")) == (0o700, ["in.mp4"])
-    bench.workshop.obey(EndSession(JOB, 1, 10.0, "done"))
-    assert await bench.next(SessionEnded) == SessionEnded(JOB, 1)
-    await bench.workshop.close()
-    assert bench.made.sessions[0].closed
-    assert list((bench.folder / "scratch").iterdir()) == []
+    harness.executor.obey(EndSession(JOB, 1, 10.0, "done"))
+    assert await harness.next(SessionEnded) == SessionEnded(JOB, 1)
+    await harness.executor.close()
+    assert harness.made.sessions[0].closed
+    assert list((harness.folder / "scratch").iterdir()) == []
 
 
-async def test_progress_is_told_in_percent(bench: Bench) -> None:
-    bench.open()
-    bench.ffmpeg("wait")
-    assert await bench.next(OpProgressed) == OpProgressed(JOB, 1, "op-1", "ffmpeg", 25.0, "frame 25")
-    bench.made.sessions[0].go_on.set()
-    assert (await bench.next(OpEnded)).answer.result == {"exitCode": 0, "stderrTail": "", "durationMs": 1}
-    await bench.workshop.close()
+async def test_progress_is_reported_in_percent(harness: Harness) -> None:
+    harness.open()
+    harness.ffmpeg("wait")
+    assert await harness.next(OpProgressed) == OpProgressed(JOB, 1, "op-1", "ffmpeg", 25.0, "frame 25")
+    harness.made.sessions[0].go_on.set()
+    assert (await harness.next(OpEnded)).answer.result == {"exitCode": 0, "stderrTail": "", "durationMs": 1}
+    await harness.executor.close()
 
 
 @pytest.mark.parametrize("argv", ["wait", "deaf"])
-async def test_a_session_that_ends_ends_its_op_which_is_answered(bench: Bench, argv: str) -> None:
-    bench.open()
-    bench.ffmpeg(argv)
-    await bench.made.sessions[0].began.wait()
-    bench.workshop.obey(EndSession(JOB, 1, 0.2, "cancelled"))
-    while not isinstance(event := await bench.next(OpEnded | OpProgressed), OpEnded):  # type: ignore[arg-type]
+async def test_ending_a_session_cancels_its_op(harness: Harness, argv: str) -> None:
+    harness.open()
+    harness.ffmpeg(argv)
+    await harness.made.sessions[0].began.wait()
+    harness.executor.obey(EndSession(JOB, 1, 0.2, "cancelled"))
+    while not isinstance(event := await harness.next(OpEnded | OpProgressed), OpEnded):  # type: ignore[arg-type]
         pass
     assert event.answer.error is not None
     assert event.answer.error.code == "cancelled"
-    assert await bench.next(SessionEnded) == SessionEnded(JOB, 1)
-    await bench.workshop.close()
+    assert await harness.next(SessionEnded) == SessionEnded(JOB, 1)
+    await harness.executor.close()
 
 
-async def test_an_op_that_outlives_its_time_is_ended(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(workshop_module, "LATE_S", 0.0)
-    bench.open()
-    bench.ffmpeg("deaf", timeout_s=0.01)
-    error = (await bench.next(OpEnded)).answer.error
+async def test_an_op_that_exceeds_its_timeout_is_stopped(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(executor, "TIMEOUT_SLACK_S", 0.0)
+    harness.open()
+    harness.ffmpeg("deaf", timeout_s=0.01)
+    error = (await harness.next(OpEnded)).answer.error
     assert error is not None
     assert (error.code, error.retryable) == ("timeout", True)
-    await bench.workshop.close()
+    await harness.executor.close()
 
 
-async def test_an_op_that_breaks_is_answered_and_tells_no_secret(
-    bench: Bench, caplog: pytest.LogCaptureFixture
+async def test_an_op_that_raises_returns_an_error_without_secrets(
+    harness: Harness, caplog: pytest.LogCaptureFixture
 ) -> None:
-    bench.open()
-    bench.ffmpeg("break")
-    error = (await bench.next(OpEnded)).answer.error
+    harness.open()
+    harness.ffmpeg("break")
+    error = (await harness.next(OpEnded)).answer.error
     assert error is not None
     assert "canary" not in error.message
-    bench.run("stat", {"path": "a"}, op_id="op-2")
-    assert (await bench.next(OpEnded)).answer.result == {"exists": False, "bytes": 0}
-    await bench.workshop.close()
-    assert "canary" not in (bench.folder / "log" / FILE_NAME).read_text()
+    harness.run("stat", {"path": "a"}, op_id="op-2")
+    assert (await harness.next(OpEnded)).answer.result == {"exists": False, "bytes": 0}
+    await harness.executor.close()
+    assert "canary" not in (harness.folder / "log" / FILE_NAME).read_text()
     assert "canary" not in caplog.text
 
 
-async def test_answers_are_kept_beside_the_files_until_they_are_forgotten(bench: Bench) -> None:
+async def test_results_are_cached_outside_the_session_files_until_evicted(harness: Harness) -> None:
     large = Answer(result={"content": "x" * 10_000})
-    bench.open()
-    bench.workshop.obey(KeepAnswer(JOB, 1, "op-1", large))
-    bench.workshop.obey(Recall(JOB, 1, "op-1"))
-    assert await bench.next(Recalled) == Recalled(JOB, 1, "op-1", large)
-    (folder,) = bench.folders()
+    harness.open()
+    harness.executor.obey(KeepAnswer(JOB, 1, "op-1", large))
+    harness.executor.obey(Recall(JOB, 1, "op-1"))
+    assert await harness.next(Recalled) == Recalled(JOB, 1, "op-1", large)
+    (folder,) = harness.folders()
     assert sorted(os.listdir(folder)) == ["answers", "files"]
     assert os.listdir(folder / "files") == []
-    bench.workshop.obey(ForgetAnswer(JOB, 1, "op-1"))
-    bench.workshop.obey(Recall(JOB, 1, "op-1"))
-    assert await bench.next(Recalled) == Recalled(JOB, 1, "op-1", None)
-    await bench.workshop.close()
+    harness.executor.obey(ForgetAnswer(JOB, 1, "op-1"))
+    harness.executor.obey(Recall(JOB, 1, "op-1"))
+    assert await harness.next(Recalled) == Recalled(JOB, 1, "op-1", None)
+    await harness.executor.close()
 
 
-async def test_a_session_without_a_folder_breaks(bench: Bench) -> None:
-    (bench.folder / "scratch").write_text("no folder")
-    bench.open()
-    broke = await bench.next(SessionBroke)
-    assert (broke.job_id, broke.epoch, broke.code) == (JOB, 1, "disk_full")
-    bench.run("stat", {"path": "a"})
-    error = (await bench.next(OpEnded)).answer.error
+async def test_a_session_fails_if_its_folder_cannot_be_created(harness: Harness) -> None:
+    (harness.folder / "scratch").write_text("no folder")
+    harness.open()
+    failure = await harness.next(SessionBroke)
+    assert (failure.job_id, failure.epoch, failure.code) == (JOB, 1, "disk_full")
+    harness.run("stat", {"path": "a"})
+    error = (await harness.next(OpEnded)).answer.error
     assert error is not None
     assert error.code == "disk_full"
-    bench.workshop.obey(EndSession(JOB, 1, 10.0, "broke"))
-    await bench.next(SessionEnded)
-    await bench.workshop.close()
+    harness.executor.obey(EndSession(JOB, 1, 10.0, "broke"))
+    await harness.next(SessionEnded)
+    await harness.executor.close()
 
 
-async def test_the_session_that_takes_the_most_disk_is_broken(bench: Bench) -> None:
-    """S80: the quota of all sessions together."""
-    bench.workshop.break_largest("nothing runs")
-    bench.open()
-    bench.open(OTHER, epoch=7)
-    (bench.made.sessions[0].folder / "small").write_bytes(b"x" * 1000)
-    (bench.made.sessions[1].folder / "large").write_bytes(b"x" * 100_000)
-    bench.workshop.break_largest("too much")
-    assert await bench.next(SessionBroke) == SessionBroke(OTHER, 7, "disk_full", "too much")
-    await bench.workshop.close()
+async def test_the_session_with_the_highest_disk_usage_is_failed(harness: Harness) -> None:
+    """This enforces the quota for all sessions together."""
+    harness.executor.break_largest("nothing runs")
+    harness.open()
+    harness.open(OTHER, epoch=7)
+    (harness.made.sessions[0].folder / "small").write_bytes(b"x" * 1000)
+    (harness.made.sessions[1].folder / "large").write_bytes(b"x" * 100_000)
+    harness.executor.break_largest("too much")
+    assert await harness.next(SessionBroke) == SessionBroke(OTHER, 7, "disk_full", "too much")
+    await harness.executor.close()
 
 
-async def test_two_epochs_of_one_job_are_two_sessions(bench: Bench) -> None:
-    bench.open(epoch=1)
-    bench.workshop.obey(EndSession(JOB, 1, 0.0, "lease_lost"))
-    bench.open(epoch=2)
-    assert bench.made.sessions[0].folder != bench.made.sessions[1].folder
-    assert await bench.next(SessionEnded) == SessionEnded(JOB, 1)
-    bench.workshop.obey(RunOp(JOB, 2, "video.compile", "op-1", "stat", PathArgs(path="a"), 60.0))
-    assert (await bench.next(OpEnded)).epoch == 2
-    await bench.workshop.close()
+async def test_two_epochs_of_one_job_are_two_sessions(harness: Harness) -> None:
+    harness.open(epoch=1)
+    harness.executor.obey(EndSession(JOB, 1, 0.0, "lease_lost"))
+    harness.open(epoch=2)
+    assert harness.made.sessions[0].folder != harness.made.sessions[1].folder
+    assert await harness.next(SessionEnded) == SessionEnded(JOB, 1)
+    harness.executor.obey(RunOp(JOB, 2, "video.compile", "op-1", "stat", PathArgs(path="a"), 60.0))
+    assert (await harness.next(OpEnded)).epoch == 2
+    await harness.executor.close()

@@ -1,5 +1,8 @@
-"""A small gateway for tests of the engine: it serves the internal API as the protocol's page has it, has a runner that
-does ops with functions, and can be made to behave badly."""
+"""A fake gateway for tests of the session client.
+
+It serves the internal API as docs/protocol/runners.md describes it, executes ops with functions that the test provides,
+and can inject faults.
+"""
 
 import asyncio
 import json
@@ -11,7 +14,7 @@ from uuid import uuid4
 from aiohttp import web
 
 Answer = dict[str, Any]
-Do = Callable[[dict[str, Any]], Awaitable[Answer] | Answer]
+OpHandler = Callable[[dict[str, Any]], Awaitable[Answer] | Answer]
 TOKEN = "engine-token"
 
 
@@ -19,32 +22,32 @@ def ok(**result: Any) -> Answer:
     return {"ok": True, "result": result}
 
 
-def no(code: str, *, retryable: bool = False) -> Answer:
+def failed(code: str, *, retryable: bool = False) -> Answer:
     return {"ok": False, "error": {"code": code, "message": f"it is {code}", "retryable": retryable}}
 
 
-class GatewayStandIn:
-    """Jobs, one runner that takes each of them at once, and its ops."""
+class FakeGateway:
+    """Stores jobs, and simulates one runner that accepts each job immediately and executes its ops."""
 
-    def __init__(self, **ops: Do) -> None:
-        self.ops: dict[str, Do] = {"close": lambda _args: ok(), **ops}
+    def __init__(self, **ops: OpHandler) -> None:
+        self.ops: dict[str, OpHandler] = {"close": lambda _args: ok(), **ops}
         self.jobs: dict[str, dict[str, Any]] = {}
         self.keys: dict[str, str] = {}
         self.bodies: list[dict[str, Any]] = []
         self.requests: list[str] = []
-        self.asked: list[dict[str, Any]] = []
+        self.op_requests: list[dict[str, Any]] = []
         self.answers: dict[str, Answer] = {}
         self.runner = True
         self.token: str | None = TOKEN
-        self.lose = 0
-        """So many answers get lost, after what was asked was done."""
-        self.refuse: list[tuple[int, dict[str, Any]]] = []
-        """What the next ops are answered with, in place of being run."""
-        self.refuses_after_s = 0.0
+        self.responses_to_drop = 0
+        """The number of upcoming responses to drop after their request has been processed."""
+        self.op_errors: list[tuple[int, dict[str, Any]]] = []
+        """The error responses (status and body) that the next ops get instead of being executed."""
+        self.op_error_delay_s = 0.0
         self.changed = asyncio.Condition()
         self.verdicts: list[str] = []
         self.url = ""
-        self.numbers = -1
+        self.staging_number = -1
 
     def states(self) -> list[str]:
         return [job["state"] for job in self.jobs.values()]
@@ -59,7 +62,7 @@ class GatewayStandIn:
             await self.changed.wait_for(condition)
 
     def app(self) -> web.Application:
-        app = web.Application(middlewares=[self._around])
+        app = web.Application(middlewares=[self._middleware])
         app.add_routes(
             [
                 web.post("/internal/v1/jobs", self._create),
@@ -73,15 +76,15 @@ class GatewayStandIn:
         return app
 
     @web.middleware
-    async def _around(self, request: web.Request, handler: Any) -> web.StreamResponse:
+    async def _middleware(self, request: web.Request, handler: Any) -> web.StreamResponse:
         self.requests.append(f"{request.method} {request.path}")
         if self.token is None:
-            return _answer(503, code="internal_api_disabled", message="no token is set")
+            return _error_response(503, code="internal_api_disabled", message="no token is set")
         if request.headers.get("Authorization") != f"Bearer {self.token}":
-            return _answer(401, code="unauthorized", message="the token is not the one")
+            return _error_response(401, code="unauthorized", message="the token is not the one")
         response: web.StreamResponse = await handler(request)
-        if self.lose > 0:
-            self.lose -= 1
+        if self.responses_to_drop > 0:
+            self.responses_to_drop -= 1
             assert request.transport is not None
             request.transport.abort()
         return response
@@ -91,31 +94,31 @@ class GatewayStandIn:
         self.bodies.append(body)
         key = body["idempotencyKey"]
         if key in self.keys:
-            return web.json_response(self._shown(self.keys[key]), status=200)
+            return web.json_response(self._job_json(self.keys[key]), status=200)
         job_id = self.keys[key] = str(uuid4())
         taken = {"state": "Running", "sessionId": str(uuid4())} if self.runner else {"state": "Queued"}
         async with self.changed:
             self.jobs[job_id] = {**taken, "body": body}
             self.changed.notify_all()
-        return web.json_response(self._shown(job_id), status=201)
+        return web.json_response(self._job_json(job_id), status=201)
 
     async def _read(self, request: web.Request) -> web.Response:
         job_id = request.match_info["id"]
         if job_id not in self.jobs:
-            return _answer(404, code="job_not_found", message="there is none")
+            return _error_response(404, code="job_not_found", message="there is none")
         wait_s = float(request.query.get("wait", "0s").removesuffix("s"))
         async with self.changed:
             with suppress(TimeoutError):
-                await asyncio.wait_for(self.changed.wait_for(lambda: self._over(job_id, request)), wait_s)
-        return web.json_response(self._shown(job_id))
+                await asyncio.wait_for(self.changed.wait_for(lambda: self._poll_done(job_id, request)), wait_s)
+        return web.json_response(self._job_json(job_id))
 
     async def _verdict(self, request: web.Request) -> web.Response:
         job_id = request.match_info["id"]
         self.verdicts.append(json.loads(await request.text())["message"])
         await self.set(job_id, state="Failed")
-        return web.json_response(self._shown(job_id))
+        return web.json_response(self._job_json(job_id))
 
-    def _over(self, job_id: str, request: web.Request) -> bool:
+    def _poll_done(self, job_id: str, request: web.Request) -> bool:
         accepted = request.query.get("until") == "running" and self.jobs[job_id]["state"] == "Running"
         return accepted or self._ended(job_id)
 
@@ -123,28 +126,28 @@ class GatewayStandIn:
         return self.jobs[job_id]["state"] in ("Succeeded", "Failed", "Cancelled", "Expired")
 
     async def _staging(self, _request: web.Request) -> web.Response:
-        self.numbers += 1
-        return web.json_response({"n": self.numbers})
+        self.staging_number += 1
+        return web.json_response({"n": self.staging_number})
 
     async def _cancel(self, request: web.Request) -> web.Response:
         job_id = request.match_info["id"]
         if not self._ended(job_id):
             await self.set(job_id, state="Cancelled")
-        return web.json_response(self._shown(job_id))
+        return web.json_response(self._job_json(job_id))
 
     async def _op(self, request: web.Request) -> web.Response:
         body = json.loads(await request.text())
-        self.asked.append(body)
-        if self.refuse:
-            status, answer = self.refuse.pop(0)
-            await asyncio.sleep(self.refuses_after_s)
+        self.op_requests.append(body)
+        if self.op_errors:
+            status, answer = self.op_errors.pop(0)
+            await asyncio.sleep(self.op_error_delay_s)
             return web.json_response(answer, status=status)
         session_id = request.match_info["id"]
         job_id = next((key for key, job in self.jobs.items() if job.get("sessionId") == session_id), None)
         if job_id is None:
-            return _answer(404, code="session_not_found", message="never opened")
+            return _error_response(404, code="session_not_found", message="never opened")
         if self._ended(job_id):
-            return _answer(410, code="session_lost", message="it is closed", reason=self.jobs[job_id]["state"])
+            return _error_response(410, code="session_lost", message="it is closed", reason=self.jobs[job_id]["state"])
         if body["opId"] not in self.answers:
             done = self.ops[body["op"]](body["args"])
             doing = asyncio.ensure_future(done) if not isinstance(done, dict) else None
@@ -154,14 +157,14 @@ class GatewayStandIn:
                 ending.cancel()
                 if not doing.done():
                     doing.cancel()
-                    return _answer(409, code="op_cancelled", message="the job was cancelled")
+                    return _error_response(409, code="op_cancelled", message="the job was cancelled")
                 done = doing.result()
             self.answers[body["opId"]] = done  # type: ignore[assignment]
             if body["op"] == "close":
                 await self.set(job_id, state="Succeeded")
         return web.json_response(self.answers[body["opId"]])
 
-    def _shown(self, job_id: str) -> dict[str, Any]:
+    def _job_json(self, job_id: str) -> dict[str, Any]:
         job = self.jobs[job_id]
         return {
             "jobId": job_id, "state": job["state"], "sessionId": job.get("sessionId"), "progress": job.get("progress"),
@@ -169,13 +172,13 @@ class GatewayStandIn:
         }  # fmt: skip
 
 
-def _answer(status: int, **body: Any) -> web.Response:
+def _error_response(status: int, **body: Any) -> web.Response:
     return web.json_response(body, status=status)
 
 
 @asynccontextmanager
-async def serving(gateway: GatewayStandIn) -> AsyncIterator[GatewayStandIn]:
-    """Serves it on a free port."""
+async def serving(gateway: FakeGateway) -> AsyncIterator[FakeGateway]:
+    """Serves the fake gateway on a free port."""
     runner = web.AppRunner(gateway.app(), access_log=None, shutdown_timeout=0.1)
     await runner.setup()
     site = web.TCPSite(runner, "127.0.0.1", 0)
