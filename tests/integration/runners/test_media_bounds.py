@@ -190,7 +190,7 @@ async def test_a_truncated_video_ends_with_an_exit_status(found: Found, video: b
 
 
 @EACH
-@pytest.mark.parametrize("eater", ["filter", "picture"])
+@pytest.mark.parametrize("cause", ["filter", "picture"])
 async def test_a_filter_or_image_that_exhausts_memory_is_stopped(
     found: Found, cause: str, video: bytes, tmp_path: Path
 ) -> None:

@@ -134,7 +134,7 @@ async def test_a_video_is_staged_probed_cut_read_and_published(harness: Harness,
     await harness.fails("stage", "invalid_args", url="https://x.invalid")
 
 
-@pytest.mark.parametrize("wall", [None, SandboxLayer.BUBBLEWRAP, SandboxLayer.LANDLOCK], ids=str)
+@pytest.mark.parametrize("layer", [None, SandboxLayer.BUBBLEWRAP, SandboxLayer.LANDLOCK], ids=str)
 async def test_ffmpeg_works_in_each_sandbox(
     harness: Harness, video: bytes, tools: Tools, layer: SandboxLayer | None
 ) -> None:

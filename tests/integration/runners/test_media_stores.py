@@ -133,7 +133,7 @@ NO_HTTP = "not valid HTTP"
 
 
 @pytest.mark.parametrize(
-    ("server", "word", "retryable"),
+    ("server", "expected", "retryable"),
     [
         (responds(S3_ERROR % b"507 Full", reads=-1), "507 (InsufficientStorage)", True),
         (responds(S3_ERROR % b"403 Forbidden", reads=-1), "403 (InsufficientStorage)", True),
@@ -142,8 +142,8 @@ NO_HTTP = "not valid HTTP"
         (responds(b"HTTP/1.1 307 Go\r\nLocation: /x\r\nContent-Length: 0\r\n\r\n", reads=-1), "redirects", False),
         (responds(OK + b"Content-Length: 0\r\n\r\n", after=reads_all), "before it had received", True),
         (responds(OK + b"\r\n", b"x" * 3 * MIB, after=reads_all), "before it had received", True),
-        (responds(reads=100_000, after=resets), "broke", True),
-        (responds(reads=-1), "broke", True),
+        (responds(reads=100_000, after=resets), "was interrupted", True),
+        (responds(reads=-1), "was interrupted", True),
         (responds(OK, *[b"X: " + b"y" * 8000 + b"\r\n"] * 500, reads=-1), NO_HTTP, True),
         (responds(b"\x00\x01\x02 nothing\r\n\r\n", reads=-1), NO_HTTP, True),
         (responds(OK + b"Content-Length: 0\r\n\r\n", reads=-1), "", True),
@@ -164,9 +164,9 @@ async def test_an_upload_to_a_bad_store_is_publish_failed(
 
 
 @pytest.mark.parametrize(
-    ("server", "word"),
+    ("server", "expected"),
     [
-        (responds(OK + b"Content-Length: 1000\r\n\r\nabc", after=resets), "broke"),
+        (responds(OK + b"Content-Length: 1000\r\n\r\nabc", after=resets), "was interrupted"),
         (responds(OK + b"Content-Length: 3\r\nContent-Length: 5\r\n\r\nabcde"), NO_HTTP),
         (responds(OK + b"Content-Length: -1\r\n\r\nabcde"), NO_HTTP),
         (responds(OK + b"Content-Length: " + b"9" * 30 + b"\r\n\r\nabcde"), NO_HTTP),

@@ -142,7 +142,7 @@ async def test_all_outgoing_traffic_uses_the_proxy_with_its_credentials(proxy: P
 
 
 @pytest.mark.parametrize(
-    ("answer", "word"),
+    ("answer", "expected"),
     [
         (b"HTTP/1.1 407 Proxy Authentication Required\r\nContent-Length: 0\r\n\r\n", "407"),
         (b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n", "502"),
@@ -170,7 +170,7 @@ async def test_a_proxy_error_is_reported_without_the_credentials(
 
 
 @pytest.mark.parametrize(
-    ("address", "word"),
+    ("address", "expected"),
     [
         ("socks5h://user:canary@127.0.0.1:1", "neither http nor https"),
         ("ftp://user:canary@127.0.0.1:1", "neither http nor https"),

@@ -333,7 +333,7 @@ def _transport_failure(error: Exception, code: str) -> OpFailure:
             return OpFailure(code, "The object store's response is not valid HTTP.", retryable=True)
         case _:
             return OpFailure(
-                code, f"The connection to the object store broke ({type(error).__name__}).", retryable=True
+                code, f"The connection to the object store was interrupted ({type(error).__name__}).", retryable=True
             )
 
 
