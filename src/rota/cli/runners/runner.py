@@ -126,7 +126,7 @@ def run(
     with lock_state_folder(state_folder(settings)):
         log.setup(settings)
         host = probe(settings)
-        terminal.print_facts(startup_facts(host, gateway=identity.gateway.shown, who=identity.name))
+        terminal.print_facts(startup_facts(host, gateway=identity.gateway.shown, name=identity.name))
         display = make_display()
         try:
             status = run_loop(run_runner(settings, identity=identity, host=host, display=display))

@@ -36,12 +36,12 @@ _STYLE_BY_URGENCY: Final[Mapping[bool, str]] = MappingProxyType({True: "bold yel
 log = get_logger("rota.runner")
 
 
-def startup_facts(host: HostCapabilities, *, gateway: str, who: str) -> list[tuple[str, str | None]]:
+def startup_facts(host: HostCapabilities, *, gateway: str, name: str) -> list[tuple[str, str | None]]:
     """Returns the rows that describe a runner at startup, for `terminal.print_facts`."""
     capabilities = host.capabilities
     return [
         ("gateway", gateway),
-        ("runner", who),
+        ("runner", name),
         ("system", f"{capabilities.os}/{capabilities.arch}, rota {capabilities.agent_version}"),
         ("slots", str(capabilities.slots)),
         ("ffmpeg", capabilities.ffmpeg_version if host.tools else f"none: {host.lacks}"),
