@@ -588,7 +588,7 @@ def test_a_database_that_is_away_at_the_start(own_server: EmbeddedPostgres, tmp_
         assert alone.wait() == 1
         (said,) = alone.tail().splitlines()[1:]
         assert said.startswith("rota: The database at postgresql://local socket/rota does not answer: [Errno 2] ")
-        assert said.endswith(". Is it running, and is its address (ROTA_DSN) right?")
+        assert said.endswith(". Check that it is running and that ROTA_DSN is correct.")
         parent = team.start("--processes", "1")
         until(lambda: len(parent.said("a process ended")) >= 2, what="it tries again")
         own_server.start()

@@ -100,13 +100,13 @@ def test_one_function_may_have_two_kinds_and_no_kind_two_functions() -> None:
     app.job("two")(work)
     assert sorted(app.handlers) == ["one", "two"]
     said = refusal(rota.SettingsError, lambda: app.job("one")(lambda ctx: None))
-    assert said == "Two handlers want the kind 'one'. Give one of them another name."
+    assert said == "The kind 'one' has two handlers. Give one of them another name."
 
 
 def test_names_that_no_kind_can_have_are_refused() -> None:
     app = rota.App(settings=rota.Settings())
     assert refusal(rota.SettingsError, lambda: app.job("x" * 201)(lambda ctx: None)).endswith(
-        "give 1 to 200 characters."
+        "use 1 to 200 characters."
     )
     assert "U+0000" in refusal(rota.PayloadError, lambda: app.job("a\0b")(lambda ctx: None))
 
@@ -132,7 +132,7 @@ def test_a_limit_of_a_kind_that_is_not_there_is_refused() -> None:
 
 def test_an_app_without_handlers_has_no_worker(migrated_dsn: str) -> None:
     said = refusal(rota.SettingsError, rota.App(dsn=migrated_dsn).worker)
-    assert said == "This app has no handlers: there is nothing to work on. Decorate one with @app.job."
+    assert said == "This app has no handlers. Decorate a function with @app.job."
 
 
 def test_handlers_that_come_later_count_too() -> None:
@@ -238,9 +238,9 @@ def test_a_function_of_no_kind_is_refused() -> None:
     def elsewhere(ctx: Any) -> None: ...
 
     assert refusal(rota.EnqueueError, lambda: app.new(elsewhere)) == (
-        "elsewhere is no handler of this app. Decorate it with @app.job, or give the kind's name."
+        "elsewhere is not a handler of this app. Decorate it with @app.job, or pass the kind's name."
     )
-    assert "is no handler of this app" in refusal(rota.EnqueueError, lambda: app.new(5))  # type: ignore[arg-type]
+    assert "is not a handler of this app" in refusal(rota.EnqueueError, lambda: app.new(5))  # type: ignore[arg-type]
 
 
 async def test_no_payload_is_an_empty_object_and_null_is_null(app: rota.App) -> None:

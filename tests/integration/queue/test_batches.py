@@ -109,7 +109,7 @@ async def test_follow_ups_that_cannot_be_are_refused(bench: Bench) -> None:
     for then in (
         bench.app.new("report", dedupe=rota.open_key("k")), bench.app.new("report", delay_s=3),
     ):  # fmt: skip
-        with pytest.raises(rota.EnqueueError, match="no key and no time"):
+        with pytest.raises(rota.EnqueueError, match="cannot have a key or a start time"):
             await bench.app.enqueue_batch([bench.app.new("work")], then=then)
     with pytest.raises(rota.BatchNotFound):
         await bench.app.batch_status(rota.BatchId(UUID(int=1)))

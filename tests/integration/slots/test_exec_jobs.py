@@ -325,7 +325,7 @@ async def test_the_queue_position_counts_parked_calls_and_unclaimed_jobs(
             urgent = await bench.app.enqueue(film, priority=5)
             held = await wait_for_blockers(left[1], "exec_share")
             assert held.gates[0].details[0].endswith(f"{share} of {share}")
-            assert held.line is not None and "2 of them by jobs that no worker has claimed yet" in held.line
+            assert held.line is not None and "2 from jobs that no worker has claimed yet" in held.line
             # Two calls are parked. The database holds one urgent job and two others.
             assert [await position_of(job) for job in (urgent, *left)] == [(0, 0), (3, 1), (4, 2)]
             # Each takes 4 s and there is one slot. The running command may be about to end or have just started.
@@ -340,7 +340,7 @@ async def test_the_queue_position_counts_parked_calls_and_unclaimed_jobs(
                 assert time.monotonic() < give_up_at, await position_of(last)
                 await asyncio.sleep(0.05)
             (gate,) = (await wait_for_blockers(last, "running")).gates
-            assert any("2 calls get one before it (1 of them by jobs" in detail for detail in gate.details)
+            assert any("2 calls are ahead of it (1 from jobs" in detail for detail in gate.details)
             assert await position_of(claimed[0]) is None, "it has its slot"
             await server.crash()
             assert (await wait_for_blockers(left[0], "no_exec_server")).gates[0].details

@@ -391,7 +391,7 @@ def test_options_of_passes_are_checked() -> None:
         app.every(hours=1, first_after_s=-1, name="early")(lambda: None)
     with pytest.raises(SettingsError, match="'bad' has the cron line 'at noon'"):
         app.cron("at  noon", name="bad")(lambda: None)
-    with pytest.raises(SettingsError, match="Two handlers want the kind 'twice'"):
+    with pytest.raises(SettingsError, match="The kind 'twice' has two handlers"):
         app.cron("0 3 * * *", name="twice")(app.every(hours=1, name="twice")(lambda: None))
 
 

@@ -42,13 +42,13 @@ async def test_the_job_is_reported_until_a_server_of_its_role_fails_it(migrated_
 
             (gate,) = (await told(migrated_dsn, "jobs", "why", str(build)))["gates"]
             assert gate["code"] == "overdue"
-            assert "Only a server that takes the kind build fails it, and no other live server does" in gate["words"]
+            assert "kind build can mark it as failed, and no other live worker runs that kind" in gate["words"]
             assert f"rota jobs cancel {build}" in gate["opens"]
             assert await checks(migrated_dsn, "leases") == [
-                ("warning", "leases ran out on the last try, and no server has failed these jobs: 1 of build")
+                ("warning", "leases expired on the last try, and no worker has failed these jobs: 1 of build")
             ]
 
             async with working(builder.app):
                 row = await api.ends(build)
         assert (row.state, row.last_error) == (State.FAILED, "The lease ran out on the last try")
-        assert await checks(migrated_dsn, "leases") == [("ok", "none is past its end")]
+        assert await checks(migrated_dsn, "leases") == [("ok", "none has expired")]
