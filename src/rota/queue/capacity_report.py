@@ -1,10 +1,8 @@
-"""What holds jobs back at a worker beside the limits of their kinds: CPU slots, and slots of exec servers. Pure.
+"""A worker's capacity report: the state of its CPU slots and exec-server slots, which can hold jobs back.
 
-Each worker says it with its row among the servers, because people ask in another process (`rota jobs why`), and because
-a place in line is only whole with what all of them know: the want-books of exec servers hold what was claimed, and the
-database what was not.
-
-Spec: slot broker, "Claim fairness" and "Future extension: queue position".
+Each worker stores the report in its row of the table `servers`, so that other processes can read it (`rota jobs why`).
+A job's position in the queue needs both sources: the reports cover the calls of claimed jobs that wait at exec servers,
+and the database has the unclaimed jobs.
 """
 
 from collections import Counter
@@ -19,13 +17,13 @@ from rota.interfaces.commands import ExecCapacity, Place, QueuedCall
 
 @dataclass(frozen=True, slots=True)
 class ServerFacts:
-    """What a worker says of itself now.
+    """A worker's current capacity report.
 
     Attributes:
-        cpus: slots that its kinds which are bound by the CPU share.
-        cpus_kept: of these, kept for urgent jobs.
-        cpu_kinds: those kinds, each with the priority from which on a job is urgent; None: none of its jobs is.
-        exec: how it stands with exec servers; None: no kind of its program needs them.
+        cpus: The number of slots that its CPU-bound kinds share.
+        cpus_kept: How many of those are reserved for urgent jobs.
+        cpu_kinds: The CPU-bound kinds, each with the lowest priority that counts as urgent, or None if none does.
+        exec: Its capacity at exec servers, or None if none of its kinds uses them.
     """
 
     cpus: int = 0
@@ -36,16 +34,16 @@ class ServerFacts:
 
 NO_FACTS: Final = ServerFacts()
 UNCLAIMED_MAX: Final = 100_000
-"""Jobs before another one that are counted; nobody who hears of so many wants to know it better."""
+"""Counting the jobs ahead of another stops at this number. A more exact figure would be of no use."""
 
 
-def said(facts: ServerFacts) -> str:
-    """The facts as they stand in the database; the same facts are always the same text."""
+def encode_facts(facts: ServerFacts) -> str:
+    """Returns the report as JSON text for the database. Equal reports give equal text."""
     return msgspec.json.encode(facts).decode()
 
 
-def heard(text: str) -> ServerFacts:
-    """The facts of a row. Those of another version of Rota may not be such; then nothing is known."""
+def decode_facts(text: str) -> ServerFacts:
+    """Parses a stored report. Returns an empty one if another version of Rota wrote an incompatible format."""
     try:
         return msgspec.json.decode(text, type=ServerFacts)
     except msgspec.DecodeError:
@@ -53,7 +51,7 @@ def heard(text: str) -> ServerFacts:
 
 
 def taken(value: object) -> ServerFacts:
-    """The same from what JSON gave."""
+    """Like `decode_facts`, for a value that is already parsed from JSON."""
     try:
         return msgspec.convert(value, ServerFacts)
     except msgspec.ValidationError:
@@ -61,49 +59,51 @@ def taken(value: object) -> ServerFacts:
 
 
 def news(facts: ServerFacts) -> object:
-    """What of the facts is worth saying before it is time: times go on by themselves."""
+    """Returns the parts of a report whose change warrants an early update. Times are left out: they always change."""
     if facts.exec is None:
         return None
     calls = [(call.name, call.runs, call.place and (call.place.ahead, call.place.running)) for call in facts.exec.calls]
     return facts.exec.connected, dict(facts.exec.kinds), calls, facts.exec.parked, list(facts.exec.times)
 
 
-def sharing(kind: str, everybody: Iterable[ServerFacts]) -> list[str]:
-    """The kinds whose jobs draw from the slots that this kind needs, itself among them; empty if it needs none."""
-    told = [facts.exec for facts in everybody if facts.exec is not None]
-    pool = {service for standing in told if kind in standing.kinds for service in standing.kinds[kind].pool}
-    kinds = {name: one.services for standing in told for name, one in standing.kinds.items()}
+def sharing(kind: str, reports: Iterable[ServerFacts]) -> list[str]:
+    """Returns the kinds that compete for the slots which `kind` needs, including itself. Empty if it needs none."""
+    capacities = [facts.exec for facts in reports if facts.exec is not None]
+    pool = {service for capacity in capacities if kind in capacity.kinds for service in capacity.kinds[kind].pool}
+    kinds = {name: one.services for capacity in capacities for name, one in capacity.kinds.items()}
     return sorted(name for name, services in kinds.items() if pool.intersection(services))
 
 
-def unclaimed_of(services: Iterable[str], due: Mapping[str, int], everybody: Iterable[ServerFacts]) -> int:
-    """How many due jobs that nobody has claimed need one of these services.
+def unclaimed_of(services: Iterable[str], due: Mapping[str, int], reports: Iterable[ServerFacts]) -> int:
+    """Returns the number of due, unclaimed jobs that need one of these services.
 
     Args:
-        services: such as all of one waitgroup.
-        due: the due jobs of each kind.
-        everybody: what the workers say of their kinds.
+        services: For example, all services of one waitgroup.
+        due: The number of due jobs of each kind.
+        reports: The capacity reports of all workers.
     """
     wanted = set(services)
-    told = [facts.exec for facts in everybody if facts.exec is not None]
-    kinds = {name for standing in told for name, one in standing.kinds.items() if wanted.intersection(one.services)}
+    capacities = [facts.exec for facts in reports if facts.exec is not None]
+    kinds = {
+        name for capacity in capacities for name, one in capacity.kinds.items() if wanted.intersection(one.services)
+    }
     return sum(due.get(kind, 0) for kind in kinds)
 
 
-def kinds_of(service: str, standing: ExecCapacity) -> list[str]:
-    """The kinds whose jobs draw from the slots that a service draws from."""
-    pool = {service}.union(*(one.pool for one in standing.kinds.values() if service in one.pool))
-    return sorted(name for name, one in standing.kinds.items() if pool.intersection(one.services))
+def kinds_of(service: str, capacity: ExecCapacity) -> list[str]:
+    """Returns the kinds that compete for the slots which `service` uses, according to one worker."""
+    pool = {service}.union(*(one.pool for one in capacity.kinds.values() if service in one.pool))
+    return sorted(name for name, one in capacity.kinds.items() if pool.intersection(one.services))
 
 
-def kinds_before(service: str, everybody: Iterable[ServerFacts]) -> list[str]:
-    """The same, by what all workers say."""
-    told = [facts.exec for facts in everybody if facts.exec is not None]
-    return sorted({kind for standing in told for kind in kinds_of(service, standing)})
+def kinds_before(service: str, reports: Iterable[ServerFacts]) -> list[str]:
+    """Like `kinds_of`, according to all workers."""
+    capacities = [facts.exec for facts in reports if facts.exec is not None]
+    return sorted({kind for capacity in capacities for kind in kinds_of(service, capacity)})
 
 
 def calls_of(job_id: str, facts: ServerFacts | None, *, unclaimed: int) -> list[QueuedCall]:
-    """The calls of a job that its worker told of; those that wait also behind so many jobs that nobody has claimed."""
+    """Returns a job's calls from its worker's report, with `unclaimed` added to the position of each waiting one."""
     if facts is None or facts.exec is None:
         return []
     return [
@@ -113,44 +113,44 @@ def calls_of(job_id: str, facts: ServerFacts | None, *, unclaimed: int) -> list[
     ]
 
 
-def place_of_queued(
-    kind: str, priority: int, everybody: Iterable[ServerFacts], *, unclaimed: Mapping[str, int]
-) -> Place:
-    """Where a job stands that no worker has claimed, and about when its turn comes.
+def place_of_queued(kind: str, priority: int, reports: Iterable[ServerFacts], *, unclaimed: Mapping[str, int]) -> Place:
+    """Estimates the position and waiting time of a job that no worker has claimed.
 
-    It is behind the jobs before it, and behind all calls that wait already and are not less urgent. They take the slots
-    in turn, each for as long as its service took so far; a job is taken to call each of its kind's services once.
+    The job is behind the unclaimed jobs ahead of it, and behind all waiting calls of the same or a higher priority. The
+    estimate assumes that each call takes as long as its service has taken so far, and that a job calls each service of
+    its kind once.
 
     Args:
-        kind, priority: of the job.
-        everybody: what the workers say.
-        unclaimed: the jobs before it, by kind.
+        kind: The job's kind.
+        priority: The job's priority.
+        reports: The capacity reports of all workers.
+        unclaimed: The number of jobs ahead of it, by kind.
     """
-    told = [facts.exec for facts in everybody if facts.exec is not None]
-    shares = [standing.kinds[kind] for standing in told if kind in standing.kinds]
+    capacities = [facts.exec for facts in reports if facts.exec is not None]
+    shares = [capacity.kinds[kind] for capacity in capacities if kind in capacity.kinds]
     pool = {service for share in shares for service in share.pool}
     parked: Counter[str] = Counter()
-    for standing in told:
-        for service, its, count in standing.parked:
-            if service in pool and its >= priority:
+    for capacity in capacities:
+        for service, call_priority, count in capacity.parked:
+            if service in pool and call_priority >= priority:
                 parked[service] += count
-    needed = {name: one.services for standing in told for name, one in standing.kinds.items()}
+    needed = {name: one.services for capacity in capacities for name, one in capacity.kinds.items()}
     wants = Counter(parked)
     for name, count in unclaimed.items():
         for service in needed.get(name, ()):
             wants[service] += count
-    busy = {call.service for standing in told for call in standing.calls if call.runs and call.service in pool}
+    busy = {call.service for capacity in capacities for call in capacity.calls if call.runs and call.service in pool}
     slots = max((share.slots for share in shares), default=0)
-    low_s, high_s = _eta_s(wants, busy, slots, _times(told))
+    low_s, high_s = _eta_s(wants, busy, slots, _times(capacities))
     before = sum(unclaimed.values())
     return Place(parked.total() + before, 0, low_s, high_s, before)
 
 
-def _times(told: Iterable[ExecCapacity]) -> dict[str, tuple[float, float]]:
-    """How long commands take, as wide as what any worker saw."""
+def _times(capacities: Iterable[ExecCapacity]) -> dict[str, tuple[float, float]]:
+    """Returns the range of run times of each service, wide enough to cover what every worker has observed."""
     found: dict[str, tuple[float, float]] = {}
-    for standing in told:
-        for service, (low_s, high_s) in standing.times.items():
+    for capacity in capacities:
+        for service, (low_s, high_s) in capacity.times.items():
             known_low_s, known_high_s = found.get(service, (low_s, high_s))
             found[service] = min(low_s, known_low_s), max(high_s, known_high_s)
     return found
@@ -159,8 +159,8 @@ def _times(told: Iterable[ExecCapacity]) -> dict[str, tuple[float, float]]:
 def _eta_s(
     wants: Mapping[str, int], busy: Collection[str], slots: int, times: Mapping[str, tuple[float, float]]
 ) -> tuple[float, float] | tuple[None, None]:
-    """When all of these have had a slot. What runs may be over at once, or have just begun."""
+    """Returns the range of time until all `wants` have had a slot. Running calls may end at once or have just begun."""
     if not slots or any(service not in times for service in (*wants, *busy)):
         return None, None
-    low_s, high_s = (sum(count * times[service][end] for service, count in wants.items()) / slots for end in (0, 1))
+    low_s, high_s = (sum(count * times[service][bound] for service, count in wants.items()) / slots for bound in (0, 1))
     return low_s, high_s + max((times[service][1] for service in busy), default=0.0)

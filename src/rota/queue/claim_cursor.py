@@ -1,16 +1,16 @@
-"""Where the live part of a kind's line begins, so that a claim need not walk over what is dead. Pure.
+"""Claim cursors: index positions that let a claim skip the dead entries at the head of a queue.
 
-A job that was claimed leaves its entry in the index until vacuum takes it away, and while somebody holds an old
-snapshot vacuum may not. Then each claim that begins at the start of the line reads all that was claimed since. So a
-worker remembers, for each priority of a kind (a level), how far it has taken everything, and the next claim begins
-there: a mark. A level that has no mark is found and read from its start.
+A claimed job leaves a dead index entry until vacuum removes it, and vacuum cannot while any transaction holds an old
+snapshot. A claim that starts at the head of the index then reads every job claimed since. So for each priority of a
+kind (a level), a worker remembers how far it has claimed, and starts its next claim there. A level without a cursor is
+read from its start.
 
-What is behind a mark (a job that went back to its place, one with an older `run_after`, one whose transaction took
-longer than `MARGIN_S` to commit) a marked claim does not see. So from time to time a claim is whole: it has no marks.
-It is when `WHOLE_SHARE` times the time that the last whole one took has passed, and after `WHOLE_EVERY_S_MAX` at the
-latest. While whole claims are quick, nearly all of them are, and nothing waits for that; while they are slow they take
-a twentieth of the time, and what is behind a mark waits for ten seconds at most, and for the look. Beside these jobs,
-order and priority are those of a whole claim.
+A claim with cursors misses jobs that appear before them: a job requeued at its old position, one with an earlier
+`run_after`, or one whose transaction took longer than `MARGIN_S` to commit. So some claims are full scans, without
+cursors. The next full scan is due after `FULL_SCAN_COST_FACTOR` times the duration of the last one, or
+`FULL_SCAN_INTERVAL_S_MAX` at the latest. While full scans are fast, nearly every claim is one and no job is delayed.
+While they are slow, they take a twentieth of the time, and a missed job waits at most ten seconds plus one poll. All
+other jobs are claimed in the usual order.
 """
 
 from collections.abc import Iterable, Sequence
@@ -24,18 +24,20 @@ from rota.ids import JobId
 from rota.queue.job import ClaimedJob, ClaimRequest
 
 MARGIN_S: Final = 1.0
-"""A mark stays so far behind the database's clock: a job is due from the start of the transaction that adds it, and is
-seen from its end. The statements say the same."""
-WHOLE_SHARE: Final = 20.0
-"""Looks at everything take a twentieth of the time at most."""
-WHOLE_EVERY_S_MAX: Final = 10.0
-"""However long they take: only they find what went back to an old place elsewhere."""
+"""How far a cursor stays behind the database's clock. The SQL statements use the same value.
+
+A job is due from the start of the transaction that adds it, but visible only from its commit.
+"""
+FULL_SCAN_COST_FACTOR: Final = 20.0
+"""Limits full scans to a twentieth of the time."""
+FULL_SCAN_INTERVAL_S_MAX: Final = 10.0
+"""The longest interval between full scans, however slow. Only they find jobs that other workers have requeued."""
 LEVELS_MAX: Final = 32
-"""Marks of one kind; of more, those are forgotten that were reached the longest ago."""
+"""The most cursors for one kind. Beyond that, the least recently reached are dropped."""
 
 
 class ClaimCursor(Struct, frozen=True, gc=False):
-    """Where to begin in one level: behind a job, or at what was due so many seconds ago."""
+    """Where to start in one level: after a given job, or at the jobs that became due `age_s` seconds ago."""
 
     kind: str
     priority: int
@@ -46,45 +48,47 @@ class ClaimCursor(Struct, frozen=True, gc=False):
 
 @dataclass(slots=True)
 class FullScans:
-    """When to look at all of it again: not before a multiple of what that cost the last time."""
+    """Schedules full scans: the next one is due after a multiple of the last one's duration."""
 
     at: float = float("-inf")
     took_s: float = 0.0
 
     def due(self, now: float) -> bool:
-        """Whether it is time."""
-        return now - self.at >= min(WHOLE_EVERY_S_MAX, WHOLE_SHARE * self.took_s)
+        """Returns whether the next full scan is due."""
+        return now - self.at >= min(FULL_SCAN_INTERVAL_S_MAX, FULL_SCAN_COST_FACTOR * self.took_s)
 
     def was(self, *, sent_at: float, took_s: float) -> None:
-        """Notes that somebody has looked, from when on and for how long."""
+        """Records the start and the duration of a full scan."""
         self.at, self.took_s = sent_at, took_s
 
 
 @dataclass(slots=True)
-class _Line:
+class _KindCursors:
     levels: dict[int, ClaimedJob | float] = field(default_factory=dict)
-    """For each priority the last job taken, or since when there is nothing due before; the last reached last."""
-    wholes: FullScans = field(default_factory=FullScans)
+    """For each priority, the last job claimed, or the time at which no job was due. The most recently reached
+    is last.
+    """
+    full_scans: FullScans = field(default_factory=FullScans)
 
 
 @dataclass(slots=True)
 class ClaimCursors:
-    """What one worker remembers. Times are seconds of a clock that never steps."""
+    """The claim cursors of one worker. Times are seconds on a monotonic clock."""
 
-    _lines: dict[str, _Line] = field(default_factory=dict)
+    _kinds: dict[str, _KindCursors] = field(default_factory=dict)
 
     def of(self, kinds: Iterable[str], *, now: float) -> list[ClaimCursor]:
-        """The marks to claim with; none for a kind that is due for a whole claim."""
+        """Returns the cursors for a claim. A kind that is due for a full scan gets none."""
         return [
-            mark
+            cursor
             for kind in kinds
-            if (line := self._lines.get(kind)) is not None and not line.wholes.due(now)
-            for mark in _marks(kind, line, now)
+            if (state := self._kinds.get(kind)) is not None and not state.full_scans.due(now)
+            for cursor in _cursors(kind, state, now)
         ]
 
     def all(self, kinds: Iterable[str], *, now: float) -> list[ClaimCursor]:
-        """The marks to look with."""
-        return [mark for kind in kinds if (line := self._lines.get(kind)) for mark in _marks(kind, line, now)]
+        """Returns the cursors for a poll, whether or not a full scan is due."""
+        return [cursor for kind in kinds if (state := self._kinds.get(kind)) for cursor in _cursors(kind, state, now)]
 
     def claimed(
         self,
@@ -95,48 +99,48 @@ class ClaimCursors:
         sent_at: float,
         took_s: float,
     ) -> None:
-        """Moves the marks to where a claim has come.
+        """Advances the cursors after a claim.
 
         Args:
-            asks: what it asked for.
-            jobs: what it brought, in the queue's order.
-            marks: those that it was given.
-            sent_at: the clock before it was sent.
-            took_s: how long its answer took.
+            asks: The claim's requests.
+            jobs: The jobs that it returned, in queue order.
+            marks: The cursors that it used.
+            sent_at: The time just before it was sent.
+            took_s: How long it took.
         """
-        got: dict[str, list[ClaimedJob]] = {ask.kind: [] for ask in asks}
+        by_kind: dict[str, list[ClaimedJob]] = {request.kind: [] for request in asks}
         for job in jobs:
-            got[job.kind].append(job)
-        marked = {mark.kind for mark in marks}
-        for ask in asks:
-            line = self._lines.setdefault(ask.kind, _Line())
-            if ask.kind not in marked:
-                line.wholes.was(sent_at=sent_at, took_s=took_s)
-            taken = got[ask.kind]
-            full = len(taken) >= ask.free
+            by_kind[job.kind].append(job)
+        with_cursors = {cursor.kind for cursor in marks}
+        for request in asks:
+            state = self._kinds.setdefault(request.kind, _KindCursors())
+            if request.kind not in with_cursors:
+                state.full_scans.was(sent_at=sent_at, took_s=took_s)
+            taken = by_kind[request.kind]
+            full = len(taken) >= request.free
             if full and not taken:
                 continue
-            # All above the lowest level that was reached is taken, and all of that too unless there was no room left.
-            lowest = taken[-1].priority if full else ask.lowest
-            for priority in {*line.levels, *{job.priority for job in taken}}:
+            # Every level above the lowest one reached is exhausted. So is that one, unless the claim was full.
+            lowest = taken[-1].priority if full else request.lowest
+            for priority in {*state.levels, *{job.priority for job in taken}}:
                 if lowest is None or priority > lowest or (priority == lowest and not full):
-                    line.levels[priority] = sent_at
+                    state.levels[priority] = sent_at
             if full:
-                line.levels[taken[-1].priority] = taken[-1]
+                state.levels[taken[-1].priority] = taken[-1]
             for job in taken[:: max(1, len(taken) - 1)]:
-                # The level moves to the end of the order in which levels are forgotten.
-                line.levels[job.priority] = line.levels.pop(job.priority)
-            while len(line.levels) > LEVELS_MAX:
-                del line.levels[next(iter(line.levels))]
+                # Move the level to the end, so that it is dropped last.
+                state.levels[job.priority] = state.levels.pop(job.priority)
+            while len(state.levels) > LEVELS_MAX:
+                del state.levels[next(iter(state.levels))]
 
     def forget(self, kinds: Iterable[str]) -> None:
-        """Makes the next claim of these kinds a whole one: a job of theirs went back to its old place."""
+        """Drops the cursors of these kinds, after one of their jobs was requeued at its old position."""
         for kind in kinds:
-            self._lines.pop(kind, None)
+            self._kinds.pop(kind, None)
 
 
-def _marks(kind: str, line: _Line, now: float) -> Iterable[ClaimCursor]:
-    for priority, reached in line.levels.items():
+def _cursors(kind: str, state: _KindCursors, now: float) -> Iterable[ClaimCursor]:
+    for priority, reached in state.levels.items():
         if isinstance(reached, float):
             yield ClaimCursor(kind, priority, age_s=now - reached)
         else:

@@ -1,6 +1,6 @@
-"""Rewrites common spellings of a cron line into the one that cronsim reads. Pure.
+"""Normalises common spellings of a cron expression to the syntax of the cronsim library.
 
-A line that cronsim reads already stays as it is, so that the stored schedule of a pass does not change.
+An expression that cronsim already accepts is left unchanged, so that the stored schedule of a pass stays the same.
 """
 
 import re
@@ -32,7 +32,8 @@ _RANGE: Final = re.compile(r"(\w{1,3})-(\w{1,3})(?:/([1-9]\d?))?", re.ASCII)
 def normalize(line: str) -> str:
     """Expands nicknames, long names, `?` and ranges that wrap around, such as `sat-sun`.
 
-    Raises: ValueError with advice for a line that means something that a pass cannot do.
+    Raises:
+        ValueError: The expression uses an unsupported feature. The message says what to write instead.
     """
     fields = re.sub(r" ?, ?", ",", " ".join(line.split())).split()
     first = fields[0].lower() if fields else ""
@@ -63,7 +64,7 @@ def _field(text: str, values: range, names: Sequence[str]) -> str:
 
 
 def _unwrapped(term: str, values: range, names: Sequence[str]) -> str:
-    """A range that ends before it starts as the list of its values; any other term unchanged."""
+    """Expands a range that wraps around into a list of values. Returns any other term unchanged."""
     match = _RANGE.fullmatch(term)
     if match is None:
         return term

@@ -1,7 +1,7 @@
-"""What is kept of a job beside its row: its tries, where it did not simply succeed, and the lines its handler logged.
+"""The history of a job: its tries, and the log records of its handler.
 
-Pure. A first try that goes well leaves neither. `JobLog` bounds what one run may keep: its first lines, and then the
-number of those that were dropped.
+A job that succeeds on its first try has no stored try. `JobLog` limits what one run may store: its first records, and
+then the number of those that were dropped.
 """
 
 from collections.abc import Iterable, Mapping
@@ -18,18 +18,18 @@ from rota.lease import Lease
 from rota.queue.payloads.codec import cut_text, encode
 
 TRIES_KEPT: Final = 100
-"""Runs of one job that are kept, for one that yields or snoozes for years."""
+"""The most runs stored for one job, which may yield or snooze for years."""
 LOG_LINES_MAX: Final = 1000
-"""Lines of one run that are kept."""
+"""The most log records stored for one run."""
 LOG_BYTES_MAX: Final = 256 * 1024
-"""Bytes of events and fields of one run that are kept."""
+"""The most bytes of events and fields stored for one run."""
 LOG_RUNS_KEPT: Final = 3
-"""Runs of one job whose lines are kept, the last ones: a job is held to so many times the two bounds above."""
+"""Log records are kept for only this many of a job's latest runs."""
 EVENT_BYTES_MAX: Final = 2000
-"""Bytes of one event's words that are kept; the rest is cut off."""
+"""The text of an event is truncated to this many bytes."""
 FIELDS_BYTES_MAX: Final = 8 * 1024
-"""The same of its fields."""
-FULL: Final = "The log of this run is full: what is said from here on is only counted"
+"""The most bytes stored for the fields of one record."""
+FULL: Final = "The log of this run is full: further lines are only counted"
 DROPPED: Final = "Lines were dropped, because the log of this run was full"
 
 
@@ -38,43 +38,43 @@ class TryEnd(StrEnum):
 
     DONE = "done"
     FAILED = "failed"
-    """The handler failed, and the job with it."""
+    """The handler failed, and the job will not be retried."""
     RETRY = "retry"
-    """The handler failed, and the job runs again."""
+    """The handler failed, and the job will be retried."""
     CANCELLED = "cancelled"
-    """The handler said that it was cancelled."""
+    """The handler returned `Cancelled`."""
     STOPPED = "stopped"
-    """Its worker told it to stop, and it did: a coroutine was cancelled, a thread or a child process looked."""
+    """The worker stopped it: a coroutine was cancelled, or a thread or child process noticed the request."""
     KILLED = "killed"
     """Its child process was killed."""
     FENCED = "fenced"
-    """Nothing else stopped it: its process ended itself."""
+    """It could not be stopped in any other way, so its worker process exited."""
     LOST = "lost"
-    """Its lease ran out: its holder died, or could not be heard."""
+    """Its lease expired, because its worker died or could not reach the database."""
     GIVEN_BACK = "given_back"
     SNOOZED = "snoozed"
     YIELDED = "yielded"
 
 
 UNCOUNTED: Final = frozenset({TryEnd.GIVEN_BACK, TryEnd.SNOOZED, TryEnd.YIELDED})
-"""Ends that cost a job none of its tries."""
+"""The endings that do not count as a try."""
 
 
 @dataclass(frozen=True, slots=True)
 class Try:
-    """One run of a job, as it is kept.
+    """The stored record of one run of a job.
 
     Attributes:
-        job_id: the job.
-        epoch: its lease's number.
-        holder: who ran it.
-        started_at: when it was claimed.
-        progress_at: when its last progress was written.
-        ended_at: when its lease was over for the database.
-        stopped_at: when its holder really stopped, where that was said after the lease was lost.
-        ended: how it ended.
-        error: why, where it did not go well.
-        overlap_s: how long it ran beside later runs by other holders; anything but 0 is a broken promise (I2).
+        job_id: The job.
+        epoch: The number of the run's lease.
+        holder: The worker process that ran it.
+        started_at: When it was claimed.
+        progress_at: When its last progress was written.
+        ended_at: When its lease ended in the database.
+        stopped_at: When it really stopped, if the worker reported that after losing the lease.
+        ended: How it ended.
+        error: The error or reason, if it did not succeed.
+        overlap_s: How long it overlapped with later runs by other holders. Anything but 0 is a fault.
     """
 
     job_id: JobId
@@ -90,14 +90,14 @@ class Try:
 
 
 class OverlapReport(Struct, frozen=True, gc=False):
-    """What a holder says after it lost a lease: so many seconds ago the run really stopped."""
+    """A worker's report that a run whose lease it lost really stopped `ago_s` seconds ago."""
 
     lease: Lease
     ago_s: float
 
 
 class LogEntry(Struct, frozen=True, gc=False):
-    """A line that a handler logged. `fields` is JSON text; `said_at` is a time of the lease clock."""
+    """A log record of a handler. `fields` is JSON text, and `said_at` is a time on the lease clock."""
 
     lease: Lease
     number: int
@@ -109,7 +109,7 @@ class LogEntry(Struct, frozen=True, gc=False):
 
 @dataclass(frozen=True, slots=True)
 class StoredLogEntry:
-    """A line as it is kept; `fields` is JSON text."""
+    """A log record as stored in the database. `fields` is JSON text."""
 
     job_id: JobId
     epoch: int
@@ -122,7 +122,7 @@ class StoredLogEntry:
 
 @dataclass(slots=True)
 class JobLog:
-    """The lines of one run; whoever shares it between threads guards it."""
+    """Numbers and limits the log records of one run. It is not thread-safe."""
 
     lease: Lease
     lines: int = 0
@@ -130,34 +130,32 @@ class JobLog:
     dropped: int = 0
 
     def say(self, level: str, event: str, fields: Mapping[str, Any], *, now: float) -> LogEntry | None:
-        """Takes a line.
+        """Returns the record to store for a log call, or None if it is dropped.
 
         Args:
-            level: such as `info`.
-            event: what happened; long ones are cut.
-            fields: values that JSON can say; what it cannot say is kept as text.
-            now: the lease clock.
-
-        Returns: the line to keep; None if it was dropped.
+            level: The log level, such as `info`.
+            event: The message. A long one is truncated.
+            fields: Structured values. Those that JSON cannot represent are stored as text.
+            now: The time on the lease clock.
         """
         if self.dropped:
             self.dropped += 1
             return None
-        said, kept = cut_text(event, bytes_max=EVENT_BYTES_MAX), _fields(fields) if fields else None
-        size = len(said.encode()) + len((kept or "").encode())
+        text, encoded = cut_text(event, bytes_max=EVENT_BYTES_MAX), _fields(fields) if fields else None
+        size = len(text.encode()) + len((encoded or "").encode())
         if self.lines >= LOG_LINES_MAX - 2 or self.bytes + size > LOG_BYTES_MAX:
             self.dropped = 1
-            return self._line("warning", FULL, None, now)
+            return self._entry("warning", FULL, None, now)
         self.bytes += size
-        return self._line(level, said, kept, now)
+        return self._entry(level, text, encoded, now)
 
     def close(self, *, now: float) -> LogEntry | None:
-        """The last line, if lines were dropped: how many."""
+        """Returns a final record with the number of dropped records, or None if none were dropped."""
         if not self.dropped:
             return None
-        return self._line("warning", DROPPED, encode({"dropped": self.dropped}), now)
+        return self._entry("warning", DROPPED, encode({"dropped": self.dropped}), now)
 
-    def _line(self, level: str, event: str, fields: str | None, now: float) -> LogEntry:
+    def _entry(self, level: str, event: str, fields: str | None, now: float) -> LogEntry:
         self.lines += 1
         return LogEntry(self.lease, self.lines, now, level, event, fields)
 
@@ -166,18 +164,18 @@ def _fields(fields: Mapping[str, Any]) -> str:
     try:
         return encode(fields, what="log line", bytes_max=FIELDS_BYTES_MAX)
     except PayloadError:
-        # A log line is for people: a value that cannot be stored is shown, not refused.
+        # Logging must not fail, so values that cannot be stored as JSON are converted to text.
         share = max(20, FIELDS_BYTES_MAX // (4 * len(fields)))
-        shown = {_shown(key, 80): _shown(value, share) for key, value in list(fields.items())[:100]}
-        return encode(shown, what="log line")
+        as_text = {_as_text(key, 80): _as_text(value, share) for key, value in list(fields.items())[:100]}
+        return encode(as_text, what="log line")
 
 
-def _shown(value: Any, bytes_max: int) -> str:
+def _as_text(value: Any, bytes_max: int) -> str:
     return cut_text(value if isinstance(value, str) else repr(value), bytes_max=bytes_max)
 
 
 def overlap_s(stopped_at: datetime | None, later: Iterable[tuple[datetime, datetime]]) -> float:
-    """How long a run that really stopped at this time ran beside later ones, given as (start, end), in seconds."""
+    """Returns the seconds by which a run that stopped at `stopped_at` overlapped the `later` (start, end) runs."""
     if stopped_at is None:
         return 0.0
     return sum(max(0.0, (min(stopped_at, end) - start).total_seconds()) for start, end in later)

@@ -1,10 +1,7 @@
-"""What a job is: its states, what is asked for, what is claimed, and how a try can end. Pure data.
+"""The data types of the queue: job states, unique keys, and the arguments and results of the store's methods.
 
-What there is one of for each job is a msgspec Struct, because those are made ten times as fast as a dataclass.
-The table `NEXT_STATES` is the one place that says which state may follow which; the SQL and the reference store are
-tested against it.
-
-Spec: job queue, "The table" and "How a server takes a job".
+Types with one instance per job are msgspec Structs, which are ten times faster to create than dataclasses.
+`NEXT_STATES` defines the allowed state transitions, and both stores are tested against it.
 """
 
 from collections.abc import Mapping
@@ -23,7 +20,16 @@ from rota.queue.limits import NO_LIMITS, Limits
 
 
 class State(StrEnum):
-    """Where a job stands. The last four are final: the job has ended."""
+    """The state of a job. The last four are final.
+
+    Attributes:
+        QUEUED: Waiting for its due time or for a free slot.
+        LEASED: Running.
+        DONE: Succeeded, or handed its work to a queued duplicate.
+        FAILED: Failed and will not be retried automatically (a dead letter).
+        CANCELLED: Cancelled.
+        EXPIRED: A runner's session that timed out. The jobs of workers never have this state.
+    """
 
     QUEUED = "queued"
     LEASED = "leased"
@@ -34,17 +40,17 @@ class State(StrEnum):
 
 
 CANCEL_GRACE_S: Final = 30.0
-"""How long a holder has to answer a cancel before the job ends without it."""
+"""How long a worker has to respond to a cancellation before the sweep ends the job."""
 
 ENDED: Final = frozenset({State.DONE, State.FAILED, State.CANCELLED, State.EXPIRED})
 
 NEXT_STATES: Final[Mapping[State, frozenset[State]]] = {
-    # claim; cancel
+    # By a claim or a cancellation.
     State.QUEUED: frozenset({State.LEASED, State.CANCELLED}),
-    # finish, release and sweep; a job whose queued twin waits ends done
+    # By finish, release or sweep. A job that would be requeued beside a queued duplicate ends as done.
     State.LEASED: frozenset({State.QUEUED, State.DONE, State.FAILED, State.CANCELLED, State.EXPIRED}),
     State.DONE: frozenset(),
-    # a person's retry
+    # By a manual retry.
     State.FAILED: frozenset({State.QUEUED}),
     State.CANCELLED: frozenset({State.QUEUED}),
     State.EXPIRED: frozenset({State.QUEUED}),
@@ -52,47 +58,47 @@ NEXT_STATES: Final[Mapping[State, frozenset[State]]] = {
 
 
 class Scope(StrEnum):
-    """How far a dedupe key reaches."""
+    """The scope of a uniqueness key: which other jobs count as duplicates."""
 
     OPEN = "open"
-    """One open (queued or leased) job for each key."""
+    """At most one queued or running job per key."""
 
     QUEUED = "queued"
-    """One queued job for each key; a running one does not count, because it may have read the old state."""
+    """At most one queued job per key. A running job does not count, because it may have read outdated data."""
 
     FOREVER = "forever"
-    """One job for each key, ever: also after it ended, and after its retention."""
+    """At most one job per key, ever, even after that job has ended and been pruned."""
 
     THROTTLE = "throttle"
-    """At most one new job for each key in a window of time, whatever became of the one before."""
+    """At most one new job per key in each time window, whatever became of the previous one."""
 
 
 class OnDuplicate(StrEnum):
-    """What an enqueue does to the queued job that holds its queued-scope key."""
+    """What an enqueue does to the queued job that already has its queued-scope key."""
 
     KEEP = "keep"
-    """Nothing."""
+    """Leaves it unchanged."""
 
     REPLACE = "replace"
-    """Its payload becomes the new one."""
+    """Replaces its payload."""
 
     MERGE = "merge"
-    """Arrays of the new payload are joined to its own."""
+    """Appends the arrays of the new payload to those of its payload."""
 
     DEBOUNCE = "debounce"
-    """Its payload becomes the new one, and it waits anew."""
+    """Replaces its payload and restarts its delay."""
 
 
 @dataclass(frozen=True, slots=True)
 class Dedupe:
-    """A key and its scope; make one with `open_key` or one of its siblings.
+    """A uniqueness (deduplication) key with its scope. Create one with `open_key` or another `*_key` function.
 
     Attributes:
         key: 1 to 500 characters.
-        scope: how far it reaches.
-        twin: what becomes of the queued job that holds it; only for the scope QUEUED.
-        window_s: for THROTTLE how long a window is; for DEBOUNCE how long a job may be pushed back at most.
-        wait_s: for DEBOUNCE, how long each enqueue makes the job wait.
+        scope: Which other jobs count as duplicates.
+        twin: What happens to the queued duplicate. Only for the scope `QUEUED`.
+        window_s: For `THROTTLE`, the length of the window. For `DEBOUNCE`, the longest total delay.
+        wait_s: For `DEBOUNCE`, the delay after each enqueue.
     """
 
     key: str
@@ -103,53 +109,109 @@ class Dedupe:
 
     @property
     def word(self) -> str:
-        """The dedupe_scope of the SQL functions, which is one word for both."""
+        """The `dedupe_scope` argument of the SQL functions, which combines `scope` and `twin` in one word."""
         return self.scope.value if self.twin is OnDuplicate.KEEP else self.twin.value
 
 
 def open_key(key: str) -> Dedupe:
-    """Two open jobs never share this key: the enqueue answers with the job that holds it."""
+    """Returns a key for a unique job, to pass as `dedupe=`.
+
+    While a job with this key is queued or running, enqueueing the key again returns the existing job. Keys are shared
+    by all kinds.
+
+    Args:
+        key: 1 to 500 characters.
+    """
     return Dedupe(key, Scope.OPEN)
 
 
 def queued_key(key: str) -> Dedupe:
-    """One queued job for this key; while one runs, one more may wait."""
+    """Returns a key that allows one queued job at a time, to pass as `dedupe=`.
+
+    While a job with this key is queued, enqueueing the key again returns that job. A running job does not count, so one
+    more can be queued behind it.
+
+    Args:
+        key: 1 to 500 characters.
+    """
     return Dedupe(key, Scope.QUEUED)
 
 
 def forever_key(key: str) -> Dedupe:
-    """This key creates one job, ever."""
+    """Returns an idempotency key, to pass as `dedupe=`.
+
+    The key creates one job, ever. Enqueueing it again returns that job's id, even after the job has ended and been
+    pruned.
+
+    Args:
+        key: 1 to 500 characters.
+    """
     return Dedupe(key, Scope.FOREVER)
 
 
 def replace_key(key: str) -> Dedupe:
-    """A queued key; the new payload takes the place of the queued twin's."""
+    """Like `queued_key`, but enqueueing a duplicate replaces the payload of the queued job.
+
+    Args:
+        key: 1 to 500 characters.
+    """
     return Dedupe(key, Scope.QUEUED, OnDuplicate.REPLACE)
 
 
 def merge_key(key: str) -> Dedupe:
-    """A queued key; arrays of the new payload are joined to those of the queued twin, other values are replaced."""
+    """Like `queued_key`, but enqueueing a duplicate merges its payload into that of the queued job.
+
+    Arrays are concatenated, and other values are replaced.
+
+    Args:
+        key: 1 to 500 characters.
+    """
     return Dedupe(key, Scope.QUEUED, OnDuplicate.MERGE)
 
 
 def debounce_key(key: str, *, wait_s: float, at_most_s: float | None = None) -> Dedupe:
-    """A queued key; the job runs when nobody has asked for it during `wait_s`, with the last payload.
+    """Returns a key that debounces a job, to pass as `dedupe=`.
+
+    Like `queued_key`, but each enqueue replaces the payload and restarts the delay. The job runs once the key has not
+    been enqueued for `wait_s` seconds.
 
     Args:
         key: 1 to 500 characters.
-        wait_s: seconds from the last enqueue until the job is due.
-        at_most_s: seconds from the first enqueue after which it is due however many follow; None: no bound.
+        wait_s: The seconds from the last enqueue until the job is due.
+        at_most_s: The seconds from the first enqueue after which the job is due regardless. None means no limit.
     """
     return Dedupe(key, Scope.QUEUED, OnDuplicate.DEBOUNCE, window_s=at_most_s, wait_s=wait_s)
 
 
 def throttle_key(key: str, *, window_s: float) -> Dedupe:
-    """At most one job is created for this key in `window_s` seconds; within them the enqueue answers with that job."""
+    """Returns a key that throttles a job, to pass as `dedupe=`.
+
+    The key creates at most one job per window. Enqueueing it again within the window returns that job, whatever its
+    state.
+
+    Args:
+        key: 1 to 500 characters.
+        window_s: The length of the window in seconds, counted from the enqueue that created the job.
+    """
     return Dedupe(key, Scope.THROTTLE, window_s=window_s)
 
 
 class NewJob(Struct, frozen=True, gc=False):
-    """One job to add. `payload` is JSON text that `rota.queue.payloads.codec` has checked."""
+    """A validated job that has not been enqueued yet. Create one with `App.new`.
+
+    Attributes:
+        kind: The job's kind (task name).
+        payload: The payload, as JSON text.
+        priority: Within a kind, higher priorities run first. None means 0.
+        tenant: The organisation that the job belongs to, if any.
+        dedupe: The job's uniqueness key, if any.
+        run_after: The earliest time at which the job may start.
+        delay_s: The same, in seconds after the enqueue.
+        max_tries: The maximum number of tries (attempts). None means the kind's setting.
+        trace: The W3C `traceparent` of the span that enqueued the job.
+        parent_id: The job's parent, if any.
+        batch_id: The batch that the job belongs to, if any.
+    """
 
     kind: str
     payload: str = "{}"
@@ -165,21 +227,31 @@ class NewJob(Struct, frozen=True, gc=False):
 
 
 class Enqueued(Struct, frozen=True, gc=False):
-    """The answer to an enqueue: `created` is False if another job holds the key, and `id` is then that job's."""
+    """The result of enqueueing one job.
+
+    Attributes:
+        id: The id of the new job, or of the existing job that has the same key.
+        created: False if the job was a duplicate, so that no job was added.
+    """
 
     id: JobId
     created: bool
 
 
 class EnqueuedBatch(Struct, frozen=True):
-    """The answer to the enqueue of a batch: its id, and for each job, in order, its id and whether it was created."""
+    """The result of enqueueing a batch.
+
+    Attributes:
+        id: The id of the batch.
+        jobs: The result for each job, in the order given.
+    """
 
     id: BatchId
     jobs: list[Enqueued]
 
 
 class FullKind(Struct, frozen=True, gc=False):
-    """A kind without a free slot, as a look asks about it: how many jobs run, and the lowest of their priorities."""
+    """A kind without a free slot, as passed to a poll: how many of its jobs are running, and their lowest priority."""
 
     kind: str
     running: int
@@ -187,8 +259,14 @@ class FullKind(Struct, frozen=True, gc=False):
 
 
 class ClaimRequest(Struct, frozen=True, gc=False):
-    """What a claim wants of one kind. `lowest`: no job of a lower priority; `after`: the tenant whose turn was the
-    last, where tenants take turns."""
+    """The jobs of one kind that a worker wants to claim.
+
+    Attributes:
+        free: The most jobs to claim.
+        max_tries: The kind's setting, for jobs that have none of their own.
+        lowest: The lowest priority to claim. None means any.
+        after: With round-robin among tenants, the tenant that was served last.
+    """
 
     kind: str
     free: int
@@ -199,15 +277,15 @@ class ClaimRequest(Struct, frozen=True, gc=False):
     after: str | None = None
 
     def behind(self, tenant: str | None) -> "ClaimRequest":
-        """The same, behind that tenant's turn."""
+        """Returns a copy that continues the round-robin after `tenant`."""
         return structs.replace(self, after=tenant)
 
 
 class ClaimedJob(Struct, frozen=True, gc=False):
-    """A job as its holder gets it. `payload` and `progress` are JSON text.
+    """A job as returned by a claim. `payload` and `progress` are JSON text.
 
-    Its times are kept as seconds since 1970: few handlers ask for them, and two datetimes cost a worker more than all
-    other columns together.
+    Its times are Unix timestamps, because few handlers read them and creating two datetimes costs more than all other
+    columns together.
     """
 
     lease: Lease
@@ -225,42 +303,49 @@ class ClaimedJob(Struct, frozen=True, gc=False):
 
     @property
     def id(self) -> JobId:
-        """The job's id, of its lease."""
+        """The job's id."""
         return self.lease.job_id
 
     @property
     def run_after(self) -> datetime:
-        """Since when it was due, in UTC."""
+        """The time at which the job became due, in UTC."""
         return datetime.fromtimestamp(self.run_after_unix, UTC)
 
     @property
     def created_at(self) -> datetime:
-        """When it was added, in UTC."""
+        """The time at which the job was enqueued, in UTC."""
         return datetime.fromtimestamp(self.created_at_unix, UTC)
 
     @property
     def order(self) -> tuple[int, float, JobId]:
-        """Sorts as the queue does: priority, oldest run_after, oldest job."""
+        """The sort key for queue order: highest priority, then earliest due time, then oldest id."""
         return (-self.priority, self.run_after_unix, self.lease.job_id)
 
 
 class Outcome(StrEnum):
-    """How a try that counts ended, as the store writes it."""
+    """The outcome of a counted try, as the store records it."""
 
     DONE = "done"
     FAILED = "failed"
     CANCELLED = "cancelled"
     RETRY = "retry"
     AGAIN = "again"
-    """It went well, and the same row runs again, with its tries at 0."""
+    """The try succeeded, and the same job runs again with its tries reset to 0."""
 
 
 class Finish(Struct, frozen=True, gc=False):
-    """The end of a try. `result` and `progress` are JSON text (None: what is stored stays); `wait_s` counts for RETRY
-    and AGAIN. `keyed`: it goes apart from the others, because the job has a queued-scope key or is the run of a pass.
-    `follow_ups`: jobs that are added if and when a DONE or AGAIN is written. `alone`: the write is a commit of its own.
-    `follows`: the pass whose next run is written in the same transaction. `how` the try ended, where the outcome does
-    not say it."""
+    """A completion: the outcome of a try, ready to be written.
+
+    Attributes:
+        result: JSON text.
+        wait_s: For `RETRY` and `AGAIN`, the delay before the job is due again.
+        keyed: Write it separately from others, because the job has a queued-scope key or is a run of a pass.
+        progress: JSON text. None keeps the stored progress.
+        how: How the try ended, if `outcome` does not determine it.
+        follow_ups: Jobs to enqueue in the same transaction, if the outcome that is written is `DONE` or `AGAIN`.
+        alone: Write it in a commit of its own.
+        follows: The pass whose next run is scheduled in the same transaction.
+    """
 
     lease: Lease
     outcome: Outcome
@@ -276,9 +361,13 @@ class Finish(Struct, frozen=True, gc=False):
 
 
 class Release(Struct, frozen=True, gc=False):
-    """A return to the queue that counts no try. `wait_s` None keeps run_after and with it the place in line.
-    `unstart_s`: the job has not begun, and its kind's rate, per so many seconds, counts it no longer.
-    `how` the run ended, where it was not given back."""
+    """A request to requeue a job without counting its try. Fields not listed here are as in `Finish`.
+
+    Attributes:
+        wait_s: The delay before the job is due again. None keeps `run_after`, and so the job's position in the queue.
+        how: How the run ended. None means that it was given back.
+        unstart_s: Set if the job never started. It is the window of the kind's rate limit, which is refunded.
+    """
 
     lease: Lease
     wait_s: float | None = None
@@ -291,7 +380,7 @@ class Release(Struct, frozen=True, gc=False):
 
 
 class Swept(Struct, frozen=True, gc=False):
-    """A lease that ran out, and what became of its job."""
+    """An expired lease that a sweep ended, and the new state of its job."""
 
     lease: Lease
     kind: str
@@ -301,9 +390,15 @@ class Swept(Struct, frozen=True, gc=False):
 
 
 class Poll(Struct, frozen=True, gc=False):
-    """What a server sees: seconds until the next job is due (0 or less: now; None: nothing waits), whether a lease ran
-    out, which of its jobs somebody wants stopped, for full kinds the priorities of due jobs that are more urgent than
-    one that runs, the highest first, and what is paused (`kind:thumbnail`, `tenant:acme`, `all:`)."""
+    """The result of a worker's poll.
+
+    Attributes:
+        next_due_s: The seconds until the next job is due. 0 or less means now, and None that no job is queued.
+        expired: Whether a lease has expired, so that a sweep is needed.
+        cancels: The worker's jobs whose cancellation was requested.
+        urgent: For each full kind, the priorities of the due jobs that outrank a running one, highest first.
+        paused: The pauses in effect, such as `kind:thumbnail`, `tenant:acme` or `all:`.
+    """
 
     next_due_s: float | None
     expired: bool
@@ -314,7 +409,7 @@ class Poll(Struct, frozen=True, gc=False):
 
 @dataclass(frozen=True, slots=True)
 class JobFilter:
-    """Which jobs to list; None means any. Ages are seconds since the job was added."""
+    """Selects jobs to list. None matches any value. Ages are seconds since the job was enqueued."""
 
     kinds: tuple[str, ...] | None = None
     states: tuple[State, ...] | None = None
@@ -325,7 +420,7 @@ class JobFilter:
 
 @dataclass(frozen=True, slots=True)
 class JobRow:
-    """A job as people see it. `payload`, `result` and `trace` are None in lists."""
+    """A job's row, for display. In lists, `payload`, `result` and `trace` are None."""
 
     id: JobId
     kind: str
@@ -358,7 +453,21 @@ class JobRow:
 
 
 class BatchStatus(Struct, frozen=True, gc=False):
-    """A batch: how many jobs it has, how they stand, and the follow-up once all have ended."""
+    """The progress of a batch.
+
+    Attributes:
+        id: The id of the batch.
+        created_at: When the batch was enqueued.
+        ended_at: When the batch was closed, after its last job ended. None until then.
+        jobs: The total number of jobs.
+        open: The number of jobs that are queued or running.
+        done: The number of jobs that succeeded.
+        failed: The number of jobs that failed.
+        cancelled: The number of jobs that were cancelled.
+        expired: The number of jobs that expired.
+        then_kind: The kind of the follow-up job (callback), or None if there is none.
+        then_id: The id of the follow-up job, once it has been enqueued.
+    """
 
     id: BatchId
     created_at: datetime
@@ -374,7 +483,16 @@ class BatchStatus(Struct, frozen=True, gc=False):
 
 
 class BatchCounts(Struct, frozen=True, gc=False):
-    """What the follow-up of a batch finds under `batch` in its payload."""
+    """The final counts of a batch. Its follow-up job receives them in the payload field `batch`.
+
+    Attributes:
+        id: The id of the batch.
+        jobs: The total number of jobs.
+        done: The number of jobs that succeeded.
+        failed: The number of jobs that failed.
+        cancelled: The number of jobs that were cancelled.
+        expired: The number of jobs that expired.
+    """
 
     id: UUID
     jobs: int
@@ -385,7 +503,10 @@ class BatchCounts(Struct, frozen=True, gc=False):
 
 
 class Retried(Struct, frozen=True, gc=False):
-    """The answer to a person's retry: `queued`, or why not: `held` (by the job `holder`), `leased`, `done`."""
+    """The result of a manual retry.
+
+    `outcome` is `queued`, or the reason why not: `leased`, `done`, or `held` if the job `holder` has the same key.
+    """
 
     id: JobId
     outcome: str
@@ -393,7 +514,7 @@ class Retried(Struct, frozen=True, gc=False):
 
 
 class Answer(Struct, frozen=True, gc=False):
-    """How a job stands, for whoever waits for its result. `result` is JSON text."""
+    """The state of a job, for a caller that waits for its result. `result` is JSON text."""
 
     state: State
     result: str | None
@@ -401,7 +522,7 @@ class Answer(Struct, frozen=True, gc=False):
 
 
 class FailedJob(Struct, frozen=True, gc=False):
-    """A failed job that may run again. `keyed`: another job may hold its key by now."""
+    """A failed job that can be retried. `keyed` means that another job may hold its key by now."""
 
     id: JobId
     keyed: bool

@@ -1,7 +1,7 @@
-"""The order in which one transaction takes keys, so that it cannot deadlock with another.
+"""The order in which a transaction locks unique keys, so that it cannot deadlock with another.
 
-`rota.enqueue_many` takes keys by their bytes, then by the name of their scope. Completing a job takes the job's own key
-too, so a completion with follow-ups has to fit that key into the same order.
+`rota.enqueue_many` locks keys in the order of their bytes, then of their scope's name. Completing a job also locks the
+job's own key, so a completion with follow-ups must fit that key into the same order.
 """
 
 from collections.abc import Sequence
@@ -10,22 +10,22 @@ from rota.queue.job import NewJob, Scope
 
 
 def has_keys(jobs: Sequence[NewJob]) -> bool:
-    """Whether adding these jobs may wait for another transaction."""
+    """Returns whether any job has a key, so that enqueueing them may wait for another transaction."""
     return any(job.dedupe is not None for job in jobs)
 
 
 def split_follow_ups(
     jobs: Sequence[NewJob], *, key: str | None, scope: str | None, requeued: bool
 ) -> tuple[Sequence[NewJob], Sequence[NewJob]]:
-    """Splits follow-ups into those to add before their job's completion is written, and those to add after it.
+    """Splits follow-ups into those to enqueue before their job's completion is written, and those to enqueue after it.
 
-    They stay in one call, and so keep their order, unless some of them have to come on each side.
+    They stay in one group, and so keep their order, unless the lock order requires some on each side.
 
     Args:
-        jobs: the follow-ups.
-        key: the key of the job that completes, if it has one.
-        scope: that key's scope.
-        requeued: the job goes back to the queue.
+        jobs: The follow-ups.
+        key: The key of the job that completes, if it has one.
+        scope: That key's scope.
+        requeued: Whether the job goes back to the queue.
     """
     if key is None or not (scope == Scope.OPEN or (scope == Scope.QUEUED and requeued)):
         return (), jobs

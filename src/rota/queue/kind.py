@@ -1,6 +1,6 @@
-"""A kind of job: its settings, and the rules they have to keep. Pure.
+"""The settings of a kind (job type), and their validation.
 
-What differs between kinds is settings, not code paths: lease, heartbeat, tries, waits, how many run at once.
+All kinds share the same code paths. They differ only in settings: lease, heartbeat, tries, backoff and concurrency.
 """
 
 from dataclasses import dataclass, field
@@ -14,21 +14,21 @@ from rota.queue.role import ALL_ROLES, DEFAULT_ROLE, is_role
 from rota.queue.validation import PRIORITY_MAX, is_number
 
 Isolation = Literal["auto", "async", "thread", "process"]
-"""Where a handler runs: in the worker's event loop, in a thread of it, or in a child process that can be killed."""
+"""Where a handler runs: on the worker's event loop, in a thread, or in a child process that can be killed."""
 
 LEASE_S: Final = 300.0
-"""Seed 003: a lease of 5 minutes, unless progress moves it."""
+"""The default lease. Progress extends it."""
 HEARTBEAT_S: Final = 30.0
-"""Seed 003: progress is written every 30 seconds."""
+"""The default interval at which progress is written."""
 MAX_TRIES: Final = 3
-"""Seed 003."""
+"""The default number of tries (attempts)."""
 EXEC_LIMIT: Final = 1000
-"""The limit of a kind that needs exec servers where nothing else is said: its share of their slots is what counts."""
+"""The default limit of a kind that uses exec servers. It is high because its share of their slots limits it."""
 LIMIT: Final = 10
-"""Jobs of one kind at once in one worker process where nothing else is said."""
+"""The default number of jobs of one kind that run at once in one worker process."""
 
 KEEP_S_MAX: Final = 3650 * 86_400.0
-"""Ten years, as in the settings."""
+"""The longest retention: ten years, as in the settings."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,21 +37,23 @@ class Kind:
 
     Attributes:
         name: 1 to 200 characters.
-        limit: jobs of this kind at once in one worker process; 0 keeps the kind off it.
-        lease_s: how long a job may go without progress, 1 to 86,400 seconds.
-        heartbeat_s: how often progress is written; at most half the lease.
-        max_tries: tries before the job fails, 1 to 1,000.
-        retry: how long to wait after a failed try.
-        ends_alone: each end is written in a commit of its own.
-        payload_type: what the handler takes; Any for plain JSON values.
-        keep_s: how long its ended jobs stay, 0 seconds to ten years; None: as the settings say.
-        keep_failed_s: the same for its failed ones, which never go before the others.
-        limits: what holds for the kind on all servers together.
-        cpu_bound: its jobs share the CPUs with those of all such kinds of the process; `limit` is their number.
-        urgent_priority: jobs of this priority and above may also take the CPUs that are kept for urgent ones.
-        exec: the services of exec servers that its jobs need: no more of them are claimed than have a share there.
-        role: the servers that take it, besides those that take all: see `rota.queue.role`.
-        runs_pass: its jobs are the runs of the pass of this name.
+        limit: How many of its jobs run at once in one worker process. With 0, the worker does not run the kind.
+        lease_s: How long a job may run without progress, from 1 to 86,400 seconds.
+        heartbeat_s: How often progress is written. At most half the lease.
+        max_tries: The number of tries before the job fails, from 1 to 1,000.
+        retry: The backoff after a failed try.
+        isolation: Where the handler runs.
+        ends_alone: Whether each completion is written in a commit of its own.
+        payload_type: The type that the handler takes, or `Any` for plain JSON values.
+        keep_s: How long ended jobs are kept, from 0 seconds to ten years. None uses the app's setting.
+        keep_failed_s: The same for failed jobs, which are kept at least as long as the others.
+        limits: The limits that apply across all workers.
+        cpu_bound: Whether its jobs share the CPUs with the process's other CPU-bound kinds. `limit` is then their
+            number.
+        urgent_priority: Jobs of this priority or higher may also use the CPUs that are reserved for urgent jobs.
+        exec: The exec-server services that its jobs need. A worker claims no more jobs than its share of their slots.
+        role: The role (queue) of the workers that run it. See `rota.queue.role`.
+        runs_pass: Whether its jobs are the runs of the pass of the same name.
     """
 
     name: str
@@ -73,9 +75,10 @@ class Kind:
     runs_pass: bool = False
 
     def check(self) -> None:
-        """Refuses settings that cannot work.
+        """Validates the settings.
 
-        Raises: SettingsError that names the kind and the setting.
+        Raises:
+            SettingsError: A setting is invalid. The message names the kind and the setting.
         """
         rules: tuple[tuple[bool, str], ...] = (
             (1 <= len(self.name) <= 200, "needs a name of 1 to 200 characters"),
@@ -114,19 +117,19 @@ class Kind:
             ),
             (
                 self.urgent_priority is None or self.cpu_bound,
-                f"has urgent_priority={self.urgent_priority}, which only means something with limit='cpu'",
+                f"has urgent_priority={self.urgent_priority}, which applies only with limit='cpu'",
             ),
             *self.limits.faults(),
         )
         keeps = {"keep_s": self.keep_s, "keep_failed_s": self.keep_failed_s}
         rules += tuple(
             (
-                kept is None or is_number(kept, 0, KEEP_S_MAX),
-                f"has {name}={kept!r}; give 0 to {KEEP_S_MAX:,.0f} seconds",
+                seconds is None or is_number(seconds, 0, KEEP_S_MAX),
+                f"has {name}={seconds!r}; give 0 to {KEEP_S_MAX:,.0f} seconds",
             )
-            for name, kept in keeps.items()
+            for name, seconds in keeps.items()
         )
         check_text("The name of a kind", self.name)
-        for kept, fault in rules:
-            if not kept:
-                raise SettingsError(f"Kind {self.name!r} {fault}.")
+        for valid, problem in rules:
+            if not valid:
+                raise SettingsError(f"Kind {self.name!r} {problem}.")

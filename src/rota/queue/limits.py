@@ -1,7 +1,7 @@
-"""Limits of a kind beyond one server, and whose turn it is among its tenants. Pure.
+"""The limits of a kind that apply across all workers, and round-robin among its tenants.
 
-What is counted and taken, the function `claim_turns` of the database decides within one transaction; here are the
-settings, what they may be, and what a worker remembers of them: the tenant whose turn was the last.
+The SQL function `claim_turns` enforces the limits within one transaction. This module has the settings, their
+validation, and the one piece of state that a worker keeps: the tenant that was served last.
 """
 
 from collections import Counter
@@ -12,21 +12,25 @@ from typing import Final
 from rota.queue.validation import is_number
 
 FLEET_LIMIT_MAX: Final = 100_000
-"""As many as one process may run of a kind."""
+"""The highest fleet or tenant limit. It equals the highest limit of one process."""
 SLICES: Final = 60
-"""A window has so many slices, and a start is counted with its slice: for a sixtieth of the window at most it counts
-longer than it has to, and never shorter."""
-ASK_AGAIN_S_MIN: Final = 0.1
-"""A window may be so short that a slice of it is less than a claim takes."""
+"""Starts are counted in this many slices of a rate's window.
+
+A start therefore counts for up to a sixtieth of the window longer than necessary, and never shorter.
+"""
+RECLAIM_WAIT_S_MIN: Final = 0.1
+"""The shortest wait between claims of a rate-limited kind. A slice can be shorter than a claim takes."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rate:
-    """At most `count` jobs of a kind start within any `per_s` seconds, on all servers together.
+    """A rate limit: at most `count` jobs of a kind start within any `per_s` seconds, across all workers.
+
+    Pass it to `@app.job` as `rate=`, for example `rate=rota.Rate(100, per_s=60)`.
 
     Attributes:
-        count: 1 to 1,000,000.
-        per_s: 1 to 86,400 seconds.
+        count: The number of starts, from 1 to 1,000,000.
+        per_s: The length of the sliding window, from 1 to 86,400 seconds.
     """
 
     count: int
@@ -34,19 +38,19 @@ class Rate:
 
     @property
     def slice_s(self) -> float:
-        """When to ask again after a claim that brought less than there was room for: some of the window is over."""
-        return max(ASK_AGAIN_S_MIN, self.per_s / SLICES)
+        """The seconds that a worker waits before it claims again after reaching the limit: a sixtieth of the window."""
+        return max(RECLAIM_WAIT_S_MIN, self.per_s / SLICES)
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """What holds for a kind on all servers together.
+    """The limits of a kind across all workers.
 
     Attributes:
-        fleet: jobs of the kind that run at once.
-        tenant: jobs of each tenant in the kind that run at once. Jobs without a tenant are not limited by it.
-        fair: the kind's jobs are taken by turns: one of each tenant that has any.
-        rate: jobs that start in a window.
+        fleet: How many jobs of the kind may run at once.
+        tenant: How many jobs of the kind may run at once for each tenant. It does not limit jobs without a tenant.
+        fair: Whether jobs are claimed round-robin among their tenants.
+        rate: How many jobs may start in a time window.
     """
 
     fleet: int | None = None
@@ -55,18 +59,20 @@ class Limits:
     rate: Rate | None = None
 
     def said(self) -> dict[str, int | float | bool]:
-        """The same as JSON values, without what is not set: what a server says of a kind, for people."""
-        said: dict[str, int | float | bool | None] = {
+        """Returns the limits that are set, as JSON values for the worker's row in the table `servers`."""
+        values: dict[str, int | float | bool | None] = {
             "fleet": self.fleet, "tenant": self.tenant, "fair": self.fair or None,
             "rate_count": None if self.rate is None else self.rate.count,
             "rate_s": None if self.rate is None else self.rate.per_s,
         }  # fmt: skip
-        return {name: value for name, value in said.items() if value is not None}
+        return {name: value for name, value in values.items() if value is not None}
 
     @property
     def by_turns(self) -> bool:
-        """Whether tenants take turns. With a limit for each they have to: a line that is walked from its start may be
-        full of jobs whose tenants are at their limit."""
+        """Whether claims go round-robin among tenants.
+
+        A tenant limit requires it, because the head of the queue may be full of jobs whose tenants are at their limit.
+        """
         return self.fair or self.tenant is not None
 
     def __bool__(self) -> bool:
@@ -74,11 +80,11 @@ class Limits:
 
     @property
     def ends_make_room(self) -> bool:
-        """Whether a job that ends may let another one start, here or elsewhere."""
+        """Whether the end of a job may allow another one to start, on this worker or another."""
         return self.fleet is not None or self.tenant is not None
 
     def faults(self) -> Iterable[tuple[bool, str]]:
-        """What must hold, and what is said where it does not."""
+        """Yields each validation condition, with the message to use if it is false."""
         most = f"1 to {FLEET_LIMIT_MAX:,}, or leave it out"
         yield (
             self.fleet is None or is_number(self.fleet, 1, FLEET_LIMIT_MAX, whole=True),
@@ -108,23 +114,24 @@ NO_LIMITS: Final = Limits()
 
 
 def last_turn(tenants: Iterable[str | None], *, after: str | None) -> str | None:
-    """The tenant whose turn was the last in a claim by turns.
+    """Returns the tenant that a round-robin claim served last. The next claim starts after it.
 
     Args:
-        tenants: of the claimed jobs, in any order, with repetitions.
-        after: the last turn before this claim.
+        tenants: The tenants of the claimed jobs, in any order and with repetitions.
+        after: The tenant that was served last before this claim.
 
-    Returns: what the next claim begins behind; None stands for the jobs without a tenant.
+    Returns:
+        The tenant, or None for the jobs without a tenant.
     """
     counts = Counter(tenant or None for tenant in tenants)
     if not counts:
         return after
     most = max(counts.values())
 
-    def place(tenant: str | None) -> tuple[int, str]:
-        # The tour: tenants behind the last turn, jobs without a tenant, tenants up to the last turn.
+    def position(tenant: str | None) -> tuple[int, str]:
+        # A round visits the tenants after `after`, then the jobs without a tenant, then the tenants up to `after`.
         if tenant is None:
             return (1, "")
         return (2 if tenant <= (after or "") else 0, tenant)
 
-    return max((tenant for tenant, count in counts.items() if count == most), key=place)
+    return max((tenant for tenant, count in counts.items() if count == most), key=position)

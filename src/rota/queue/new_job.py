@@ -1,6 +1,6 @@
-"""Describes a job to add: what is wrong is said here, by the name of the argument, before anything is sent. Pure.
+"""Validates the arguments of an enqueue before anything is sent, and builds a `NewJob`.
 
-The database checks again (`rota.job_ok`), because jobs also come by SQL.
+The database validates jobs again (`rota.job_ok`), because they can also be enqueued in SQL.
 """
 
 from collections.abc import Callable, Iterable
@@ -18,17 +18,17 @@ from rota.queue.payloads.scalars import to_builtin
 from rota.queue.validation import PRIORITY_MAX, as_uuid, is_number
 
 KIND_NAME: Final = "__rota_kind__"
-"""The attribute of a handler's function that keeps the name of its kind, so that a child process finds it."""
+"""The attribute of a handler function that holds the name of its kind, so that a child process can find it."""
 PAYLOAD_TYPES: Final = "__rota_payload_types__"
-"""Likewise, the attribute with a function that returns the PayloadType of any kind of the handler's app."""
+"""The attribute of a handler function that holds a function which returns the `PayloadType` of any kind in its app."""
 
 TENANT_MAX: Final = 200
-"""Characters of a tenant's name: with its kind it stands in an index, whose entries the database bounds."""
+"""The longest tenant name. It is indexed together with the kind, and PostgreSQL limits the size of index entries."""
 DELAY_S_MAX: Final = 3_155_760_000
-"""A hundred years; the function rota.enqueue says the same."""
+"""The longest delay: 100 years, as in the SQL function `rota.enqueue`."""
 FIRST: Final = datetime(2, 1, 1, tzinfo=UTC)
 LAST: Final = datetime(9998, 12, 31, tzinfo=UTC)
-"""Python knows no times beyond the year 9999, in whatever zone it shows them."""
+"""The range of `run_after`. It keeps the time within Python's years 1 to 9999 in every time zone."""
 
 
 def describe(
@@ -45,16 +45,18 @@ def describe(
     trace: str | None = None,
     payload_type: PayloadType | None = None,
 ) -> NewJob:
-    """Makes a checked NewJob; see `App.enqueue` for the arguments.
+    """Validates the arguments and returns a `NewJob`. `App.enqueue` documents those not listed here.
 
     Args:
-        trace: the traceparent of the span that the enqueue stands in.
-        payload_type: what the kind's handler takes; None if this program does not know.
+        trace: The `traceparent` of the span that enqueues the job.
+        payload_type: The type that the kind's handler takes, or None if this program does not declare the kind.
 
-    Raises: PayloadError with the field's path; EnqueueError.
+    Raises:
+        PayloadError: The payload is invalid. The error has the path of the field.
+        EnqueueError: Another argument is invalid.
     """
     kind = _checked_kind(kind)
-    # What is left at its default costs no call: the database waits while the jobs of a bulk are described.
+    # Skip the checks for default values. In a bulk enqueue, the database is idle while this runs for each job.
     if tenant is not None:
         tenant = to_builtin(tenant)
         _check_tenant(tenant)
@@ -65,7 +67,7 @@ def describe(
         dedupe = _checked_dedupe(dedupe)
         if dedupe.wait_s is not None:
             if run_after is not None or delay_s is not None:
-                raise EnqueueError("A debounce key says how long the job waits: leave out run_after and delay_s.")
+                raise EnqueueError("A debounce key sets the job's delay itself: leave out run_after and delay_s.")
             delay_s = dedupe.wait_s
     if run_after is not None or delay_s is not None:
         run_after, delay_s = to_builtin(run_after), to_builtin(delay_s)
@@ -73,30 +75,31 @@ def describe(
     if max_tries is not None:
         max_tries = to_builtin(max_tries)
         if not is_number(max_tries, 1, 1000, whole=True):
-            raise EnqueueError(f"max_tries={max_tries!r} is no good: give a whole number, 1 to 1,000.")
+            raise EnqueueError(f"Invalid max_tries={max_tries!r}: use a whole number from 1 to 1,000.")
     parent_id = None if parent is None else _parent_id(parent)
     text = encode_for_unknown_handler(payload) if payload_type is None else payload_type.encode(payload)
     return NewJob(kind, text, priority, tenant, dedupe, run_after, delay_s, max_tries, trace, parent_id)
 
 
 def kind_of(kind: str | Callable[..., Any]) -> str:
-    """The name of a kind, or of a handler's kind.
+    """Returns the name of a kind, given either as a name or as its handler.
 
-    Raises: EnqueueError if the function is no handler.
+    Raises:
+        EnqueueError: The function is not a handler.
     """
     if isinstance(kind, str):
         return kind
     name: str | None = getattr(kind, KIND_NAME, None)
     if name is None:
         raise EnqueueError(
-            f"{getattr(kind, '__name__', repr(kind))} is no handler. "
-            "Decorate it with @app.job, or give the kind's name."
+            f"{getattr(kind, '__name__', repr(kind))} is not a handler. "
+            "Decorate it with @app.job, or pass the name of a kind."
         )
     return name
 
 
 def payload_type_for(kind: str | Callable[..., Any], *, caller: Callable[..., Any]) -> PayloadType | None:
-    """What the handler of a kind takes, for a job that the handler `caller` adds; None if that is not known.
+    """Returns the payload type of `kind`, for a job that the handler `caller` enqueues, or None if it is unknown.
 
     A kind that is given by name is looked up in the caller's app.
     """
@@ -107,36 +110,30 @@ def payload_type_for(kind: str | Callable[..., Any], *, caller: Callable[..., An
 
 
 def check_priority(priority: Any) -> None:
-    """Refuses what is no priority.
-
-    Raises: EnqueueError.
-    """
+    """Raises `EnqueueError` unless this is a valid priority."""
     if not is_number(priority, -PRIORITY_MAX, PRIORITY_MAX, whole=True):
-        raise EnqueueError(f"priority={priority!r} is no good: give a whole number; higher runs first.")
+        raise EnqueueError(f"Invalid priority={priority!r}: use a whole number. Higher priorities run first.")
 
 
 def check_times(run_after: Any, delay_s: Any) -> None:
-    """Refuses a start that is no time, or that is given twice.
-
-    Raises: EnqueueError.
-    """
+    """Raises `EnqueueError` if `run_after` or `delay_s` is invalid, or if both are given."""
     if run_after is not None:
         if not isinstance(run_after, datetime):
-            raise EnqueueError(f"run_after={run_after!r} is no good: give a datetime with a time zone.")
+            raise EnqueueError(f"Invalid run_after={run_after!r}: use a datetime with a time zone.")
         if run_after.tzinfo is None:
             raise EnqueueError("run_after has no time zone: give one, such as datetime.now(UTC) + timedelta(hours=1).")
         if delay_s is not None:
             raise EnqueueError("Give run_after or delay_s, not both.")
         if not FIRST <= run_after <= LAST:
-            raise EnqueueError(f"run_after={run_after} is no good: give a time of the years 2 to 9998.")
+            raise EnqueueError(f"Invalid run_after={run_after}: use a time in the years 2 to 9998.")
     if delay_s is not None and not is_number(delay_s, 0, DELAY_S_MAX):
-        raise EnqueueError(f"delay_s={delay_s!r} is no good: give seconds from 0 to {DELAY_S_MAX:,}.")
+        raise EnqueueError(f"Invalid delay_s={delay_s!r}: use seconds from 0 to {DELAY_S_MAX:,}.")
 
 
 @lru_cache(maxsize=256)
 def _checked_kind(kind: str) -> str:
     if not kind or len(kind) > 200:
-        raise EnqueueError(f"{kind[:50]!r} is no kind: give a name of 1 to 200 characters.")
+        raise EnqueueError(f"Invalid kind {kind[:50]!r}: use a name of 1 to 200 characters.")
     check_text("kind", kind)
     return str.__str__(kind)
 
@@ -144,13 +141,13 @@ def _checked_kind(kind: str) -> str:
 def _parent_id(parent: Any) -> JobId:
     found = as_uuid(parent)
     if found is None:
-        raise EnqueueError(f"parent={parent!r} is no id of a job: give that of what enqueue returned.")
+        raise EnqueueError(f"parent={parent!r} is not a job id: pass the id that enqueue returned.")
     return JobId(found)
 
 
 def _check_tenant(tenant: Any) -> None:
     if not isinstance(tenant, str):
-        raise EnqueueError(f"tenant={tenant!r} is no good: give text.")
+        raise EnqueueError(f"Invalid tenant={tenant!r}: use a string.")
     if len(tenant) > TENANT_MAX:
         raise EnqueueError(f"A tenant's name has at most {TENANT_MAX} characters, and {tenant[:30]!r}… has more.")
     check_text("tenant", tenant)
@@ -158,7 +155,7 @@ def _check_tenant(tenant: Any) -> None:
 
 def _checked_dedupe(dedupe: object) -> Dedupe:
     if not isinstance(dedupe, Dedupe):
-        raise EnqueueError(f"dedupe={dedupe!r} is no good: give rota.open_key(…) or one of its siblings.")
+        raise EnqueueError(f"Invalid dedupe={dedupe!r}: use rota.open_key(…) or another *_key function.")
     if type(dedupe.key) is not str or dedupe.window_s is not None or dedupe.wait_s is not None:
         dedupe = replace(
             dedupe, key=to_builtin(dedupe.key), window_s=to_builtin(dedupe.window_s), wait_s=to_builtin(dedupe.wait_s)
@@ -172,43 +169,34 @@ def _checked_dedupe(dedupe: object) -> Dedupe:
         raise EnqueueError("A throttle key needs window_s: give a number of seconds.")
     check_text("dedupe key", dedupe.key)
     if not 1 <= len(dedupe.key) <= 500:
-        raise EnqueueError("A dedupe key has 1 to 500 characters.")
+        raise EnqueueError("A dedupe key must have 1 to 500 characters.")
     if dedupe.window_s is not None and not (is_number(dedupe.window_s, 0, DELAY_S_MAX) and dedupe.window_s > 0):
         raise EnqueueError(
-            f"{dedupe.window_s!r} is no good for a key's window: give over 0 to {DELAY_S_MAX:,} seconds."
+            f"Invalid window {dedupe.window_s!r} for a key: use more than 0 and at most {DELAY_S_MAX:,} seconds."
         )
     return dedupe
 
 
 def job_id_of(value: Any) -> JobId:
-    """The id of a job, from what a caller gave as one: an id, its text, or what an enqueue returned.
-
-    Raises: JobNotFound if it is none.
-    """
+    """Returns the job id for a UUID, its text, or the result of an enqueue. Raises `JobNotFound` for anything else."""
     found = as_uuid(value.id if isinstance(value, Enqueued) else value)
     if found is None:
-        raise JobNotFound(f"{value!r} is no id of a job: give what enqueue returned, its id, or the id's text.")
+        raise JobNotFound(f"{value!r} is not a job id: pass the result of enqueue, its id, or the id as a string.")
     return JobId(found)
 
 
 def batch_id_of(value: Any) -> BatchId:
-    """The id of a batch, from what a caller gave as one.
-
-    Raises: BatchNotFound if it is none.
-    """
+    """Returns the batch id for a UUID or its text. Raises `BatchNotFound` for anything else."""
     found = as_uuid(value)
     if found is None:
-        raise BatchNotFound(f"{value!r} is no id of a batch: give that of what enqueue_batch returned.")
+        raise BatchNotFound(f"{value!r} is not a batch id: pass the id that enqueue_batch returned.")
     return BatchId(found)
 
 
 def checked(jobs: Iterable[Any]) -> list[NewJob]:
-    """What was described by `describe`, all of it.
-
-    Raises: EnqueueError if something else is among it.
-    """
+    """Returns the jobs as a list. Raises `EnqueueError` if any of them is not a `NewJob`."""
     given = list(jobs)
     if not set(map(type, given)) <= {NewJob}:
-        strange = next(job for job in given if not isinstance(job, NewJob))
-        raise EnqueueError(f"{strange!r} is no new job: make it with app.new(kind, payload).")
+        invalid = next(job for job in given if not isinstance(job, NewJob))
+        raise EnqueueError(f"{invalid!r} is not a NewJob: create one with app.new(kind, payload).")
     return given

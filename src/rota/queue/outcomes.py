@@ -1,7 +1,7 @@
-"""What a handler may return to say what becomes of its job. Pure.
+"""The values that a handler can return to decide what happens to its job.
 
-Any other value is the job's result, and an exception is a failed try. `rota.worker.transitions` makes of each what is
-written.
+Any other return value is the job's result, and an exception is a failed try. `rota.worker.transitions` converts each of
+them into a database write.
 """
 
 from dataclasses import dataclass
@@ -9,21 +9,19 @@ from typing import Any
 
 from rota.queue.payloads.scalars import to_builtin
 
-# What no worker could do is refused where the handler says it, and not only once a worker reads it.
+# Arguments are validated on construction, so that the error is raised in the handler and not later in the worker.
 
 
 def _check_wait(outcome: Any) -> None:
     seconds = _as_builtin(outcome, "after_s")
     if not isinstance(seconds, int | float):
-        raise TypeError(
-            f"rota.{type(outcome).__name__} waits for a number of seconds, and this is a {type(seconds).__name__}"
-        )
+        raise TypeError(f"rota.{type(outcome).__name__} takes a number of seconds, not a {type(seconds).__name__}")
 
 
 def _check_text(outcome: Any, field: str) -> None:
     text = _as_builtin(outcome, field)
     if not isinstance(text, str):
-        raise TypeError(f"rota.{type(outcome).__name__} takes a text, and this is a {type(text).__name__}")
+        raise TypeError(f"rota.{type(outcome).__name__} takes a string, not a {type(text).__name__}")
 
 
 def _as_builtin(outcome: Any, field: str) -> Any:
@@ -35,9 +33,14 @@ def _as_builtin(outcome: Any, field: str) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class Retry:
-    """This try failed; run again after `after_s` seconds (None: the kind's own wait). Counts a try.
+    """Return this from a handler to fail the current try (attempt) and retry later.
 
-    `after_s` is 0 seconds to a hundred years; `error` is kept as the job's last error."""
+    The try counts towards `max_tries`. If it was the last one, the job fails.
+
+    Attributes:
+        after_s: The delay before the next try, from 0 seconds to 100 years. None uses the kind's backoff.
+        error: Stored as the job's last error.
+    """
 
     after_s: float | None = None
     error: str | None = None
@@ -51,7 +54,12 @@ class Retry:
 
 @dataclass(frozen=True, slots=True)
 class Snooze:
-    """Not now: run again after `after_s` seconds (0 to a hundred years). Counts no try."""
+    """Return this from a handler to postpone the job. It does not count as a try (attempt).
+
+    Attributes:
+        after_s: The delay before the job runs again, from 0 seconds to 100 years.
+        reason: Stored with the job, for operators.
+    """
 
     after_s: float
     reason: str | None = None
@@ -64,8 +72,13 @@ class Snooze:
 
 @dataclass(frozen=True, slots=True)
 class Again:
-    """The run went well, and the same job runs again in `after_s` seconds (0 to a hundred years) with its tries
-    at 0. No row is added."""
+    """Return this from a handler that succeeded, to run the same job again with its tries reset to 0.
+
+    The job keeps its id, and no new job is added.
+
+    Attributes:
+        after_s: The delay before the next run, from 0 seconds to 100 years.
+    """
 
     after_s: float = 0.0
 
@@ -75,13 +88,22 @@ class Again:
 
 @dataclass(frozen=True, slots=True)
 class Yield:
-    """Somebody more urgent may go first: back to the queue, at its old place. Counts no try."""
+    """Return this from a handler to let more urgent jobs run first.
+
+    The job is requeued at its old position. It does not count as a try (attempt).
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class GiveBack:
-    """This server cannot run the job now: back to the queue, not before `after_s` seconds (0 to a hundred years).
-    Counts no try."""
+    """Return this from a handler to release (requeue) a job that this worker cannot run at the moment.
+
+    It does not count as a try (attempt).
+
+    Attributes:
+        reason: Stored with the job, for operators.
+        after_s: The delay before the job can be claimed again, from 0 seconds to 100 years.
+    """
 
     reason: str | None = None
     after_s: float = 1.0
@@ -94,7 +116,11 @@ class GiveBack:
 
 @dataclass(frozen=True, slots=True)
 class Fail:
-    """The job failed for good, whatever tries are left."""
+    """Return this from a handler to fail the job permanently, without using its remaining tries.
+
+    Attributes:
+        reason: Stored as the job's last error.
+    """
 
     reason: str
 
@@ -104,7 +130,11 @@ class Fail:
 
 @dataclass(frozen=True, slots=True)
 class Cancelled:
-    """The job ended because somebody wanted it to."""
+    """Return this from a handler to end the job as cancelled.
+
+    Attributes:
+        reason: Stored with the job, for operators.
+    """
 
     reason: str | None = None
 

@@ -1,7 +1,7 @@
-"""What is held back for now: all work, kinds, tenants. Pure.
+"""Pauses of a kind, a tenant or the whole queue.
 
-A pause touches no job: who claims passes over what is paused, and jobs that run go on. It ends when somebody resumes,
-or by itself at its end time, by the database's clock.
+A pause changes no job: claims skip the paused jobs, and running jobs continue. It lasts until it is resumed, or until
+its end time by the database's clock.
 """
 
 from collections.abc import Iterable
@@ -14,12 +14,12 @@ from rota.errors import EnqueueError
 from rota.queue.payloads.codec import check_text
 
 FOR_S_MAX: Final = 315_576_000.0
-"""Ten years; a pause without an end is said by leaving the time out."""
+"""The longest timed pause: ten years. For an indefinite pause, leave out the duration."""
 NOTE_CHARACTERS_MAX: Final = 500
 
 
 class PauseScope(StrEnum):
-    """What a pause holds back."""
+    """What a pause applies to."""
 
     KIND = "kind"
     TENANT = "tenant"
@@ -28,7 +28,16 @@ class PauseScope(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Pause:
-    """One pause; `name` is the kind or the tenant, empty for all; `until` None: until somebody resumes."""
+    """A pause. While it is in effect, workers claim none of the jobs that it applies to.
+
+    Attributes:
+        scope: What is paused: `kind`, `tenant` or `all`.
+        name: The name of the kind or tenant. Empty for `all`.
+        note: The reason given for the pause, if any.
+        paused_by: Who paused it.
+        paused_at: When the pause began.
+        until: When it ends automatically. None if it lasts until it is resumed.
+    """
 
     scope: PauseScope
     name: str
@@ -40,14 +49,14 @@ class Pause:
 
 @dataclass(frozen=True, slots=True)
 class Paused:
-    """What a worker has to know of the pauses. Those of tenants the claim itself keeps; the worker sees them change."""
+    """A worker's view of the pauses. The claim statement enforces tenant pauses; the worker only notices changes."""
 
     all: bool = False
     kinds: frozenset[str] = frozenset()
     tenants: frozenset[str] = frozenset()
 
     def holds(self, kind: str) -> bool:
-        """Whether no job of this kind may be claimed."""
+        """Returns whether this kind is paused."""
         return self.all or kind in self.kinds
 
 
@@ -55,25 +64,26 @@ NOTHING_PAUSED: Final = Paused()
 
 
 def check(*, note: str | None, paused_by: str | None, for_s: float | None) -> None:
-    """Refuses a pause that cannot be stored.
+    """Validates the arguments of a pause.
 
-    Raises: EnqueueError that names the value.
+    Raises:
+        EnqueueError: An argument is invalid. The message names it.
     """
     for what, text in (("note", note), ("paused_by", paused_by)):
         if text is not None:
             check_text(what, text)
             if len(text) > NOTE_CHARACTERS_MAX:
                 raise EnqueueError(f"{what} is too long: give at most {NOTE_CHARACTERS_MAX} characters.")
-    # In this order NaN is refused, too.
+    # Written this way, the comparison also rejects NaN.
     if for_s is not None and not 0 < for_s <= FOR_S_MAX:
-        raise EnqueueError(f"for_s={for_s!r} is no good: give seconds above 0, at most ten years.")
+        raise EnqueueError(f"Invalid for_s={for_s!r}: use more than 0 seconds and at most ten years.")
 
 
-def paused_of(words: Iterable[str]) -> Paused:
-    """Reads what a poll answers: `kind:thumbnail`, `tenant:acme`, `all:`."""
+def paused_of(entries: Iterable[str]) -> Paused:
+    """Parses the pauses that a poll returns, such as `kind:thumbnail`, `tenant:acme` and `all:`."""
     named: dict[str, set[str]] = {scope: set() for scope in PauseScope}
-    for word in words:
-        scope, _, name = word.partition(":")
+    for entry in entries:
+        scope, _, name = entry.partition(":")
         named[scope].add(name)
     return Paused(
         all=bool(named[PauseScope.ALL]),

@@ -1,12 +1,9 @@
-"""When passes are due, and what becomes of them when code and servers change. Pure.
+"""Scheduling of passes (periodic tasks): when they are due, and what happens when their declarations change.
 
-A pass is work by interval or by cron. Its due times form a raster: each is one interval after the one before, or the
-next time that its cron line names. A run that comes late moves nothing, and runs that were missed collapse into one.
-Intervals are elapsed time, so they neither skip nor double where clocks are changed; cron lines follow the clocks of
-their time zone. Everything that is stored is UTC.
-
-Spec: job queue, "Which work runs as jobs". Cron lines are read by the library cronsim, which follows Debian's cron
-where clocks are changed.
+A pass runs at a fixed interval or by a cron expression. Each due time follows from the previous due time, so a late run
+does not shift the schedule, and missed runs collapse into one. Intervals measure elapsed time and are not affected by
+daylight saving time. Cron expressions follow the local time of their zone, and are evaluated by cronsim, which handles
+clock changes like Debian's cron. All stored times are UTC.
 """
 
 import contextlib
@@ -23,12 +20,14 @@ from rota.ids import JobId
 from rota.queue.cron import normalize
 
 INTERVAL_S_MIN: Final = 1.0
-"""Workers look once a second."""
+"""The shortest interval. Workers poll once a second."""
 INTERVAL_S_MAX: Final = 315_576_000.0
-"""Ten years."""
+"""The longest interval: ten years."""
 GONE_S: Final = 600.0
-"""A pass that no live server's code has goes after this time: two programs may share a database, and after an outage
-the first of them that is back must not remove the passes of the other."""
+"""A pass that no live worker declares is removed after this time.
+
+Two applications may share a database. After an outage, the first one back must not remove the passes of the other.
+"""
 
 _EVERY, _CRON = "every ", "cron "
 _MICROSECOND: Final = timedelta(microseconds=1)
@@ -36,7 +35,7 @@ _MICROSECOND: Final = timedelta(microseconds=1)
 
 @dataclass(frozen=True, slots=True)
 class Every:
-    """A pass by interval, in seconds of elapsed time."""
+    """A schedule with a fixed interval, in seconds of elapsed time."""
 
     interval_s: float
 
@@ -46,7 +45,7 @@ class Every:
 
 @dataclass(frozen=True, slots=True)
 class Cron:
-    """A pass by a cron line, by the clocks of a time zone such as `Europe/Berlin`."""
+    """A schedule given by a cron expression, in a time zone such as `Europe/Berlin`."""
 
     line: str
     tz: str = "UTC"
@@ -60,12 +59,12 @@ Schedule = Every | Cron
 
 @dataclass(frozen=True, slots=True)
 class Declared:
-    """A pass as a program's code has it.
+    """A pass as an application declares it.
 
     Attributes:
-        schedule: its text, as `str` of an Every or a Cron gives it.
-        priority: of its runs.
-        first_after_s: when a pass that is new runs first; None for one interval, or the next time of its cron line.
+        schedule: The `str` of an `Every` or a `Cron`.
+        priority: The priority of its runs.
+        first_after_s: The delay before the first run of a new pass. None means one interval, or the next cron time.
     """
 
     schedule: str
@@ -75,24 +74,28 @@ class Declared:
 
 @dataclass(frozen=True, slots=True)
 class PassRun:
-    """The payload of a run: when it was due. The runs of a pass have due times in its raster, however late they run;
-    that of a run that a person asked for is when that was."""
+    """The payload that the handler of a pass (periodic task) receives.
+
+    Attributes:
+        due_at: The scheduled time of this run, however late it starts. For a manual run, the time of the request.
+    """
 
     due_at: datetime
 
 
 @dataclass(frozen=True, slots=True)
 class PassRow:
-    """A pass as the table has it, with what the last look saw of its open run.
+    """A row of the table `passes`, with the state of its open run.
 
     Attributes:
-        due_at: of the open run, or of the last one where none is open.
-        extra: the open run was asked for by a person, and the one that is due at `due_at` is still to come.
-        missing_since: since when no live server's code has it.
-        removed_at: since when it is gone.
-        open_state: `queued` or `leased`; None where no run is open. `open_run_after`: when that run may start.
-        paused: its kind is paused.
-        now: the database's clock.
+        due_at: The due time of the open run, or of the last run if none is open.
+        extra: Whether the open run was requested manually, with the run at `due_at` still to come.
+        missing_since: Since when no live worker has declared the pass.
+        removed_at: When the pass was removed.
+        open_state: `queued` or `leased`, or None if no run is open.
+        open_run_after: When the open run may start.
+        paused: Whether its kind is paused.
+        now: The database's current time.
     """
 
     name: str
@@ -112,7 +115,9 @@ class PassRow:
 
 @dataclass(frozen=True, slots=True)
 class PutPass:
-    """Write the pass so, and see that a run is open at `due_at`. `seen`: the row that this was decided on."""
+    """A write that stores a pass and ensures an open run at `due_at`. It applies only if the row still equals
+    `seen`.
+    """
 
     name: str
     declared: Declared
@@ -123,7 +128,9 @@ class PutPass:
 
 @dataclass(frozen=True, slots=True)
 class MarkPass:
-    """Note whether live code has the pass; of a `removed` one the queued run, `cancels`, is to be cancelled."""
+    """A write that records whether a pass is still declared. `cancels` is a removed pass's queued run, to be
+    cancelled.
+    """
 
     name: str
     missing: bool
@@ -132,14 +139,15 @@ class MarkPass:
 
 
 def key_of(name: str) -> str:
-    """The open-scope key of a pass's runs: one open run for each pass, on all servers together."""
+    """Returns the open-scope key of a pass's runs, which allows one open run across all workers."""
     return f"pass:{name}"
 
 
 def cron_schedule(line: Any, tz: Any) -> Cron:
-    """The schedule for the arguments of `@app.cron`; `check` validates it.
+    """Builds the schedule for the arguments of `@app.cron`. Use `check` to validate it fully.
 
-    Raises: SettingsError.
+    Raises:
+        SettingsError: An argument has the wrong type, or the expression uses an unsupported feature.
     """
     if not isinstance(line, str):
         raise SettingsError(f'A cron line must be a string, not {type(line).__name__}: write @app.cron("0 3 * * *").')
@@ -153,12 +161,13 @@ def cron_schedule(line: Any, tz: Any) -> Cron:
 
 
 def check(schedule: Schedule, *, name: str) -> None:
-    """Refuses a schedule that cannot work.
+    """Validates a schedule.
 
-    Raises: SettingsError that names the pass.
+    Raises:
+        SettingsError: The schedule is invalid. The message names the pass.
     """
     if isinstance(schedule, Every):
-        # In this order NaN is refused, too.
+        # Written this way, the comparison also rejects NaN.
         if not INTERVAL_S_MIN <= schedule.interval_s <= INTERVAL_S_MAX:
             raise SettingsError(
                 f"The pass {name!r} has an interval of {schedule.interval_s:g} s: give 1 second to ten years."
@@ -168,37 +177,32 @@ def check(schedule: Schedule, *, name: str) -> None:
         _zone(schedule.tz)
     except (ZoneInfoNotFoundError, ValueError, OSError):
         raise SettingsError(
-            f"The pass {name!r} has tz={schedule.tz!r}, which is no time zone here: give one such as 'Europe/Berlin', "
-            "and install the package tzdata where the system has no time zones."
+            f"The pass {name!r} has tz={schedule.tz!r}, which is not a known time zone: use one such as "
+            "'Europe/Berlin', and install the package tzdata if the system has no time zone data."
         ) from None
     try:
         _after(schedule, datetime(2000, 1, 1, tzinfo=UTC))
     except CronSimError as error:
         raise SettingsError(
-            f"The pass {name!r} has the cron line {schedule.line!r}, which is no good ({error}): give minute, hour, "
+            f"The pass {name!r} has the cron line {schedule.line!r}, which is invalid ({error}): give minute, hour, "
             "day, month and weekday, such as '0 3 * * *'."
         ) from None
     except StopIteration:
-        raise SettingsError(
-            f"The pass {name!r} has the cron line {schedule.line!r}, which names no time at all."
-        ) from None
+        raise SettingsError(f"The pass {name!r} has the cron line {schedule.line!r}, which never matches.") from None
 
 
 def parse(text: str) -> Schedule:
-    """The schedule of a stored text.
-
-    Raises: ValueError for a text that this version does not know.
-    """
+    """Parses a stored schedule. Raises `ValueError` if this version of Rota does not know its format."""
     if text.startswith(_EVERY):
         return Every(float(text.removeprefix(_EVERY).removesuffix(" s")))
     if text.startswith(_CRON):
         line, _, tz = text.removeprefix(_CRON).rpartition(" ")
         return Cron(line, tz)
-    raise ValueError(f"{text!r} is no schedule of this version of Rota")
+    raise ValueError(f"{text!r} is not a schedule that this version of Rota supports")
 
 
 def first_due(declared: Declared, *, now: datetime) -> datetime:
-    """When a pass that is new is due: never at once, unless its code says so."""
+    """Returns the first due time of a new pass. It is never immediate unless `first_after_s` asks for that."""
     if declared.first_after_s is not None:
         return now + timedelta(seconds=declared.first_after_s)
     schedule = parse(declared.schedule)
@@ -206,7 +210,7 @@ def first_due(declared: Declared, *, now: datetime) -> datetime:
 
 
 def next_due(schedule: Schedule, *, due_at: datetime, now: datetime) -> datetime:
-    """When the run after the one that was due at `due_at` is due: the first of the raster that is still to come."""
+    """Returns the first scheduled time that is later than both `due_at` and `now`."""
     if isinstance(schedule, Cron):
         return _after(schedule, max(due_at, now))
     interval = _interval(schedule)
@@ -214,9 +218,10 @@ def next_due(schedule: Schedule, *, due_at: datetime, now: datetime) -> datetime
 
 
 def following(row: PassRow) -> datetime:
-    """When a pass whose run has just ended is due again. An extra run leaves the one that is to come as it was.
+    """Returns the next due time of a pass whose run has just ended. A manual run does not move the scheduled one.
 
-    Raises: ValueError if this version does not know the schedule.
+    Raises:
+        ValueError: This version of Rota does not know the schedule's format.
     """
     if row.extra and row.due_at > row.now:
         return row.due_at
@@ -224,10 +229,10 @@ def following(row: PassRow) -> datetime:
 
 
 def next_runs(rows: Iterable[PassRow], *, ends: JobId) -> list[PutPass]:
-    """What to write where a job of a pass's kind ends, with the passes as they were before.
+    """Returns the writes that schedule the next run when the job `ends` ends. `rows` are the passes before it ended.
 
-    Nothing, if it was no run of the pass but a job that somebody added; and the next run of a pass that was removed, or
-    whose schedule this version does not know, is not this server's to write.
+    Nothing is written if the job was enqueued by hand instead of as a run of the pass, if the pass was removed, or if
+    this version does not know its schedule.
     """
     runs = []
     for row in rows:
@@ -238,7 +243,7 @@ def next_runs(rows: Iterable[PassRow], *, ends: JobId) -> list[PutPass]:
 
 
 def changed_due(row: PassRow, schedule: Schedule) -> datetime:
-    """When a pass is due whose schedule has changed while it waited: its raster goes on from its last run."""
+    """Returns the new due time of a waiting pass whose schedule has changed. An interval counts from the last run."""
     old = parse(row.schedule)
     if isinstance(old, Every) and isinstance(schedule, Every):
         return next_due(schedule, due_at=row.due_at - _interval(old), now=row.now)
@@ -248,34 +253,34 @@ def changed_due(row: PassRow, schedule: Schedule) -> datetime:
 def reconcile(
     rows: Sequence[PassRow], *, declared: Mapping[str, Declared], now: datetime, gone_s: float = GONE_S
 ) -> list[PutPass | MarkPass]:
-    """What to write, so that the table holds what live code says.
+    """Returns the writes that bring the table `passes` in line with what the live workers declare.
+
+    Several workers may do this at once, because a write applies only if the row is still as it was read.
 
     Args:
-        rows: the passes of the table.
-        declared: what live code says, by name; see `latest`.
-        now: the database's clock.
-        gone_s: how long a pass may be missing before it is removed.
-
-    Returns: what to do. Several servers may decide the same at once: each write stands only on what was seen.
+        rows: The passes in the table.
+        declared: The declared passes, by name. See `latest`.
+        now: The database's current time.
+        gone_s: How long a pass may be undeclared before it is removed.
     """
     known = {row.name: row for row in rows}
-    todo: list[PutPass | MarkPass] = []
+    writes: list[PutPass | MarkPass] = []
     for name, wanted in sorted(declared.items()):
         row = known.get(name)
-        # A schedule that this version does not know is left to the servers that do.
+        # Leave a schedule that this version does not know to the workers that do.
         with contextlib.suppress(ValueError):
             if row is None:
-                todo.append(PutPass(name, wanted, first_due(wanted, now=now), None))
-            elif (step := _step(row, wanted)) is not None:
-                todo.append(step)
+                writes.append(PutPass(name, wanted, first_due(wanted, now=now), None))
+            elif (step := _declared_write(row, wanted)) is not None:
+                writes.append(step)
     for row in rows:
-        if row.name not in declared and (mark := _mark(row, now=now, gone_s=gone_s)) is not None:
-            todo.append(mark)
-    return todo
+        if row.name not in declared and (mark := _undeclared_write(row, now=now, gone_s=gone_s)) is not None:
+            writes.append(mark)
+    return writes
 
 
-def _mark(row: PassRow, *, now: datetime, gone_s: float) -> MarkPass | None:
-    """What becomes of a pass that no live code has."""
+def _undeclared_write(row: PassRow, *, now: datetime, gone_s: float) -> MarkPass | None:
+    """Returns the write, if any, for a pass that no live worker declares."""
     queued = row.open_id if row.open_state == "queued" else None
     if row.removed_at is not None:
         return MarkPass(row.name, missing=True, removed=True, cancels=queued) if queued else None
@@ -286,7 +291,7 @@ def _mark(row: PassRow, *, now: datetime, gone_s: float) -> MarkPass | None:
     return None
 
 
-def _step(row: PassRow, wanted: Declared) -> PutPass | MarkPass | None:
+def _declared_write(row: PassRow, wanted: Declared) -> PutPass | MarkPass | None:
     same = (row.schedule, row.priority) == (wanted.schedule, wanted.priority)
     schedule = parse(wanted.schedule)
     if row.removed_at is not None:
@@ -295,7 +300,7 @@ def _step(row: PassRow, wanted: Declared) -> PutPass | MarkPass | None:
         due_at = following(row) if same else max(following(row), changed_due(row, schedule))
         return PutPass(row.name, wanted, due_at, row)
     if not same:
-        # A run that has begun, or that is due, goes on as it is; its end goes by the new schedule.
+        # A run that is due or has started is left alone. The new schedule applies when it ends.
         waits = row.open_state == "queued" and not row.open_tries and not row.extra and row.due_at > row.now
         moves = waits and row.schedule != wanted.schedule
         return PutPass(row.name, wanted, changed_due(row, schedule) if moves else row.due_at, row, extra=row.extra)
@@ -303,12 +308,12 @@ def _step(row: PassRow, wanted: Declared) -> PutPass | MarkPass | None:
 
 
 def latest(servers: Iterable[tuple[datetime, str, Mapping[str, Declared]]]) -> dict[str, Declared]:
-    """What live code says of each pass: where two versions of a program run side by side, the one that started last.
+    """Merges the passes that the live workers declare. If they disagree, the worker that started last wins.
 
-    Every server decides the same, so nothing goes back and forth while both are there.
+    Every worker computes the same result, so a schedule does not flap while two versions run side by side.
 
     Args:
-        servers: of each live one its start, its holder and the passes of its program.
+        servers: The start time, holder name and declared passes of each live worker.
     """
     found: dict[str, Declared] = {}
     for _, _, passes in sorted(servers, key=lambda server: server[:2]):
@@ -321,7 +326,7 @@ def _interval(schedule: Every) -> timedelta:
 
 
 def _after(schedule: Cron, when: datetime) -> datetime:
-    # From a time within the hour that comes twice, cronsim begins with the first of the two.
+    # In the hour that repeats when clocks go back, cronsim starts from its first occurrence. Skip past times.
     return next(due for due in CronSim(schedule.line, when.astimezone(_zone(schedule.tz))) if due > when).astimezone(
         UTC
     )

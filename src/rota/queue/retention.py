@@ -1,9 +1,8 @@
-"""How long ended jobs stay: by kind, and failed ones for longer where asked. Pure.
+"""Retention: how long ended jobs are kept, by kind and by whether they failed.
 
-A kind's program says what it wants; every worker obeys all programs, so that none removes what another keeps. A rule is
-worked off from where it came to the last time: what ended before that is gone, and is not read again and again.
-
-Spec: job queue, "A server removes a job 7 days after it ended".
+Each application stores the retention of its own kinds, and every worker applies the rules of all applications, so that
+none deletes what another wants to keep. Pruning resumes each rule where it last stopped, to avoid scanning the deleted
+range again.
 """
 
 from collections.abc import Iterable
@@ -13,11 +12,11 @@ from typing import Final
 from msgspec import Struct
 
 LOOK_AT: Final = 20_000
-"""Ended jobs that one statement looks at, about: a kind that stays briefly lies among all the history of the others."""
+"""Roughly the most ended jobs that one statement scans. A kind with a short retention is mixed among all others."""
 
 
 class Keep(Struct, frozen=True):
-    """How long the ended jobs of a kind stay, in seconds, and its failed ones; None: as the settings say."""
+    """The retention of a kind's ended jobs and of its failed jobs, in seconds. None uses the app's setting."""
 
     kind: str
     keep_s: float | None = None
@@ -25,7 +24,7 @@ class Keep(Struct, frozen=True):
 
 
 class Rule(Struct, frozen=True):
-    """What one statement removes: jobs of one kind, or of all but `others`; failed ones, or all that did not fail."""
+    """The jobs that one statement deletes: of `kind`, or of all kinds but `others`; either failed or not failed."""
 
     kind: str | None
     failed: bool
@@ -34,9 +33,12 @@ class Rule(Struct, frozen=True):
 
 
 class Pruned(Struct, frozen=True):
-    """How many jobs were removed. What ended before `before` is gone, if none were left over.
+    """The result of one pruning statement.
 
-    `more`: jobs that ended from then on are old enough too, and were not looked at.
+    Attributes:
+        removed: The number of jobs deleted.
+        before: Unless the limit was reached, all of the rule's jobs that ended before this time are gone.
+        more: Whether later jobs are also old enough, but were not scanned.
     """
 
     removed: int
@@ -45,14 +47,12 @@ class Pruned(Struct, frozen=True):
 
 
 def rules(keeps: Iterable[Keep], *, keep_s: float, keep_failed_s: float) -> list[Rule]:
-    """What there is to remove.
+    """Returns the pruning rules. The result is deterministic, and no job matches more than one rule.
 
     Args:
-        keeps: the kinds with times of their own, each once.
-        keep_s: how long others stay.
-        keep_failed_s: how long failed jobs stay; never shorter than those that did not fail.
-
-    Returns: the rules, the same for the same arguments; no job falls under two.
+        keeps: The kinds that have their own retention, each listed once.
+        keep_s: The default retention.
+        keep_failed_s: The default retention of failed jobs. They are kept at least as long as other jobs.
     """
     own = sorted(keeps, key=lambda keep: keep.kind)
     kinds = tuple(keep.kind for keep in own)
@@ -61,7 +61,7 @@ def rules(keeps: Iterable[Keep], *, keep_s: float, keep_failed_s: float) -> list
         Rule(None, True, max(keep_s, keep_failed_s), kinds),
     ]
     for keep in own:
-        stays_s = keep_s if keep.keep_s is None else keep.keep_s
+        kept_s = keep_s if keep.keep_s is None else keep.keep_s
         failed_s = keep_failed_s if keep.keep_failed_s is None else keep.keep_failed_s
-        found += [Rule(keep.kind, False, stays_s), Rule(keep.kind, True, max(stays_s, failed_s))]
+        found += [Rule(keep.kind, False, kept_s), Rule(keep.kind, True, max(kept_s, failed_s))]
     return found

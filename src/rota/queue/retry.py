@@ -1,7 +1,4 @@
-"""How long a failed try waits before the next one. Pure: the random source is an argument.
-
-Spec: job queue, "Leases, heartbeats and the stall kill" (a wait of 30 seconds; doubling waits with a cap).
-"""
+"""Retry policies: the backoff between a failed try and the next one. The source of randomness is an argument."""
 
 import inspect
 from collections.abc import Iterable
@@ -12,54 +9,69 @@ from typing import Any, Final, Protocol, SupportsFloat
 from rota.queue.validation import is_number
 
 WAIT_S_MAX: Final = 100 * 365.25 * 24 * 3600.0
-"""A hundred years, as in `enqueue`. The database takes no wait without an end, and one would hold up its batch."""
+"""The longest backoff: 100 years, as for `enqueue`. The database rejects an infinite one, along with its whole
+batch.
+"""
 
 
 class RetryWaits(Protocol):
-    """Anything with this method can be a kind's `retry`."""
+    """The interface of a retry policy. Any object with this method can be a kind's `retry`."""
 
     def wait_s(self, tries: int, *, random: Random) -> float:
-        """Seconds to wait after the try with this number (1 for the first) has failed."""
+        """Returns the seconds to wait after try number `tries` has failed. The first try is number 1."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Fixed:
-    """The same wait after each failed try: 0 seconds to a hundred years."""
+    """A retry policy with a constant backoff. Pass it to `@app.job` as `retry=`.
+
+    Attributes:
+        seconds: The delay after each failed try (attempt), from 0 seconds to 100 years.
+    """
 
     seconds: float = 30.0
 
     def wait_s(self, tries: int, *, random: Random) -> float:
+        """Returns `seconds`, whatever the number of tries."""
         return self.seconds
 
     def faults(self) -> Iterable[tuple[bool, str]]:
-        """What must hold, and what is said where it does not."""
+        """Yields each validation condition, with the message to use if it is false."""
         yield is_number(self.seconds, 0, WAIT_S_MAX), f"has retry={self!r}; give seconds from 0 to {WAIT_S_MAX:,.0f}"
 
 
 @dataclass(frozen=True, slots=True)
 class Exponential:
-    """Waits that double from `first_s` to `cap_s`, 0 seconds to a hundred years, each moved by up to `jitter` of itself
-    (0 to 1) either way."""
+    """A retry policy with exponential backoff and jitter. Pass it to `@app.job` as `retry=`.
+
+    The delay doubles after each failed try (attempt), up to `cap_s`.
+
+    Attributes:
+        first_s: The delay after the first failed try, from 0 seconds to 100 years.
+        cap_s: The longest delay, including jitter, from 0 seconds to 100 years.
+        jitter: The fraction, from 0 to 1, by which each delay is randomly lengthened or shortened.
+    """
 
     first_s: float = 30.0
     cap_s: float = 12 * 3600.0
     jitter: float = 0.1
 
     def wait_s(self, tries: int, *, random: Random) -> float:
-        # The exponent is bounded so that the power of a job with a thousand tries is still a number.
+        """Returns the seconds to wait after try number `tries` has failed. The first try is number 1."""
+        # The exponent is capped so that the power cannot overflow after many tries.
         wait = min(self.cap_s, self.first_s * 2.0 ** min(max(tries, 1) - 1, 60))
         return min(self.cap_s, wait * (1 + self.jitter * (2 * random.random() - 1)))
 
     def faults(self) -> Iterable[tuple[bool, str]]:
-        """What must hold, and what is said where it does not."""
+        """Yields each validation condition, with the message to use if it is false."""
         waits = is_number(self.first_s, 0, WAIT_S_MAX) and is_number(self.cap_s, 0, WAIT_S_MAX)
         yield waits, f"has retry={self!r}; give first_s and cap_s from 0 to {WAIT_S_MAX:,.0f} seconds"
         yield is_number(self.jitter, 0, 1), f"has retry={self!r}; give a jitter from 0 to 1"
 
 
 def policy_faults(policy: Any) -> Iterable[tuple[bool, str]]:
-    """The conditions for a kind's `retry`, each with the message for when it does not hold."""
+    """Yields each validation condition for a kind's `retry`, with the message to use if it is false."""
     if isinstance(policy, Fixed | Exponential):
         yield from policy.faults()
     method = getattr(policy, "wait_s", None)
@@ -80,9 +92,10 @@ def policy_faults(policy: Any) -> Iterable[tuple[bool, str]]:
 
 
 def wait_after(policy: RetryWaits, tries: int, *, random: Random) -> float:
-    """Asks a policy for the seconds to wait.
+    """Returns the backoff that a policy computes. The policy's own exceptions propagate.
 
-    Raises: TypeError if it returns no number; anything that the policy raises.
+    Raises:
+        TypeError: The policy did not return a number.
     """
     wait_s: object = policy.wait_s(tries, random=random)
     if not isinstance(wait_s, SupportsFloat):

@@ -1,9 +1,7 @@
-"""Roles: which kinds, and with them which passes, a server takes. Pure.
+"""Roles (queues, or worker groups): which kinds and passes a worker runs.
 
-A kind names its role in code, or it has the role `default`. A server has the role `all`, or a list of roles. The table
-`[roles]` of rota.toml may say for a role which kinds it has; then the code's word does not count for that role.
-
-Spec: job queue, "Server roles".
+A kind declares its role in code, or has the role `default`. A worker has the role `all`, or a list of roles. The table
+`[roles]` in rota.toml can list the kinds of a role, which overrides the declarations for that role.
 """
 
 import re
@@ -17,19 +15,20 @@ DEFAULT_ROLE: Final = "default"
 
 
 def is_role(name: object) -> bool:
-    """Whether this can be the role of a kind."""
+    """Returns whether this is a valid role for a kind."""
     return isinstance(name, str) and re.fullmatch(r"[a-z0-9_-]{1,50}", name) is not None and name != ALL_ROLES
 
 
 def kinds_of(roles: Sequence[str], *, kinds: Mapping[str, str], table: Mapping[str, Sequence[str]]) -> frozenset[str]:
-    """The kinds that a server with these roles takes.
+    """Returns the kinds that a worker with these roles runs.
 
     Args:
-        roles: the server's.
-        kinds: the roles of the program's kinds, by kind.
-        table: what `[roles]` says: kinds by role.
+        roles: The worker's roles.
+        kinds: The role of each of the application's kinds.
+        table: The kinds of each role, from `[roles]`.
 
-    Raises: SettingsError for a role that nothing has, and for a kind that the program does not have.
+    Raises:
+        SettingsError: A role is unknown, or `[roles]` names an unknown kind.
     """
     for role, named in table.items():
         for kind in named:

@@ -1,9 +1,7 @@
-"""What is known of the worker processes: what each says of itself, and which kinds none of them takes. Pure data.
+"""The registrations of worker processes in the table `servers`, and the kinds that none of them runs.
 
-Nothing is recovered by it: whether a job's holder lives does not matter to the sweep. It is for people, for the
-passes (whose code is live), and for telling that work waits which nobody takes.
-
-Spec: job queue, "Server roles".
+Recovery does not depend on this table: the sweep looks only at leases. It is used for monitoring, for finding which
+passes are still declared, and for warning about jobs that no worker will run.
 """
 
 from collections.abc import Mapping
@@ -16,43 +14,45 @@ from rota.queue.capacity_report import ServerFacts
 from rota.queue.periodic import Declared
 
 SEEN_EVERY_S: Final = 15.0
-"""How often a worker says that it lives: as often as that it waits for work."""
+"""How often a worker refreshes its row. It refreshes its idle registration at the same interval."""
 LIVE_S: Final = 60.0
-"""A worker that has said nothing for so long (three times in a row) is not counted on."""
+"""A worker that has not refreshed its row for this long has missed three updates, and does not count as live."""
 STALE_S: Final = 600.0
-"""Its row goes after this time; until then people see when it was last there."""
+"""Its row is deleted after this time. Until then, operators can see when it was last alive."""
 CLOCK_AHEAD_S: Final = 5.0
-"""A stored time that is further ahead of the database's clock was written under another clock: statements that run at
-once differ by less, and clocks that are slewed never step."""
+"""A stored time that is further than this in the future shows that the database's clock was set back.
+
+Concurrent statements differ by less, and a clock that is slewed never jumps.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Glance:
-    """A look at the database's clock: what it said, and when it was asked and had answered, on the lease clock."""
+    """A reading of the database's clock, with the lease-clock times at which it was requested and received."""
 
     asked_at: float
-    said: datetime
+    database_time: datetime
     answered_at: float
 
 
 def set_back_between(before: Glance, after: Glance) -> bool:
-    """Whether the database's clock was set back between two looks, by more than CLOCK_AHEAD_S."""
+    """Returns whether the database's clock was set back by more than `CLOCK_AHEAD_S` between two readings."""
     at_least_s = after.asked_at - before.answered_at
-    return (after.said - before.said).total_seconds() < at_least_s - CLOCK_AHEAD_S
+    return (after.database_time - before.database_time).total_seconds() < at_least_s - CLOCK_AHEAD_S
 
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """What a worker process says of itself at its start.
+    """The data that a worker process registers when it starts.
 
     Attributes:
-        holder: this start of this process.
-        version: of Rota.
-        role: as it was set, such as `all` or `api, builds`.
-        settings_digest: equal for servers with equal settings.
-        kinds: the kinds that it takes, each with its limit.
-        passes: all passes of its program, also those that its role leaves to others.
-        limits: of its kinds, those that hold over all servers: `fleet`, `tenant`, `fair`, `rate_count` and `rate_s`.
+        holder: The unique name of this start of the process.
+        version: The version of Rota.
+        role: The configured roles, such as `all` or `api, builds`.
+        settings_digest: A hash that is equal for workers with equal settings.
+        kinds: The kinds that it runs, each with its concurrency limit.
+        passes: All passes of its application, including those of other roles.
+        limits: The fleet-wide limits of its kinds: `fleet`, `tenant`, `fair`, `rate_count` and `rate_s`.
     """
 
     holder: Holder
@@ -68,8 +68,9 @@ class Server:
 
 @dataclass(frozen=True, slots=True)
 class ServerRow(Server):
-    """A worker process as people see it. `live`: it was there in the last LIVE_S seconds. `facts`: what it said last of
-    what holds its jobs back."""
+    """A worker's row. `live` is whether it was seen in the last `LIVE_S` seconds, and `facts` is its capacity
+    report.
+    """
 
     running: Mapping[str, int]
     draining: bool
@@ -81,7 +82,7 @@ class ServerRow(Server):
 
 @dataclass(frozen=True, slots=True)
 class OrphanKind:
-    """A kind whose work waits and that no live server takes; `due_at` is when the oldest of it was or will be due."""
+    """A kind with waiting jobs that no live worker runs. `due_at` is the earliest due time among those jobs."""
 
     kind: str
     due_at: datetime

@@ -1,21 +1,21 @@
-"""What a program may give as a number or an id. Pure: the callers say in their own words what is wrong."""
+"""Checks for numbers and ids that an application passes in. The callers word their own error messages."""
 
 from typing import Any, Final
 from uuid import UUID
 
 PRIORITY_MAX: Final = 2**31 - 1
-"""Priorities go from its negative to this."""
+"""Priorities range from `-PRIORITY_MAX` to `PRIORITY_MAX`."""
 
 
 def is_number(value: Any, lowest: float, highest: float, *, whole: bool = False) -> bool:
-    """Whether this is a number from `lowest` to `highest`; NaN is none, and neither are True and False."""
+    """Returns whether this is a number from `lowest` to `highest`. NaN, True and False are not."""
     if isinstance(value, bool) or not isinstance(value, int if whole else int | float):
         return False
     return lowest <= value <= highest
 
 
 def as_uuid(value: Any) -> UUID | None:
-    """The uuid that this is or says; None if it is none."""
+    """Returns a UUID or its text as a UUID, and None for anything else."""
     if isinstance(value, UUID):
         return value
     try:

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rota.ids import Holder, JobId
-from rota.queue.claim_cursor import LEVELS_MAX, WHOLE_EVERY_S_MAX, WHOLE_SHARE, ClaimCursor, ClaimCursors, FullScans
+from rota.queue.claim_cursor import LEVELS_MAX, FULL_SCAN_INTERVAL_S_MAX, FULL_SCAN_COST_FACTOR, ClaimCursor, ClaimCursors, FullScans
 from rota.queue.job import ClaimedJob, ClaimRequest, NewJob, Release
 from rota.queue.memory.store import MemoryStore
 
@@ -61,11 +61,11 @@ def test_a_whole_claim_is_due_after_a_multiple_of_what_it_took() -> None:
     wholes = FullScans()
     assert wholes.due(0.0)
     wholes.was(sent_at=100.0, took_s=0.1)
-    assert not wholes.due(100.0 + WHOLE_SHARE * 0.1 - 0.01)
-    assert wholes.due(100.0 + WHOLE_SHARE * 0.1 + 0.01)
+    assert not wholes.due(100.0 + FULL_SCAN_COST_FACTOR * 0.1 - 0.01)
+    assert wholes.due(100.0 + FULL_SCAN_COST_FACTOR * 0.1 + 0.01)
     wholes.was(sent_at=100.0, took_s=60.0)
-    assert not wholes.due(100.0 + WHOLE_EVERY_S_MAX - 0.01)
-    assert wholes.due(100.0 + WHOLE_EVERY_S_MAX)
+    assert not wholes.due(100.0 + FULL_SCAN_INTERVAL_S_MAX - 0.01)
+    assert wholes.due(100.0 + FULL_SCAN_INTERVAL_S_MAX)
 
 
 def test_quick_whole_claims_leave_no_room_for_marks(clocked: Clocked) -> None:
@@ -84,7 +84,7 @@ def test_what_is_behind_a_mark_is_found_in_bounded_time(clocked: Clocked) -> Non
     (old,) = clocked.add(run_after=START)
     clocked.queue.release([Release(first.lease)])
     assert clocked.claim(9) == ([], [ClaimCursor(KIND, 0, run_after=second.run_after, job_id=second.id)])
-    clocked.now_s += WHOLE_EVERY_S_MAX
+    clocked.now_s += FULL_SCAN_INTERVAL_S_MAX
     jobs, marks = clocked.claim(9)
     assert marks == []
     assert [job.id for job in jobs] == [old, first.id]

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from rota.ids import BatchId, Holder, JobId
 from rota.lease import Lease
-from rota.queue.capacity_report import heard
+from rota.queue.capacity_report import decode_facts
 from rota.queue.claim_cursor import ClaimCursor
 from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept
 from rota.queue.pause import Pause, PauseScope
@@ -149,7 +149,7 @@ def server_from_row(row: Mapping[str, Any]) -> ServerRow:
     values["holder"] = Holder(values["holder"])
     for name in ("kinds", "running", "limits"):
         values[name] = json.loads(values[name])
-    values["facts"] = heard(values["facts"])
+    values["facts"] = decode_facts(values["facts"])
     values["passes"] = {name: Declared(**declared) for name, declared in json.loads(values["passes"]).items()}
     return ServerRow(**values)
 

@@ -17,7 +17,7 @@ from rota.errors import BatchNotFound, JobNotFound
 from rota.ids import BatchId, Holder, JobId
 from rota.io.postgres.database import Connection, Database
 from rota.lease import Lease, Renewal
-from rota.queue.capacity_report import NO_FACTS, UNCLAIMED_MAX, ServerFacts, said
+from rota.queue.capacity_report import NO_FACTS, UNCLAIMED_MAX, ServerFacts, encode_facts
 from rota.queue.claim_cursor import ClaimCursor
 from rota.queue.history import LOG_LINES_MAX, LOG_RUNS_KEPT, LogEntry, OverlapReport, StoredLogEntry, Try, TryEnd
 from rota.queue.io.completion import SWEEP_MAX, Completions
@@ -623,7 +623,7 @@ class Store:
             "serve.sql", server.holder, server.host, server.pid, server.version, server.role, server.settings_digest,
             json.dumps(dict(server.kinds)), json.dumps(dict(running)),
             json.dumps({name: asdict(declared) for name, declared in server.passes.items()}), draining,
-            json.dumps(dict(server.limits)), stale_s, said(facts), now,
+            json.dumps(dict(server.limits)), stale_s, encode_facts(facts), now,
         )  # fmt: skip
         seen_at: datetime = rows[0]["seen_at"]
         return seen_at

@@ -1,4 +1,4 @@
-"""Reads type annotations: which types one allows, and which it declares for fields and items. Pure."""
+"""Inspects type annotations: the types that one allows, and the types that it declares for fields and items."""
 
 import dataclasses
 import functools
@@ -13,7 +13,7 @@ _WRAPPERS: Final = (Annotated, Final, typing.Required, typing.NotRequired)
 
 
 def alternatives(annotation: Any) -> list[Any]:
-    """The members of a union, or the one type, without `Annotated`, `NewType` and aliases around them."""
+    """Returns the members of a union, or the single type, with `Annotated`, `NewType` and aliases unwrapped."""
     if annotation is None:
         return [types.NoneType]
     if annotation is object or isinstance(annotation, typing.TypeVar):
@@ -35,7 +35,7 @@ def alternatives(annotation: Any) -> list[Any]:
 
 
 def allows(annotations: Iterable[Any], value: Any) -> bool:
-    """Whether one of these annotations allows the value's class; items and fields are not examined."""
+    """Returns whether any of the annotations allows the value's class. Items and fields are not examined."""
     for one in _flat(annotations):
         cls = typing.get_origin(one) or one
         if cls is Any or cls in type(value).__mro__:
@@ -44,12 +44,12 @@ def allows(annotations: Iterable[Any], value: Any) -> bool:
 
 
 def is_untyped(annotations: Iterable[Any]) -> bool:
-    """Whether these annotations allow any value."""
+    """Returns whether these annotations allow any value."""
     return Any in _flat(annotations)
 
 
 def of_items(annotations: Iterable[Any]) -> list[Any]:
-    """The annotations that these declare for the items of a list, tuple or set."""
+    """Returns the annotations that these declare for the items of a list, tuple or set."""
     found: list[Any] = []
     for one, cls in _containers(annotations):
         if not issubclass(cls, Mapping):
@@ -59,20 +59,20 @@ def of_items(annotations: Iterable[Any]) -> list[Any]:
 
 
 def of_entries(annotations: Iterable[Any]) -> tuple[list[Any], list[Any]]:
-    """The annotations that these declare for the keys and for the values of a mapping."""
+    """Returns the annotations that these declare for the keys and for the values of a mapping."""
     pairs = [typing.get_args(one) for one, cls in _containers(annotations) if issubclass(cls, Mapping)]
     pairs = [pair if len(pair) == 2 else (Any, Any) for pair in pairs] or [(Any, Any)]
     return [key for key, _ in pairs], [value for _, value in pairs]
 
 
 def typed_dict_in(annotations: Iterable[Any]) -> Any:
-    """The TypedDict among these annotations, if there is one."""
+    """Returns the TypedDict among these annotations, or None."""
     return next((cls for _, cls in _containers(annotations) if hasattr(cls, "__required_keys__")), None)
 
 
 @functools.lru_cache(maxsize=1024)
 def of_fields(cls: Any) -> Mapping[str, Any]:
-    """The annotations of a class's fields by name; none if they cannot be resolved."""
+    """Returns the annotations of a class's fields by name. The result is empty if they cannot be resolved."""
     if hasattr(cls, "model_fields"):
         return {name: field.annotation for name, field in cls.model_fields.items()}
     try:
@@ -82,13 +82,13 @@ def of_fields(cls: Any) -> Mapping[str, Any]:
 
 
 def is_record(cls: type) -> bool:
-    """Whether this is a dataclass, a Struct, an attrs class or a pydantic model."""
+    """Returns whether this is a dataclass, a Struct, an attrs class or a pydantic model."""
     marks = ("__attrs_attrs__", "__pydantic_fields_set__")
     return dataclasses.is_dataclass(cls) or issubclass(cls, msgspec.Struct) or any(hasattr(cls, each) for each in marks)
 
 
 def classes_in(annotation: Any) -> set[type]:
-    """All classes that an annotation refers to, also through items and fields."""
+    """Returns all classes that an annotation refers to, including through items and fields."""
     found: set[type] = set()
     seen: dict[int, Any] = {}
     todo = [annotation]

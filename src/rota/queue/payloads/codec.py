@@ -1,11 +1,8 @@
-"""Payloads and results as JSON: what may be stored, and how a stored one becomes the handler's type. Pure.
+"""Encodes payloads and results as JSON, and decodes stored JSON into a handler's type.
 
-PostgreSQL's jsonb holds neither U+0000 nor a lone surrogate, and JSON holds neither NaN nor infinity; a value with one
-of them is refused here, by the name of its field, before anything is sent. `rota.queue.payloads.round_trip` adds the
-check
-that a payload reaches its handler unchanged.
-
-Spec: job queue, "The table" (payload).
+PostgreSQL's jsonb cannot hold U+0000 or a lone surrogate, and JSON cannot hold NaN or infinity. Such a value is
+rejected here, with the path of its field, before anything is sent. `round_trip` adds the check that a payload reaches
+its handler unchanged.
 """
 
 import dataclasses
@@ -27,29 +24,29 @@ from rota.queue.payloads.annotations import alternatives
 from rota.queue.payloads.scalars import from_json, to_builtin
 
 PAYLOAD_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Bytes of JSON text in one payload or result. Larger things belong into an object store, and their address here."""
+"""The most bytes of JSON in one payload or result. Larger data belongs in an object store, with its key in the job."""
 
 TEXT_BYTES_MAX: Final = 8 * 1024
-"""Bytes of an error or a progress text; longer ones are cut."""
+"""Error and progress texts are truncated to this many bytes."""
 
 DEPTH_MAX: Final = 500
-"""Levels of nesting in one payload, result or progress."""
+"""The deepest nesting allowed in a payload, result or progress value."""
 
 MASKED: Final = "is a secret, which Rota does not store: pass an id and load the secret in the handler, or use a str"
 
 _PYDANTIC_DEPTH_MAX: Final = 200
-"""Levels of nesting that the JSON parser of pydantic reads."""
+"""The deepest nesting that pydantic's JSON parser accepts."""
 _TOO_DEEP: Final = f"is nested over {DEPTH_MAX} levels deep, or contains itself"
 _PATH_CHARS_MAX: Final = 120
 
 
 def is_model(value: Any) -> bool:
-    """Whether this is an instance of a pydantic model."""
+    """Returns whether this is an instance of a pydantic model."""
     return hasattr(value, "model_dump") and not isinstance(value, type)
 
 
 def is_secret(value: Any) -> bool:
-    """Whether this is a SecretStr, a SecretBytes or a similar wrapper."""
+    """Returns whether this is a SecretStr, a SecretBytes or a similar wrapper."""
     return hasattr(value, "get_secret_value")
 
 
@@ -67,7 +64,7 @@ def _encodable(value: Any, **dump_options: bool) -> Any:
 
 @functools.lru_cache(maxsize=1024)
 def _fallback(model: Any) -> Mapping[str, Any]:
-    """Since 2.11, pydantic can ask its caller about a value of an unknown type, such as a lazy string."""
+    """Returns the `fallback` option if pydantic supports it (2.11 and later), for types such as lazy strings."""
     return {"fallback": _encodable} if "fallback" in inspect.signature(model.model_dump).parameters else {}
 
 
@@ -83,17 +80,16 @@ _STRING_OR_NUMBER: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"|[\d.]++(?:e-\d+|(?P
 
 
 def encode(value: Any, *, what: str = "payload", bytes_max: int = PAYLOAD_BYTES_MAX, as_input: bool = False) -> str:
-    """Turns a value into JSON text that the database will take.
+    """Encodes a value as JSON text that the database accepts.
 
     Args:
-        value: anything JSON can say, a dataclass, a TypedDict, a msgspec Struct, a pydantic model.
-        what: how to call it in an error.
-        bytes_max: the limit in bytes of UTF-8.
-        as_input: write pydantic models as input for their own class, without computed fields and aliases.
+        value: A JSON value, dataclass, TypedDict, msgspec Struct or pydantic model.
+        what: What to call the value in error messages.
+        bytes_max: The size limit, in bytes of UTF-8.
+        as_input: Whether to write pydantic models as input for their own class, without computed fields and aliases.
 
-    Returns: JSON text.
-
-    Raises: PayloadError with the field's path.
+    Raises:
+        PayloadError: The value cannot be stored. The error has the path of the field.
     """
     try:
         data = _encode_as_input(value) if as_input else _encode(value)
@@ -106,11 +102,11 @@ def encode(value: Any, *, what: str = "payload", bytes_max: int = PAYLOAD_BYTES_
             f"The {what} has {len(data):,} bytes of JSON; at most {bytes_max:,} are allowed. "
             "Store the bytes elsewhere and put their address here."
         )
-    # Searched as text: `in` takes eight times as long on short bytes.
+    # Search the decoded text, because `in` is eight times slower on short bytes objects.
     text = data.decode()
     if len(text) > 2 * DEPTH_MAX and _is_too_deep(text):
         raise _cannot_store(what, "$", _TOO_DEEP)
-    # msgspec writes NaN as null and U+0000 as an escape: the slow search runs only where one of them may be.
+    # msgspec writes NaN as null and U+0000 as an escape, so the slow search is needed only if the text has either.
     if "\\u0000" in text or ("null" in text and not is_plain(value, text)):
         fault = _find_fault(msgspec.to_builtins(value, str_keys=True, enc_hook=_encodable))
         if fault is not None:
@@ -119,7 +115,7 @@ def encode(value: Any, *, what: str = "payload", bytes_max: int = PAYLOAD_BYTES_
 
 
 def is_plain(value: Any, text: str) -> bool:
-    """Whether a value consists only of JSON values, so that its JSON text reads back as an equal one."""
+    """Returns whether a value consists only of JSON values, so that its text decodes to an equal value."""
     if not isinstance(value, (dict, list)):
         return value is None or isinstance(value, (str, int))
     try:
@@ -129,7 +125,7 @@ def is_plain(value: Any, text: str) -> bool:
 
 
 def _without_exponent(token: re.Match[str]) -> str:
-    """jsonb turns 1e23 into an integer, which differs from that float. With a decimal place it stays a float."""
+    """Writes a number without its exponent. jsonb would turn 1e23 into an integer, which differs from that float."""
     if not token["exponent"]:
         return token[0]
     digits = f"{Decimal(token[0]):f}"
@@ -148,7 +144,7 @@ def _is_too_deep(text: str) -> bool:
 
 
 def _is_deeper(value: Any, depth: int) -> bool:
-    """Whether a JSON value has more than so many levels of arrays and objects."""
+    """Returns whether a JSON value has more than `depth` levels of arrays and objects."""
     level = [value] if isinstance(value, dict | list) else []
     for _ in range(depth):
         if not level:
@@ -165,16 +161,13 @@ def _cannot_store(what: str, path: str, reason: str) -> PayloadError:
 
 
 def short_path(path: str) -> str:
-    """A field's path for a message: a long one loses its middle."""
+    """Shortens a long field path for an error message by cutting out its middle."""
     half = _PATH_CHARS_MAX // 2
     return path if len(path) <= _PATH_CHARS_MAX else f"{path[:half]}…{path[-half:]}"
 
 
 def check_text(name: str, text: str | None) -> None:
-    """Refuses text that PostgreSQL cannot hold, such as a tenant or a key with U+0000.
-
-    Raises: PayloadError that names it.
-    """
+    """Raises `PayloadError` if PostgreSQL cannot store the text, such as a tenant or a key that contains U+0000."""
     if text is None:
         return
     fault = _text_fault(text)
@@ -183,7 +176,7 @@ def check_text(name: str, text: str | None) -> None:
 
 
 def cut_text(text: str, *, bytes_max: int = TEXT_BYTES_MAX) -> str:
-    """Makes any text storable: cut by bytes at a code-point border, U+0000 and lone surrogates replaced."""
+    """Makes any text storable: replaces U+0000 and lone surrogates, and truncates it at a character boundary."""
     raw = text.replace("\0", "\N{REPLACEMENT CHARACTER}").encode("utf-8", "replace")
     if len(raw) <= bytes_max:
         return raw.decode()
@@ -191,14 +184,15 @@ def cut_text(text: str, *, bytes_max: int = TEXT_BYTES_MAX) -> str:
 
 
 def decoder(payload_type: Any, *, catches_all: bool = False) -> Callable[[str], Any]:
-    """Makes the function that turns stored JSON text into the handler's type; it raises PayloadError with the path.
+    """Returns a function that decodes stored JSON into the handler's type, or raises `PayloadError` with the path.
 
     Args:
-        payload_type: a dataclass, TypedDict, msgspec Struct, pydantic model, builtin type, or `Any`.
-        catches_all: also turn an unexpected exception of the type's own code into a PayloadError. A worker does not:
-            there it is a failed try, and the next one may succeed.
+        payload_type: A dataclass, TypedDict, msgspec Struct, pydantic model, built-in type, or `Any`.
+        catches_all: Whether unexpected exceptions from the type's own code also become a `PayloadError`. A worker
+            passes False: there such an exception is a failed try, and the next try may succeed.
 
-    Raises: TypeError if this type cannot be decoded into at all.
+    Raises:
+        TypeError: JSON cannot be decoded into this type at all.
     """
     if hasattr(payload_type, "model_validate_json"):
         decode: Callable[[str], Any] = functools.partial(_validate_pydantic, payload_type)
@@ -214,7 +208,7 @@ def decoder(payload_type: Any, *, catches_all: bool = False) -> Callable[[str], 
             # A job that was enqueued without a payload has `{}`.
             if takes_none and text == "{}":
                 return None
-            if catches_all or isinstance(error, _Unfit | msgspec.DecodeError | RecursionError):
+            if catches_all or isinstance(error, _ModelError | msgspec.DecodeError | RecursionError):
                 raise _decode_error(error) from None
             raise
 
@@ -222,7 +216,7 @@ def decoder(payload_type: Any, *, catches_all: bool = False) -> Callable[[str], 
 
 
 def accepts_none(payload_type: Any) -> bool:
-    """Whether a type names None, as `int | None` does."""
+    """Returns whether a type explicitly includes None, as `int | None` does."""
     return types.NoneType in alternatives(payload_type)
 
 
@@ -231,17 +225,19 @@ def _decode_error(error: Exception) -> PayloadError:
         return PayloadError(f"The payload is nested over {DEPTH_MAX} levels deep.")
     if isinstance(error, PayloadError):
         return error
-    if isinstance(error, _Unfit):
+    if isinstance(error, _ModelError):
         return _does_not_fit(str(error), below=error.path)
     if isinstance(error, msgspec.DecodeError):
         inner = error.__cause__
-        return _does_not_fit(str(error), below=inner.path if isinstance(inner, _Unfit) else "")
+        return _does_not_fit(str(error), below=inner.path if isinstance(inner, _ModelError) else "")
     return _does_not_fit(f"its own code raised {type(error).__name__}", below="")
 
 
 def readable(text: str) -> Any:
-    """The value of stored JSON text, for those who look at jobs; the text itself, where Python's json could not read or
-    write the value again: PostgreSQL keeps numbers of more digits, and what is nested deeper."""
+    """Parses stored JSON for display. Returns the text itself if Python's json module could not handle the value.
+
+    PostgreSQL accepts longer numbers and deeper nesting than Python does.
+    """
     try:
         value = json.loads(text)
     except (ValueError, RecursionError):
@@ -252,12 +248,12 @@ def readable(text: str) -> Any:
 def _does_not_fit(reason: str, *, below: str) -> PayloadError:
     match = re.search(r" - at `(.+)`$", reason)
     path = (match.group(1) if match else "$") + below
-    said = reason[: match.start()] if match else reason
-    return PayloadError(f"The payload does not fit the handler's type: {short_path(path)}: {said}.", path=path)
+    message = reason[: match.start()] if match else reason
+    return PayloadError(f"The payload does not fit the handler's type: {short_path(path)}: {message}.", path=path)
 
 
-class _Unfit(ValueError):
-    """Why a pydantic model refuses a value, and the steps from the model to its place."""
+class _ModelError(ValueError):
+    """A pydantic validation error. `path` leads from the model to the invalid field."""
 
     def __init__(self, reason: str, *, path: str) -> None:
         super().__init__(reason)
@@ -265,7 +261,7 @@ class _Unfit(ValueError):
 
 
 def _decodable(wanted: Any, value: Any) -> Any:
-    """Converts to a type that msgspec does not know; msgspec refuses a result that is not of that type."""
+    """Converts to a type that msgspec does not know. msgspec rejects the result if it is not of that type."""
     if hasattr(wanted, "model_validate_json"):
         return _validate_pydantic(wanted, _encode(value))
     return from_json(wanted, value)
@@ -273,7 +269,10 @@ def _decodable(wanted: Any, value: Any) -> Any:
 
 @functools.cache
 def _by_name(model: Any) -> Mapping[str, bool]:
-    """A model is stored by the names of its fields, and reads its aliases alone unless told: since pydantic 2.11."""
+    """Returns the `by_name` option if pydantic supports it (2.11 and later).
+
+    A model is stored under its field names, but by default it reads only their aliases.
+    """
     return {"by_name": True} if "by_name" in inspect.signature(model.model_validate_json).parameters else {}
 
 
@@ -290,7 +289,7 @@ def _validate_pydantic(model: Any, text: str | bytes) -> Any:
                 f"The payload is nested over {_PYDANTIC_DEPTH_MAX} levels deep, the limit of pydantic."
             ) from None
         path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
-        raise _Unfit(first["msg"], path=path) from None
+        raise _ModelError(first["msg"], path=path) from None
 
 
 def _text_fault(text: str) -> str | None:
@@ -299,12 +298,12 @@ def _text_fault(text: str) -> str | None:
     try:
         text.encode()
     except UnicodeEncodeError as error:
-        return f"has a lone surrogate (U+{ord(text[error.start]):04X}), which is no Unicode text"
+        return f"has a lone surrogate (U+{ord(text[error.start]):04X}), which is not valid Unicode"
     return None
 
 
 def _find_fault(root: Any) -> tuple[str, str] | None:
-    """The path and the reason of the first thing in a value that JSON in PostgreSQL cannot hold."""
+    """Returns the path of the first part of a value that jsonb cannot hold, and the reason."""
     # A loop, because the caller's stack may have no room for DEPTH_MAX more calls.
     stack: list[tuple[str, Any, Iterator[tuple[str, Any]]]] = [("", [], iter([("$", root)]))]
     while stack:
@@ -368,7 +367,7 @@ def _is_tree(value: Any) -> bool:
 
 
 def fields_of(value: Any) -> dict[str, Any] | None:
-    """The fields of a dataclass, Struct, attrs or pydantic instance by name; None for any other value."""
+    """Returns the fields of a dataclass, Struct, attrs or pydantic instance by name, and None for any other value."""
     cls = type(value)
     if hasattr(cls, "__pydantic_fields_set__"):
         stored = vars(value)
@@ -385,7 +384,7 @@ def fields_of(value: Any) -> dict[str, Any] | None:
 
 
 def children(value: Any) -> Iterator[tuple[str, Any]]:
-    """The values one level down, each with its step in a path."""
+    """Yields the direct children of a value, each with its path segment."""
     named = value if isinstance(value, Mapping) else fields_of(value)
     if named is not None:
         return ((key_step(key), child) for key, child in named.items())
@@ -395,5 +394,5 @@ def children(value: Any) -> Iterator[tuple[str, Any]]:
 
 
 def key_step(key: Any) -> str:
-    """The step in a path that leads to the value of this key."""
+    """Returns the path segment for a mapping key."""
     return "." + cut_text(str(key), bytes_max=80)

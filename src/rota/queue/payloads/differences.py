@@ -1,7 +1,7 @@
-"""Finds the first field in which a decoded payload differs from the enqueued one. Pure.
+"""Finds the first field in which a decoded payload differs from the enqueued one.
 
-A conversion that an annotation asks for is no difference: a tuple for a `list`, a UUID for a `str`, a dict for a
-dataclass. A value that the annotation allows must come back as it is. No reason contains a value.
+A conversion that an annotation asks for is not a difference: a tuple for a `list`, a UUID for a `str`, or a dict for a
+dataclass. A value that the annotation allows must come back unchanged. The reasons never include a value.
 """
 
 import functools
@@ -32,9 +32,9 @@ class Difference:
     """A field that does not arrive as it was enqueued.
 
     Attributes:
-        path: such as `$.parts[2].name`.
-        reason: continues a sentence that starts with the path.
-        of_type: the field's type is at fault, so a handler that takes plain JSON would still get its data.
+        path: The field's path, such as `$.parts[2].name`.
+        reason: The rest of a sentence that starts with the path.
+        of_type: Whether the field's type is at fault, so that a handler which takes plain JSON would get its data.
     """
 
     path: str
@@ -43,7 +43,7 @@ class Difference:
 
 
 class _Pair(NamedTuple):
-    """A value as enqueued and as decoded. `in_record`: it is inside a dataclass, Struct or model of the handler."""
+    """A value as enqueued and as decoded. `in_record` is whether it is inside a dataclass, Struct or model."""
 
     path: str
     sent: Any
@@ -72,7 +72,7 @@ def find_difference(sent: Any, got: Any, payload_type: Any, *, path: str = "$") 
 
 
 def find_loss(root: Any, *, path: str = "$") -> Difference | None:
-    """Finds data of a value that its JSON text does not contain."""
+    """Finds data in a value that would be missing from its JSON text."""
     stack = [(path, root)]
     while stack:
         path, value = stack.pop()
@@ -150,7 +150,7 @@ def _lacks_eq(value: Any) -> bool:
 
 
 def _pair(path: str, sent: Any, got: Any, declared: Sequence[Any], *, in_record: bool) -> _Pair | None:
-    """The pair to compare; None where that is not needed."""
+    """Returns the pair to compare, or None if the two are equal scalars."""
     if type(sent) is type(got) and type(sent) in _ATOMS and sent == got:
         return None
     return _Pair(path, sent, got, declared, in_record)
@@ -250,7 +250,7 @@ def _same_items(sent: Any, got: Any) -> bool:
 
 
 def _converted(pair: _Pair) -> Difference | None:
-    """For a value that arrives as another type: a difference, unless its annotation asks for that."""
+    """Returns the difference for a value that arrives as another type, or None if its annotation asks for that."""
     if not annotations.allows(pair.declared, pair.sent):
         return None
     return Difference(

@@ -1,6 +1,6 @@
-"""Encodes a payload for one handler, and refuses it if the handler would not get what was enqueued. Pure.
+"""Encodes a payload for a handler, and rejects it if the handler would not receive what was enqueued.
 
-The check decodes the JSON text as the worker will and compares the two values. A payload that consists only of JSON
+The check decodes the JSON text as the worker will, and compares the two values. A payload that consists only of JSON
 values is stored exactly as it is, so it is not checked against the handler's type.
 """
 
@@ -24,9 +24,11 @@ _COUNTS: Final = {"id": UUID(int=0), "jobs": 0, "done": 0, "failed": 0, "cancell
 
 
 class PayloadType:
-    """The type that a handler takes.
+    """Encodes and checks payloads for the type that a handler takes.
 
-    Raises: TypeError or NameError if JSON cannot be decoded into that type.
+    Raises:
+        TypeError: JSON cannot be decoded into that type.
+        NameError: One of its annotations cannot be resolved.
     """
 
     def __init__(self, annotation: Any) -> None:
@@ -37,21 +39,23 @@ class PayloadType:
         self._trusts_eq = _has_reliable_eq(annotation)
 
     def encode(self, value: Any) -> str:
-        """The JSON text of a payload.
+        """Returns the JSON text of a payload.
 
-        Raises: PayloadError with the path of a field that cannot be stored or would not arrive unchanged.
+        Raises:
+            PayloadError: A field cannot be stored, or would not arrive unchanged. The error has its path.
         """
         if value is None:
             return self._none
         text, difference = self.try_encode(value)
         if difference is not None:
-            raise _refusal(difference)
+            raise _difference_error(difference)
         return text
 
     def try_encode(self, value: Any) -> tuple[str, Difference | None]:
-        """The JSON text of a payload, and how it would differ in the handler.
+        """Returns the JSON text of a payload, and the first way in which it would differ in the handler.
 
-        Raises: PayloadError if it cannot be stored at all.
+        Raises:
+            PayloadError: The payload cannot be stored at all.
         """
         text = encode(value)
         if type(value) is dict and self._takes_json and _is_flat(value):
@@ -69,9 +73,10 @@ class PayloadType:
         return text, difference
 
     def for_batch(self, text: str) -> str:
-        """The payload of a batch's follow-up, to which the database adds the field `batch` if it is an object.
+        """Checks and returns the payload of a batch's follow-up. If it is an object, the database adds a field `batch`.
 
-        Raises: PayloadError if that field makes the payload invalid.
+        Raises:
+            PayloadError: The added field would make the payload invalid.
         """
         if text == "null":
             return "{}" if self._fits(_with_counts("{}")) else text
@@ -111,12 +116,13 @@ class PayloadType:
 
 
 def encode_for_unknown_handler(value: Any) -> str:
-    """The JSON text of a payload for a kind that this program does not declare.
+    """Returns the JSON text of a payload for a kind that this program does not declare.
 
-    Its handler may take the payload's own class or plain JSON, so only what is wrong for both is refused, and values
-    that the class itself changes.
+    The handler may take either the payload's own class or plain JSON. A payload is therefore rejected only if it is
+    wrong for both, or if its own class would change its values.
 
-    Raises: PayloadError with the field's path.
+    Raises:
+        PayloadError: The payload is rejected. The error has the path of the field.
     """
     if value is None:
         return "{}"
@@ -127,7 +133,7 @@ def encode_for_unknown_handler(value: Any) -> str:
     if difference is not None and difference.of_type:
         difference = find_loss(value)
     if difference is not None:
-        raise _refusal(difference)
+        raise _difference_error(difference)
     return text
 
 
@@ -140,14 +146,14 @@ def _own_type(cls: type) -> PayloadType | None:
 
 
 def _is_flat(value: dict[Any, Any]) -> bool:
-    """Whether this is the most common payload, a few named scalars, for which a loop is the fastest check."""
+    """Returns whether this is a dict of scalars with string keys: the most common payload, and the fastest to check."""
     for key, item in value.items():  # noqa: SIM110 - all() takes twice as long
         if type(key) is not str or type(item) not in _SCALARS:
             return False
     return True
 
 
-def _refusal(difference: Difference) -> PayloadError:
+def _difference_error(difference: Difference) -> PayloadError:
     return PayloadError(
         f"The payload would not reach its handler unchanged: {short_path(difference.path)} {difference.reason}.",
         path=difference.path,
@@ -160,7 +166,7 @@ def _with_counts(text: str) -> str:
 
 
 def _has_reliable_eq(annotation: Any) -> bool:
-    """Whether `==` on values of this type compares all their data, so that equal ones need no slower check."""
+    """Returns whether `==` on this type compares all data, so that equal values need no slower check."""
     return all(_compares_all(cls) for cls in annotations.classes_in(annotation))
 
 

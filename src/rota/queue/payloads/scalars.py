@@ -1,4 +1,4 @@
-"""Converts between the scalar types that msgspec knows and those it does not: paths, subclasses, lazy strings. Pure."""
+"""Converts between the scalar types that msgspec supports and those it does not: paths, subclasses and lazy strings."""
 
 import sys
 from collections.abc import Callable, Mapping
@@ -38,7 +38,7 @@ _COPY_AS: Final[Mapping[type, Callable[[Any, Any], Any]]] = {
 
 
 def to_builtin(value: Any) -> Any:
-    """Returns a subclass instance as its standard type and a lazy string as `str`; any other value unchanged."""
+    """Converts a subclass instance to its standard type, and a lazy string to `str`. Other values are unchanged."""
     cls = type(value)
     if cls in _COPY_AS or cls is bool or value is None:
         return value
@@ -55,9 +55,11 @@ def to_builtin(value: Any) -> Any:
 
 
 def from_json(wanted: Any, value: Any) -> Any:
-    """Converts a JSON value to a path or to a subclass of a standard type; for other types returns it unchanged.
+    """Converts a JSON value to a path or to a subclass of a standard type. For other types, it is returned unchanged.
 
-    Raises: TypeError or ValueError if the value is invalid for that type.
+    Raises:
+        TypeError: The value has the wrong JSON type.
+        ValueError: The wanted type rejects the value.
     """
     if not isinstance(wanted, type):
         return value
