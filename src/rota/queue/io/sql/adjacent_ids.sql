@@ -1,8 +1,8 @@
--- Finds the job ids just below and just above each given id. They decide how many digits identify a job.
+-- Finds the job ids just below and just above each given id. They determine how long a unique id prefix must be.
 -- Parameters: $1 ids uuid[].
--- Rows: id; two at most for each given id.
+-- Rows: id; at most two for each given id.
 -- Locks: none.
--- Index: the primary keys, two lookups in each for each given id.
+-- Index: the primary keys, two lookups in each per given id.
 SELECT adjacent.id
 FROM unnest($1::uuid[]) AS given (id) CROSS JOIN LATERAL (
     (SELECT j.id FROM :"schema".jobs AS j WHERE j.id < given.id ORDER BY j.id DESC LIMIT 1)

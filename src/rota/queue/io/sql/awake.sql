@@ -1,6 +1,6 @@
--- Takes back what wait.sql said: this holder is busy or gone. Also removes what dead holders left behind.
+-- Removes a worker's idle registration (see wait.sql), and any that dead workers left behind.
 -- Parameters: $1 holder text.
 -- Rows: none.
 -- Locks: the removed rows.
--- Index: none; the table holds one row for each sleeping process.
+-- Index: none; the table has one row per idle worker.
 DELETE FROM :"schema".waiting AS w WHERE w.holder = $1 OR w.until < now() - interval '1 minute'

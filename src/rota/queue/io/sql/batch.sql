@@ -1,7 +1,7 @@
--- Shows one batch and how its jobs stand now.
+-- Returns one batch with the current counts of its jobs.
 -- Parameters: $1 id uuid.
--- Rows: one if there is such a batch: id, created_at, ended_at, jobs, then_kind, then_id, and counts of its jobs that
---   are there: open, done, failed, cancelled, expired.
+-- Rows: one if the batch exists: id, created_at, ended_at, jobs, then_kind, then_id, and the counts open, done, failed,
+--   cancelled and expired.
 -- Locks: none.
 -- Index: batches_pkey, open_jobs_batch, ended_jobs_batch.
 SELECT b.id, b.created_at, b.ended_at, b.jobs, b.then_kind, b.then_id,

@@ -1,7 +1,7 @@
--- Begins a batch, in the transaction that adds its jobs.
--- Parameters: $1 id text (a uuid), $2 jobs integer (how many), $3 kind text of the follow-up or null for none,
---   $4 payload jsonb, $5 priority integer, $6 tenant text, $7 max_tries integer and $8 trace text of the follow-up,
---   $9 now timestamptz or null.
+-- Creates a batch. Run it in the transaction that adds the batch's jobs.
+-- Parameters: $1 id text (a uuid), $2 number of jobs integer; the follow-up's $3 kind text (null: no follow-up),
+--   $4 payload jsonb, $5 priority integer, $6 tenant text, $7 max_tries integer and $8 trace text; $9 now timestamptz
+--   or null.
 -- Rows: id.
 -- Locks: the new row.
 -- Index: batches_pkey.

@@ -1,10 +1,11 @@
--- Cancels jobs: a queued one at once; a leased one is marked, its holder is told, and it ends when the holder answers
--- or after the sweep's grace. Asking again only tells the holder again. Gateways are told of runner jobs.
+-- Cancels jobs. A queued job ends at once. A leased job is marked and its worker notified; it ends when the worker
+-- responds, or is swept after the grace period. Repeating the statement only repeats the notification. For runner jobs,
+-- the gateways are notified.
 -- Parameters: $1 ids uuid[] (ascending), $2 reason text, $3 now timestamptz or null.
--- Rows: id, batch_id, state (cancelled, or leased where the holder was asked) of each open job among them.
--- Locks: the rows, in the order of the ids. Enqueues lock in the order of the keys, so give one id, or rows that the
---   transaction has locked already (held_rows.sql).
--- Index: open_jobs_pkey, one look for each id whatever the statistics say (BETWEEN: see finish.sql).
+-- Rows: id, batch_id and state (cancelled, or leased if the worker was notified) of each open job.
+-- Locks: the rows, in id order. Enqueues lock in key order, so pass either one id or rows that the transaction has
+--   already locked (held_rows.sql).
+-- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql).
 WITH clock AS MATERIALIZED (
     SELECT coalesce($3::timestamptz, now()) AS now
 ), held AS MATERIALIZED (

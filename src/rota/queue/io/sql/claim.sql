@@ -1,23 +1,23 @@
--- Takes the next due jobs of each kind, one lease each (I2, I3): state, holder, epoch + 1, tries + 1, lease.
--- Order within a kind: highest priority, oldest run_after, oldest job. The walk goes from priority to priority and
--- reads, in each, only rows that are due, so jobs of the future cost nothing. Where it is given a mark (queue/claim_cursor.py)
--- it begins there, so what is dead before it costs nothing either; other priorities are found as ever. Jobs of paused
--- tenants are passed over.
--- Parameters: $1 kinds text[], $2 free slots integer[], $3 lease_s float8[], $4 max_tries of the kind integer[],
---   $5 lowest priority of each kind integer[] (null: any); marks: $6 kinds text[], $7 priorities integer[],
---   $8 run_afters timestamptz[] and $9 ids uuid[] of the jobs that they are behind, or else $10 ages float8[] (seconds
---   since when nothing due was left); $11 holder text, $12 now timestamptz or null for the database's clock.
--- A person may have set a time that Python does not know, such as 'infinity': the nearest that it does is given.
--- Rows: the claimed jobs with their times as Unix times, in no order; the caller sorts.
--- Locks: the claimed rows, FOR UPDATE SKIP LOCKED; a row that another claim holds is passed over.
--- Index: open_jobs_next to find, open_jobs_pkey to update (an array of ids whatever the statistics say).
+-- Claims the next due jobs of each kind: sets the state, holder and lease, and increments the epoch and the tries.
+-- Within a kind, the order is highest priority, earliest run_after, oldest id. The scan steps from one priority to the
+-- next and reads only due rows in each, so future jobs cost nothing. In a priority that has a claim cursor (a "mark";
+-- see queue/claim_cursor.py) it starts at the cursor, which skips the dead index entries before it. Jobs of paused
+-- tenants are skipped.
+-- Parameters, per kind: $1 kinds text[], $2 free slots integer[], $3 lease_s float8[], $4 the kind's max_tries
+--   integer[], $5 lowest priority integer[] (null: any). Per cursor: $6 kinds text[], $7 priorities integer[], and
+--   either $8 run_afters timestamptz[] and $9 ids uuid[] of the last job claimed, or $10 ages float8[] (seconds since
+--   no job was due). Then $11 holder text, $12 now timestamptz or null for the database's clock.
+-- Rows: the claimed jobs, unordered, with Unix timestamps. Times outside Python's range, such as a manually set
+--   'infinity', are clamped to that range.
+-- Locks: the claimed rows, FOR UPDATE SKIP LOCKED, so rows locked by another claim are skipped.
+-- Index: open_jobs_next to find the jobs, open_jobs_pkey to update them (by an id array, regardless of statistics).
 WITH asked AS MATERIALIZED (
     SELECT a.kind, a.free, a.lease_s, a.max_tries, coalesce(a.lowest, -2147483648) AS lowest,
            coalesce($12::timestamptz, now()) AS now
     FROM unnest($1::text[], $2::integer[], $3::double precision[], $4::integer[], $5::integer[])
          AS a(kind, free, lease_s, max_tries, lowest)
 ), mark AS MATERIALIZED (
-    -- A second behind the clock at the latest: a job is due from the begin of the transaction that adds it.
+    -- Stay at least a second behind the clock: a job is due from the start of its transaction, before it is visible.
     SELECT m.kind, m.priority, m.id,
            least(m.run_after, coalesce($12::timestamptz, now()) - make_interval(secs => 1 + coalesce(m.age_s, 0)))
            AS run_after
@@ -41,7 +41,7 @@ WHERE asked.kind = j.kind
         WITH RECURSIVE level(priority) AS (
             SELECT 2147483648
             UNION ALL
-            -- The next lower one that has a mark, or a row between that and this one.
+            -- The next lower priority that has a cursor or a queued job.
             SELECT (SELECT greatest(known.priority,
                                     (SELECT o.priority FROM :"schema".open_jobs AS o
                                      WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind

@@ -1,17 +1,16 @@
--- Takes the next due jobs of kinds that have limits beyond one server, as claim.sql does of others, by a function that
--- counts and takes in one transaction. What is limited: jobs of the kind, and of each tenant in it, that run in all
--- (by live leases: one that ran out does not count), and jobs that start in a window. By turns: one job of each tenant
--- that has due work and room, from the tenant behind the last turn on, in the order of bytes; what is left of the room
--- in equal shares. Within a tenant, or without turns, the order is that of claim.sql.
--- Parameters, one element for each kind, kinds ascending: $1 kinds text[], $2 free slots integer[], $3 lease_s
---   float8[], $4 max_tries of the kind integer[], $5 lowest priority integer[], $6 fleet limits integer[], $7 tenant
---   limits integer[], $8 by turns boolean[], $9 whose turn was the last text[], $10 starts in a window integer[],
---   $11 the window's seconds float8[] (each of them, from $5 on, null for none); $12 holder text, $13 now timestamptz
---   or null for the database's clock.
--- A person may have set a time that Python does not know, such as 'infinity': the nearest that it does is given.
--- Rows: the claimed jobs with their times as Unix times, in no order.
--- Locks: the claimed rows, FOR UPDATE SKIP LOCKED; for a kind that counts, its claims come one after the other by
---   an advisory lock, in the order of the kinds.
+-- Like claim.sql, for kinds with fleet-wide limits. A function counts and claims in one transaction.
+-- The limits apply to the running jobs of the kind and of each tenant (expired leases do not count), and to the starts
+-- in a time window. Round-robin takes one job from each tenant that has due jobs and spare capacity, in byte order from
+-- the tenant after the one served last, and then divides the remaining slots equally. Within a tenant, or without
+-- round-robin, the order is that of claim.sql.
+-- Parameters, per kind in ascending order: $1 kinds text[], $2 free slots integer[], $3 lease_s float8[], $4 the kind's
+--   max_tries integer[]; then, each null for none, $5 lowest priority integer[], $6 fleet limit integer[], $7 tenant
+--   limit integer[], $8 round-robin boolean[], $9 tenant served last text[], $10 starts per window integer[],
+--   $11 window in seconds float8[]. Then $12 holder text, $13 now timestamptz or null for the database's clock.
+-- Rows: the claimed jobs, unordered, with Unix timestamps. Times outside Python's range, such as a manually set
+--   'infinity', are clamped to that range.
+-- Locks: the claimed rows, FOR UPDATE SKIP LOCKED. Claims of a kind that needs counting are serialised by an advisory
+--   lock, taken in kind order.
 -- Index: open_jobs_next or open_jobs_turn to find, open_jobs_counted to count, open_jobs_pkey to write, starts_pkey.
 SELECT j.id, j.kind, j.tenant, j.payload, j.priority, j.lease_epoch, j.tries, j.max_tries,
        date_part('epoch', least(greatest(j.run_after, '0001-01-02 00:00+00'), '9999-12-30 00:00+00')),

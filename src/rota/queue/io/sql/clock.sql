@@ -1,4 +1,4 @@
--- The database's clock, for a holder that wants to speak of what was before now (I5).
+-- Returns the database's current time.
 -- Parameters: none.
 -- Rows: one: now timestamptz.
 -- Locks: none.

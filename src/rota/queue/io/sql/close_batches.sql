@@ -1,11 +1,11 @@
--- Closes batches that have no open job any more, and adds their follow-ups: one for each batch, ever. Whoever ended a
--- job of a batch asks after that commit, so of two that end the last two jobs at the same moment at least one sees
--- both ended, and the row of the batch decides which of them adds the follow-up. A worker that died in between is
--- made up for by the others, which ask for all open batches now and then.
--- An object that is the follow-up's payload gets a field "batch": id, jobs, done, failed, cancelled, expired.
--- Parameters: $1 ids uuid[] or null for any, $2 how many at most integer, $3 now timestamptz or null.
--- Rows: id, then_id (null: no follow-up) of each batch that was closed.
--- Locks: the batches, FOR UPDATE SKIP LOCKED: who holds one is about to close it.
+-- Closes the batches that have no open job, and enqueues their follow-ups, exactly once per batch.
+-- A worker runs this after it commits the completion of a job in a batch. If two workers complete the last two jobs at
+-- the same time, at least one sees both completions, and the lock on the batch decides which adds the follow-up. In
+-- case a worker dies in between, all workers also run it periodically for all open batches.
+-- If the follow-up's payload is an object, it gets a field "batch" with id, jobs, done, failed, cancelled and expired.
+-- Parameters: $1 ids uuid[] (null: any), $2 limit integer, $3 now timestamptz or null.
+-- Rows: id and then_id (null: no follow-up) of each batch that was closed.
+-- Locks: the batches, FOR UPDATE SKIP LOCKED. A transaction that has locked one is about to close it.
 -- Index: batches_open or batches_pkey, then open_jobs_batch and ended_jobs_batch.
 WITH over AS MATERIALIZED (
     SELECT b.* FROM :"schema".batches AS b

@@ -1,10 +1,10 @@
--- Counts jobs by kind and state, in one grouped query: for metrics, lists of an operator and the live view.
--- Parameters: $1 ended jobs too boolean, $2 tenant text or null (a tenant's and those without one; null: all),
---   $3 how many rows at most integer, $4 now timestamptz or null.
--- Rows, the most jobs first: kind, state, count, due (queued, and their time has come), oldest_due_s float8 (null: none
---   is due), overdue (leased, and the lease has run out).
+-- Counts jobs by kind and state in one query, for metrics, operators' lists and `rota top`.
+-- Parameters: $1 include ended jobs boolean, $2 tenant text (selects its jobs and those without a tenant; null: all),
+--   $3 limit integer, $4 now timestamptz or null.
+-- Rows, largest count first: kind, state, count, due (queued and due), oldest_due_s float8 (null: none is due), overdue
+--   (leased with an expired lease).
 -- Locks: none.
--- Index: none helps to count a table; whoever asks often keeps the answer for a while.
+-- Index: none; this scans the tables, so frequent callers should cache the result.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($4::timestamptz, now()) AS now
 )

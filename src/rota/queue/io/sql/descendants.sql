@@ -1,5 +1,4 @@
--- Finds the open jobs that these jobs added as their children, and the children of those, and so on, also through jobs
--- that have ended.
+-- Finds the open descendants of these jobs, following parent links through ended jobs too.
 -- Parameters: $1 ids uuid[].
 -- Rows: id of each open descendant.
 -- Locks: none.

@@ -1,13 +1,13 @@
--- Finds the leases that a holder does not know of, because the answer to its claim was lost, and lets them run out at
--- once: the next sweep takes them as any other lease that ran out, but the try is not counted, for nothing ran. A
--- lease that ran out is left alone, so that asking again takes no second try off. A lease that was claimed later than
--- the holder asked is left alone too: this statement may wait on a line that its holder has given up, and it may have
--- claimed anew since (I2).
--- Parameters: $1 holder text, $2 jobs that it knows uuid[], $3 claimed at this time or earlier timestamptz (by the
---   database's clock, as clock.sql told it before), $4 now timestamptz or null.
+-- Expires the leases that a worker does not know it holds, because the response to its claim was lost. The next sweep
+-- requeues them. The try is not counted, because the job never ran.
+-- Leases that have already expired are skipped, so repeating the statement does not subtract a second try. Leases
+-- claimed after $3 are skipped too: the statement may arrive late on an abandoned connection, after the worker has
+-- claimed more jobs.
+-- Parameters: $1 holder text, $2 the jobs that it knows uuid[], $3 latest claim time timestamptz (read earlier with
+--   clock.sql), $4 now timestamptz or null.
 -- Rows: id of each such job.
 -- Locks: the rows, FOR UPDATE SKIP LOCKED.
--- Index: open_jobs_lease (all leased rows; a claim's answer is seldom lost).
+-- Index: open_jobs_lease. It reads all leased rows, which is acceptable because responses are rarely lost.
 UPDATE :"schema".open_jobs AS j
 SET lease_until = coalesce($4::timestamptz, now()) - interval '1 microsecond',
     tries = greatest(j.tries - 1, 0)

@@ -1,5 +1,5 @@
--- Counts the jobs that ended lately, by kind and state.
--- Parameters: $1 within so many seconds float8, $2 tenant text or null (a tenant's and those without one; null: all),
+-- Counts the recently ended jobs by kind and state.
+-- Parameters: $1 period in seconds float8, $2 tenant text (selects its jobs and those without a tenant; null: all),
 --   $3 now timestamptz or null.
 -- Rows: kind, state, count.
 -- Locks: none.

@@ -1,7 +1,7 @@
--- Adds one job inside the caller's transaction, by the function that serves every language.
+-- Adds one job in the caller's transaction, through the public SQL function `enqueue`.
 -- Parameters: $1 kind text, $2 payload jsonb, $3 priority integer, $4 tenant text, $5 dedupe_key text,
 --   $6 dedupe_scope text, $7 run_after timestamptz, $8 delay_s float8, $9 max_tries integer, $10 trace text,
---   $11 parent_id text, $12 batch_id text (uuids; not every library knows the type),
+--   $11 parent_id text, $12 batch_id text (uuids, as text because not every driver supports the type),
 --   $13 dedupe_window_s float8, $14 now timestamptz or null.
 -- Rows: one: id, created (false: another job holds the key, and id is that job's).
 -- Locks: the new row; waits for an uncommitted job with the same key.

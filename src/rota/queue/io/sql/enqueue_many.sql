@@ -1,10 +1,10 @@
--- Adds many jobs inside the caller's transaction; element n of each array is job n, a null array its default.
+-- Adds many jobs in the caller's transaction. Element n of each array belongs to job n. A null array means defaults.
 -- Parameters: $1 kinds text[], $2 payloads text[] (JSON), $3 priorities integer[], $4 tenants text[],
 --   $5 dedupe_keys text[], $6 dedupe_scopes text[], $7 run_afters timestamptz[], $8 delays_s float8[],
 --   $9 max_tries integer[], $10 traces text[], $11 parent_ids text[],
 --   $12 batch_ids text[] (uuids), $13 dedupe_windows_s float8[], $14 now timestamptz or null.
 -- Rows: id, created for each job, in the order given.
--- Locks: the new rows; waits for uncommitted jobs with the same keys, in the order of the keys (0015_key_order.sql).
+-- Locks: the new rows; waits for uncommitted jobs with the same keys, in key order (see 0015_key_order.sql).
 -- Index: the unique keys of open_jobs, forever_keys and throttle_keys.
 SELECT job.id, job.created
 FROM :"schema".enqueue_many(

@@ -1,7 +1,7 @@
--- Names failed jobs that can be retried (not those of runners), one page in the order of their ids.
--- Parameters: $1 kinds text[] (null: any), $2 ended within so many seconds float8 (null: ever), $3 above uuid (null:
---   from the first), $4 how many at most integer, $5 now timestamptz or null.
--- Rows: id, keyed boolean (it has a key that another job may hold by now).
+-- Returns one page of the failed jobs that can be retried (not runner jobs), in id order.
+-- Parameters: $1 kinds text[] (null: any), $2 ended within this many seconds float8 (null: any time), $3 start after
+--   this id uuid (null: from the first), $4 limit integer, $5 now timestamptz or null.
+-- Rows: id, keyed boolean (whether it has a key that another job may hold by now).
 -- Locks: none.
 -- Index: ended_jobs_not_done.
 SELECT e.id, e.dedupe_scope IN ('open', 'queued') IS TRUE AS keyed

@@ -1,7 +1,7 @@
 -- Counts failed jobs.
--- Parameters: $1 kinds text[] (null: any), $2 ended within so many seconds float8 (null: ever), $3 now or null,
---   $4 boolean: count the jobs of runners in place of those of workers.
--- Rows: kind, count bigint of each kind that has some, in the order of the kinds.
+-- Parameters: $1 kinds text[] (null: any), $2 ended within this many seconds float8 (null: any time), $3 now
+--   timestamptz or null, $4 count runner jobs instead of worker jobs boolean.
+-- Rows: kind and count bigint for each kind with failed jobs, ordered by kind.
 -- Locks: none.
 -- Index: ended_jobs_not_done.
 SELECT e.kind, count(*) AS count

@@ -1,20 +1,20 @@
--- Writes the end of jobs: done, failed or cancelled. Fenced by epoch (I3). This runs for every job, so it does nothing
--- that only a job that goes on would need; those go through release.sql. A first run that went well leaves no try.
--- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 outcomes text[] (done|failed|cancelled),
---   $4 errors text[], $5 results jsonb[], $6 progress jsonb[], $7 now timestamptz or null,
---   $8 how the tries ended text[] (see tries), $9 holder text (null: whoever holds them).
---   Instead of an array, null says for all: done, no error, no result, the progress that is stored, as the outcome.
--- Rows: id, state, batch_id of each job that was written; one that does not come back was refused: its lease is lost.
--- Locks: the rows, in the order of the ids, as renew and release take them.
--- Index: open_jobs_pkey, one look for each id whatever the statistics say.
+-- Ends jobs as done, failed or cancelled, fenced by epoch. It runs for nearly every job, so it has no logic for
+-- requeueing: that is in release.sql. A job that succeeds on its first run gets no row in tries.
+-- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 outcomes text[] (done|failed|cancelled), $4 errors
+--   text[], $5 results jsonb[], $6 progress jsonb[], $7 now timestamptz or null, $8 values for tries.ended text[],
+--   $9 holder text (null: any holder). A null array means the default for all jobs: done, no error, no result, the
+--   stored progress, and the outcome as tries.ended.
+-- Rows: id, state and batch_id of each job that was written. A job is missing if its lease was lost.
+-- Locks: the rows, in id order, like renew.sql and release.sql.
+-- Index: open_jobs_pkey, one lookup per id regardless of statistics.
 WITH given AS MATERIALIZED (
     SELECT g.id, g.epoch, coalesce(g.outcome, 'done') AS outcome, g.error, g.result, g.progress AS moved, g.how
     FROM unnest($1::uuid[], $2::bigint[], $3::text[], $4::text[], $5::jsonb[], $6::jsonb[], $8::text[])
          AS g(id, epoch, outcome, error, result, progress, how)
 ), ended AS (
     DELETE FROM :"schema".open_jobs AS j USING given
-    -- BETWEEN, not =: it leaves one plan, a look by open_jobs_pkey for each given row, in their order. With = it may
-    -- be a join that compares each with each, or one that locks in the order of the heap and meets renew in a deadlock.
+    -- BETWEEN instead of = leaves only one plan: an open_jobs_pkey lookup for each given row, in order. With =, the
+    -- planner may choose a quadratic join, or one that locks in heap order and can deadlock with renew.sql.
     WHERE j.id BETWEEN given.id AND given.id AND j.lease_epoch = given.epoch AND j.state || '' = 'leased'
       AND j.leased_by = coalesce($9::text, j.leased_by)
     RETURNING j.*, given.outcome, given.error, given.result, given.moved, given.how

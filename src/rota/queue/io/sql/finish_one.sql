@@ -1,10 +1,9 @@
--- Writes the end of one job, as finish.sql does for many: for jobs whose ends are commits of their own, and for a
--- handler that ends its job in its own transaction, on a connection of any library. Fenced by epoch (I3).
--- Parameters: $1 id text (a uuid), $2 epoch bigint, $3 outcome text (done|failed|cancelled), $4 error text,
---   $5 result jsonb, $6 progress jsonb, $7 boolean: refuse it too if somebody asked to cancel the job,
---   $8 now timestamptz or null, $9 how the try ended text (null: as the outcome),
---   $10 holder text (null: whoever holds it).
--- Rows: id, state, batch_id of the job; none if it was refused: its lease is lost, or a cancel was asked for.
+-- Like finish.sql, for one job. It is used for a completion that needs its own commit, and by a handler that completes
+-- its job in its own transaction, with any driver.
+-- Parameters: $1 id text (a uuid), $2 epoch bigint, $3 outcome text (done|failed|cancelled), $4 error text, $5 result
+--   jsonb, $6 progress jsonb, $7 also refuse if cancellation was requested boolean, $8 now timestamptz or null,
+--   $9 value for tries.ended text (null: the outcome), $10 holder text (null: any holder).
+-- Rows: id, state and batch_id of the job; none if the write was refused.
 -- Locks: the row.
 -- Index: open_jobs_pkey.
 WITH ended AS (

@@ -1,12 +1,12 @@
--- What the database says of itself, and what it grants this session.
+-- Reads the server's version, state and settings, as they apply to this session.
 -- Parameters: none.
--- Rows: one: version_num integer, version text, in_recovery boolean, read_only_by text (who set
---   default_transaction_read_only, as pg_settings.source has it; null: it is off), statement_timeout text, lock_timeout text,
---   idle_timeout text, fsync text, synchronous_commit text, autovacuum text, connections integer,
---   connections_max integer, notify_usage float8 (0 to 1, of the queue of notifications), hidden text[] (tables of Rota
---   of which row-level security hides rows from this user).
+-- Rows: one: version_num integer, version text, in_recovery boolean, read_only_by text (the pg_settings.source of
+--   default_transaction_read_only; null if it is off), statement_timeout text, lock_timeout text, idle_timeout text,
+--   fsync text, synchronous_commit text, autovacuum text, connections integer, connections_max integer, notify_usage
+--   float8 (how full the notification queue is, 0 to 1), hidden text[] (Rota's tables in which row-level security hides
+--   rows from this user).
 -- Locks: none.
--- Index: none; these are the server's own views.
+-- Index: none; it reads system views.
 SELECT current_setting('server_version_num')::integer AS version_num,
        current_setting('server_version') AS version,
        pg_is_in_recovery() AS in_recovery,

@@ -1,9 +1,9 @@
--- Who keeps vacuum from removing dead rows: sessions with an old snapshot, prepared transactions, replication slots.
+-- Finds what keeps vacuum from removing dead rows: old snapshots, prepared transactions and replication slots.
 -- Parameters: none.
--- Rows, the oldest first, at most 5: what text (session, standby, prepared, slot), name text (a session's process id),
---   detail text (who and what it does), age bigint (transactions since then), open_s float8 or null.
+-- Rows, at most 5, oldest first: what text (session, standby, prepared or slot), name text (for a session, its process
+--   id), detail text (user and activity), age bigint (in transactions), open_s float8 or null.
 -- Locks: none.
--- Index: none; these are the server's own views.
+-- Index: none; it reads system views.
 SELECT held.what, held.name, held.detail, held.age, held.open_s
 FROM (
     SELECT CASE WHEN a.backend_type = 'walsender' THEN 'standby' ELSE 'session' END AS what, a.pid::text AS name,

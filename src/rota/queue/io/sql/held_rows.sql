@@ -1,8 +1,8 @@
--- Says which of these open jobs somebody's transaction holds, without waiting for it: their ends wait apart.
+-- Finds, without waiting, those of the open jobs whose rows another transaction has locked.
 -- Parameters: $1 ids uuid[].
--- Rows: id of each such job; one that has ended is not among them.
--- Locks: the rows that are free, FOR UPDATE SKIP LOCKED, until the transaction ends.
--- Index: open_jobs_pkey, one look for each id whatever the statistics say.
+-- Rows: id of each such job. Ended jobs are not included.
+-- Locks: the rows that were not locked, FOR UPDATE SKIP LOCKED, until the transaction ends.
+-- Index: open_jobs_pkey, one lookup per id regardless of statistics.
 WITH given AS MATERIALIZED (
     SELECT g.id FROM unnest($1::uuid[]) AS g(id)
 ), free AS MATERIALIZED (
@@ -12,6 +12,6 @@ WITH given AS MATERIALIZED (
     ) AS locked
 )
 SELECT given.id
--- LIMIT: one look for each; as a join it might walk the table.
+-- LIMIT forces one lookup per id. As a plain join, it might scan the table.
 FROM given CROSS JOIN LATERAL (SELECT FROM :"schema".open_jobs AS o WHERE o.id = given.id LIMIT 1) AS there
 WHERE given.id NOT IN (SELECT free.id FROM free)

@@ -1,7 +1,6 @@
--- Locks the row of one lease that still holds (I3), as hold.sql does for many: for a handler that ends its job in its own
--- transaction, on a connection of any library.
--- Parameters: $1 id text (a uuid), $2 epoch bigint, $3 holder text (null: whoever holds it).
--- Rows: dedupe_key, dedupe_scope of the job; none if its lease is lost, or a cancel was asked for.
+-- Like hold.sql, for one job. It is used by a handler that completes its job in its own transaction, with any driver.
+-- Parameters: $1 id text (a uuid), $2 epoch bigint, $3 holder text (null: any holder).
+-- Rows: dedupe_key and dedupe_scope of the job; none if its lease was lost or cancellation was requested.
 -- Locks: the row.
 -- Index: open_jobs_pkey.
 SELECT o.dedupe_key, o.dedupe_scope

@@ -1,9 +1,9 @@
--- Says how long the ended jobs of a program's kinds stay, where it is another time than the settings say, and reads
--- what all programs have said. Writes only what has changed.
--- Parameters: $1 kinds text[] (all of the program), $2 keep_s float8[] and $3 keep_failed_s float8[] (null: as the
---   settings say).
--- Rows: kind, keep_s, keep_failed_s of each kind with a time of its own, in the order of the kinds.
--- Locks: the rows that change, in the order of the kinds.
+-- Stores the retention of an application's kinds where it differs from the settings, and returns the retention of all
+-- applications. Only changed rows are written.
+-- Parameters: $1 all kinds of the application text[], $2 keep_s float8[], $3 keep_failed_s float8[] (null: use the
+--   settings).
+-- Rows: kind, keep_s and keep_failed_s of each kind that has its own retention, ordered by kind.
+-- Locks: the changed rows, in kind order.
 -- Index: retention_pkey.
 WITH said AS MATERIALIZED (
     SELECT s.kind, s.keep_s, s.keep_failed_s

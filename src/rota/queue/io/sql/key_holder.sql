@@ -1,6 +1,6 @@
--- Finds the job that holds a key, and so answers an enqueue in its place.
+-- Finds the job that holds a key, which is the job that enqueueing the key would return.
 -- Parameters: $1 key text.
--- Rows, at most one for each scope: id, scope, and exists boolean (false: a forever key whose job is gone).
+-- Rows, at most one per scope: id, scope, exists boolean (false for a forever key whose job has been pruned).
 -- Locks: none.
 -- Index: open_jobs_open_key, open_jobs_queued_key, forever_keys_pkey.
 SELECT o.id, o.dedupe_scope AS scope, true AS exists FROM :"schema".open_jobs AS o

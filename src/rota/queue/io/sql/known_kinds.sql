@@ -1,6 +1,6 @@
 -- Lists the kinds that are in use, so that a command can warn about a misspelled one.
--- Parameters: $1 how many of the newest ended jobs to read integer.
--- Rows: kind, in order: the kinds of servers, passes, open jobs and the newest ended jobs.
+-- Parameters: $1 number of newest ended jobs to read integer.
+-- Rows: kind, sorted: the kinds of servers, passes, open jobs and the newest ended jobs.
 -- Locks: none.
 -- Index: open_jobs_next (one lookup for each queued kind), open_jobs_lease, open_jobs_runner_next, ended_jobs_pkey.
 WITH RECURSIVE queued(kind) AS (

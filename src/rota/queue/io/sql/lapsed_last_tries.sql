@@ -1,6 +1,6 @@
--- Counts the jobs whose lease ran out on their last try: only a server that takes their kind fails them.
+-- Counts the jobs whose lease expired on their last try. Only a worker that runs their kind can fail them.
 -- Parameters: none.
--- Rows: kind, count bigint of each kind that has some.
+-- Rows: kind and count bigint for each kind with such jobs.
 -- Locks: none.
 -- Index: open_jobs_lease.
 SELECT o.kind, count(*) AS count

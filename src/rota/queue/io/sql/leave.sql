@@ -1,4 +1,4 @@
--- Takes back what serve.sql said: this process ends.
+-- Removes the registration of a worker that is exiting (see serve.sql).
 -- Parameters: $1 holder text.
 -- Rows: none.
 -- Locks: the removed row.

@@ -1,12 +1,13 @@
--- Lists jobs, newest first, one page (keyset: the page goes on below the last id of the one before).
--- Parameters, each null for "any": $1 kinds text[], $2 states text[], $3 tenant text, $4 older_s float8 and
---   $5 newer_s float8 (age since created, in seconds), $6 below uuid, $7 how many at most integer, $8 now or null.
--- A person may have set a time that Python does not know, such as 'infinity': the nearest that it does is given.
+-- Returns one page of jobs, newest first. The next page starts below this page's last id (keyset pagination).
+-- Times outside Python's range, such as a manually set 'infinity', are clamped to that range.
+-- Parameters: the filters, each null for any: $1 kinds text[], $2 states text[], $3 tenant text, $4 older_s float8 and
+--   $5 newer_s float8 (seconds since created_at), $6 below this id uuid. Then $7 limit integer, $8 now timestamptz or
+--   null.
 -- Rows: the columns of the view jobs, without payload and result.
 -- Locks: none.
--- Index: the primary keys, and ended_jobs_not_done. One plan serves all parameters, so each sort of state has a part of
---   its own: who asks for what waits or what failed reads nothing that went well.
---   IS FALSE leaves out the open jobs, and does not lead the planner to ended_jobs_age, as IS NOT NULL might.
+-- Index: the primary keys and ended_jobs_not_done. One plan serves all parameters, so each group of states has its own
+--   branch, and listing open or failed jobs reads no successful ones. IS FALSE excludes the open jobs without leading
+--   the planner to ended_jobs_age, as IS NOT NULL might.
 WITH wanted AS NOT MATERIALIZED (
     SELECT j.id, j.kind, j.tenant, j.priority, j.state, j.place, j.tries, j.max_tries,
            least(greatest(j.run_after, '0001-01-02 00:00+00'), '9999-12-30 00:00+00') AS run_after,

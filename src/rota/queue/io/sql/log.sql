@@ -1,10 +1,10 @@
--- Keeps lines that handlers logged, many in one statement. A line that is there already (its answer was lost) stays.
--- Parameters: $1 ids uuid[], $2 epochs bigint[], $3 numbers integer[], $4 seconds since they were said float8[],
---   $5 levels text[], $6 events text[], $7 fields jsonb[], $8 runs of a job whose lines are kept integer,
+-- Stores handlers' log records in bulk. A record that already exists, because a response was lost, is left as it is.
+-- Parameters: $1 ids uuid[], $2 epochs bigint[], $3 numbers integer[], $4 seconds since they were logged float8[],
+--   $5 levels text[], $6 events text[], $7 fields jsonb[], $8 number of runs per job whose records are kept integer,
 --   $9 now timestamptz or null.
 -- Rows: none.
--- Locks: the lines' rows; lines of a job that is gone are dropped.
--- Index: open_jobs_pkey, ended_jobs_pkey, job_logs_pkey (BETWEEN: see finish.sql).
+-- Locks: the rows of the records. Records of a job that no longer exists are dropped.
+-- Index: open_jobs_pkey, ended_jobs_pkey, job_logs_pkey (for BETWEEN, see finish.sql).
 WITH given AS MATERIALIZED (
     SELECT g.id, g.epoch, g.number, coalesce($9::timestamptz, now()) - make_interval(secs => g.ago_s) AS logged_at,
            g.level, g.event, g.fields

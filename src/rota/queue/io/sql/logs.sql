@@ -1,5 +1,5 @@
--- Shows the lines that are kept of some jobs, in the order in which they were said.
--- Parameters: $1 ids uuid[], $2 how many of each job at most integer (the last ones).
+-- Returns the stored log records of these jobs, oldest first.
+-- Parameters: $1 ids uuid[], $2 number of latest records per job integer.
 -- Rows: the columns of job_logs, by job, epoch and number.
 -- Locks: none.
 -- Index: job_logs_pkey.

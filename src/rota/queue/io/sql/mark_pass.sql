@@ -1,4 +1,4 @@
--- Notes whether live code has a pass; one that is removed keeps its row, and with it its raster.
+-- Records whether a live worker still declares a pass. A removed pass keeps its row, and so its scheduled times.
 -- Parameters: $1 name text, $2 missing boolean, $3 removed boolean, $4 now timestamptz or null.
 -- Rows: none.
 -- Locks: the row of the pass.

@@ -1,9 +1,9 @@
--- Moves queued jobs in the line: another priority, another time, or both.
+-- Changes the priority of queued jobs, their due time, or both.
 -- Parameters: $1 ids uuid[] (ascending), $2 priority integer (null: keep), $3 run_after timestamptz (null: keep),
---   $4 delay_s float8 from now, in place of run_after (null: none), $5 now timestamptz or null.
--- Rows: id, state of each open job among them; a leased one was left as it is.
--- Locks: the rows, as cancel.sql does; a NOTIFY at commit if one is due and somebody waits.
--- Index: open_jobs_pkey, one look for each id whatever the statistics say (BETWEEN: see finish.sql).
+--   $4 delay_s float8 from now, instead of run_after (null: none), $5 now timestamptz or null.
+-- Rows: id and state of each open job. A leased job is left unchanged.
+-- Locks: the rows, as in cancel.sql. It sends a NOTIFY at commit if a job is due and a worker is idle.
+-- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql).
 WITH clock AS MATERIALIZED (
     SELECT coalesce($5::timestamptz, now()) AS now
 ), held AS MATERIALIZED (

@@ -1,9 +1,9 @@
--- Finds the kinds with due work, and the passes, that no live server takes.
--- Parameters: $1 live_s float8 (how long ago a live server was seen at most), $2 now timestamptz or null.
--- A person may have set a time that Python does not know, such as 'infinity': the nearest that it does is given.
--- Rows: kind, due_at timestamptz (of the oldest due job, or the pass's next), is_pass boolean; by kind.
+-- Finds the kinds with due jobs, and the passes, that no live worker runs.
+-- Times outside Python's range, such as a manually set 'infinity', are clamped to that range.
+-- Parameters: $1 live_s float8 (a worker is live if seen within this many seconds), $2 now timestamptz or null.
+-- Rows, by kind: kind, due_at timestamptz (of the oldest due job, or of the pass's next run), is_pass boolean.
 -- Locks: none.
--- Index: open_jobs_next: one look for each kind that waits, and one for each of its priorities.
+-- Index: open_jobs_next, one lookup per queued kind and one per priority of that kind.
 WITH RECURSIVE clock AS MATERIALIZED (
     SELECT coalesce($2::timestamptz, now()) AS now
 ), taken AS MATERIALIZED (

@@ -1,4 +1,4 @@
--- How long runs of one job by different holders have overlapped, in all, as far as tries are kept. It has to be 0.
+-- Sums the time for which two holders ran the same job at once, over all stored tries. The result must be 0.
 -- Parameters: $1 now timestamptz or null.
 -- Rows: one: overlap_s float8.
 -- Locks: none.

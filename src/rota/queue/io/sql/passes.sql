@@ -1,9 +1,9 @@
 -- Reads the passes, each with its open run.
--- Parameters: $1 this pass alone text or null, $2 now timestamptz or null.
+-- Parameters: $1 name text (null: all passes), $2 now timestamptz or null.
 -- Rows: the columns of passes without created_at; open_id, open_state, open_run_after, open_tries (null: no run is
 --   open), paused boolean, now; by name.
 -- Locks: none.
--- Index: open_jobs_open_key, one look for each pass.
+-- Index: open_jobs_open_key, one lookup per pass.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($2::timestamptz, now()) AS now
 )

@@ -1,8 +1,8 @@
--- Holds back the jobs of a kind, of a tenant, or all. Pausing again replaces the note and the end.
--- Parameters: $1 scope text (kind|tenant|all), $2 name text (empty for all), $3 note text, $4 paused_by text,
---   $5 for_s float8 (null: until somebody resumes), $6 now timestamptz or null.
+-- Pauses a kind, a tenant or the whole queue. Pausing again replaces the note and the end time.
+-- Parameters: $1 scope text (kind|tenant|all), $2 name text (empty for all), $3 note text, $4 paused_by text, $5 for_s
+--   float8 (null: until resumed), $6 now timestamptz or null.
 -- Rows: none.
--- Locks: the row of the pause; pauses that are over are removed.
+-- Locks: the row of the pause, and the expired pauses, which are deleted.
 -- Index: pauses_pkey; the table is small.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($6::timestamptz, now()) AS now

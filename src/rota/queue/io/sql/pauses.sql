@@ -1,4 +1,4 @@
--- Reads the pauses that hold now.
+-- Returns the pauses that are in effect.
 -- Parameters: $1 now timestamptz or null.
 -- Rows: scope, name, note, paused_by, paused_at, until; by scope and name.
 -- Locks: none.

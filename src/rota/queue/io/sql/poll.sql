@@ -1,14 +1,15 @@
--- What an idle server looks at, once a second at most (I8): is a job of these kinds due, when will the next one be,
--- has a lease run out, is somebody asking this holder to stop a job, what is paused, and do jobs wait that are more
--- urgent than those which fill the slots of their kind. It writes nothing.
--- Parameters: $1 kinds text[] (those with a free slot), $2 holder text, $3 cancel grace_s float8,
---   $4 full kinds text[] (those without one), $5 lowest priority that runs integer[] and $6 jobs that run integer[] of
---   each; marks as in claim.sql: $7 kinds text[], $8 priorities integer[], $9 run_afters timestamptz[], $10 ids uuid[],
---   $11 ages float8[]; $12 seconds float8 since when no lease had run out (null: look at all), $13 now timestamptz or
---   null, $14 all kinds that this server takes text[] (null: all): only leases that its sweep would end are expired.
--- Rows: one: next_due_s float8 (0 or less: due now; null: nothing waits), expired boolean, cancels uuid[],
---   urgent_kinds text[], urgent_priorities integer[]: due jobs above the lowest that runs, at most as many as run;
---   paused text[] (`kind:` and a kind, `tenant:` and a tenant, or `all:`).
+-- The read-only query that a worker runs at most once a second. It reports when the next job is due, whether a lease
+-- has expired, which of the worker's jobs are to be cancelled, what is paused, and whether more urgent jobs are waiting
+-- in kinds whose slots are full.
+-- Parameters: $1 kinds with a free slot text[], $2 holder text, $3 cancel grace_s float8. Per full kind: $4 kinds
+--   text[], $5 lowest running priority integer[], $6 number of running jobs integer[]. Per claim cursor, as in
+--   claim.sql: $7 kinds text[], $8 priorities integer[], $9 run_afters timestamptz[], $10 ids uuid[], $11 ages
+--   float8[]. Then $12 seconds since a poll found no expired lease float8 (null: check all leases), $13 now timestamptz
+--   or null, $14 the kinds that this worker runs text[] (null: all), so that only leases which its sweep would end
+--   count as expired.
+-- Rows: one: next_due_s float8 (0 or less: due now; null: nothing is queued), expired boolean, cancels uuid[],
+--   urgent_kinds text[] and urgent_priorities integer[] (the due jobs above the lowest running priority, at most as
+--   many as are running), paused text[] (`kind:NAME`, `tenant:NAME` or `all:`).
 -- Locks: none.
 -- Index: open_jobs_next, open_jobs_lease, open_jobs_cancel.
 WITH clock AS MATERIALIZED (
@@ -20,13 +21,13 @@ WITH clock AS MATERIALIZED (
          AS m(kind, priority, run_after, id, age_s)
     CROSS JOIN clock
 ), due AS (
-    -- A person may have set 'infinity', from which nothing can be subtracted.
+    -- Clamp the time, because a manually set 'infinity' cannot be used in a subtraction.
     SELECT min(least(greatest(first.run_after, '0001-01-02 00:00+00'), '9999-12-30 00:00+00')) AS run_after
     FROM unnest($1::text[]) AS k(kind) CROSS JOIN LATERAL (
         WITH RECURSIVE level(priority) AS (
             SELECT 2147483648
             UNION ALL
-            -- The next lower one that has a mark, or a row between that and this one.
+            -- The next lower priority that has a cursor or a queued job.
             SELECT (SELECT greatest(known.priority,
                                     (SELECT o.priority FROM :"schema".open_jobs AS o
                                      WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind

@@ -1,18 +1,18 @@
--- Removes ended jobs of one rule after their retention, with their tries and log lines, a piece at a time: short locks,
--- and no two servers on the same rows. Those of a batch stay until it is closed: they are counted then.
--- Parameters: $1 kind text (null: all kinds but those of $2), $2 kinds with a rule of their own text[], $3 failed
---   boolean (failed jobs, or all others), $4 keep_s float8 (how long a job stays after it ended), $5 ended since
---   timestamptz (null: ever; what ended before is gone already), $6 how many at most integer, $7 now or null,
---   $8 how many jobs to look at, about, integer: those of other rules lie between.
--- Rows: one: removed bigint, before timestamptz (what ended before is gone, if fewer than $6 were removed), more
---   boolean (jobs that ended from then on are old enough too, and were not looked at).
+-- Deletes the ended jobs of one retention rule, with their tries and log records. It deletes one chunk, so locks are
+-- short and two workers never contend for rows. The jobs of a batch are kept until it is closed, when they are counted.
+-- Parameters: $1 kind text (null: all kinds except $2), $2 kinds that have their own rule text[], $3 failed boolean
+--   (failed jobs, or all others), $4 keep_s float8 (retention after the job ended), $5 since timestamptz (jobs that
+--   ended earlier are already gone; null: from the beginning), $6 limit integer, $7 now timestamptz or null,
+--   $8 approximate number of jobs to scan integer (including those of other rules).
+-- Rows: one: removed bigint, before timestamptz (if fewer than $6 were removed, all that ended earlier are gone), more
+--   boolean (later jobs are also old enough, but were not scanned).
 -- Locks: the removed rows, FOR UPDATE SKIP LOCKED.
--- Index: batches_pkey; ended_jobs_age to find, then the rows' own addresses; tries_pkey, job_logs_pkey.
+-- Index: batches_pkey; ended_jobs_age to find the jobs, then their ctids; tries_pkey, job_logs_pkey.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($7::timestamptz, now()) - make_interval(secs => $4) AS before,
            coalesce($5, '-infinity'::timestamptz) AS since
 ), piece AS MATERIALIZED (
-    -- Strictly after its beginning: it moves on however many jobs ended at one moment.
+    -- The chunk ends strictly after its start, so pruning advances even if many jobs ended at the same instant.
     SELECT coalesce((SELECT e.finished_at FROM :"schema".ended_jobs AS e
                      WHERE e.finished_at > clock.since AND e.finished_at < clock.before
                      ORDER BY e.finished_at OFFSET $8::integer LIMIT 1), clock.before) AS before

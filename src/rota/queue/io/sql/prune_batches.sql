@@ -1,5 +1,5 @@
--- Removes batches that ended longer ago than their jobs are kept, and windows of throttle keys that are over.
--- Parameters: $1 keep_s float8, $2 how many at most of each integer, $3 now timestamptz or null.
+-- Deletes the batches that were closed longer ago than the retention, and expired throttle keys.
+-- Parameters: $1 keep_s float8, $2 limit for each of the two integer, $3 now timestamptz or null.
 -- Rows: one: removed bigint.
 -- Locks: the removed rows, FOR UPDATE SKIP LOCKED.
 -- Index: batches_ended and throttle_keys_until to find, the primary keys to remove.

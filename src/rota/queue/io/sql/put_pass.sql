@@ -1,9 +1,8 @@
--- Writes a pass, and sees that a run of it is open: one that waits for its due time is moved, and where none is open
--- one is added. A run that has begun, that is due, or that waits for something else stays as it is.
--- Parameters: $1 name text, $2 schedule text, $3 priority integer, $4 due_at timestamptz, $5 extra boolean,
---   $6 the schedule text and $7 the due_at timestamptz that this was decided on (null: there was no such pass),
---   $8 now timestamptz or null.
--- Rows: one: name, if the pass was still as it was seen; else none, and nothing is written.
+-- Writes a pass and makes sure that it has an open run. A run that is waiting for its scheduled time is moved, and if
+-- there is no open run, one is added. A run that has started, is due, or is waiting for another reason is unchanged.
+-- Parameters: $1 name text, $2 schedule text, $3 priority integer, $4 due_at timestamptz, $5 extra boolean, $6 schedule
+--   text and $7 due_at timestamptz as the caller read them (null: the pass did not exist), $8 now timestamptz or null.
+-- Rows: one with the name if the pass was still as the caller read it. Otherwise none, and nothing is written.
 -- Locks: the row of the pass, then its run.
 -- Index: passes_pkey, open_jobs_open_key.
 WITH clock AS MATERIALIZED (
@@ -23,7 +22,7 @@ WITH clock AS MATERIALIZED (
     WHERE j.dedupe_scope = 'open' AND j.dedupe_key = 'pass:' || put.name
       AND j.state = 'queued' AND j.run_after = $7::timestamptz AND j.run_after > clock.now
 ), added AS (
-    -- Answers with the open run, where there is one.
+    -- If a run is already open, this returns it instead of adding one.
     SELECT job.id
     FROM put CROSS JOIN clock CROSS JOIN LATERAL :"schema".enqueue(
         put.name, jsonb_build_object('due_at', to_char(put.due_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')), put.priority, dedupe_key => 'pass:' || put.name,

@@ -1,16 +1,16 @@
--- Returns jobs to the queue: after a failed try, which counts, or by yield, snooze, give back and reject, which do not,
--- or after a run that went well and wants to be run again as the same row, whose tries begin anew.
--- Fenced by epoch (I3). A returned job whose queued-scope twin already waits ends done: the twin does the work.
+-- Requeues leased jobs, fenced by epoch. A failed try counts; a yield, snooze, give-back or rejection does not; and a
+-- successful run that asks to run again resets the tries. A job whose queued-scope key is held by a queued duplicate
+-- ends as done instead, because the duplicate does its work.
 -- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 counted boolean[] (null: none), $4 waits_s float8[]
---   (null: keep run_after and with it the place in line), $5 reasons text[] (null: keep last_error),
---   $6 progress jsonb[] (null: keep it), $7 afresh boolean[] (null: none): tries at 0, no last_error, and no try to keep,
---   $8 now timestamptz or null, $9 how the tries ended text[] (null: retry or, where it does not count, given_back),
---   $10 tries kept of a job integer, $11 holder text (null: whoever holds them), $12 boolean: a unique violation has
---   shown that a twin was queued, which may have been claimed since.
--- Rows: id, state, batch_id of each job that was written; one that does not come back was refused: its lease is lost.
--- Locks: the rows, in the order of the ids, as renew and finish take them.
--- Index: open_jobs_pkey, one look for each id whatever the statistics say (BETWEEN: see finish.sql);
---   open_jobs_queued_key for a twin; tries_pkey.
+--   (null: keep run_after, and so the position in the queue), $5 reasons text[] (null: keep last_error), $6 progress
+--   jsonb[] (null: keep), $7 afresh boolean[] (reset tries and last_error, and store no try; null: none), $8 now
+--   timestamptz or null, $9 values for tries.ended text[] (null: retry if counted, given_back otherwise), $10 number of
+--   tries to keep per job integer, $11 holder text (null: any holder), $12 boolean: a unique violation has shown that a
+--   duplicate was queued, even if it has been claimed since.
+-- Rows: id, state and batch_id of each job that was written. A job is missing if its lease was lost.
+-- Locks: the rows, in id order, like renew.sql and finish.sql.
+-- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql); open_jobs_queued_key
+--   to find a duplicate; tries_pkey.
 WITH given AS MATERIALIZED (
     SELECT g.id, g.epoch, CASE WHEN g.counted THEN 0 ELSE 1 END AS uncounted, g.wait_s, g.reason, g.progress AS moved,
            coalesce(g.how, CASE WHEN g.counted THEN 'retry' ELSE 'given_back' END) AS how,
@@ -62,7 +62,7 @@ WITH given AS MATERIALIZED (
     SELECT id, epoch, started_at, heartbeat_at, now, leased_by, how, reason FROM held
     WHERE NOT held.afresh AND held.started_at IS NOT NULL
 ), forgotten AS (
-    -- A job that yields and snoozes for years leaves no more than its last runs.
+    -- Keep only the latest runs, because a job may yield or snooze for years.
     DELETE FROM :"schema".tries AS t USING held
     WHERE t.job_id BETWEEN held.id AND held.id AND t.epoch <= held.epoch - $10
 )

@@ -1,22 +1,22 @@
--- Extends the leases that still hold (I3) and have not run out (I2); keeps the jobs' progress with them.
--- It waits for no row: one that somebody's transaction holds must not keep the heartbeats of all others waiting.
+-- Extends the leases that are still valid and have not expired, and stores their jobs' progress.
+-- It never waits for a lock, so that one locked row cannot delay the heartbeats of all other jobs.
 -- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 lease_s float8[], $4 progress jsonb[] (null: keep),
---   $5 now timestamptz or null for the database's clock, $6 holder text (null: whoever holds them).
--- Rows: id, cancel_asked of each lease that was extended; cancel_asked is null where a lease held when the statement
---   began, and a transaction holds its row: ask again. One that does not come back is lost.
+--   $5 now timestamptz or null for the database's clock, $6 holder text (null: any holder).
+-- Rows: id and cancel_asked of each lease that was extended. If a lease was valid when the statement began but its row
+--   is locked, cancel_asked is null: try again. A lease that is missing has been lost.
 -- Locks: the rows, FOR UPDATE SKIP LOCKED.
--- Index: open_jobs_pkey, one look for each id whatever the statistics say (BETWEEN: see finish.sql).
+-- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql).
 WITH given AS MATERIALIZED (
     SELECT g.id, g.epoch, g.lease_s, g.progress
     FROM unnest($1::uuid[], $2::bigint[], $3::double precision[], $4::jsonb[]) AS g(id, epoch, lease_s, progress)
 ), held AS MATERIALIZED (
-    -- By the clock after the lock: a renewal that was given up and arrives late must not shorten a newer lease.
+    -- Read the clock after locking, so that an abandoned renewal which arrives late cannot shorten a newer lease.
     SELECT given.*, coalesce($5::timestamptz, clock_timestamp()) AS now
     FROM given CROSS JOIN LATERAL (
         SELECT FROM :"schema".open_jobs AS o
         WHERE o.id = given.id AND o.lease_epoch = given.epoch AND o.state || '' = 'leased'
           AND o.leased_by = coalesce($6::text, o.leased_by)
-          -- By the clock of the moment when the row is locked: a claim may count a lease that ran out no more.
+          -- Use the time of locking: once a lease has expired, a claim may have stopped counting it against a limit.
           AND o.lease_until > coalesce($5::timestamptz, clock_timestamp())
         FOR UPDATE SKIP LOCKED
     ) AS locked
@@ -38,5 +38,5 @@ CROSS JOIN LATERAL (
     WHERE o.id = passed.id AND o.lease_epoch = passed.epoch AND o.state || '' = 'leased'
       AND o.leased_by = coalesce($6::text, o.leased_by)
       AND o.lease_until > coalesce($5::timestamptz, clock_timestamp())
-    LIMIT 1  -- one look for each; as a join it might walk the table
+    LIMIT 1  -- Forces one lookup per id. As a plain join, it might scan the table.
 ) AS there

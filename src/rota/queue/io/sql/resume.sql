@@ -1,6 +1,6 @@
--- Takes back a pause.
+-- Removes a pause.
 -- Parameters: $1 scope text, $2 name text, $3 now timestamptz or null.
--- Rows: one, if it was paused until now: scope, name, note, paused_by, paused_at, until.
+-- Rows: one if the pause was in effect: scope, name, note, paused_by, paused_at, until.
 -- Locks: the removed row.
 -- Index: pauses_pkey.
 WITH removed AS (

@@ -1,11 +1,11 @@
--- Puts one ended job (failed, cancelled, expired) back into the queue with its tries at 0, or makes a queued job that
--- waits for its time due now. One whose holder may still run it, because it never answered a cancel, waits until that
--- holder's lease would have ended (I2). A job whose key another job holds stays as it is, and so does an ended
--- runner job: it has one terminal state.
+-- Requeues one failed, cancelled or expired job with its tries reset to 0, or makes a queued job due now.
+-- If a cancelled job's worker never responded and may still be running it, the job waits until that lease would have
+-- expired. A job is left unchanged if another job holds its key, or if it is a runner job, whose final state is
+-- permanent.
 -- Parameters: $1 id uuid, $2 now timestamptz or null.
--- Rows: one if the job exists: id, outcome (queued, held, leased, done, runner), holder uuid (of the key, where held;
---   null if it committed after the statement began). None also for a job that was claimed or retried since the
---   statement began: the next one sees it.
+-- Rows: one if the job exists: id, outcome (queued, held, leased, done or runner), holder uuid (for held, the job that
+--   has the key; null if that job committed after the statement began). There is also no row if the job was claimed or
+--   retried after the statement began; running it again then finds the job.
 -- Locks: the row; waits for an uncommitted job with the same key.
 -- Index: the primary keys and the unique keys.
 WITH clock AS MATERIALIZED (

@@ -1,8 +1,8 @@
--- Puts failed jobs without a key of their own back into the queue, with their tries at 0. One with a key goes through
--- retry.sql, alone, because it may have to wait for another job of its key. Runner jobs are never retried.
+-- Requeues failed jobs with their tries reset to 0. Jobs with an open- or queued-scope key are left to retry.sql, one
+-- at a time, because they may have to wait for a duplicate. Runner jobs are never retried.
 -- Parameters: $1 ids uuid[] (ascending), $2 now timestamptz or null.
--- Rows: id of each job that is queued now.
--- Locks: the rows, in the order of the ids.
+-- Rows: id of each job that was requeued.
+-- Locks: the rows, in id order.
 -- Index: ended_jobs_pkey.
 WITH old AS (
     DELETE FROM :"schema".ended_jobs AS e USING unnest($1::uuid[]) AS given(id)

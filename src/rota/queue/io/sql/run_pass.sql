@@ -1,6 +1,6 @@
--- Makes a run of a pass due now because a person asks; the run that is due by its schedule still comes.
+-- Makes a run of a pass due now, on request. The next scheduled run still takes place.
 -- Parameters: $1 name text, $2 now timestamptz or null.
--- Rows: at most one: id, state (queued: due now; leased: a run is under way), extra boolean; none: no such pass.
+-- Rows: one if the pass exists: id, state (queued: due now; leased: already running), extra boolean.
 -- Locks: the row of the pass, then its run.
 -- Index: passes_pkey, open_jobs_open_key.
 WITH clock AS MATERIALIZED (

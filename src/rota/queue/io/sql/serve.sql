@@ -1,12 +1,12 @@
--- Says that a worker process is there, what it takes and what it runs; at its start and every 15 seconds. Also removes
--- rows of processes that ended without a word long ago.
+-- Registers a worker with its kinds and running jobs, at its start and then every 15 seconds. Also deletes the stale
+-- rows of workers that exited without unregistering.
 -- Parameters: $1 holder text, $2 host text, $3 pid integer, $4 version text, $5 role text, $6 settings digest text,
---   $7 kinds jsonb (with limits), $8 running jsonb, $9 passes jsonb, $10 draining boolean,
---   $11 limits jsonb (of kinds, over all servers), $12 stale_s float8 (how long a silent row stays),
---   $13 facts jsonb (what holds its jobs back, see rota.queue.capacity_report), $14 now timestamptz or null.
+--   $7 kinds with their limits jsonb, $8 running jsonb, $9 passes jsonb, $10 draining boolean, $11 fleet-wide limits by
+--   kind jsonb, $12 stale_s float8 (how long a row is kept without a refresh), $13 capacity report jsonb (see
+--   rota.queue.capacity_report), $14 now timestamptz or null.
 -- Rows: one: seen_at timestamptz, the database's clock.
 -- Locks: the process's own row; the removed rows, FOR UPDATE SKIP LOCKED.
--- Index: servers_pkey; the stale are found by reading the table, one row for each process.
+-- Index: servers_pkey. Stale rows are found by a scan of the table, which has one row per worker.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($14::timestamptz, now()) AS now
 ), stale AS MATERIALIZED (

@@ -1,5 +1,5 @@
--- Reads the worker processes, for people.
--- Parameters: $1 live_s float8 (how long ago a live one was seen at most), $2 now timestamptz or null.
+-- Lists the registered workers.
+-- Parameters: $1 live_s float8 (a worker is live if seen within this many seconds), $2 now timestamptz or null.
 -- Rows: the columns of servers, and live boolean; by host, start and holder.
 -- Locks: none.
 -- Index: none; the table holds one row for each process.

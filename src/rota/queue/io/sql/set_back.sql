@@ -1,10 +1,10 @@
--- Brings back to now what was written under a later clock: the database's clock has been set back since. Else the
--- leases of dead holders, starts that a rate counts, and new jobs would stand until the clock has caught up. A lease is
--- counted anew from now, so no holder loses any of it; one that lives renews it as ever.
--- Parameters: $1 seconds that a time may be ahead float8, $2 now timestamptz or null.
--- Rows: one: leases bigint, due bigint (jobs that were due at once and whose time had not come again).
--- Locks: the rows, FOR UPDATE SKIP LOCKED: a row that its holder is writing needs nothing.
--- Index: open_jobs_lease (all leased rows), open_jobs_pkey (an id begins with the time at which its job was added).
+-- Repairs timestamps that lie in the future because the database's clock was set back. Otherwise the leases of dead
+-- workers, the starts counted by rate limits, and new jobs would all be stuck until the clock caught up. Each lease
+-- restarts from now with its full length, and a live worker renews it as usual.
+-- Parameters: $1 seconds that a timestamp may lie in the future float8, $2 now timestamptz or null.
+-- Rows: one: leases bigint (restarted), due bigint (jobs enqueued without a delay that were made due again).
+-- Locks: the rows, FOR UPDATE SKIP LOCKED. A row that its worker is writing needs no repair.
+-- Index: open_jobs_lease (all leased rows), open_jobs_pkey (an id starts with the time of the enqueue).
 WITH clock AS MATERIALIZED (
     SELECT coalesce($2::timestamptz, now()) AS now,
            coalesce($2::timestamptz, now()) + make_interval(secs => $1) AS ahead

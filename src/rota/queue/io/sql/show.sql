@@ -1,6 +1,6 @@
--- Shows jobs whole, by id or by a range of ids (the first digits of one, as a person types them).
--- Parameters: $1 lowest id uuid, $2 highest id uuid, $3 how many at most integer.
--- A person may have set a time that Python does not know, such as 'infinity': the nearest that it does is given.
+-- Returns complete jobs, by id or by a range of ids (for an id prefix that a user typed).
+-- Times outside Python's range, such as a manually set 'infinity', are clamped to that range.
+-- Parameters: $1 lowest id uuid, $2 highest id uuid, $3 limit integer.
 -- Rows: every column of the view jobs, newest first.
 -- Locks: none.
 -- Index: the primary keys.

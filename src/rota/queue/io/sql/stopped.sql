@@ -1,9 +1,9 @@
--- Notes when holders really stopped runs whose leases they had lost, and says how long each had run beside another.
--- It changes no job, so an older epoch may speak (I3); the first word about a run stands.
+-- Records when a worker really stopped runs whose leases it had lost, and returns how long each overlapped with
+-- another. It changes no job, so it accepts old epochs. Only the first report for a run is stored.
 -- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 holder text, $4 seconds since it stopped float8[],
 --   $5 now timestamptz or null.
--- Rows: id, epoch, overlap_s float8 of each run that was noted.
--- Locks: the tries' rows, in the order of the ids.
+-- Rows: id, epoch and overlap_s float8 of each run that was recorded.
+-- Locks: the rows of the tries, in id order.
 -- Index: tries_pkey.
 WITH given AS MATERIALIZED (
     SELECT g.id, g.epoch, coalesce($5::timestamptz, now()) - make_interval(secs => g.ago_s) AS stopped_at,

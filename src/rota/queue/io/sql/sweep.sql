@@ -1,16 +1,16 @@
--- Ends leases that ran out: back to the queue, failed on the last try, cancelled if somebody asked. It reads the job
--- rows alone: who held them, and whether that process lives, does not matter. Also ends jobs whose holder has not
--- answered a cancel within the grace; asking to cancel never moves the lease. Leases of runners are the gateways' own.
--- Only a server that takes a job's kind fails it; for other servers a job on its last try stays leased.
--- A job with a queued-scope key may have to wait for an uncommitted twin, so it is only named (its state stays leased)
--- until it is asked for alone.
--- Parameters: $1 how many at most integer, $2 cancel grace_s float8, $3 this job alone uuid or null,
---   $4 now timestamptz or null, $5 kinds that this server takes text[] (null: all), $6 boolean: a unique violation has
---   shown that a twin of job $3 was queued, which may have been claimed since.
--- Rows, in the order of the ids: id, kind, epoch (of the lease that ended), holder, state (after; leased: ask for it
---   alone), tries, batch_id.
--- Locks: the rows, FOR UPDATE SKIP LOCKED; one that its holder is writing now is passed over.
--- Index: open_jobs_lease and open_jobs_cancel to find, open_jobs_pkey to write (BETWEEN: see finish.sql).
+-- Ends expired leases. The job is requeued, or failed if it was on its last try, or cancelled if that was requested.
+-- Only the job rows are read: it does not matter who held the lease or whether that process is alive.
+-- It also ends jobs whose worker has not responded to a cancellation within the grace period (requesting one does not
+-- change the lease). The leases of runners are left to the gateways.
+-- Only a worker that runs a job's kind may fail it. Other workers leave a job on its last try leased.
+-- A job with a queued-scope key may have to wait for an uncommitted duplicate, so it is only reported, with the state
+-- leased. The caller then sweeps it separately, with $3.
+-- Parameters: $1 limit integer, $2 cancel grace_s float8, $3 sweep only this job uuid or null, $4 now timestamptz or
+--   null, $5 the kinds that this worker runs text[] (null: all), $6 boolean: a unique violation has shown that a
+--   duplicate of job $3 was queued, even if it has been claimed since.
+-- Rows, in id order: id, kind, epoch (of the lease that ended), holder, new state, tries, batch_id.
+-- Locks: the rows, FOR UPDATE SKIP LOCKED, so a row that its worker is writing is skipped.
+-- Index: open_jobs_lease and open_jobs_cancel to find, open_jobs_pkey to write (for BETWEEN, see finish.sql).
 WITH clock AS MATERIALIZED (
     SELECT coalesce($4::timestamptz, now()) AS now
 ), ran_out AS MATERIALIZED (
@@ -45,7 +45,7 @@ WITH clock AS MATERIALIZED (
                 WHEN o.tries >= coalesce(o.max_tries, 1) THEN 'The lease ran out on the last try'
                 ELSE 'The lease ran out: ' || o.leased_by || ' wrote nothing until '
                      || to_char(o.lease_until AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS') || ' UTC' END AS error
-    -- As they were when they were locked: a cancel may have come since the statement began.
+    -- Use the rows as they were when locked: a cancellation may have arrived since the statement began.
     FROM (SELECT * FROM ran_out UNION SELECT * FROM unanswered) AS o CROSS JOIN clock
 ), ended AS (
     DELETE FROM :"schema".open_jobs AS j USING over
@@ -59,7 +59,7 @@ WITH clock AS MATERIALIZED (
     SELECT id, run_after, created_at, started_at, heartbeat_at, now, lease_epoch, priority, tries, max_tries,
            kind, next_state, place, tenant, dedupe_key, dedupe_scope, leased_by, error,
            execution_id, trace, payload, progress, NULL, parent_id, batch_id,
-           -- Its holder may not have heard of the cancel, and runs it until then.
+           -- The worker may not know of the cancellation, and can keep running the job until its lease expires.
            CASE WHEN next_state = 'cancelled' AND lease_until > now THEN lease_until END
     FROM ended
 ), back AS (

@@ -1,7 +1,7 @@
--- Counts the due jobs of some kinds that no worker has claimed and that go before a job: all that are more urgent, and, if
--- it is queued itself, also those that are as urgent and were due earlier. It changes nothing.
--- Parameters: $1 job uuid, $2 kinds text[], $3 jobs that are counted at most integer, $4 now timestamptz or null.
--- Rows: for each kind that has such jobs: kind, unclaimed bigint; none if there is no such job, or it has ended.
+-- Counts the due, unclaimed jobs of these kinds that are ahead of a job: those with a higher priority and, if the job
+-- is itself queued, those with the same priority that were due earlier.
+-- Parameters: $1 job uuid, $2 kinds text[], $3 most jobs to count integer, $4 now timestamptz or null.
+-- Rows: kind and unclaimed bigint for each kind with such jobs; none if the job has ended or does not exist.
 -- Locks: none.
 -- Index: open_jobs_pkey, open_jobs_next.
 WITH clock AS MATERIALIZED (

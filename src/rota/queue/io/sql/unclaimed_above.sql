@@ -1,6 +1,5 @@
--- Counts the due jobs of some kinds that no worker has claimed and that are more urgent than a call of no job. It changes
--- nothing.
--- Parameters: $1 priority integer, $2 kinds text[], $3 jobs that are counted at most integer, $4 now timestamptz or null.
+-- Counts the due, unclaimed jobs of these kinds above a priority, for an exec call that belongs to no job.
+-- Parameters: $1 priority integer, $2 kinds text[], $3 most jobs to count integer, $4 now timestamptz or null.
 -- Rows: one: unclaimed bigint.
 -- Locks: none.
 -- Index: open_jobs_next.

@@ -1,10 +1,10 @@
--- Takes back that jobs of a rate-limited kind started: they are given back without having begun. A lease is taken back
--- once, because its start is forgotten with it.
--- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 the window's seconds float8, $4 holder
---   text (null: whoever holds them).
--- Rows: id of each job whose start no longer counts.
--- Locks: the rows, in the order of the ids, and the slices in which they were counted.
--- Index: open_jobs_pkey (BETWEEN: see finish.sql), starts_pkey.
+-- Refunds the rate limit for jobs that are released without having started. It clears started_at, so a lease is
+-- refunded only once.
+-- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 the rate's window in seconds float8, $4 holder text
+--   (null: any holder).
+-- Rows: id of each job that was refunded.
+-- Locks: the rows, in id order, and the slices in which they were counted.
+-- Index: open_jobs_pkey (for BETWEEN, see finish.sql), starts_pkey.
 WITH given AS MATERIALIZED (
     SELECT g.id, g.epoch FROM unnest($1::uuid[], $2::bigint[]) AS g(id, epoch)
 ), held AS MATERIALIZED (

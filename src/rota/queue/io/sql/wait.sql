@@ -1,5 +1,5 @@
--- Says that this holder sleeps and wants to be woken for these kinds; enqueueing notifies only while somebody does.
--- Parameters: $1 holder text, $2 kinds text[], $3 for how long float8 (seconds; the holder says it again before).
+-- Registers a worker as idle for these kinds. An enqueue sends a NOTIFY only while some worker is registered.
+-- Parameters: $1 holder text, $2 kinds text[], $3 duration in seconds float8 (the worker renews it before then).
 -- Rows: none.
 -- Locks: the holder's own row.
 -- Index: waiting_pkey.

@@ -1,13 +1,12 @@
--- What holds a job: its surroundings at one moment, for rota.queue.monitor.explain. It changes nothing.
--- Parameters: $1 job uuid, $2 live_s float8 (how long ago a live server was seen at most), $3 jobs ahead that are
---   counted at most integer, $4 ended jobs for the pace at most integer, $5 now timestamptz or null.
--- Rows: one, none if there is no such job: takers jsonb (live servers that take the kind, with what they run of it, what
---   they say of themselves and, where that holds jobs of the kind back, what else they run),
---   roles text[] and kinds text[] (of all live servers), pauses jsonb, limits jsonb (those of the kind over all
---   servers, as the server that was seen last has them), running bigint, tenant_running bigint, tenant_jobs jsonb (the oldest 5 of these),
---   tenants_waiting bigint, ahead bigint, ahead_higher bigint, ahead_top
---   integer (the highest priority of these),
---   ended bigint and ended_s float8 (the pace of the last hour), holder_seen_s float8.
+-- Collects, in one snapshot, the facts that explain why a job is not running. See rota.queue.monitor.explain.
+-- Parameters: $1 job uuid, $2 live_s float8 (a worker is live if seen within this many seconds), $3 most jobs ahead to
+--   count integer, $4 most ended jobs to read for the throughput integer, $5 now timestamptz or null.
+-- Rows: one if the job exists: takers jsonb (the live workers that run the kind, with their running jobs of it, their
+--   capacity reports, and any other jobs that use the same slots), roles text[] and kinds text[] (of all live workers),
+--   pauses jsonb, limits jsonb (the kind's fleet-wide limits, from the worker seen last), running bigint,
+--   tenant_running bigint, tenant_jobs jsonb (the oldest 5 of those), tenants_waiting bigint, ahead bigint,
+--   ahead_higher bigint, ahead_top integer (the highest priority ahead), ended bigint and ended_s float8 (the
+--   throughput of the last hour), holder_seen_s float8.
 -- Locks: none.
 -- Index: the primary keys, open_jobs_next, open_jobs_lease, open_jobs_turn, ended_jobs_age.
 WITH clock AS MATERIALIZED (
@@ -27,7 +26,7 @@ WITH clock AS MATERIALIZED (
     FROM :"schema".open_jobs AS o CROSS JOIN clock
     WHERE o.state = 'leased' AND o.lease_until > clock.now AND o.kind = (SELECT job.kind FROM job)
 ), bound AS MATERIALIZED (
-    -- Servers where jobs of other kinds take what this one needs: CPU slots, or a share of the slots of exec servers.
+    -- The workers on which this kind shares CPU slots or exec-server slots with other kinds.
     SELECT live.holder, live.facts
     FROM job CROSS JOIN live
     WHERE live.kinds ? job.kind AND (live.facts -> 'cpu_kinds' ? job.kind OR live.facts -> 'exec' -> 'kinds' ? job.kind)
@@ -103,7 +102,7 @@ SELECT coalesce((
        (SELECT count(*)
         FROM (
             WITH RECURSIVE waiting(tenant) AS (
-                -- Only where tenants take turns, which is where an index serves it.
+                -- Only for kinds with round-robin among tenants, because only they have an index for this.
                 (SELECT o.tenant FROM :"schema".open_jobs AS o
                  WHERE (SELECT (limited.limits ->> 'fair')::boolean OR limited.limits ? 'tenant' FROM limited)
                    AND o.state = 'queued' AND o.place = 'worker' AND o.kind = job.kind AND o.tenant IS NOT NULL

@@ -1,6 +1,6 @@
--- How far the rate of a kind is used: jobs that started in its last window. Asked only for a kind that has one.
--- Parameters: $1 kind text, $2 the window's seconds float8, $3 now timestamptz or null.
--- Rows: one: started bigint, opens_in_s float8 (when the oldest of these leaves the window; null: none started).
+-- Counts the jobs of a rate-limited kind that started within the current window.
+-- Parameters: $1 kind text, $2 window in seconds float8, $3 now timestamptz or null.
+-- Rows: one: started bigint, opens_in_s float8 (until the oldest start leaves the window; null: none started).
 -- Locks: none.
 -- Index: starts_pkey.
 WITH clock AS MATERIALIZED (
