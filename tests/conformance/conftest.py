@@ -1,4 +1,4 @@
-"""The queues that the suite runs against: the reference, and a store on each PostgreSQL that this machine has."""
+"""The stores that this suite runs against: the in-memory store, and each installed version of PostgreSQL."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
@@ -13,11 +13,11 @@ from rota.queue.io.store import Store
 from tests.conformance.queues import Queue, empty
 from tests.postgres_servers import ALL_SERVERS, PostgresServers
 
-REFERENCE = "reference"
+IN_MEMORY = "memory"
 
 
 class Databases:
-    """One migrated database on each server, made when first asked for."""
+    """One migrated database on each server, created on first use."""
 
     def __init__(self, servers: PostgresServers, stack: ExitStack) -> None:
         self._servers = servers
@@ -25,10 +25,10 @@ class Databases:
         self._made: dict[str, Target] = {}
 
     def on(self, name: str) -> Target:
-        """The database on the server of this name."""
+        """Returns the database on the named server."""
         if name not in self._made:
             dsn = self._stack.enter_context(self._servers.get(name).database())
-            # The user has the schema's name, so that an unqualified name would be found by luck.
+            # The user has the same name as the schema, so the default search_path would hide unqualified names.
             target = Target(dsn + ("&" if "?" in dsn else "?") + "options=-c%20search_path%3Dpg_catalog")
             asyncio.run(up(target))
             self._made[name] = target
@@ -41,10 +41,10 @@ def databases(postgres_servers: PostgresServers) -> Iterator[Databases]:
         yield Databases(postgres_servers, stack)
 
 
-@pytest.fixture(scope="session", params=[REFERENCE, *ALL_SERVERS])
+@pytest.fixture(scope="session", params=[IN_MEMORY, *ALL_SERVERS])
 def target(request: pytest.FixtureRequest) -> Target | None:
-    """The database to run against; None for the reference, which then needs no server at all."""
-    if request.param == REFERENCE:
+    """The database to run against, or None for the in-memory store."""
+    if request.param == IN_MEMORY:
         return None
     databases: Databases = request.getfixturevalue("databases")
     return databases.on(request.param)

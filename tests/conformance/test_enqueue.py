@@ -1,4 +1,4 @@
-"""Adding jobs: what is stored, what a key keeps out (I6), what is refused."""
+"""Enqueueing: what is stored, unique keys, and invalid jobs."""
 
 import json
 from dataclasses import replace
@@ -9,12 +9,12 @@ import pytest
 
 from rota.errors import EnqueueError
 from rota.queue.job import Dedupe, NewJob, Outcome, State, forever_key, open_key, queued_key
-from tests.conformance.queues import FIRST_ID, LAST_ID, Queue, ask
+from tests.conformance.queues import FIRST_ID, LAST_ID, Queue, claim_request
 
 ALL_SCOPES = [open_key("a"), queued_key("a"), forever_key("a")]
 
 
-async def test_a_job_has_its_defaults(queue: Queue) -> None:
+async def test_defaults_are_stored(queue: Queue) -> None:
     added = await queue.enqueue(NewJob("work"))
     row = await queue.row(added.id)
     assert added.created
@@ -27,7 +27,7 @@ async def test_a_job_has_its_defaults(queue: Queue) -> None:
     assert times == (None,) * 5
 
 
-async def test_a_job_keeps_all_that_it_was_given(queue: Queue) -> None:
+async def test_all_options_are_stored(queue: Queue) -> None:
     job = NewJob(
         "work", '{"text": "\\\\u0000 😀 漢字", "n": [1, 2.5, null]}', priority=-3, tenant="org", max_tries=7,
         dedupe=open_key("key"), run_after=queue.at(3600), trace="00-aa-bb-01",
@@ -38,7 +38,7 @@ async def test_a_job_keeps_all_that_it_was_given(queue: Queue) -> None:
     assert (row.dedupe_key, row.dedupe_scope, row.run_after) == ("key", "open", job.run_after)
 
 
-async def test_a_delay_counts_from_now_and_a_time_goes_before_it(queue: Queue) -> None:
+async def test_delay_counts_from_now_and_run_after_overrides_it(queue: Queue) -> None:
     delayed = await queue.add(delay_s=90.5)
     assert (await queue.row(delayed)).run_after == queue.at(90.5)
     an_hour_ago = queue.at(-3600)
@@ -46,7 +46,7 @@ async def test_a_delay_counts_from_now_and_a_time_goes_before_it(queue: Queue) -
     assert (await queue.row(timed)).run_after == an_hour_ago
 
 
-async def test_many_are_answered_in_their_order_with_rising_ids(queue: Queue) -> None:
+async def test_enqueue_many_returns_ascending_ids_in_the_given_order(queue: Queue) -> None:
     jobs = [NewJob("work", priority=number % 3, tenant=None if number % 2 else "org") for number in range(50)]
     added = await queue.enqueue_many(jobs)
     assert all(one.created for one in added)
@@ -55,22 +55,22 @@ async def test_many_are_answered_in_their_order_with_rising_ids(queue: Queue) ->
     assert [(row.priority, row.tenant) for row in rows] == [(job.priority, job.tenant) for job in jobs]
 
 
-async def test_an_id_tells_the_microsecond_in_which_its_job_came(queue: Queue) -> None:
-    """RFC 9562, version 7 with the microseconds in the 12 bits behind the version."""
-    queue.later(0.000_777)
+async def test_id_encodes_the_microsecond_of_the_enqueue(queue: Queue) -> None:
+    """The id is a version 7 UUID (RFC 9562), with the microseconds in the 12 bits after the version."""
+    queue.advance(0.000_777)
     job_id = await queue.add()
     assert (job_id.version, job_id.variant) == (7, RFC_4122)
     us = ((await queue.row(job_id)).created_at - datetime(1970, 1, 1, tzinfo=UTC)) // timedelta(microseconds=1)
     assert (job_id.int >> 80, job_id.int >> 64 & 0xFFF) == (us // 1000, us % 1000 * 4096 // 1000)
 
 
-async def test_none_is_fine(queue: Queue) -> None:
+async def test_enqueue_many_accepts_an_empty_list(queue: Queue) -> None:
     assert await queue.enqueue_many([]) == []
     assert await queue.rows() == []
 
 
 @pytest.mark.parametrize("key", ALL_SCOPES, ids=lambda key: key.scope)
-async def test_a_held_key_answers_with_its_job_and_changes_nothing(queue: Queue, key: Dedupe) -> None:
+async def test_duplicate_returns_the_existing_job_unchanged(queue: Queue, key: Dedupe) -> None:
     first = await queue.add(payload='{"n": 1}', dedupe=key)
     again = await queue.enqueue(NewJob("other", '{"n": 2}', priority=9, dedupe=key))
     assert (again.id, again.created) == (first, False)
@@ -80,17 +80,17 @@ async def test_a_held_key_answers_with_its_job_and_changes_nothing(queue: Queue,
 
 async def test_an_open_key_is_held_until_the_job_has_ended(queue: Queue) -> None:
     first = await queue.add(dedupe=open_key("a"))
-    lease = await queue.take(first)
+    lease = await queue.claim_one(first)
     assert not (await queue.enqueue(NewJob("work", dedupe=open_key("a")))).created
-    assert await queue.end(lease, Outcome.RETRY, error="no") is State.QUEUED
+    assert await queue.finish_one(lease, Outcome.RETRY, error="no") is State.QUEUED
     assert not (await queue.enqueue(NewJob("work", dedupe=open_key("a")))).created
-    await queue.end(await queue.take(first))
+    await queue.finish_one(await queue.claim_one(first))
     assert (await queue.enqueue(NewJob("work", dedupe=open_key("a")))).created
 
 
 async def test_a_queued_key_is_free_while_its_job_runs(queue: Queue) -> None:
     first = await queue.add(dedupe=queued_key("a"))
-    await queue.take(first)
+    await queue.claim_one(first)
     answers = [await queue.enqueue(NewJob("work", dedupe=queued_key("a"))) for _ in range(20)]
     assert [answer.created for answer in answers] == [True] + [False] * 19
     assert {answer.id for answer in answers} == {answers[0].id}
@@ -99,15 +99,15 @@ async def test_a_queued_key_is_free_while_its_job_runs(queue: Queue) -> None:
 
 async def test_a_forever_key_outlives_its_job_and_its_retention(queue: Queue) -> None:
     first = await queue.add(dedupe=forever_key("a"))
-    await queue.end(await queue.take(first))
-    queue.later(3600)
+    await queue.finish_one(await queue.claim_one(first))
+    queue.advance(3600)
     assert await queue.prune(keep_s=60) == 1
     again = await queue.enqueue(NewJob("work", dedupe=forever_key("a")))
     assert (again.id, again.created) == (first, False)
     assert await queue.rows() == []
 
 
-async def test_one_text_is_another_key_in_each_scope(queue: Queue) -> None:
+async def test_same_key_in_different_scopes_is_not_a_duplicate(queue: Queue) -> None:
     assert len({await queue.add(dedupe=key) for key in ALL_SCOPES}) == 3
 
 
@@ -140,7 +140,7 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("job", "reason"), REFUSED)
-async def test_a_bad_job_is_refused_with_the_reason(queue: Queue, job: NewJob, reason: str) -> None:
+async def test_invalid_job_is_rejected_with_the_reason(queue: Queue, job: NewJob, reason: str) -> None:
     with pytest.raises(EnqueueError) as caught:
         await queue.enqueue(job)
     assert str(caught.value) == f"rota: job 1 of this enqueue {reason}"
@@ -148,7 +148,7 @@ async def test_a_bad_job_is_refused_with_the_reason(queue: Queue, job: NewJob, r
 
 
 @pytest.mark.parametrize(("job", "reason"), REFUSED)
-async def test_a_bad_job_keeps_its_whole_batch_out(queue: Queue, job: NewJob, reason: str) -> None:
+async def test_invalid_job_rejects_the_whole_call(queue: Queue, job: NewJob, reason: str) -> None:
     good = [NewJob("work"), NewJob("work", dedupe=open_key("o")), NewJob("work", dedupe=forever_key("f"))]
     with pytest.raises(EnqueueError) as caught:
         await queue.enqueue_many([*good, job, NewJob("", max_tries=0)])
@@ -169,13 +169,13 @@ async def test_a_bad_job_keeps_its_whole_batch_out(queue: Queue, job: NewJob, re
         NewJob("work", '"text"'),
     ],
 )
-async def test_the_limits_themselves_are_fine(queue: Queue, job: NewJob) -> None:
+async def test_boundary_values_are_accepted(queue: Queue, job: NewJob) -> None:
     assert (await queue.enqueue(job)).created
     assert len(await queue.show(FIRST_ID, LAST_ID)) == 1
 
 
 async def test_a_job_of_an_unknown_kind_stays_queued(queue: Queue) -> None:
-    strange = await queue.add("nobody's")
+    unknown = await queue.add("nobody's")
     await queue.add()
-    assert len(await queue.claim(ask("work"), ask("other"))) == 1
-    assert await queue.states([strange]) == [State.QUEUED]
+    assert len(await queue.claim(claim_request("work"), claim_request("other"))) == 1
+    assert await queue.states([unknown]) == [State.QUEUED]

@@ -1,4 +1,4 @@
-"""What is kept of a job beside its row: tries, overlap, log lines, retention by kind; results, and retries in bulk."""
+"""Stored tries, overlap, log records, retention by kind, results, and bulk retries."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -9,14 +9,14 @@ from rota.lease import Lease
 from rota.queue.history import LOG_RUNS_KEPT, TRIES_KEPT, LogEntry, OverlapReport, Try, TryEnd
 from rota.queue.job import Answer, Finish, Outcome, Release, State, forever_key, open_key, queued_key
 from rota.queue.retention import Keep, Rule
-from tests.conformance.queues import HOLDER, LEASE_S, NOBODY, OTHER, Queue, plain
+from tests.conformance.queues import HOLDER, LEASE_S, OTHER, UNKNOWN_ID, Queue, plain
 
 # Tries
 
 
 async def test_a_job_that_succeeds_at_first_leaves_no_try(queue: Queue) -> None:
     job_id = await queue.add()
-    await queue.end(await queue.take(job_id))
+    await queue.finish_one(await queue.claim_one(job_id))
     assert await queue.tries(job_id) == []
 
 
@@ -31,25 +31,25 @@ async def test_a_job_that_succeeds_at_first_leaves_no_try(queue: Queue) -> None:
         (Outcome.CANCELLED, TryEnd.KILLED, TryEnd.KILLED),
     ],
 )
-async def test_another_end_is_kept(queue: Queue, outcome: Outcome, how: TryEnd | None, ended: TryEnd) -> None:
+async def test_unsuccessful_try_is_stored(queue: Queue, outcome: Outcome, how: TryEnd | None, ended: TryEnd) -> None:
     job_id = await queue.add()
-    lease, started_at = await queue.take(job_id), queue.now
-    queue.later(20)
+    lease, started_at = await queue.claim_one(job_id), queue.now
+    queue.advance(20)
     await queue.renew(lease)
-    queue.later(5)
-    await queue.end(lease, outcome, error="why", how=how)
+    queue.advance(5)
+    await queue.finish_one(lease, outcome, error="why", how=how)
     assert await queue.tries(job_id) == [
         Try(job_id, 1, HOLDER, started_at, queue.at(-5), queue.now, None, ended, "why", 0.0)
     ]
 
 
-async def test_all_runs_are_kept_of_a_job_that_succeeds_later(queue: Queue) -> None:
+async def test_all_runs_are_stored_for_a_job_that_succeeds_later(queue: Queue) -> None:
     job_id = await queue.add()
-    await queue.back(await queue.take(job_id))
-    await queue.back(await queue.take(job_id), how=TryEnd.SNOOZED, reason="closed")
-    await queue.back(await queue.take(job_id), how=TryEnd.YIELDED)
-    await queue.end(await queue.take(job_id), Outcome.RETRY, error="no")
-    await queue.end(await queue.take(job_id, holder=OTHER))
+    await queue.release_one(await queue.claim_one(job_id))
+    await queue.release_one(await queue.claim_one(job_id), how=TryEnd.SNOOZED, reason="closed")
+    await queue.release_one(await queue.claim_one(job_id), how=TryEnd.YIELDED)
+    await queue.finish_one(await queue.claim_one(job_id), Outcome.RETRY, error="no")
+    await queue.finish_one(await queue.claim_one(job_id, holder=OTHER))
     kept = await queue.tries(job_id)
     assert [(one.epoch, one.ended, one.error) for one in kept] == [
         (1, TryEnd.GIVEN_BACK, None), (2, TryEnd.SNOOZED, "closed"), (3, TryEnd.YIELDED, None), (4, TryEnd.RETRY, "no"),
@@ -58,7 +58,7 @@ async def test_all_runs_are_kept_of_a_job_that_succeeds_later(queue: Queue) -> N
     assert [one.holder for one in kept] == [HOLDER] * 4 + [OTHER]
 
 
-async def test_a_batch_keeps_the_tries_of_those_that_need_it(queue: Queue) -> None:
+async def test_finishing_many_jobs_stores_only_the_unsuccessful_tries(queue: Queue) -> None:
     ids = [await queue.add() for _ in range(5)]
     leases = [job.lease for job in await queue.claim()]
     await queue.finish(
@@ -74,12 +74,12 @@ async def test_a_batch_keeps_the_tries_of_those_that_need_it(queue: Queue) -> No
     ]  # fmt: skip
 
 
-async def test_a_lease_that_ran_out_is_a_try_that_was_lost(queue: Queue) -> None:
-    """S6: a job that kills its worker is counted when it is claimed, and fails with the reason."""
+async def test_expired_lease_is_stored_as_a_lost_try(queue: Queue) -> None:
+    """Tries are counted at the claim, so a job that kills its worker eventually fails."""
     job_id = await queue.add(max_tries=2)
     for _ in range(2):
-        await queue.take(job_id)
-        queue.later(LEASE_S + 10)
+        await queue.claim_one(job_id)
+        queue.advance(LEASE_S + 10)
         await queue.sweep()
     first, second = await queue.tries(job_id)
     assert (first.ended, second.ended) == (TryEnd.LOST, TryEnd.LOST)
@@ -88,49 +88,48 @@ async def test_a_lease_that_ran_out_is_a_try_that_was_lost(queue: Queue) -> None
     assert second.error == (await queue.row(job_id)).last_error == "The lease ran out on the last try"
 
 
-async def test_a_cancel_without_an_answer_ends_a_try_before_its_lease_does(queue: Queue) -> None:
+async def test_unacknowledged_cancel_ends_the_try_at_the_sweep(queue: Queue) -> None:
     job_id = await queue.add()
-    await queue.take(job_id)
+    await queue.claim_one(job_id)
     await queue.cancel(job_id)
-    queue.later(40)
+    queue.advance(40)
     await queue.sweep(grace_s=30.0)
     (one,) = await queue.tries(job_id)
     assert (one.ended, one.ended_at, one.error) == (TryEnd.LOST, queue.now, "Not wanted")
 
 
-async def test_what_is_refused_leaves_no_try(queue: Queue) -> None:
+async def test_refused_write_stores_no_try(queue: Queue) -> None:
     job_id = await queue.add()
-    old = await queue.take(job_id)
-    await queue.back(old)
-    new = await queue.take(job_id)
-    await queue.end(old, Outcome.FAILED)
-    await queue.back(old)
+    old = await queue.claim_one(job_id)
+    await queue.release_one(old)
+    new = await queue.claim_one(job_id)
+    await queue.finish_one(old, Outcome.FAILED)
+    await queue.release_one(old)
     assert [one.epoch for one in await queue.tries(job_id)] == [1]
-    await queue.end(new, Outcome.RETRY)
+    await queue.finish_one(new, Outcome.RETRY)
     assert [one.epoch for one in await queue.tries(job_id)] == [1, 2]
 
 
 async def test_only_the_last_runs_are_kept(queue: Queue) -> None:
     job_id = await queue.add()
     for _ in range(TRIES_KEPT + 3):
-        await queue.back(await queue.take(job_id))
+        await queue.release_one(await queue.claim_one(job_id))
     assert [one.epoch for one in await queue.tries(job_id)] == list(range(4, TRIES_KEPT + 4))
 
 
-async def test_epochs_may_grow_for_ever(queue: Queue) -> None:
-    """S17: ids are uuids, and epochs, the one number that grows with each run, take more than 32 bits."""
+async def test_epochs_are_not_limited_to_32_bits(queue: Queue) -> None:
     job_id = await queue.add()
-    await queue.back(await queue.take(job_id))
+    await queue.release_one(await queue.claim_one(job_id))
     big = 2**53 + 1
-    if queue.reference is not None:
-        row = queue.reference.rows.open[job_id]
-        queue.reference.rows.open[job_id] = replace(row, lease_epoch=big)
+    if queue.memory is not None:
+        row = queue.memory.rows.open[job_id]
+        queue.memory.rows.open[job_id] = replace(row, lease_epoch=big)
     else:
         await queue.inner.database.fetch("UPDATE rota.open_jobs SET lease_epoch = $1", big)
-    lease = await queue.take(job_id)
+    lease = await queue.claim_one(job_id)
     assert lease.epoch == big + 1
     assert await queue.renew(lease) == {job_id: False}
-    assert await queue.end(lease, Outcome.FAILED) is State.FAILED
+    assert await queue.finish_one(lease, Outcome.FAILED) is State.FAILED
     assert [one.epoch for one in await queue.tries(job_id)] == [1, big + 1]
 
 
@@ -138,16 +137,16 @@ async def test_epochs_may_grow_for_ever(queue: Queue) -> None:
 
 
 async def _taken_over(queue: Queue) -> Lease:
-    """A lease of HOLDER that ran out; OTHER has run the job for ten seconds."""
-    lease = await queue.take(await queue.add())
-    queue.later(LEASE_S + 1)
+    """Returns an expired lease of HOLDER, whose job OTHER has been running for ten seconds."""
+    lease = await queue.claim_one(await queue.add())
+    queue.advance(LEASE_S + 1)
     await queue.sweep()
-    await queue.take(lease.job_id, holder=OTHER)
-    queue.later(10)
+    await queue.claim_one(lease.job_id, holder=OTHER)
+    queue.advance(10)
     return lease
 
 
-async def test_a_holder_that_stopped_in_time_has_not_overlapped(queue: Queue) -> None:
+async def test_worker_that_stopped_in_time_has_no_overlap(queue: Queue) -> None:
     lease = await _taken_over(queue)
     assert await queue.overlap_s() == 0
     assert await queue.stopped(OverlapReport(lease, 12.0)) == {lease: 0.0}
@@ -156,50 +155,50 @@ async def test_a_holder_that_stopped_in_time_has_not_overlapped(queue: Queue) ->
     assert await queue.overlap_s() == 0
 
 
-async def test_a_holder_that_went_on_has_overlapped(queue: Queue) -> None:
-    """The figure that has to stay 0 does move: beside a run that goes on, one that ended, and for as long as both."""
+async def test_worker_that_kept_running_has_overlap(queue: Queue) -> None:
+    """Overlap is measured against both running and ended runs, and only while both were running."""
     lease = await _taken_over(queue)
     assert await queue.stopped(OverlapReport(lease, 4.0)) == {lease: 6.0}
     assert await queue.overlap_s() == 6
-    assert await queue.stopped(OverlapReport(lease, 0.0)) == {}, "the first word stands"
-    await queue.end(Lease(lease.job_id, 2), Outcome.RETRY)
+    assert await queue.stopped(OverlapReport(lease, 0.0)) == {}, "only the first report is stored"
+    await queue.finish_one(Lease(lease.job_id, 2), Outcome.RETRY)
     assert await queue.overlap_s() == 6
     assert [one.overlap_s for one in await queue.tries(lease.job_id)] == [6, 0]
 
-    third = await queue.take(lease.job_id, holder=HOLDER)
-    assert await queue.overlap_s() == 6, "beside itself nobody runs"
-    await queue.end(third)
+    third = await queue.claim_one(lease.job_id, holder=HOLDER)
+    assert await queue.overlap_s() == 6, "runs of the same holder do not count"
+    await queue.finish_one(third)
     other = await _taken_over(queue)
-    await queue.end(Lease(other.job_id, 2))
-    queue.later(100)
+    await queue.finish_one(Lease(other.job_id, 2))
+    queue.advance(100)
     assert await queue.stopped(OverlapReport(other, 0.0)) == {other: 10.0}
     assert await queue.overlap_s() == 16
 
 
-async def test_only_the_holder_says_when_it_stopped(queue: Queue) -> None:
+async def test_only_the_holder_can_report_its_stop(queue: Queue) -> None:
     lease = await _taken_over(queue)
     assert await queue.stopped(OverlapReport(lease, 0.0), holder=OTHER) == {}
     assert await queue.stopped(OverlapReport(Lease(lease.job_id, 2), 0.0)) == {}
-    assert await queue.stopped(OverlapReport(Lease(NOBODY, 1), 0.0)) == {}
+    assert await queue.stopped(OverlapReport(Lease(UNKNOWN_ID, 1), 0.0)) == {}
     assert await queue.stopped() == {}
     assert await queue.overlap_s() == 0
 
 
-# Log lines
+# Log records
 
 
-def line(
+def entry(
     lease: Lease, number: int, event: str = "said", *, said_at: float = 0.0, fields: str | None = None
 ) -> LogEntry:
     return LogEntry(lease, number, said_at, "info", event, fields)
 
 
-async def test_lines_are_kept_in_the_order_in_which_they_were_said(queue: Queue) -> None:
+async def test_log_records_are_returned_in_order(queue: Queue) -> None:
     first, second = await queue.add(), await queue.add()
     one, two = [job.lease for job in await queue.claim()]
-    await queue.log(line(two, 1, "b1"), line(one, 2, "a2"), clock=10.0)
-    await queue.log(line(one, 1, "a1", said_at=7.5, fields='{"n": 1, "wort": "日本"}'), clock=10.0)
-    lines = await queue.logs(first, second, NOBODY)
+    await queue.log(entry(two, 1, "b1"), entry(one, 2, "a2"), clock=10.0)
+    await queue.log(entry(one, 1, "a1", said_at=7.5, fields='{"n": 1, "wort": "日本"}'), clock=10.0)
+    lines = await queue.logs(first, second, UNKNOWN_ID)
     assert [(kept.job_id, kept.number, kept.event) for kept in lines] == [
         (first, 1, "a1"), (first, 2, "a2"), (second, 1, "b1")
     ]  # fmt: skip
@@ -208,51 +207,51 @@ async def test_lines_are_kept_in_the_order_in_which_they_were_said(queue: Queue)
     assert [kept.event for kept in await queue.logs(first, limit=1)] == ["a2"]
 
 
-async def test_lines_whose_answer_was_lost_are_kept_once(queue: Queue) -> None:
-    lease = await queue.take(await queue.add())
+async def test_resent_log_record_is_stored_once(queue: Queue) -> None:
+    lease = await queue.claim_one(await queue.add())
     for event in ("first", "again"):
-        await queue.log(line(lease, 1, event))
+        await queue.log(entry(lease, 1, event))
     assert [kept.event for kept in await queue.logs(lease.job_id)] == ["first"]
 
 
-async def test_lines_may_come_after_the_end_and_not_after_the_job(queue: Queue) -> None:
-    lease = await queue.take(await queue.add())
-    await queue.end(lease)
-    await queue.log(line(lease, 1), line(Lease(NOBODY, 1), 1))
+async def test_log_records_are_accepted_for_ended_jobs_but_not_unknown_ones(queue: Queue) -> None:
+    lease = await queue.claim_one(await queue.add())
+    await queue.finish_one(lease)
+    await queue.log(entry(lease, 1), entry(Lease(UNKNOWN_ID, 1), 1))
     assert len(await queue.logs(lease.job_id)) == 1
-    assert await queue.logs(NOBODY) == []
+    assert await queue.logs(UNKNOWN_ID) == []
 
 
-async def test_lines_of_the_last_runs_are_kept(queue: Queue) -> None:
+async def test_log_records_are_kept_only_for_the_latest_runs(queue: Queue) -> None:
     job_id = await queue.add()
     for _ in range(LOG_RUNS_KEPT + 2):
-        lease = await queue.take(job_id)
-        await queue.log(line(lease, 1), line(lease, 2))
-        await queue.back(lease)
+        lease = await queue.claim_one(job_id)
+        await queue.log(entry(lease, 1), entry(lease, 2))
+        await queue.release_one(lease)
     assert sorted({kept.epoch for kept in await queue.logs(job_id)}) == [3, 4, 5]
 
 
 # Retention
 
 
-async def test_tries_and_lines_go_with_their_job(queue: Queue) -> None:
+async def test_tries_and_log_records_are_pruned_with_their_job(queue: Queue) -> None:
     gone, stays = await queue.add(), await queue.add()
     for lease in [job.lease for job in await queue.claim()]:
-        await queue.log(line(lease, 1))
-        await queue.end(lease, Outcome.FAILED)
-        queue.later(60)
+        await queue.log(entry(lease, 1))
+        await queue.finish_one(lease, Outcome.FAILED)
+        queue.advance(60)
     assert await queue.prune(keep_s=90) == 1
     assert await queue.tries(gone) == await queue.logs(gone) == []
     assert len(await queue.tries(stays)) == len(await queue.logs(stays)) == 1
 
 
-async def test_each_rule_removes_its_own(queue: Queue) -> None:
+async def test_each_rule_prunes_only_its_own_jobs(queue: Queue) -> None:
     ids = {}
     for kind in ("a", "b"):
         for outcome in (Outcome.DONE, Outcome.FAILED, Outcome.CANCELLED):
             job_id = ids[kind, outcome] = await queue.add(kind)
-            await queue.end(await queue.take(job_id, kind=kind), outcome)
-    queue.later(60)
+            await queue.finish_one(await queue.claim_one(job_id, kind=kind), outcome)
+    queue.advance(60)
 
     async def left() -> set[tuple[str, Outcome]]:
         rows = {row.id for row in await queue.rows()}
@@ -270,35 +269,35 @@ async def test_each_rule_removes_its_own(queue: Queue) -> None:
     assert (await queue.prune_by(Rule("a", False, 50), limit=1)).removed == 1
 
 
-async def test_what_ended_before_the_last_look_is_not_read_again(queue: Queue) -> None:
+async def test_prune_skips_jobs_that_ended_before_since(queue: Queue) -> None:
     for _ in range(2):
-        await queue.end(await queue.take(await queue.add()))
-        queue.later(100)
+        await queue.finish_one(await queue.claim_one(await queue.add()))
+        queue.advance(100)
     rule = Rule(None, False, 50)
     assert (await queue.prune_by(rule, since=queue.at(-150))).removed == 1
     assert (await queue.prune_by(rule, since=queue.at(-150))).removed == 0
     assert (await queue.prune_by(rule)).removed == 1
 
 
-async def test_each_program_says_how_long_its_kinds_stay(queue: Queue) -> None:
+async def test_each_application_sets_the_retention_of_its_own_kinds(queue: Queue) -> None:
     assert await queue.keep(Keep("a", 60.0), Keep("b")) == [Keep("a", 60.0)]
     assert await queue.keep(Keep("c", None, 5.0), Keep("b")) == [Keep("a", 60.0), Keep("c", None, 5.0)]
     assert await queue.keep(Keep("a", 70.0, 80.0)) == [Keep("a", 70.0, 80.0), Keep("c", None, 5.0)]
-    assert await queue.keep(Keep("a")) == [Keep("c", None, 5.0)], "its program says nothing of it any more"
+    assert await queue.keep(Keep("a")) == [Keep("c", None, 5.0)], "a kind without a retention loses its rule"
     assert await queue.keep() == [Keep("c", None, 5.0)]
 
 
 # Results
 
 
-async def test_how_jobs_stand(queue: Queue) -> None:
+async def test_results_report_state_result_and_error(queue: Queue) -> None:
     waiting, running, done, failed, cancelled = [await queue.add() for _ in range(5)]
     await queue.cancel(cancelled, reason="Nobody wants it")
     leases = {job.id: job.lease for job in await queue.claim()}
-    await queue.back(leases[waiting], reason="later")
-    await queue.end(leases[done], result='{"n": 1}')
-    await queue.end(leases[failed], Outcome.FAILED, error="no such file")
-    assert await queue.results(waiting, running, done, failed, cancelled, NOBODY) == {
+    await queue.release_one(leases[waiting], reason="later")
+    await queue.finish_one(leases[done], result='{"n": 1}')
+    await queue.finish_one(leases[failed], Outcome.FAILED, error="no such file")
+    assert await queue.results(waiting, running, done, failed, cancelled, UNKNOWN_ID) == {
         waiting: Answer(State.QUEUED, None, None),
         running: Answer(State.LEASED, None, None),
         done: Answer(State.DONE, '{"n": 1}', None),
@@ -307,18 +306,18 @@ async def test_how_jobs_stand(queue: Queue) -> None:
     }
 
 
-# What failed, in bulk
+# Bulk retries
 
 
-async def test_failed_jobs_are_counted_and_named(queue: Queue) -> None:
+async def test_failed_jobs_are_counted_and_listed(queue: Queue) -> None:
     ids = []
     for kind in ("a", "b", "a"):
         job_id = await queue.add(kind, dedupe=open_key("k") if kind == "b" else None)
         ids.append(job_id)
-        await queue.end(await queue.take(job_id, kind=kind), Outcome.FAILED)
-        queue.later(100)
+        await queue.finish_one(await queue.claim_one(job_id, kind=kind), Outcome.FAILED)
+        queue.advance(100)
     done = await queue.add("a")
-    await queue.end(await queue.take(done, kind="a"))
+    await queue.finish_one(await queue.claim_one(done, kind="a"))
     assert await queue.failed_count() == {"a": 2, "b": 1}
     assert await queue.failed_count(kinds=["b", "c"]) == {"b": 1}
     assert await queue.failed_count(since_s=150.0) == {"a": 1}
@@ -328,20 +327,20 @@ async def test_failed_jobs_are_counted_and_named(queue: Queue) -> None:
     assert [job.id for job in await queue.failed(since_s=250.0)] == ids[1:]
 
 
-async def test_many_failed_jobs_run_again(queue: Queue) -> None:
+async def test_retry_many_requeues_failed_jobs_without_a_blocking_key(queue: Queue) -> None:
     async def failed(**options: object) -> Lease:
-        lease = await queue.take(await queue.add(**options))
-        await queue.end(lease, Outcome.FAILED, error="no")
+        lease = await queue.claim_one(await queue.add(**options))
+        await queue.finish_one(lease, Outcome.FAILED, error="no")
         return lease
 
     plain_ones = [(await failed()).job_id for _ in range(2)]
     once = (await failed(dedupe=forever_key("f"))).job_id
     keyed = [(await failed(dedupe=key)).job_id for key in (open_key("o"), queued_key("q"))]
     done = await queue.add()
-    await queue.end(await queue.take(done))
-    queue.later(60)
+    await queue.finish_one(await queue.claim_one(done))
+    queue.advance(60)
     again = [*plain_ones, once]
-    assert await queue.retry_many(*again, *keyed, done, NOBODY) == again
+    assert await queue.retry_many(*again, *keyed, done, UNKNOWN_ID) == again
     assert await queue.retry_many(*again) == []
     for job_id in again:
         row = await queue.row(job_id)
@@ -349,13 +348,13 @@ async def test_many_failed_jobs_run_again(queue: Queue) -> None:
         assert (row.finished_at, row.lease_epoch) == (None, 1)
     assert await queue.states([*keyed, done]) == [State.FAILED, State.FAILED, State.DONE]
     assert [job.id for job in await queue.claim()] == again
-    assert len(await queue.tries(*again)) == 3, "what was is kept"
+    assert len(await queue.tries(*again)) == 3, "earlier tries are kept"
 
 
-async def test_a_retry_in_bulk_wakes_who_waits(queue: Queue) -> None:
+async def test_retry_many_wakes_idle_workers(queue: Queue) -> None:
     await queue.listen()
     job_id = await queue.add()
-    await queue.end(await queue.take(job_id), Outcome.FAILED)
+    await queue.finish_one(await queue.claim_one(job_id), Outcome.FAILED)
     await queue.wait(OTHER, kinds=["work"], seconds=timedelta(hours=1).total_seconds())
     await queue.retry_many(job_id)
-    assert await queue.heard() == ["work"]
+    assert await queue.notifications() == ["work"]

@@ -1,6 +1,6 @@
-"""What becomes of the queued job that holds a key when another enqueue has it too: replace, merge, debounce; throttle.
+"""Keys that replace, merge, debounce or throttle duplicates.
 
-The scopes themselves (open, queued, forever) are in test_enqueue.
+The basic scopes (open, queued and forever) are tested in test_enqueue.
 """
 
 import json
@@ -41,7 +41,7 @@ async def payload_of(queue: Queue, job_id: Any) -> Any:
     return json.loads((await queue.row(job_id)).payload or "")
 
 
-async def test_replace_gives_the_queued_twin_the_new_payload(queue: Queue) -> None:
+async def test_replace_gives_the_queued_job_the_new_payload(queue: Queue) -> None:
     first = await queue.enqueue(job(replace_key("k"), {"n": 1}, priority=3, delay_s=60.0, max_tries=9))
     second = await queue.enqueue(job(replace_key("k"), {"m": 2}, priority=1))
     assert (second.id, second.created) == (first.id, False)
@@ -56,9 +56,9 @@ async def test_replace_gives_the_queued_twin_the_new_payload(queue: Queue) -> No
 
 
 @mode
-async def test_a_running_twin_is_left_alone(queue: Queue, make: Callable[[str], Dedupe]) -> None:
+async def test_running_duplicate_is_left_alone(queue: Queue, make: Callable[[str], Dedupe]) -> None:
     first = await queue.enqueue(job(make("k"), {"n": [1]}))
-    await queue.take(first.id)
+    await queue.claim_one(first.id)
     second = await queue.enqueue(job(make("k"), {"n": [2]}))
     assert second.created and second.id != first.id
     assert await payload_of(queue, first.id) == {"n": [1]}
@@ -68,22 +68,21 @@ async def test_a_running_twin_is_left_alone(queue: Queue, make: Callable[[str], 
 
 @mode
 async def test_twenty_enqueues_while_one_runs_leave_one_queued_job(queue: Queue, make: Callable[[str], Dedupe]) -> None:
-    """S20."""
     first = await queue.enqueue(job(make("k")))
-    lease = await queue.take(first.id)
+    lease = await queue.claim_one(first.id)
     added = [await queue.enqueue(job(make("k"), {"n": number})) for number in range(20)]
     assert [answer.created for answer in added] == [True] + 19 * [False]
-    # S3: the running one goes back, meets its twin, and nothing else is held up.
+    # The running job is requeued and meets its duplicate, without affecting other jobs.
     other = await queue.add()
-    assert await queue.end(lease, Outcome.RETRY, keyed=True) is State.DONE
+    assert await queue.finish_one(lease, Outcome.RETRY, keyed=True) is State.DONE
     assert (await queue.row(other)).state is State.QUEUED
     assert [row.state for row in await queue.rows() if row.dedupe_key].count(State.QUEUED) == 1
 
 
 @mode
-async def test_new_work_has_all_its_tries(queue: Queue, make: Callable[[str], Dedupe]) -> None:
+async def test_updating_a_duplicate_resets_its_tries(queue: Queue, make: Callable[[str], Dedupe]) -> None:
     first = await queue.enqueue(job(make("k"), max_tries=2))
-    await queue.end(await queue.take(first.id), Outcome.RETRY, error="no", wait_s=100.0, keyed=True)
+    await queue.finish_one(await queue.claim_one(first.id), Outcome.RETRY, error="no", wait_s=100.0, keyed=True)
     await queue.enqueue(job(make("k")))
     row = await queue.row(first.id)
     assert (row.tries, row.last_error, row.lease_epoch) == (0, None, 1)
@@ -103,7 +102,9 @@ MERGES: dict[str, tuple[Any, Any, Any]] = {
 
 
 @pytest.mark.parametrize(("old", "new", "merged"), MERGES.values(), ids=MERGES.keys())
-async def test_merge(queue: Queue, old: Any, new: Any, merged: Any) -> None:
+async def test_merge_concatenates_arrays_and_replaces_other_values(
+    queue: Queue, old: Any, new: Any, merged: Any
+) -> None:
     first = await queue.enqueue(NewJob("work", payload=json.dumps(old), dedupe=merge_key("k")))
     await queue.enqueue(NewJob("work", payload=json.dumps(new), dedupe=merge_key("k")))
     assert await payload_of(queue, first.id) == merged
@@ -113,47 +114,47 @@ async def test_debounce_waits_from_the_last_enqueue_with_its_payload(queue: Queu
     key = debounce_key("k", wait_s=5)
     first = await queue.enqueue(job(key, {"n": 1}, delay_s=5.0))
     for number in range(2, 5):
-        queue.later(3)
+        queue.advance(3)
         await queue.enqueue(job(key, {"n": number}, delay_s=5.0))
     row = await queue.row(first.id)
     assert (row.run_after, json.loads(row.payload or "")) == (queue.at(5), {"n": 4})
 
 
-async def test_debounce_waits_at_most_so_long_from_the_first(queue: Queue) -> None:
+async def test_debounce_is_limited_by_at_most_s(queue: Queue) -> None:
     key = debounce_key("k", wait_s=5, at_most_s=7)
     first = await queue.enqueue(job(key, delay_s=5.0))
     created = queue.now
     for _ in range(3):
-        queue.later(3)
+        queue.advance(3)
         await queue.enqueue(job(key, delay_s=5.0))
     assert ((await queue.row(first.id)).run_after - created).total_seconds() == 7
 
 
-async def test_throttle_creates_one_in_a_window_whatever_became_of_it(queue: Queue) -> None:
+async def test_throttle_creates_one_job_per_window(queue: Queue) -> None:
     key = throttle_key("k", window_s=60)
     first = await queue.enqueue(job(key))
-    await queue.end(await queue.take(first.id))
-    queue.later(50)
+    await queue.finish_one(await queue.claim_one(first.id))
+    queue.advance(50)
     held = await queue.enqueue(job(key))
     assert (held.id, held.created) == (first.id, False)
-    queue.later(20)
+    queue.advance(20)
     second = await queue.enqueue(job(key))
     assert second.created
     assert (await queue.row(second.id)).dedupe_scope is Scope.THROTTLE
-    queue.later(50)
+    queue.advance(50)
     assert (await queue.enqueue(job(key))).id == second.id
     other = await queue.enqueue(job(throttle_key("other", window_s=60)))
     assert other.created
 
 
-async def test_throttled_jobs_of_one_batch(queue: Queue) -> None:
+async def test_throttle_applies_within_one_call(queue: Queue) -> None:
     key = throttle_key("k", window_s=60)
     added = await queue.enqueue_many([job(key), job(key), NewJob("work"), job(throttle_key("l", window_s=1))])
     assert [answer.created for answer in added] == [True, False, True, True]
     assert added[0].id == added[1].id
 
 
-async def test_a_batch_with_every_mode(queue: Queue) -> None:
+async def test_one_call_may_mix_all_modes(queue: Queue) -> None:
     jobs = [
         job(merge_key("m"), {"ids": [1]}),
         NewJob("work"),
@@ -171,14 +172,14 @@ async def test_a_batch_with_every_mode(queue: Queue) -> None:
     assert len(await queue.rows()) == 4
 
 
-async def test_a_person_s_retry_of_a_throttled_job_needs_no_window(queue: Queue) -> None:
+async def test_manual_retry_ignores_the_throttle_window(queue: Queue) -> None:
     first = await queue.enqueue(job(throttle_key("k", window_s=60)))
-    await queue.end(await queue.take(first.id), Outcome.FAILED, error="no")
+    await queue.finish_one(await queue.claim_one(first.id), Outcome.FAILED, error="no")
     assert (await queue.retry(first.id)).outcome == "queued"
 
 
 @pytest.mark.parametrize(
-    ("dedupe", "said"),
+    ("dedupe", "message"),
     [
         (Dedupe("k", Scope.THROTTLE), "needs a dedupe_window_s"),
         (Dedupe("k", Scope.OPEN, window_s=3), "only throttle and debounce know"),
@@ -188,9 +189,9 @@ async def test_a_person_s_retry_of_a_throttled_job_needs_no_window(queue: Queue)
         (Dedupe("", Scope.QUEUED, OnDuplicate.MERGE), "needs a dedupe_key"),
     ],
 )
-async def test_what_is_no_key_is_refused(queue: Queue, dedupe: Dedupe, said: str) -> None:
-    with pytest.raises(EnqueueError, match=said):
+async def test_invalid_key_is_rejected(queue: Queue, dedupe: Dedupe, message: str) -> None:
+    with pytest.raises(EnqueueError, match=message):
         await queue.enqueue(job(dedupe))
-    with pytest.raises(EnqueueError, match=said):
+    with pytest.raises(EnqueueError, match=message):
         await queue.enqueue_many([NewJob("work"), job(dedupe)])
     assert await queue.rows() == []

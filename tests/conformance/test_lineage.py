@@ -1,4 +1,4 @@
-"""Parents and batches: a job keeps both wherever it goes."""
+"""A job keeps its parent and its batch through every state change."""
 
 from uuid import UUID
 
@@ -21,22 +21,22 @@ async def test_a_job_keeps_its_parent_and_its_batch(queue: Queue, way: str) -> N
     if way == "cancel":
         await queue.cancel(job_id)
     else:
-        lease = await queue.take(job_id)
+        lease = await queue.claim_one(job_id)
         match way:
             case "done":
-                await queue.end(lease)
+                await queue.finish_one(lease)
             case "retry":
-                await queue.end(lease, Outcome.RETRY, error="no")
+                await queue.finish_one(lease, Outcome.RETRY, error="no")
             case "release":
-                await queue.back(lease)
+                await queue.release_one(lease)
             case "twin":
                 await queue.add(dedupe=queued_key("k"))
-                assert await queue.back(lease, keyed=True) is State.DONE
+                assert await queue.release_one(lease, keyed=True) is State.DONE
             case "swept" | "swept away":
-                queue.later(LEASE_S + 1)
+                queue.advance(LEASE_S + 1)
                 await queue.sweep()
             case "again":
-                await queue.end(lease, Outcome.FAILED, error="no")
+                await queue.finish_one(lease, Outcome.FAILED, error="no")
                 await queue.retry(job_id)
     row = await queue.row(job_id)
     assert (row.parent_id, row.batch_id) == (PARENT, BATCH)

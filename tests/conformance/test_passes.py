@@ -1,4 +1,4 @@
-"""Passes: one open run for each, and its end writes the next (put_pass, mark_pass, run_pass, finish)."""
+"""Passes (periodic tasks): each has one open run, and finishing that run schedules the next."""
 
 from datetime import datetime, timedelta
 
@@ -8,7 +8,7 @@ from rota.lease import Lease
 from rota.queue.job import Finish, JobRow, NewJob, Outcome, State
 from rota.queue.pause import PauseScope
 from rota.queue.periodic import Declared, MarkPass, PassRow, PutPass, key_of
-from tests.conformance.queues import HOLDER, LEASE_S, Queue, ask, plain
+from tests.conformance.queues import HOLDER, LEASE_S, Queue, claim_request, plain
 
 NAME = "hourly"
 HOUR = 3600.0
@@ -28,12 +28,12 @@ async def put(queue: Queue, due_at: datetime, declared: Declared = HOURLY, *, se
 
 
 async def runs(queue: Queue) -> list[JobRow]:
-    """The open runs."""
+    """Returns the open runs of the pass."""
     return [row for row in await queue.rows() if row.dedupe_key == key_of(NAME) and row.finished_at is None]
 
 
 async def take(queue: Queue, *, free: int = 1) -> Lease:
-    (job,) = await queue.claim(ask(NAME, free=free))
+    (job,) = await queue.claim(claim_request(NAME, free=free))
     return job.lease
 
 
@@ -52,24 +52,24 @@ async def test_a_new_pass_has_one_open_run(queue: Queue) -> None:
     assert (row.open_id, row.open_state, row.open_run_after, row.open_tries) == (run.id, "queued", due_at, 0)
     assert (run.kind, run.priority, run.run_after, run.state) == (NAME, 10, due_at, State.QUEUED)
     assert run.payload == f'{{"due_at": "{due_at:%Y-%m-%dT%H:%M:%S}.000000Z"}}'
-    assert await queue.claim(ask(NAME)) == []
+    assert await queue.claim(claim_request(NAME)) == []
 
 
-async def test_two_servers_add_one_pass(queue: Queue) -> None:
+async def test_pass_added_twice_has_one_run(queue: Queue) -> None:
     assert await put(queue, queue.at(HOUR))
     assert not await put(queue, queue.at(2 * HOUR))
     assert [run.run_after for run in await runs(queue)] == [queue.at(HOUR)]
 
 
-async def test_the_end_of_a_run_writes_the_next(queue: Queue) -> None:
+async def test_finishing_a_run_schedules_the_next(queue: Queue) -> None:
     due_at = queue.at(HOUR)
     await put(queue, due_at)
-    queue.later(HOUR + 60)
+    queue.advance(HOUR + 60)
     lease = await take(queue)
-    queue.later(60)
+    queue.advance(60)
     assert await end(queue, lease, result="1") is State.DONE
     (run,) = await runs(queue)
-    # Due from when this run was due, not from when it ran.
+    # The interval counts from this run's due time, not from when it ran.
     assert run.run_after == due_at + timedelta(hours=1)
     assert (run.state, run.tries, run.priority) == (State.QUEUED, 0, 10)
     row = await the_pass(queue)
@@ -82,43 +82,43 @@ async def test_missed_runs_collapse_into_one(queue: Queue) -> None:
     """Also for a run that took longer than its interval."""
     due_at = queue.at(HOUR)
     await put(queue, due_at)
-    queue.later(5.5 * HOUR)
+    queue.advance(5.5 * HOUR)
     lease = await take(queue, free=5)
-    queue.later(HOUR)
+    queue.advance(HOUR)
     await end(queue, lease)
     (run,) = await runs(queue)
     assert run.run_after == queue.at(0.5 * HOUR)
-    assert await queue.claim(ask(NAME)) == []
+    assert await queue.claim(claim_request(NAME)) == []
 
 
 @pytest.mark.parametrize("outcome", [Outcome.FAILED, Outcome.CANCELLED])
 async def test_a_run_that_fails_has_a_next_one(queue: Queue, outcome: Outcome) -> None:
     await put(queue, queue.at(HOUR))
-    queue.later(HOUR)
+    queue.advance(HOUR)
     await end(queue, await take(queue), outcome, error="why")
     (run,) = await runs(queue)
     assert (run.run_after, run.state, run.last_error) == (queue.at(HOUR), State.QUEUED, None)
 
 
-async def test_a_failed_try_is_the_same_run_later(queue: Queue) -> None:
+async def test_failed_try_retries_the_same_run(queue: Queue) -> None:
     due_at = queue.at(HOUR)
     await put(queue, due_at)
-    queue.later(HOUR)
+    queue.advance(HOUR)
     lease = await take(queue)
     assert await end(queue, lease, Outcome.RETRY, error="why", wait_s=30.0) is State.QUEUED
     (run,) = await runs(queue)
     assert (run.id, run.run_after, run.tries) == (lease.job_id, queue.at(30), 1)
     assert (await the_pass(queue)).due_at == due_at
-    queue.later(30)
+    queue.advance(30)
     await end(queue, await take(queue))
     (run,) = await runs(queue)
     assert run.run_after == queue.at(HOUR - 30)
 
 
-async def test_an_end_under_an_old_epoch_writes_nothing(queue: Queue) -> None:
+async def test_finish_with_an_old_epoch_schedules_nothing(queue: Queue) -> None:
     await put(queue, queue.at(0))
     lease = await take(queue)
-    queue.later(LEASE_S + 1)
+    queue.advance(LEASE_S + 1)
     await queue.sweep()
     newer = await take(queue)
     assert await end(queue, lease) is None
@@ -128,7 +128,7 @@ async def test_an_end_under_an_old_epoch_writes_nothing(queue: Queue) -> None:
     assert len(await runs(queue)) == 1
 
 
-async def test_the_run_of_a_pass_that_was_removed_is_the_last(queue: Queue) -> None:
+async def test_removed_pass_gets_no_next_run(queue: Queue) -> None:
     await put(queue, queue.at(0))
     lease = await take(queue)
     await queue.call("mark_pass", MarkPass(NAME, missing=True, removed=True), now=queue.now)
@@ -137,10 +137,10 @@ async def test_the_run_of_a_pass_that_was_removed_is_the_last(queue: Queue) -> N
     assert (await the_pass(queue)).removed_at == queue.now
 
 
-async def test_runs_beside_other_jobs(queue: Queue) -> None:
+async def test_run_is_finished_together_with_other_jobs(queue: Queue) -> None:
     await put(queue, queue.at(0))
     other = await queue.add("work")
-    lease, plain_lease = await take(queue), await queue.take(other)
+    lease, plain_lease = await take(queue), await queue.claim_one(other)
     states = await queue.finish(
         Finish(lease, Outcome.DONE, follows=NAME, keyed=True), Finish(plain_lease, Outcome.DONE)
     )
@@ -148,7 +148,7 @@ async def test_runs_beside_other_jobs(queue: Queue) -> None:
     assert len(await runs(queue)) == 1
 
 
-async def test_a_job_of_its_kind_that_somebody_added_is_no_run(queue: Queue) -> None:
+async def test_job_enqueued_by_hand_is_not_a_run_of_the_pass(queue: Queue) -> None:
     due_at = queue.at(HOUR)
     await put(queue, due_at)
     (run,) = await runs(queue)
@@ -168,8 +168,7 @@ async def test_a_run_may_add_jobs_with_its_success(queue: Queue) -> None:
     assert [run.run_after for run in await runs(queue)] == [queue.at(HOUR)]
 
 
-async def test_a_run_that_runs_again_is_the_same_row(queue: Queue) -> None:
-    """Seed: a pass that looks every few seconds keeps one row; its tries begin anew."""
+async def test_again_keeps_the_same_run(queue: Queue) -> None:
     due_at = queue.at(0)
     await put(queue, due_at)
     lease = await take(queue)
@@ -179,10 +178,10 @@ async def test_a_run_that_runs_again_is_the_same_row(queue: Queue) -> None:
     assert (await the_pass(queue)).due_at == due_at
 
 
-# Changes of the code
+# Changed declarations
 
 
-async def test_a_change_moves_a_run_that_waits(queue: Queue) -> None:
+async def test_schedule_change_moves_a_waiting_run(queue: Queue) -> None:
     await put(queue, queue.at(HOUR))
     (before,) = await runs(queue)
     seen = await the_pass(queue)
@@ -191,11 +190,11 @@ async def test_a_change_moves_a_run_that_waits(queue: Queue) -> None:
     assert (run.id, run.run_after, run.priority) == (before.id, queue.at(2 * HOUR), 20)
     row = await the_pass(queue)
     assert (row.schedule, row.priority, row.due_at) == (TWO_HOURLY.schedule, 20, queue.at(2 * HOUR))
-    # What was decided on the row as it was before is not written.
+    # A write based on an outdated row is refused.
     assert not await put(queue, queue.at(HOUR), HOURLY, seen=seen)
 
 
-async def test_a_change_leaves_a_run_that_is_due_or_begun(queue: Queue) -> None:
+async def test_schedule_change_leaves_a_due_or_started_run_alone(queue: Queue) -> None:
     due_at = queue.at(0)
     await put(queue, due_at)
     assert await put(queue, due_at, TWO_HOURLY, seen=await the_pass(queue))
@@ -210,15 +209,14 @@ async def test_a_change_leaves_a_run_that_is_due_or_begun(queue: Queue) -> None:
 
 
 @pytest.mark.parametrize("counted", [True, False])
-async def test_a_change_leaves_a_run_that_waits_for_something_else(queue: Queue, counted: bool) -> None:
-    """For its next try, or because it asked to."""
+async def test_schedule_change_leaves_a_retried_or_snoozed_run_alone(queue: Queue, counted: bool) -> None:
     due_at = queue.at(0)
     await put(queue, due_at)
     lease = await take(queue)
     if counted:
         await end(queue, lease, Outcome.RETRY, wait_s=600.0)
     else:
-        await queue.back(lease, wait_s=600.0)
+        await queue.release_one(lease, wait_s=600.0)
     assert await put(queue, due_at, TWO_HOURLY, seen=await the_pass(queue))
     (run,) = await runs(queue)
     assert (run.id, run.run_after, run.priority) == (lease.job_id, queue.at(600), 10)
@@ -234,11 +232,11 @@ async def test_a_pass_without_a_run_gets_one(queue: Queue) -> None:
     assert [run.run_after for run in await runs(queue)] == [queue.at(2 * HOUR)]
 
 
-async def test_missing_found_and_removed(queue: Queue) -> None:
+async def test_mark_pass_records_missing_and_removed(queue: Queue) -> None:
     await put(queue, queue.at(HOUR))
     since = queue.now
     await queue.call("mark_pass", MarkPass(NAME, missing=True), now=queue.now)
-    queue.later(60)
+    queue.advance(60)
     await queue.call("mark_pass", MarkPass(NAME, missing=True), now=queue.now)
     row = await the_pass(queue)
     assert (row.missing_since, row.removed_at) == (since, None)
@@ -253,18 +251,18 @@ async def test_missing_found_and_removed(queue: Queue) -> None:
     await queue.call("mark_pass", MarkPass("unknown", missing=True), now=queue.now)
 
 
-# Runs that a person asks for
+# Manual runs
 
 
-async def test_a_run_now_leaves_the_one_that_is_to_come(queue: Queue) -> None:
+async def test_manual_run_keeps_the_next_scheduled_run(queue: Queue) -> None:
     await queue.listen()
     await queue.wait(HOLDER, kinds=[NAME], seconds=3600)
     due_at = queue.at(HOUR)
     await put(queue, due_at)
     (run,) = await runs(queue)
-    queue.later(60)
+    queue.advance(60)
     assert await queue.call("run_pass", NAME, now=queue.now) == (run.id, State.QUEUED)
-    assert await queue.heard() == [NAME]
+    assert await queue.notifications() == [NAME]
     row = await the_pass(queue)
     assert (row.due_at, row.extra, row.open_run_after) == (due_at, True, queue.now)
     lease = await take(queue)
@@ -276,16 +274,16 @@ async def test_a_run_now_leaves_the_one_that_is_to_come(queue: Queue) -> None:
     assert (row.due_at, row.extra) == (due_at, False)
 
 
-async def test_a_run_now_of_one_that_is_due_is_that_one(queue: Queue) -> None:
+async def test_manual_run_reuses_a_run_that_is_already_due(queue: Queue) -> None:
     await put(queue, queue.at(0))
     (run,) = await runs(queue)
-    queue.later(1)
+    queue.advance(1)
     assert await queue.call("run_pass", NAME, now=queue.now) == (run.id, State.QUEUED)
     row = await the_pass(queue)
     assert not row.extra and row.open_run_after == queue.at(-1)
 
 
-async def test_a_run_now_where_none_is_open(queue: Queue) -> None:
+async def test_manual_run_is_added_if_none_is_open(queue: Queue) -> None:
     await put(queue, queue.at(HOUR))
     (run,) = await runs(queue)
     await queue.cancel(run.id)
@@ -295,14 +293,14 @@ async def test_a_run_now_where_none_is_open(queue: Queue) -> None:
     assert [run.run_after for run in await runs(queue)] == [queue.at(HOUR)]
 
 
-async def test_no_run_of_what_is_no_pass(queue: Queue) -> None:
+async def test_manual_run_of_an_unknown_or_removed_pass_returns_none(queue: Queue) -> None:
     assert await queue.call("run_pass", NAME, now=queue.now) is None
     await put(queue, queue.at(HOUR))
     await queue.call("mark_pass", MarkPass(NAME, missing=True, removed=True), now=queue.now)
     assert await queue.call("run_pass", NAME, now=queue.now) is None
 
 
-async def test_a_paused_pass_says_so(queue: Queue) -> None:
+async def test_pass_reports_whether_it_is_paused(queue: Queue) -> None:
     await put(queue, queue.at(HOUR))
     await queue.call("pause", PauseScope.KIND, NAME, paused_by="me", now=queue.now)
     assert (await the_pass(queue)).paused
@@ -312,8 +310,7 @@ async def test_a_paused_pass_says_so(queue: Queue) -> None:
     assert (await the_pass(queue)).paused
 
 
-async def test_a_future_run_holds_up_nothing(queue: Queue) -> None:
-    """S18: with the highest priority and a key, due tomorrow, beside ten jobs of its kind that are due now."""
+async def test_future_run_does_not_block_due_jobs(queue: Queue) -> None:
     await put(queue, queue.at(86_400))
     ids = [await queue.add(NAME) for _ in range(10)]
-    assert [job.id for job in await queue.claim(ask(NAME, free=10))] == ids
+    assert [job.id for job in await queue.claim(claim_request(NAME, free=10))] == ids

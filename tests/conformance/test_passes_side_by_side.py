@@ -1,5 +1,4 @@
-"""Passes in the reference and in PostgreSQL side by side: after any story both hold the same passes and runs, and of
-each pass one run at most is open."""
+"""Applies random sequences of pass operations to both stores, which must agree and keep one open run per pass."""
 
 import asyncio
 import os
@@ -21,15 +20,15 @@ from rota.queue.periodic import Declared, MarkPass, PassRow, PutPass, latest, re
 from tests.conformance.queues import FIRST_ID, HOLDER, LAST_ID, empty, plain
 
 START = datetime(2026, 3, 28, 22, 30, tzinfo=UTC)
-"""Some hours before the clocks of Berlin are changed."""
+"""A few hours before daylight saving time begins in Berlin."""
 IN_CI = "CI" in os.environ
-CODE = {
+DECLARATIONS = {
     "old": {"a": Declared("every 3600 s", 1), "b": Declared("cron 30 2 * * * Europe/Berlin")},
     "new": {"a": Declared("every 1800 s", 1), "c": Declared("every 600 s", 0, 0.0)},
     "both": {"a": Declared("every 3600 s", 5), "b": Declared("cron 0 3 * * * UTC"), "c": Declared("every 600 s")},
 }
 steps = st.one_of(
-    st.tuples(st.just("tend"), st.sampled_from(list(CODE)), st.sampled_from([0.0, 600.0])),
+    st.tuples(st.just("tend"), st.sampled_from(list(DECLARATIONS)), st.sampled_from([0.0, 600.0])),
     st.tuples(st.just("later"), st.sampled_from([1.0, 300.0, 1800.0, 3600.0, 90_000.0])),
     st.tuples(st.just("claim")),
     st.tuples(st.just("claim")),
@@ -41,8 +40,8 @@ steps = st.one_of(
 )
 
 
-class Told:
-    """One of the two, with the leases that it gave."""
+class Subject:
+    """One of the two stores, with the leases that it has granted."""
 
     def __init__(self, runner: asyncio.Runner, queue: Any) -> None:
         self.runner = runner
@@ -53,11 +52,11 @@ class Told:
         answer = getattr(self.queue, name)(*args, now=now, **options)
         return self.runner.run(answer) if asyncio.iscoroutine(answer) else answer
 
-    def tell(self, step: tuple[Any, ...], now: datetime) -> Any:
-        """Does one thing, and gives what may be compared of the answer."""
+    def apply(self, step: tuple[Any, ...], now: datetime) -> Any:
+        """Applies one step, and returns the parts of its result that both stores must agree on."""
         match step:
             case ("tend", code, gone_s):
-                return self.tend(CODE[code], gone_s, now)
+                return self.reconcile_passes(DECLARATIONS[code], gone_s, now)
             case ("claim",):
                 wanted = [ClaimRequest(kind, 1, 7200.0, 2) for kind in "abc"]
                 claimed: list[ClaimedJob] = self.call("claim", wanted, holder=HOLDER, now=now)
@@ -80,8 +79,8 @@ class Told:
             case _:
                 return sorted((swept.kind, swept.state) for swept in self.call("sweep", now=now))
 
-    def tend(self, code: dict[str, Declared], gone_s: float, now: datetime) -> Any:
-        """What a server with this code does, as `rota.worker.io.registration` has it."""
+    def reconcile_passes(self, code: dict[str, Declared], gone_s: float, now: datetime) -> Any:
+        """Reconciles the passes with these declarations, as `rota.worker.io.registration` does."""
         todo = reconcile(self.passes(now), declared=latest([(now, "h", code)]), now=now, gone_s=gone_s)
         for step in todo:
             if isinstance(step, PutPass):
@@ -95,8 +94,8 @@ class Told:
         found: list[PassRow] = self.call("passes", now=now)
         return found
 
-    def held(self, now: datetime) -> Any:
-        """Passes and jobs without their ids."""
+    def snapshot(self, now: datetime) -> Any:
+        """Returns the passes and jobs without their ids."""
         rows = self.queue.show(FIRST_ID, LAST_ID, limit=10_000)
         rows = self.runner.run(rows) if asyncio.iscoroutine(rows) else rows
         open_runs = Counter(row.dedupe_key for row in rows if row.finished_at is None)
@@ -108,7 +107,7 @@ class Told:
         return [replace(row, open_id=None) for row in self.passes(now)], sorted(shown, key=repr)
 
 
-def test_passes_side_by_side(stored: Target) -> None:
+def test_both_stores_agree_on_passes(stored: Target) -> None:
     with asyncio.Runner() as runner:
         database = Database(stored, size=1)
         runner.run(database.start())
@@ -117,20 +116,20 @@ def test_passes_side_by_side(stored: Target) -> None:
             max_examples=25, deadline=None, database=None, derandomize=IN_CI, suppress_health_check=list(HealthCheck)
         )
         @given(st.lists(steps, min_size=5, max_size=25))
-        def story(told: list[tuple[Any, ...]]) -> None:
+        def check(sequence: list[tuple[Any, ...]]) -> None:
             runner.run(empty(database))
             now = START
-            store = Told(runner, Store(database))
-            reference = Told(runner, MemoryStore(clock=lambda: now, random=Random(1)))
-            for step in [("tend", "old", 0.0), *told]:
+            store = Subject(runner, Store(database))
+            reference = Subject(runner, MemoryStore(clock=lambda: now, random=Random(1)))
+            for step in [("tend", "old", 0.0), *sequence]:
                 now += timedelta(milliseconds=1)
                 if step[0] == "later":
                     now += timedelta(seconds=step[1])
                     continue
-                assert store.tell(step, now) == reference.tell(step, now), step
-                assert store.held(now) == reference.held(now), step
+                assert store.apply(step, now) == reference.apply(step, now), step
+                assert store.snapshot(now) == reference.snapshot(now), step
 
         try:
-            story()
+            check()
         finally:
             runner.run(database.stop())

@@ -1,4 +1,4 @@
-"""Devices, pairing codes, nonces, the pool's secrets and the audit trail in PostgreSQL; time moves by hand."""
+"""Devices, pairing codes, nonces, pool secrets and the audit trail in PostgreSQL, with explicit times."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -64,7 +64,7 @@ async def test_a_code_pairs_one_device_once(devices: Devices) -> None:
     assert await devices.devices("acme") == found and await devices.devices("other") == []
 
 
-async def test_the_device_that_used_a_code_may_ask_again_and_no_other(devices: Devices) -> None:
+async def test_only_the_paired_device_may_repeat_its_code(devices: Devices) -> None:
     code = await devices.new_code("acme", "d", now=NOW)
     device = await devices.pair(code, KEY, now=NOW)
     assert await devices.pair(code, KEY, name="another name", now=after(3600)) == device
@@ -85,13 +85,13 @@ async def test_a_code_is_short_lived_and_allows_few_attempts(devices: Devices) -
     assert await refusal(devices, code, seconds=60) == "expired"
     guess = Code(code.selector, "A" * 8 if code.secret != "A" * 8 else "B" * 8)
     assert [await refusal(devices, guess) for _ in range(6)] == ["wrong"] * 5 + ["locked"]
-    assert await refusal(devices, code) == "locked"  # also for whoever has the right one
+    assert await refusal(devices, code) == "locked"  # The correct code is locked out too.
     other = Code("AAAA" if code.selector != "AAAA" else "BBBB", code.secret)
     assert await refusal(devices, other) == "wrong"
     assert {row.event for row in await devices.audit("acme")} == {"code made", "pairing refused"}
 
 
-async def test_keys_are_rotated_with_an_overlap_and_devices_revoked_for_ever(devices: Devices) -> None:
+async def test_key_rotation_has_an_overlap_and_revocation_is_permanent(devices: Devices) -> None:
     device = await devices.pair(await devices.new_code("acme", "d", now=NOW), KEY, name="laptop", now=NOW)
     await devices.rotate_key(device.device_id, NEXT, overlap_s=60, now=NOW)
     rotated = await devices.device(device.device_id)
@@ -115,11 +115,11 @@ async def test_keys_are_rotated_with_an_overlap_and_devices_revoked_for_ever(dev
     assert len(await devices.audit("acme", below=newest.id)) == 5
 
 
-async def test_a_device_rotates_its_own_key_and_one_on_its_way_out_brings_in_none(devices: Devices) -> None:
+async def test_device_rotates_its_own_key_but_not_with_the_outgoing_one(devices: Devices) -> None:
     device = await devices.pair(await devices.new_code("acme", "d", now=NOW), KEY, name="laptop", now=NOW)
     third = b"t" * 32
     assert await devices.rotate_key(device.device_id, NEXT, overlap_s=60, by=KEY, now=NOW) == after(60)
-    # Its answer was lost: asked again by either key, nothing changes.
+    # If the response is lost, repeating the request with either key changes nothing.
     for by in (KEY, NEXT):
         assert await devices.rotate_key(device.device_id, NEXT, overlap_s=900, by=by, now=after(30)) == after(60)
     for by, seconds in ((KEY, 30), (KEY, 60), (third, 0)):
@@ -139,7 +139,7 @@ async def test_an_organisation_is_disabled_and_enabled(devices: Devices) -> None
     assert not device.org_disabled and await devices.disabled_orgs() == []
     made = await devices.disable_org("acme", reason="unpaid", now=NOW)
     assert (made.org_id, made.disabled_at, made.reason) == ("acme", NOW, "unpaid")
-    # Saying it again keeps since when.
+    # Disabling it again keeps the original time.
     again = await devices.disable_org("acme", reason="still unpaid", now=after(60))
     assert (again.disabled_at, again.reason) == (NOW, "still unpaid")
     await devices.disable_org("other", now=NOW)
@@ -154,7 +154,7 @@ async def test_an_organisation_is_disabled_and_enabled(devices: Devices) -> None
     ]  # fmt: skip
 
 
-async def test_secrets_that_are_good_no_more_are_named(devices: Devices) -> None:
+async def test_expired_and_unknown_secrets_are_reported(devices: Devices) -> None:
     first = await devices.new_credential(now=NOW)
     second = await devices.new_credential(overlap_s=60, now=NOW)
     digests = {credential_digest(one) for one in (first, second, "rpool_nobody")}
@@ -162,7 +162,7 @@ async def test_secrets_that_are_good_no_more_are_named(devices: Devices) -> None
     assert await devices.ended_credentials(digests, now=after(60)) == digests - {credential_digest(second)}
 
 
-async def test_a_nonce_is_good_once_for_each_device_also_at_the_same_moment(devices: Devices) -> None:
+async def test_nonce_is_accepted_once_per_device_even_concurrently(devices: Devices) -> None:
     used = await asyncio.gather(*(devices.use_nonces([("d", "n"), ("d", f"own-{k}")], now=NOW) for k in range(5)))
     assert sum(("d", "n") in fresh for fresh in used) == 1
     assert all(("d", f"own-{k}") in fresh for k, fresh in enumerate(used))
@@ -189,12 +189,12 @@ async def test_an_organisation_sees_its_own_audit_trail(devices: Devices) -> Non
 
 
 @pytest.mark.parametrize("text", ["", "ABCD", "ABCD-EFGH-JKM0", "ABCD-EFGH-JKMNP", "ÄBCD-EFGH-JKMN", "A" * 5000])
-def test_what_is_no_code_is_refused_before_the_database_is_asked(text: str) -> None:
+def test_malformed_code_is_rejected_without_a_query(text: str) -> None:
     with pytest.raises(PairingError) as caught:
         read_code(text)
     assert caught.value.code == "invalid_code"
 
 
-def test_codes_and_secrets_hide_themselves() -> None:
+def test_repr_of_a_code_hides_its_secret() -> None:
     code = pairing.new_code(lambda letters: letters[0])
     assert str(code) == "AAAA-AAAA-AAAA" and "AAAA-A" not in repr(code)

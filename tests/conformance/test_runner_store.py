@@ -1,4 +1,4 @@
-"""Runner jobs in PostgreSQL: what is created, claimed, renewed, ended, reaped; time moves by hand."""
+"""Runner jobs in PostgreSQL: creating, claiming, renewing, ending and reaping them."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -35,19 +35,19 @@ TABLES = (
 
 
 class Fleet:
-    """The store with a clock that stands still until the test moves it."""
+    """The runner store, with a clock that only the test advances."""
 
     def __init__(self, store: RunnerStore) -> None:
         self.store = store
         self.now = datetime.now(UTC).replace(microsecond=0)
         self._made = 0
 
-    def later(self, seconds: float) -> None:
+    def advance(self, seconds: float) -> None:
         self.now += timedelta(seconds=seconds)
 
     async def add(self, org: str = "acme", target: str = POOL, **options: Any) -> RunnerJob:
         self._made += 1
-        self.later(0.001)
+        self.advance(0.001)
         new = NewRunnerJob(
             options.pop("key", f"key {self._made}"), target, org, options.pop("job_type", "video.compile"),
             options.pop("execution", f"execution {self._made}"), options.pop("spec", {"n": self._made}), **options,
@@ -88,7 +88,7 @@ async def fleet(stored: Target) -> AsyncIterator[Fleet]:
         await database.stop()
 
 
-async def test_s91_twenty_creates_of_one_key_give_one_job(fleet: Fleet) -> None:
+async def test_concurrent_creates_with_one_key_give_one_job(fleet: Fleet) -> None:
     key = idempotency_key("e", "s", "0", "compile")
     new = NewRunnerJob(key, POOL, "acme", "video.compile", "e", {"mode": "Reencode"})
     answers = await asyncio.gather(*(fleet.store.create(new) for _ in range(20)))
@@ -97,7 +97,7 @@ async def test_s91_twenty_creates_of_one_key_give_one_job(fleet: Fleet) -> None:
     assert await fleet.store.demand() == [Waiting(POOL, "acme", "video.compile", None, None, OUTPUT_BYTES_OTHER, 1)]
 
 
-async def test_s92_the_same_key_with_another_spec_gives_the_first_job_unchanged(fleet: Fleet) -> None:
+async def test_same_key_with_another_spec_returns_the_first_job(fleet: Fleet) -> None:
     first = await fleet.add(key="k", spec={"a": 1})
     again, created = await fleet.store.create(NewRunnerJob("k", DESKTOP, "other", "x", "e", {"b": 2}))
     assert not created and again == first and again.spec == {"a": 1} and again.shown_state == "Queued"
@@ -105,7 +105,7 @@ async def test_s92_the_same_key_with_another_spec_gives_the_first_job_unchanged(
         await fleet.store.job(uuid4())
 
 
-async def test_a_desktop_gets_jobs_of_its_organisation_and_the_pool_all_of_the_pool(fleet: Fleet) -> None:
+async def test_device_gets_only_its_organisations_jobs_and_pool_only_pool_jobs(fleet: Fleet) -> None:
     pooled = await fleet.add("acme", POOL)
     own = await fleet.add("acme", DESKTOP)
     foreign = await fleet.add("other", DESKTOP)
@@ -114,7 +114,7 @@ async def test_a_desktop_gets_jobs_of_its_organisation_and_the_pool_all_of_the_p
     assert await fleet.state(foreign) == "Queued"
 
 
-async def test_only_what_the_runner_has_is_assigned(fleet: Fleet) -> None:
+async def test_job_is_assigned_only_to_a_capable_runner(fleet: Fleet) -> None:
     typed = await fleet.add(job_type="remotion.workspace-session", runtime_digest="sha256:aa")
     fonts = await fleet.add(fontset_version="2025.10", fontset_key=(2025, 10))
     large = await fleet.add(output_bytes_max=2000)
@@ -132,18 +132,18 @@ async def test_order_is_priority_then_fair_share_then_creation_and_a_cap_holds(f
     b = await fleet.add("b")
     urgent = await fleet.add("b", priority=5)
     assert (await fleet.one()).lease.job_id == urgent.id
-    assert (await fleet.one()).lease.job_id == a[0].id  # each has one slot or none: a comes first by creation
+    assert (await fleet.one()).lease.job_id == a[0].id  # "a" has no job running and "b" has one.
     assert [job.lease.job_id for job in await fleet.claim(cap=2, free=9)] == [a[1].id, b.id]
-    assert await fleet.claim(cap=2, free=9) == []  # two of each run
+    assert await fleet.claim(cap=2, free=9) == []  # Each organisation has two jobs running.
     assert len(await fleet.claim(cap=3, free=9)) == 1
 
 
-async def test_replicas_that_claim_together_do_not_pass_the_cap(fleet: Fleet) -> None:
+async def test_concurrent_claims_do_not_exceed_the_cap(fleet: Fleet) -> None:
     for _ in range(6):
         await fleet.add("a")
     found = await asyncio.gather(*(fleet.claim(f"pool:{n}", cap=2) for n in range(6)))
     assert sum(map(len, found)) == 2
-    # A claim waits for the one before, whose jobs it has to count.
+    # A claim waits for the previous one, because it must count that one's jobs.
     database = fleet.store.database
     async with database.transaction() as conn:
         await fleet.store._fetch("lock_pool.sql", conn=conn)
@@ -156,39 +156,41 @@ async def test_replicas_that_claim_together_do_not_pass_the_cap(fleet: Fleet) ->
     assert len(await next_one) == 1
 
 
-async def test_life_of_a_job(fleet: Fleet) -> None:
+async def test_job_goes_from_assigned_to_running_to_succeeded(fleet: Fleet) -> None:
     job = await fleet.add()
-    given = await fleet.one()
-    assert (given.lease.epoch, given.tries, given.accepted, given.left_s) == (1, 1, False, job.timeout_s)
+    assigned = await fleet.one()
+    assert (assigned.lease.epoch, assigned.tries, assigned.accepted, assigned.left_s) == (1, 1, False, job.timeout_s)
     assert await fleet.state(job) == "Assigned"
-    session = await fleet.store.session(given.session_id, now=fleet.now)
+    session = await fleet.store.session(assigned.session_id, now=fleet.now)
     assert session is not None and session.held and session.gateway_instance == "gateway-1"
-    assert await fleet.store.accept(given.lease, now=fleet.now)
+    assert await fleet.store.accept(assigned.lease, now=fleet.now)
     assert await fleet.state(job) == "Running"
-    fleet.later(44)
-    assert await fleet.store.renew({given.lease: "pool:a"}, now=fleet.now) == {job.id: False}
-    fleet.later(44)
-    assert await fleet.store.progress(given.lease, {"stage": "encode"})
-    assert await fleet.store.end([End(given.lease, "done", result='{"ok": true}')], now=fleet.now) == {job.id: "done"}
+    fleet.advance(44)
+    assert await fleet.store.renew({assigned.lease: "pool:a"}, now=fleet.now) == {job.id: False}
+    fleet.advance(44)
+    assert await fleet.store.progress(assigned.lease, {"stage": "encode"})
+    assert await fleet.store.end([End(assigned.lease, "done", result='{"ok": true}')], now=fleet.now) == {
+        job.id: "done"
+    }
     ended = await fleet.store.job(job.id)
-    assert (ended.shown_state, ended.result, ended.session_id) == ("Succeeded", {"ok": True}, given.session_id)
-    session = await fleet.store.session(given.session_id)
+    assert (ended.shown_state, ended.result, ended.session_id) == ("Succeeded", {"ok": True}, assigned.session_id)
+    session = await fleet.store.session(assigned.session_id)
     assert session is not None and session.closed_at is not None and not session.held
-    assert await fleet.store.end([End(given.lease, "failed")], now=fleet.now) == {}
+    assert await fleet.store.end([End(assigned.lease, "failed")], now=fleet.now) == {}
 
 
-async def test_a_row_that_a_transaction_holds_keeps_no_other_runner_waiting(fleet: Fleet) -> None:
+async def test_locked_row_does_not_block_other_renewals(fleet: Fleet) -> None:
     jobs = [await fleet.add() for _ in range(2)]
     leases = [(await fleet.one(runner)).lease for runner in ("pool:a", "pool:b")]
-    beats = dict(zip(leases, ("pool:a", "pool:b"), strict=True))
+    heartbeats = dict(zip(leases, ("pool:a", "pool:b"), strict=True))
     async with fleet.store.database.transaction() as conn:
         await conn.execute("UPDATE rota.open_jobs SET priority = 7 WHERE id = $1", jobs[0].id)
-        assert await fleet.store.renew(beats, now=fleet.now) == {jobs[0].id: None, jobs[1].id: False}
+        assert await fleet.store.renew(heartbeats, now=fleet.now) == {jobs[0].id: None, jobs[1].id: False}
         assert await fleet.store.renew({leases[0]: "pool:b"}, now=fleet.now) == {}, "of another runner: it is lost"
-    assert await fleet.store.renew(beats, now=fleet.now) == dict.fromkeys((job.id for job in jobs), False)
+    assert await fleet.store.renew(heartbeats, now=fleet.now) == dict.fromkeys((job.id for job in jobs), False)
 
 
-async def test_nothing_under_an_old_epoch_or_of_another_runner_changes_a_job(fleet: Fleet) -> None:
+async def test_old_epoch_or_another_runner_cannot_change_a_job(fleet: Fleet) -> None:
     job = await fleet.add()
     old = (await fleet.one()).lease
     assert await fleet.store.renew({old: "pool:b"}, now=fleet.now) == {}
@@ -205,33 +207,33 @@ async def test_nothing_under_an_old_epoch_or_of_another_runner_changes_a_job(fle
     assert await fleet.store.resume([("pool:a", old)], instance="gateway-2", now=fleet.now) == {}
     assert await fleet.state(job) == "Assigned"
     await fleet.store.release([Back(new, "busy", rejected_by="pool:b")], now=fleet.now)
-    fleet.later(31)
+    fleet.advance(31)
     assert (await fleet.one("pool:a")).lease.epoch == 3
 
 
-async def test_a_job_that_the_gateway_asks_to_leave_out_is_left_out(fleet: Fleet) -> None:
+async def test_claim_skips_excluded_jobs(fleet: Fleet) -> None:
     job = await fleet.add()
     assert await fleet.claim(without=(UUID(str(job.id)),)) == []
 
 
-async def test_a_runner_that_comes_back_in_time_keeps_its_job_at_the_new_replica(fleet: Fleet) -> None:
+async def test_runner_that_reconnects_in_time_keeps_its_job(fleet: Fleet) -> None:
     job = await fleet.add()
-    given = await fleet.one()
-    await fleet.store.accept(given.lease, now=fleet.now)
-    fleet.later(30)
-    # In the same statement as somebody else, who says that it holds the same lease.
-    both = [("pool:b", given.lease), ("pool:a", given.lease), ("pool:c", given.lease)]
+    assigned = await fleet.one()
+    await fleet.store.accept(assigned.lease, now=fleet.now)
+    fleet.advance(30)
+    # Other runners claim the same lease in the same statement.
+    both = [("pool:b", assigned.lease), ("pool:a", assigned.lease), ("pool:c", assigned.lease)]
     kept = await fleet.store.resume(both, instance="gateway-2", now=fleet.now)
     assert list(kept) == ["pool:a"]
     assert [(one.lease, one.accepted, one.session_id) for one in kept["pool:a"]] == [
-        (given.lease, True, given.session_id)
+        (assigned.lease, True, assigned.session_id)
     ]
-    session = await fleet.store.session(given.session_id, now=fleet.now)
+    session = await fleet.store.session(assigned.session_id, now=fleet.now)
     assert session is not None and session.gateway_instance == "gateway-2"
-    fleet.later(46)
-    assert await fleet.store.resume([("pool:a", given.lease)], instance="gateway-1", now=fleet.now) == {}
-    assert await fleet.store.renew({given.lease: "pool:a"}, now=fleet.now) == {}
-    assert await fleet.state(job) == "Running"  # until the reaper comes
+    fleet.advance(46)
+    assert await fleet.store.resume([("pool:a", assigned.lease)], instance="gateway-1", now=fleet.now) == {}
+    assert await fleet.store.renew({assigned.lease: "pool:a"}, now=fleet.now) == {}
+    assert await fleet.state(job) == "Running"  # It stays so until it is reaped.
 
 
 async def test_the_reaper_expires_sessions_and_requeues_one_shot_jobs(fleet: Fleet) -> None:
@@ -239,48 +241,49 @@ async def test_the_reaper_expires_sessions_and_requeues_one_shot_jobs(fleet: Fle
     shot = await fleet.add(one_shot=True)
     assert len(await fleet.claim(free=2)) == 2
     assert await fleet.store.reap(now=fleet.now) == {}
-    fleet.later(46)
+    fleet.advance(46)
     assert await fleet.store.reap(now=fleet.now) == {session.id: "expired", shot.id: "queued"}
     expired = await fleet.store.job(session.id)
     assert (expired.shown_state, expired.failure_class, expired.failure_code) == ("Expired", "platform", "session_lost")
     again = await fleet.one()
     assert (again.lease.job_id, again.tries) == (shot.id, 2)
-    fleet.later(46)
+    fleet.advance(46)
     assert await fleet.store.reap(now=fleet.now) == {shot.id: "failed"}
     assert (await fleet.store.job(shot.id)).failure_class == "platform"
 
 
-async def test_a_lease_that_its_gateway_gives_up_is_treated_as_run_out(fleet: Fleet) -> None:
+async def test_expire_ends_a_lease_like_a_timeout(fleet: Fleet) -> None:
     job = await fleet.add()
-    given = await fleet.one()
-    assert await fleet.store.expire(given.lease, now=fleet.now) == {job.id: "expired"}
-    assert await fleet.store.expire(given.lease, now=fleet.now) == {}
+    assigned = await fleet.one()
+    assert await fleet.store.expire(assigned.lease, now=fleet.now) == {job.id: "expired"}
+    assert await fleet.store.expire(assigned.lease, now=fleet.now) == {}
 
 
-async def test_cancel(fleet: Fleet) -> None:
+async def test_cancel_ends_queued_jobs_at_once_and_running_ones_after_the_grace_period(fleet: Fleet) -> None:
     waits, runs = await fleet.add(), await fleet.add()
     assert await fleet.store.cancel([waits.id], now=fleet.now) == {waits.id: "cancelled"}
-    given = await fleet.one()
+    assigned = await fleet.one()
     assert await fleet.store.cancel([waits.id, runs.id], now=fleet.now) == {runs.id: "leased"}
-    assert await fleet.store.cancels("gateway-1") == {given.lease: "user"}
+    assert await fleet.store.cancels("gateway-1") == {assigned.lease: "user"}
     assert await fleet.store.cancels("gateway-2") == {}
-    assert await fleet.store.renew({given.lease: "pool:a"}, now=fleet.now) == {runs.id: True}
-    fleet.later(9)
+    assert await fleet.store.renew({assigned.lease: "pool:a"}, now=fleet.now) == {runs.id: True}
+    fleet.advance(9)
     assert await fleet.store.reap(now=fleet.now) == {}
-    fleet.later(2)
-    assert await fleet.store.reap(now=fleet.now) == {runs.id: "cancelled"}  # S56: nobody answered within the grace
-    assert await fleet.store.end([End(given.lease, "done")], now=fleet.now) == {}
+    fleet.advance(2)
+    # The runner did not respond within the grace period.
+    assert await fleet.store.reap(now=fleet.now) == {runs.id: "cancelled"}
+    assert await fleet.store.end([End(assigned.lease, "done")], now=fleet.now) == {}
 
 
 async def test_a_job_that_is_given_back_after_a_cancel_ends(fleet: Fleet) -> None:
     job = await fleet.add()
-    given = await fleet.one()
+    assigned = await fleet.one()
     await fleet.store.cancel([job.id], now=fleet.now)
-    assert await fleet.store.release([Back(given.lease, "busy")], now=fleet.now) == {job.id: "cancelled"}
+    assert await fleet.store.release([Back(assigned.lease, "busy")], now=fleet.now) == {job.id: "cancelled"}
 
 
 async def test_jobs_of_an_execution_end_with_it(fleet: Fleet) -> None:
-    # A queue job that runs is the execution: its id binds the runner jobs to this try.
+    # The execution is a running queue job. Its id binds the runner jobs to its current try.
     database = fleet.store.database
     rows = await database.fetch(
         "INSERT INTO rota.open_jobs (id, kind, payload, state, lease_epoch, leased_by, lease_until) "
@@ -289,17 +292,17 @@ async def test_jobs_of_an_execution_end_with_it(fleet: Fleet) -> None:
     execution = rows[0]["id"]
     waits = await fleet.add(execution=str(execution))
     runs = await fleet.add(execution=str(execution), priority=1)
-    given = await fleet.one()
-    assert given.lease.job_id == runs.id
+    assigned = await fleet.one()
+    assert assigned.lease.job_id == runs.id
     assert await fleet.store.reap(now=fleet.now) == {}
     await database.fetch("UPDATE rota.open_jobs SET lease_epoch = 4 WHERE id = $1", execution)
     assert await fleet.store.reap(now=fleet.now) == {waits.id: "cancelled", runs.id: "leased"}
-    assert await fleet.store.cancels("gateway-1") == {given.lease: "execution_ended"}
+    assert await fleet.store.cancels("gateway-1") == {assigned.lease: "execution_ended"}
 
 
 @pytest.mark.parametrize("over", ["queued again", "ended"])
-async def test_a_job_that_comes_after_the_end_of_its_execution_ends_too(fleet: Fleet, over: str) -> None:
-    """Its engine asked for it while its try ended: nobody will open a session with it."""
+async def test_job_created_after_its_execution_ended_is_cancelled(fleet: Fleet, over: str) -> None:
+    """The engine created it while its try was ending, so no session will ever be opened for it."""
     database = fleet.store.database
     rows = await database.fetch(
         "INSERT INTO rota.open_jobs (id, kind, payload, state, lease_epoch) "
@@ -313,7 +316,7 @@ async def test_a_job_that_comes_after_the_end_of_its_execution_ends_too(fleet: F
     assert await fleet.store.reap(now=fleet.now) == {late.id: "cancelled"}
 
 
-async def test_an_engine_ends_an_execution_of_its_own(fleet: Fleet) -> None:
+async def test_cancel_execution_cancels_all_its_jobs(fleet: Fleet) -> None:
     jobs = [await fleet.add(execution="theirs") for _ in range(3)]
     await fleet.one()
     answer = await fleet.store.cancel_execution("theirs", now=fleet.now)
@@ -322,22 +325,23 @@ async def test_an_engine_ends_an_execution_of_its_own(fleet: Fleet) -> None:
 
 async def test_one_session_of_an_execution_is_open_at_a_time(fleet: Fleet) -> None:
     first, second = await fleet.add(execution="e"), await fleet.add(execution="e")
-    given = await fleet.claim(free=2)
-    assert [job.session_id == job.lease.job_id for job in given] == [False, True]  # the second has no row, and runs
-    assert (await fleet.store.job(first.id)).session_id == given[0].session_id
+    assigned = await fleet.claim(free=2)
+    # The second job runs without a session row.
+    assert [job.session_id == job.lease.job_id for job in assigned] == [False, True]
+    assert (await fleet.store.job(first.id)).session_id == assigned[0].session_id
     assert (await fleet.store.job(second.id)).session_id is None
-    assert await fleet.store.session(given[1].session_id) is None
-    await fleet.store.end([End(one.lease, "done") for one in given], now=fleet.now)
+    assert await fleet.store.session(assigned[1].session_id) is None
+    await fleet.store.end([End(one.lease, "done") for one in assigned], now=fleet.now)
     third = await fleet.add(execution="e")
     assert (await fleet.one()).session_id != third.id
 
 
 async def test_a_session_is_closed_before_its_job_ends(fleet: Fleet) -> None:
     await fleet.add()
-    given = await fleet.one()
-    assert await fleet.store.close_session(given.session_id, reason="closed", now=fleet.now)
-    assert not await fleet.store.close_session(given.session_id, reason="again", now=fleet.now)
-    session = await fleet.store.session(given.session_id, now=fleet.now)
+    assigned = await fleet.one()
+    assert await fleet.store.close_session(assigned.session_id, reason="closed", now=fleet.now)
+    assert not await fleet.store.close_session(assigned.session_id, reason="again", now=fleet.now)
+    session = await fleet.store.session(assigned.session_id, now=fleet.now)
     assert session is not None and (session.closed_reason, session.state) == ("closed", "leased")
 
 
@@ -349,7 +353,7 @@ async def test_staging_numbers_are_never_given_twice(fleet: Fleet) -> None:
         await fleet.store.next_staging(uuid4())
 
 
-async def test_what_is_paused_is_not_assigned(fleet: Fleet) -> None:
+async def test_paused_tenant_is_not_assigned(fleet: Fleet) -> None:
     await fleet.add("acme")
     pause = (
         "INSERT INTO rota.pauses (scope, name, paused_by, paused_at, until) VALUES ('tenant', 'acme', 'x', now(), NULL)"
@@ -367,7 +371,7 @@ async def test_a_disabled_organisation_gets_nothing_new_and_keeps_what_it_has(fl
     await devices.disable_org("acme", now=fleet.now)
     with pytest.raises(OrganisationDisabled, match="rota runner enable"):
         await fleet.add("acme")
-    # One that is there already is still found by its key.
+    # An existing job is still found by its key.
     same = NewRunnerJob(waits.idempotency_key, POOL, "acme", "video.compile", waits.execution_id, {})
     assert await fleet.store.create(same, now=fleet.now) == (await fleet.store.job(waits.id), False)
     assert [one.lease.job_id for one in await fleet.claim(free=5)] == [theirs.id]
@@ -392,13 +396,13 @@ async def test_depth_and_demand(fleet: Fleet) -> None:
     ]
 
 
-async def test_gateways_know_where_the_owner_of_a_session_is(fleet: Fleet) -> None:
+async def test_session_has_the_current_address_of_its_gateway(fleet: Fleet) -> None:
     await fleet.add()
-    given = await fleet.one()
-    before = await fleet.store.session(given.session_id)
+    assigned = await fleet.one()
+    before = await fleet.store.session(assigned.session_id)
     await fleet.store.see_gateway("gateway-1", "http://10.0.0.1:8760", now=fleet.now)
     await fleet.store.see_gateway("gateway-1", "http://10.0.0.2:8760", now=fleet.now)
-    after = await fleet.store.session(given.session_id)
+    after = await fleet.store.session(assigned.session_id)
     assert before is not None and after is not None
     assert (before.address, after.address) == (None, "http://10.0.0.2:8760")
 
@@ -408,9 +412,9 @@ async def test_the_queue_leaves_runner_jobs_alone(fleet: Fleet) -> None:
     from rota.queue.io.store import Store
 
     await fleet.add()
-    given = await fleet.one()
+    assigned = await fleet.one()
     store = Store(fleet.store.database)
-    fleet.later(3600)
+    fleet.advance(3600)
     assert await store.sweep(now=fleet.now) == []
     assert not (await store.poll([], holder=Holder("h"), now=fleet.now)).expired
-    assert isinstance(given.lease, Lease) and await fleet.state(given) == "Assigned"
+    assert isinstance(assigned.lease, Lease) and await fleet.state(assigned) == "Assigned"

@@ -1,4 +1,4 @@
-"""Usage records: one for each job that ran, priced from its spec and from nothing that a runner says (I11)."""
+"""Usage records: one for each job that ran, priced from its spec and never from what a runner reports."""
 
 import asyncio
 from typing import Any
@@ -15,7 +15,7 @@ FILM = {"requested": {"durationSec": 120, "width": 1920, "height": 1080}}
 
 
 async def ran(fleet: Fleet, state: str, *, spec: dict[str, Any] = FILM, desktop: bool = False, **how: Any) -> Any:
-    """A job that was accepted and has ended."""
+    """Returns the id of a job that was accepted and has ended."""
     org = "acme" if desktop else None
     job = await fleet.add(spec=spec, **({"target": DESKTOP} if desktop else {}))
     held = await fleet.one("device:1" if desktop else "pool:a", org)
@@ -30,11 +30,11 @@ async def records(fleet: Fleet) -> dict[Any, Any]:
 
 
 async def test_each_job_that_ran_is_recorded_once(fleet: Fleet) -> None:
-    book = UsageRecorder(fleet.store.database)
+    recorder = UsageRecorder(fleet.store.database)
     done = await ran(fleet, "done")
     waits = await fleet.add(spec=FILM)
-    assert await book.record(now=fleet.now) == 1
-    assert await book.record(now=fleet.now) == 0
+    assert await recorder.record(now=fleet.now) == 1
+    assert await recorder.record(now=fleet.now) == 0
     found = await records(fleet)
     assert set(found) == {done} and waits.id not in found
     one = found[done]
@@ -42,27 +42,27 @@ async def test_each_job_that_ran_is_recorded_once(fleet: Fleet) -> None:
     assert (float(one["credits"]), one["outcome"], one["recorded_at"]) == (3.0, "done", fleet.now)
 
 
-async def test_a_job_that_never_ran_costs_nothing_and_is_looked_at_once(fleet: Fleet) -> None:
-    book = UsageRecorder(fleet.store.database)
+async def test_job_that_never_ran_is_free_and_processed_once(fleet: Fleet) -> None:
+    recorder = UsageRecorder(fleet.store.database)
     job = await fleet.add(spec=FILM)
     await fleet.store.cancel([job.id], now=fleet.now)
-    assert await book.record(now=fleet.now) == 1
-    assert await book.record(now=fleet.now) == 0
+    assert await recorder.record(now=fleet.now) == 1
+    assert await recorder.record(now=fleet.now) == 0
     assert await records(fleet) == {}
 
 
 async def test_a_runner_cannot_change_what_is_charged(fleet: Fleet) -> None:
     plain = await ran(fleet, "done")
-    boasting = await ran(fleet, "done", result='{"durationSec": 1, "credits": 0}')
+    self_reported = await ran(fleet, "done", result='{"durationSec": 1, "credits": 0}')
     claimed = await ran(fleet, "failed", failure_class="runner", claimed_class="platform")
     refunded = await ran(fleet, "failed", failure_class="platform")
     own = await ran(fleet, "done", desktop=True)
     await UsageRecorder(fleet.store.database).record(now=fleet.now)
     found = {job: float(row["credits"]) for job, row in (await records(fleet)).items()}
-    assert found == {plain: 3.0, boasting: 3.0, claimed: 3.0, refunded: 0.0, own: 0.0}
+    assert found == {plain: 3.0, self_reported: 3.0, claimed: 3.0, refunded: 0.0, own: 0.0}
 
 
-async def test_replicas_beside_each_other_record_a_job_once(fleet: Fleet) -> None:
+async def test_concurrent_replicas_record_a_job_once(fleet: Fleet) -> None:
     jobs = [await ran(fleet, "done") for _ in range(5)]
     await asyncio.gather(*(UsageRecorder(fleet.store.database).record(limit=3, now=fleet.now) for _ in range(4)))
     await UsageRecorder(fleet.store.database).record(now=fleet.now)

@@ -1,4 +1,4 @@
-"""Who works here (serve, leave, servers), and what waits that nobody takes (orphan_kinds)."""
+"""The registration of workers, and the kinds that no live worker runs."""
 
 from dataclasses import replace
 
@@ -31,12 +31,12 @@ async def orphans(queue: Queue) -> list[OrphanKind]:
     return found
 
 
-async def test_nobody_is_there(queue: Queue) -> None:
+async def test_no_workers_are_registered_at_first(queue: Queue) -> None:
     assert await servers(queue) == []
     await queue.call("leave", HOLDER)
 
 
-async def test_a_server_is_seen_as_it_said(queue: Queue) -> None:
+async def test_registered_worker_is_listed_with_its_data(queue: Queue) -> None:
     await serve(queue, THERE)
     started_at = queue.now
     await serve(queue, HERE, work=2)
@@ -48,10 +48,10 @@ async def test_a_server_is_seen_as_it_said(queue: Queue) -> None:
     assert (other.holder, other.role, other.kinds, other.passes) == (OTHER, "builds", {"build": 2}, {})
 
 
-async def test_saying_it_again_moves_what_changes(queue: Queue) -> None:
+async def test_registering_again_updates_the_row(queue: Queue) -> None:
     await serve(queue, HERE, work=2)
     started_at = queue.now
-    queue.later(15)
+    queue.advance(15)
     await serve(queue, HERE, more=1, draining=True)
     (row,) = await servers(queue)
     assert (row.started_at, row.seen_at) == (started_at, queue.now)
@@ -70,29 +70,29 @@ FACTS = ServerFacts(
 )  # fmt: skip
 
 
-async def test_what_holds_its_jobs_back_is_told_with_its_row(queue: Queue) -> None:
+async def test_capacity_report_is_stored_with_the_row(queue: Queue) -> None:
     await serve(queue, HERE)
     assert (await servers(queue))[0].facts == ServerFacts()
     await queue.call("serve", HERE, running={}, facts=FACTS, now=queue.now)
     assert (await servers(queue))[0].facts == FACTS
     await serve(queue, HERE)
-    assert (await servers(queue))[0].facts == ServerFacts(), "the last word counts"
+    assert (await servers(queue))[0].facts == ServerFacts(), "the latest report replaces the previous one"
 
 
-async def test_a_silent_server_is_not_live_and_then_gone(queue: Queue) -> None:
+async def test_silent_worker_stops_being_live_and_is_later_deleted(queue: Queue) -> None:
     await serve(queue, HERE)
-    queue.later(LIVE_S)
+    queue.advance(LIVE_S)
     assert [row.live for row in await servers(queue)] == [True]
-    queue.later(0.001)
+    queue.advance(0.001)
     assert [row.live for row in await servers(queue)] == [False]
     await serve(queue, THERE)
     assert [row.holder for row in await servers(queue)] == [HOLDER, OTHER]
-    queue.later(STALE_S)
+    queue.advance(STALE_S)
     await serve(queue, THERE)
     assert [row.holder for row in await servers(queue)] == [OTHER]
 
 
-async def test_leaving(queue: Queue) -> None:
+async def test_leave_removes_the_registration(queue: Queue) -> None:
     await serve(queue, HERE)
     await serve(queue, THERE)
     await queue.call("leave", HOLDER)
@@ -100,10 +100,10 @@ async def test_leaving(queue: Queue) -> None:
     assert [row.holder for row in await servers(queue)] == [OTHER]
 
 
-# Kinds that nobody takes
+# Kinds that no worker runs
 
 
-async def test_due_work_of_a_kind_that_no_live_server_takes(queue: Queue) -> None:
+async def test_kind_with_due_jobs_and_no_live_worker_is_an_orphan(queue: Queue) -> None:
     await serve(queue, HERE)
     await serve(queue, THERE)
     await queue.add("work")
@@ -113,24 +113,24 @@ async def test_due_work_of_a_kind_that_no_live_server_takes(queue: Queue) -> Non
     await queue.add("lonely", run_after=oldest)
     await queue.add("later", run_after=queue.at(60))
     assert await orphans(queue) == [OrphanKind("lonely", oldest, is_pass=False)]
-    queue.later(LIVE_S + 1)
+    queue.advance(LIVE_S + 1)
     await serve(queue, HERE)
     assert [orphan.kind for orphan in await orphans(queue)] == ["build", "later", "lonely"]
 
 
-async def test_a_draining_server_takes_nothing(queue: Queue) -> None:
+async def test_draining_worker_does_not_count(queue: Queue) -> None:
     await serve(queue, HERE, draining=True)
     await queue.add("work")
     assert [orphan.kind for orphan in await orphans(queue)] == ["work"]
 
 
-async def test_work_that_runs_is_no_orphan(queue: Queue) -> None:
+async def test_running_job_does_not_make_its_kind_an_orphan(queue: Queue) -> None:
     job_id = await queue.add("work")
-    await queue.take(job_id, holder=Holder("gone:3:cc"))
+    await queue.claim_one(job_id, holder=Holder("gone:3:cc"))
     assert await orphans(queue) == []
 
 
-async def test_a_pass_that_no_live_server_takes_is_told_before_it_is_due(queue: Queue) -> None:
+async def test_pass_without_a_live_worker_is_an_orphan_before_it_is_due(queue: Queue) -> None:
     due_at = queue.at(3600)
     await queue.call("put_pass", PutPass("nightly", Declared("cron 0 3 * * * UTC"), due_at, None), now=queue.now)
     await serve(queue, HERE)

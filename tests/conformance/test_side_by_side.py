@@ -1,4 +1,4 @@
-"""The reference and PostgreSQL side by side: whatever is said to both, in any order, both answer and hold the same."""
+"""Applies random sequences of operations to both stores, which must return the same results and hold the same rows."""
 
 import asyncio
 import os
@@ -43,7 +43,7 @@ from rota.queue.job import (
 from rota.queue.limits import Limits, Rate
 from rota.queue.memory.store import MemoryStore
 from rota.queue.retention import Rule
-from tests.conformance.queues import FIRST_ID, HOLDER, LAST_ID, NOBODY, OTHER, empty, plain
+from tests.conformance.queues import FIRST_ID, HOLDER, LAST_ID, OTHER, UNKNOWN_ID, empty, plain
 
 GRACE_S = 20.0
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -51,7 +51,7 @@ KINDS = ("a", "b")
 
 IN_CI = "CI" in os.environ
 SETTINGS = settings(
-    # To make a failure small may take minutes.
+    # Shrinking a failure can take minutes.
     phases=[Phase.generate] if IN_CI else [Phase.generate, Phase.shrink],
     max_examples=60,
     stateful_step_count=50,
@@ -103,7 +103,7 @@ marks = st.lists(
         kind=st.sampled_from(KINDS),
         priority=st.sampled_from([0, 1, 5]),
         run_after=st.sampled_from([START, START + timedelta(seconds=30), START + timedelta(seconds=60)]),
-        job_id=st.just(NOBODY),
+        job_id=st.just(UNKNOWN_ID),
     ),
     max_size=3,
     unique_by=lambda mark: (mark.kind, mark.priority),
@@ -131,7 +131,7 @@ texts = st.sampled_from([None, "1", '{"n": 2}'])
 
 
 class Mirror(MemoryStore):
-    """The reference, with the ids that PostgreSQL has given."""
+    """The in-memory store, using the ids that PostgreSQL generated."""
 
     given: Sequence[JobId] = ()
 
@@ -151,23 +151,23 @@ class SideBySide(RuleBasedStateMachine):
         self.runner = runner
         self.store = store
         self.mirror = Mirror(clock=lambda: self.now, random=Random(1))
-        self.ids: list[JobId] = [NOBODY]
+        self.ids: list[JobId] = [UNKNOWN_ID]
         self.leases: list[Lease] = []
         runner.run(empty(store.database))
 
     def both(self, name: str, *args: Any, **options: Any) -> Any:
-        """Says one thing to both, and compares what they say and hold."""
-        told = self.runner.run(getattr(self.store, name)(*args, now=self.now, **options))
+        """Calls a method on both stores, and compares their results and their rows."""
+        actual = self.runner.run(getattr(self.store, name)(*args, now=self.now, **options))
         expected = getattr(self.mirror, name)(*args, now=self.now, **options)
-        assert told == expected
+        assert actual == expected
         self.compare()
-        return told
+        return actual
 
     def compare(self) -> None:
         self.mirror.check_invariants()
-        told = self.runner.run(self.store.show(FIRST_ID, LAST_ID, limit=10_000))
+        actual = self.runner.run(self.store.show(FIRST_ID, LAST_ID, limit=10_000))
         expected = self.mirror.show(FIRST_ID, LAST_ID, limit=10_000)
-        assert [self.plain(row) for row in told] == [self.plain(row) for row in expected]
+        assert [self.plain(row) for row in actual] == [self.plain(row) for row in expected]
         tries = self.runner.run(self.store.tries(self.ids, now=self.now))
         assert tries == self.mirror.tries(self.ids, now=self.now)
         overlap_s = self.runner.run(self.store.overlap_s(now=self.now))
@@ -188,7 +188,7 @@ class SideBySide(RuleBasedStateMachine):
 
     @rule(data=st.data())
     def act(self, data: st.DataObject) -> None:
-        """One rule for all: as rules of their own, hypothesis would leave some out for a whole run."""
+        """A single rule for all operations. With one rule each, Hypothesis would leave some out for a whole run."""
         acts = [self.enqueue, self.claim, self.claim, self.finish, self.release, self.sweep, *self.other_acts]
         data.draw(st.sampled_from(acts))(data)
 
@@ -204,22 +204,22 @@ class SideBySide(RuleBasedStateMachine):
         self.add(data.draw(st.lists(new_jobs, min_size=1, max_size=4)))
 
     def add(self, jobs: list[NewJob]) -> None:
-        self.now += timedelta(milliseconds=1)  # ids of the same microsecond are in no order
-        told = self.runner.run(self.store.enqueue_many(jobs, now=self.now))
-        self.mirror.given = [one.id if one.created else NOBODY for one in told]
-        assert told == self.mirror.enqueue_many(jobs, now=self.now)
+        self.now += timedelta(milliseconds=1)  # Ids from the same microsecond are unordered.
+        actual = self.runner.run(self.store.enqueue_many(jobs, now=self.now))
+        self.mirror.given = [one.id if one.created else UNKNOWN_ID for one in actual]
+        assert actual == self.mirror.enqueue_many(jobs, now=self.now)
         self.compare()
-        self.ids += [one.id for one in told if one.created]
+        self.ids += [one.id for one in actual if one.created]
 
     def enqueue_one(self, data: st.DataObject) -> None:
         self.now += timedelta(milliseconds=1)
         job = data.draw(new_jobs)
-        told = self.runner.run(self.store.enqueue(job, now=self.now))
-        self.mirror.given = [told.id if told.created else NOBODY]
-        assert told == self.mirror.enqueue(job, now=self.now)
+        actual = self.runner.run(self.store.enqueue(job, now=self.now))
+        self.mirror.given = [actual.id if actual.created else UNKNOWN_ID]
+        assert actual == self.mirror.enqueue(job, now=self.now)
         self.compare()
-        if told.created:
-            self.ids.append(told.id)
+        if actual.created:
+            self.ids.append(actual.id)
 
     def claim(self, data: st.DataObject) -> None:
         self.now += timedelta(seconds=data.draw(seconds))
@@ -240,19 +240,19 @@ class SideBySide(RuleBasedStateMachine):
         self.claimed("claim_turns", wanted, holder=data.draw(holders))
 
     def claimed(self, name: str, wanted: list[ClaimRequest], **options: Any) -> None:
-        told = self.runner.run(getattr(self.store, name)(wanted, now=self.now, **options))
+        actual = self.runner.run(getattr(self.store, name)(wanted, now=self.now, **options))
         expected = getattr(self.mirror, name)(wanted, now=self.now, **options)
-        assert [job.lease for job in told] == [job.lease for job in expected]
-        assert [(job.tries, job.max_tries, job.run_after, plain(job.progress)) for job in told] == [
+        assert [job.lease for job in actual] == [job.lease for job in expected]
+        assert [(job.tries, job.max_tries, job.run_after, plain(job.progress)) for job in actual] == [
             (job.tries, job.max_tries, job.run_after, plain(job.progress)) for job in expected
         ]
         self.compare()
-        self.leases += [job.lease for job in told]
+        self.leases += [job.lease for job in actual]
 
     def unstart(self, data: st.DataObject) -> None:
         leases = self.some_leases(data)
-        told = self.runner.run(self.store.unstart(leases, per_s=60.0))
-        assert told == self.mirror.unstart(leases, per_s=60.0)
+        actual = self.runner.run(self.store.unstart(leases, per_s=60.0))
+        assert actual == self.mirror.unstart(leases, per_s=60.0)
         self.compare()
 
     def renew(self, data: st.DataObject) -> None:
@@ -289,7 +289,7 @@ class SideBySide(RuleBasedStateMachine):
         self.both("release", releases)
 
     def some_leases(self, data: st.DataObject) -> list[Lease]:
-        """Old ones and new ones, but the new ones more often."""
+        """Draws a few leases, preferring recent ones."""
         if not self.leases:
             return []
         recent = st.sampled_from(self.leases[-6:])
@@ -332,10 +332,14 @@ class SideBySide(RuleBasedStateMachine):
             "takes": data.draw(takes), "none_expired_s": data.draw(st.sampled_from([None, 3.0, 50.0])),
             "full": [FullKind(kind, data.draw(st.integers(1, 3)), data.draw(st.integers(0, 1))) for kind in KINDS],
         }  # fmt: skip
-        told = self.runner.run(self.store.poll(kinds, **options))
+        actual = self.runner.run(self.store.poll(kinds, **options))
         expected = self.mirror.poll(kinds, **options)
-        assert (told.next_due_s, told.expired, told.urgent) == (expected.next_due_s, expected.expired, expected.urgent)
-        assert sorted(told.cancels) == list(expected.cancels)
+        assert (actual.next_due_s, actual.expired, actual.urgent) == (
+            expected.next_due_s,
+            expected.expired,
+            expected.urgent,
+        )
+        assert sorted(actual.cancels) == list(expected.cancels)
 
     def move(self, data: st.DataObject) -> None:
         ids = data.draw(st.lists(st.sampled_from(self.ids), min_size=1, max_size=2))
@@ -350,12 +354,12 @@ class SideBySide(RuleBasedStateMachine):
     def page(self, data: st.DataObject) -> None:
         wanted, limit = data.draw(filters), data.draw(st.integers(1, 5))
         below = data.draw(st.none() | st.sampled_from(self.ids))
-        told = self.runner.run(self.store.page(wanted, limit=limit, below=below, now=self.now))
+        actual = self.runner.run(self.store.page(wanted, limit=limit, below=below, now=self.now))
         expected = self.mirror.page(wanted, limit=limit, below=below, now=self.now)
-        assert [self.plain(row) for row in told] == [self.plain(row) for row in expected]
+        assert [self.plain(row) for row in actual] == [self.plain(row) for row in expected]
 
 
-def test_side_by_side(stored: Target) -> None:
+def test_both_stores_agree(stored: Target) -> None:
     with asyncio.Runner() as runner:
         database = Database(stored, size=1)
         runner.run(database.start())

@@ -1,18 +1,18 @@
-"""How many jobs that no worker has claimed go before a job (unclaimed)."""
+"""Counting the unclaimed jobs that are ahead of a job."""
 
 from collections.abc import Sequence
 
 from rota.ids import JobId
-from tests.conformance.queues import NOBODY, Queue
+from tests.conformance.queues import UNKNOWN_ID, Queue
 
 
 async def unclaimed(queue: Queue, job_id: JobId, kinds: Sequence[str] = ("film", "clip")) -> int:
     return sum((await queue.call("unclaimed", job_id, kinds=kinds, now=queue.now)).values())
 
 
-async def test_a_queued_job_stands_behind_the_more_urgent_and_the_older(queue: Queue) -> None:
+async def test_queued_job_is_behind_higher_priorities_and_older_jobs(queue: Queue) -> None:
     first = await queue.add("film")
-    queue.later(1)
+    queue.advance(1)
     clip = await queue.add("clip")
     last = await queue.add("film")
     urgent = await queue.add("clip", priority=5)
@@ -25,11 +25,11 @@ async def test_a_queued_job_stands_behind_the_more_urgent_and_the_older(queue: Q
     assert await unclaimed(queue, last, []) == 0
 
 
-async def test_one_that_was_claimed_stands_behind_the_more_urgent_alone(queue: Queue) -> None:
-    """It waits in a want-book already, and what comes to that later with its priority stands behind it."""
+async def test_claimed_job_is_only_behind_higher_priorities(queue: Queue) -> None:
+    """Its call already waits at the exec server, so later calls of the same priority queue behind it."""
     old = await queue.add("film")
     mine = await queue.add("film", priority=3)
-    await queue.take(mine, kind="film")
+    await queue.claim_one(mine, kind="film")
     assert await unclaimed(queue, mine) == 0
     await queue.add("clip", priority=3)
     await queue.add("clip", priority=4)
@@ -37,21 +37,21 @@ async def test_one_that_was_claimed_stands_behind_the_more_urgent_alone(queue: Q
     assert await unclaimed(queue, old) == 2, "what was claimed is counted elsewhere"
 
 
-async def test_before_a_call_of_no_job_are_the_more_urgent(queue: Queue) -> None:
+async def test_unclaimed_above_counts_higher_priorities(queue: Queue) -> None:
     for priority in (2, 3, 4, 5):
         await queue.add("film", priority=priority)
     await queue.add("clip", priority=4)
     await queue.add("other", priority=9)
     await queue.add("film", priority=9, run_after=queue.at(60))
     claimed = await queue.add("clip", priority=8)
-    await queue.take(claimed, kind="clip")
-    told = [
+    await queue.claim_one(claimed, kind="clip")
+    counts = [
         await queue.call("unclaimed_above", priority, kinds=kinds, now=queue.now)
         for priority, kinds in ((3, ["film", "clip"]), (3, ["film"]), (9, ["film"]), (-1, []))
     ]
-    assert told == [3, 2, 0, 0]
+    assert counts == [3, 2, 0, 0]
 
 
-async def test_nobody_stands_before_what_is_not_there(queue: Queue) -> None:
+async def test_unknown_job_has_nothing_ahead(queue: Queue) -> None:
     await queue.add("film", priority=9)
-    assert await unclaimed(queue, NOBODY) == 0
+    assert await unclaimed(queue, UNKNOWN_ID) == 0

@@ -1,4 +1,4 @@
-"""Rasters of passes against naive walks, with clocks that change both ways."""
+"""Property tests of pass schedules, including across daylight saving changes in both directions."""
 
 import os
 from datetime import UTC, datetime, timedelta
@@ -24,7 +24,7 @@ FEW = settings(max_examples=150, deadline=None, database=None, derandomize=IN_CI
 
 @FEW
 @given(intervals, instants, late)
-def test_an_interval_is_the_first_of_its_raster_that_is_to_come(
+def test_next_due_of_an_interval_is_its_first_future_multiple(
     interval_s: float, due_at: datetime, late: timedelta
 ) -> None:
     now, interval = due_at + late, timedelta(seconds=interval_s)
@@ -36,19 +36,19 @@ def test_an_interval_is_the_first_of_its_raster_that_is_to_come(
 
 @FEW
 @given(crons, instants, late)
-def test_a_line_is_the_first_of_its_times_that_is_to_come(cron: Cron, due_at: datetime, late: timedelta) -> None:
+def test_next_due_of_a_cron_line_is_its_first_future_match(cron: Cron, due_at: datetime, late: timedelta) -> None:
     now = due_at + late
     found = next_due(cron, due_at=due_at, now=now)
     assert found.tzinfo is UTC and found > max(now, due_at)
-    # Whoever asks at any moment before it gets the same answer: no time lies between.
+    # Every earlier moment gives the same result, so no match was skipped.
     for share in (0.0, 0.25, 0.5, 0.999):
-        asked = max(now, due_at) + (found - max(now, due_at)) * share
-        assert next_due(cron, due_at=asked, now=asked) == found
+        moment = max(now, due_at) + (found - max(now, due_at)) * share
+        assert next_due(cron, due_at=moment, now=moment) == found
 
 
 @settings(max_examples=40, deadline=None, database=None, derandomize=IN_CI)
 @given(st.sampled_from(ZONES), st.integers(0, 23), st.integers(0, 59), instants)
-def test_a_daily_line_runs_once_each_day_of_its_zone(tz: str, hour: int, minute: int, start: datetime) -> None:
+def test_daily_cron_line_runs_once_per_local_day(tz: str, hour: int, minute: int, start: datetime) -> None:
     cron, zone = Cron(f"{minute} {hour} * * *", tz), ZoneInfo(tz)
     times = [start]
     for _ in range(250):

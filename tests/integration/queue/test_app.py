@@ -292,30 +292,30 @@ async def test_keys_twice_in_one_call_are_one_job(app: rota.App) -> None:
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
-        ({"priority": 2**31}, "priority=2147483648 is no good: give a whole number; higher runs first."),
-        ({"priority": -(2**31)}, "priority=-2147483648 is no good"),
-        ({"priority": 1.5}, "priority=1.5 is no good"),
-        ({"priority": True}, "priority=True is no good"),
-        ({"priority": False}, "priority=False is no good"),
-        ({"priority": None}, "priority=None is no good"),
-        ({"priority": 0.0}, "priority=0.0 is no good"),
-        ({"priority": "high"}, "priority='high' is no good"),
+        ({"priority": 2**31}, "Invalid priority=2147483648: use a whole number. Higher priorities run first."),
+        ({"priority": -(2**31)}, "Invalid priority=-2147483648"),
+        ({"priority": 1.5}, "Invalid priority=1.5"),
+        ({"priority": True}, "Invalid priority=True"),
+        ({"priority": False}, "Invalid priority=False"),
+        ({"priority": None}, "Invalid priority=None"),
+        ({"priority": 0.0}, "Invalid priority=0.0"),
+        ({"priority": "high"}, "Invalid priority='high'"),
         ({"run_after": datetime(2030, 1, 1)}, "run_after has no time zone: give one, such as datetime.now(UTC)"),  # noqa: DTZ001
         ({"run_after": datetime(2030, 1, 1, tzinfo=UTC), "delay_s": 1}, "Give run_after or delay_s, not both."),
-        ({"delay_s": -1}, "delay_s=-1 is no good: give seconds from 0 to 3,155,760,000."),
-        ({"delay_s": math.nan}, "delay_s=nan is no good"),
-        ({"delay_s": math.inf}, "delay_s=inf is no good"),
-        ({"max_tries": 0}, "max_tries=0 is no good: give a whole number, 1 to 1,000."),
-        ({"max_tries": 2.5}, "max_tries=2.5 is no good"),
-        ({"run_after": datetime.max.replace(tzinfo=UTC)}, "is no good: give a time of the years 2 to 9998."),
-        ({"run_after": datetime.min.replace(tzinfo=UTC)}, "is no good: give a time of the years 2 to 9998."),
-        ({"parent": "x"}, "parent='x' is no id of a job: give that of what enqueue returned."),
+        ({"delay_s": -1}, "Invalid delay_s=-1: use seconds from 0 to 3,155,760,000."),
+        ({"delay_s": math.nan}, "Invalid delay_s=nan"),
+        ({"delay_s": math.inf}, "Invalid delay_s=inf"),
+        ({"max_tries": 0}, "Invalid max_tries=0: use a whole number from 1 to 1,000."),
+        ({"max_tries": 2.5}, "Invalid max_tries=2.5"),
+        ({"run_after": datetime.max.replace(tzinfo=UTC)}, "use a time in the years 2 to 9998."),
+        ({"run_after": datetime.min.replace(tzinfo=UTC)}, "use a time in the years 2 to 9998."),
+        ({"parent": "x"}, "parent='x' is not a job id: pass the id that enqueue returned."),
         ({"tenant": "t" * 201}, "A tenant's name has at most 200 characters, and 'ttt"),
-        ({"max_tries": 1001}, "max_tries=1001 is no good"),
-        ({"dedupe": rota.open_key("")}, "A dedupe key has 1 to 500 characters."),
-        ({"dedupe": rota.open_key("k" * 501)}, "A dedupe key has 1 to 500 characters."),
-        ({"kind": ""}, "'' is no kind: give a name of 1 to 200 characters."),
-        ({"kind": "k" * 201}, "is no kind: give a name of 1 to 200 characters."),
+        ({"max_tries": 1001}, "Invalid max_tries=1001"),
+        ({"dedupe": rota.open_key("")}, "A dedupe key must have 1 to 500 characters."),
+        ({"dedupe": rota.open_key("k" * 501)}, "A dedupe key must have 1 to 500 characters."),
+        ({"kind": ""}, "Invalid kind '': use a name of 1 to 200 characters."),
+        ({"kind": "k" * 201}, "use a name of 1 to 200 characters."),
         ({"kind": "a\0b"}, "kind cannot be stored: it has the character U+0000"),
         ({"tenant": "\ud800"}, "tenant cannot be stored: it has a lone surrogate (U+D800)"),
         ({"dedupe": rota.open_key("a\0b")}, "dedupe key cannot be stored: it has the character U+0000"),
@@ -332,14 +332,14 @@ async def test_arguments_that_make_no_sense_are_refused(app: rota.App, arguments
 
 @pytest.mark.parametrize("given", ["x", None, 5, b"0" * 16, "0190" * 9])
 async def test_what_is_no_id_is_said_to_be_none(app: rota.App, given: Any) -> None:
-    said = re.escape(f"{given!r} is no id of a job: give what enqueue returned, its id, or the id's text.")
+    said = re.escape(f"{given!r} is not a job id: pass the result of enqueue, its id, or the id as a string.")
     for call in (
         lambda: app.result(given), lambda: app.cancel(given), lambda: app.move(given, priority=1),
         lambda: asyncio.to_thread(app.sync.result, given),
     ):  # fmt: skip
         with pytest.raises(rota.JobNotFound, match=said):
             await call()
-    with pytest.raises(rota.BatchNotFound, match="is no id of a batch: give that of what enqueue_batch returned"):
+    with pytest.raises(rota.BatchNotFound, match="is not a batch id: pass the id that enqueue_batch returned"):
         await app.batch_status(given)
 
 
@@ -353,7 +353,7 @@ async def test_an_id_may_be_given_as_text(app: rota.App) -> None:
 async def test_what_is_no_new_job_is_not_enqueued(app: rota.App, jobs: list[Any]) -> None:
     mixed = [app.new("mail"), *jobs]
     for add in (app.enqueue_many, app.enqueue_batch):
-        with pytest.raises(rota.EnqueueError, match="is no new job: make it"):
+        with pytest.raises(rota.EnqueueError, match="is not a NewJob: create one"):
             await add(mixed)
 
 
@@ -371,7 +371,7 @@ class Deep:
         ("a\0b", "$", "has the character U+0000, which PostgreSQL cannot store"),
         ({"a": [{"b": "x\0"}]}, "$.a[0].b", "has the character U+0000"),
         ({"a\0": 1}, "$", "has a key that has the character U+0000"),
-        ({"a": "\udc80"}, "$.a", "has a lone surrogate (U+DC80), which is no Unicode text"),
+        ({"a": "\udc80"}, "$.a", "has a lone surrogate (U+DC80), which is not valid Unicode"),
         ({"a": {"b": math.nan}}, "$.a.b", "is nan, which JSON cannot hold"),
         ([1, math.inf], "$[1]", "is inf, which JSON cannot hold"),
         (Thumbnail("a\0b"), "$.path", "has the character U+0000"),

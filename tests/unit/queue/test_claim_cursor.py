@@ -1,4 +1,4 @@
-"""Marks: where a claim begins, when it looks at all of it, and that it misses nothing but what went back."""
+"""Claim cursors: where a claim starts, when it is a full scan, and that it misses only jobs added before a cursor."""
 
 from datetime import UTC, datetime, timedelta
 from random import Random
@@ -8,7 +8,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rota.ids import Holder, JobId
-from rota.queue.claim_cursor import LEVELS_MAX, FULL_SCAN_INTERVAL_S_MAX, FULL_SCAN_COST_FACTOR, ClaimCursor, ClaimCursors, FullScans
+from rota.queue.claim_cursor import (
+    FULL_SCAN_COST_FACTOR,
+    FULL_SCAN_INTERVAL_S_MAX,
+    LEVELS_MAX,
+    ClaimCursor,
+    ClaimCursors,
+    FullScans,
+)
 from rota.queue.job import ClaimedJob, ClaimRequest, NewJob, Release
 from rota.queue.memory.store import MemoryStore
 
@@ -18,7 +25,7 @@ KIND = "work"
 
 
 class Clocked:
-    """A queue, the marks of one worker, and a clock for both."""
+    """A store and one worker's cursors, on a shared fake clock."""
 
     def __init__(self) -> None:
         self.now_s = 0.0
@@ -31,7 +38,7 @@ class Clocked:
     def claim(
         self, free: int, *, took_s: float = 1.0, lowest: int | None = None
     ) -> tuple[list[ClaimedJob], list[ClaimCursor]]:
-        """Claims with the marks that there are."""
+        """Claims with the current cursors, and advances them."""
         asks = [ClaimRequest(KIND, free, 300.0, 3, lowest=lowest)]
         marks = self.marks.of([KIND], now=self.now_s)
         jobs = self.queue.claim(asks, holder=HOLDER, marks=marks)
@@ -44,7 +51,7 @@ def clocked() -> Clocked:
     return Clocked()
 
 
-def test_the_first_claim_is_whole_and_the_next_begins_behind_the_last_job(clocked: Clocked) -> None:
+def test_first_claim_is_a_full_scan_and_the_next_starts_after_the_last_job(clocked: Clocked) -> None:
     clocked.add(5)
     clocked.now_s = 100.0
     jobs, marks = clocked.claim(3)
@@ -57,18 +64,18 @@ def test_the_first_claim_is_whole_and_the_next_begins_behind_the_last_job(clocke
     assert marks == [ClaimCursor(KIND, 0, age_s=7.0)]
 
 
-def test_a_whole_claim_is_due_after_a_multiple_of_what_it_took() -> None:
-    wholes = FullScans()
-    assert wholes.due(0.0)
-    wholes.was(sent_at=100.0, took_s=0.1)
-    assert not wholes.due(100.0 + FULL_SCAN_COST_FACTOR * 0.1 - 0.01)
-    assert wholes.due(100.0 + FULL_SCAN_COST_FACTOR * 0.1 + 0.01)
-    wholes.was(sent_at=100.0, took_s=60.0)
-    assert not wholes.due(100.0 + FULL_SCAN_INTERVAL_S_MAX - 0.01)
-    assert wholes.due(100.0 + FULL_SCAN_INTERVAL_S_MAX)
+def test_full_scan_is_due_after_a_multiple_of_its_duration() -> None:
+    full_scans = FullScans()
+    assert full_scans.due(0.0)
+    full_scans.was(sent_at=100.0, took_s=0.1)
+    assert not full_scans.due(100.0 + FULL_SCAN_COST_FACTOR * 0.1 - 0.01)
+    assert full_scans.due(100.0 + FULL_SCAN_COST_FACTOR * 0.1 + 0.01)
+    full_scans.was(sent_at=100.0, took_s=60.0)
+    assert not full_scans.due(100.0 + FULL_SCAN_INTERVAL_S_MAX - 0.01)
+    assert full_scans.due(100.0 + FULL_SCAN_INTERVAL_S_MAX)
 
 
-def test_quick_whole_claims_leave_no_room_for_marks(clocked: Clocked) -> None:
+def test_cursors_are_not_used_while_full_scans_are_fast(clocked: Clocked) -> None:
     clocked.add(3)
     clocked.claim(1, took_s=0.001)
     clocked.now_s += 0.1
@@ -76,7 +83,7 @@ def test_quick_whole_claims_leave_no_room_for_marks(clocked: Clocked) -> None:
     assert marks == []
 
 
-def test_what_is_behind_a_mark_is_found_in_bounded_time(clocked: Clocked) -> None:
+def test_job_before_a_cursor_is_found_by_the_next_full_scan(clocked: Clocked) -> None:
     clocked.now_s = 1000.0
     clocked.add(2)
     clocked.now_s += 100.0
@@ -90,7 +97,7 @@ def test_what_is_behind_a_mark_is_found_in_bounded_time(clocked: Clocked) -> Non
     assert [job.id for job in jobs] == [old, first.id]
 
 
-def test_what_this_worker_returns_is_found_at_once(clocked: Clocked) -> None:
+def test_job_requeued_by_this_worker_is_found_at_once(clocked: Clocked) -> None:
     clocked.add(2)
     clocked.now_s = 100.0
     (first, _), _ = clocked.claim(2)
@@ -99,7 +106,7 @@ def test_what_this_worker_returns_is_found_at_once(clocked: Clocked) -> None:
     assert [job.id for job in clocked.claim(9)[0]] == [first.id]
 
 
-def test_a_new_priority_is_found_by_a_marked_claim(clocked: Clocked) -> None:
+def test_claim_with_cursors_finds_a_new_priority(clocked: Clocked) -> None:
     clocked.add(3)
     clocked.now_s = 100.0
     clocked.claim(1)
@@ -110,7 +117,7 @@ def test_a_new_priority_is_found_by_a_marked_claim(clocked: Clocked) -> None:
     assert len(jobs) == 5
 
 
-def test_levels_above_the_lowest_that_was_reached_are_taken(clocked: Clocked) -> None:
+def test_priorities_above_the_lowest_claimed_are_marked_exhausted(clocked: Clocked) -> None:
     for priority in (9, 5, 1):
         clocked.add(2, priority=priority)
     clocked.now_s = 50.0
@@ -121,17 +128,17 @@ def test_levels_above_the_lowest_that_was_reached_are_taken(clocked: Clocked) ->
     ]
 
 
-def test_a_claim_of_urgent_jobs_says_nothing_of_others(clocked: Clocked) -> None:
+def test_claim_with_a_lowest_priority_leaves_lower_cursors_alone(clocked: Clocked) -> None:
     clocked.add(1, priority=9)
     clocked.add(2, priority=1)
     clocked.now_s = 50.0
     clocked.claim(1)
-    clocked.marks._lines[KIND].levels[1] = 3.0
+    clocked.marks._kinds[KIND].levels[1] = 3.0
     clocked.claim(5, lowest=5)
-    assert clocked.marks._lines[KIND].levels == {9: 50.0, 1: 3.0}
+    assert clocked.marks._kinds[KIND].levels == {9: 50.0, 1: 3.0}
 
 
-def test_no_more_levels_are_kept_than_are_of_use(clocked: Clocked) -> None:
+def test_number_of_cursors_is_limited(clocked: Clocked) -> None:
     for priority in range(LEVELS_MAX + 20):
         clocked.add(priority=priority)
     clocked.now_s = 50.0
@@ -139,7 +146,7 @@ def test_no_more_levels_are_kept_than_are_of_use(clocked: Clocked) -> None:
     assert len(clocked.marks.all([KIND], now=50.0)) == LEVELS_MAX
 
 
-def test_no_room_no_mark(clocked: Clocked) -> None:
+def test_claim_without_free_slots_sets_no_cursor(clocked: Clocked) -> None:
     clocked.add(1)
     assert clocked.claim(0)[0] == []
     assert clocked.marks.all([KIND], now=0.0) == []
@@ -154,8 +161,8 @@ steps = st.lists(
 
 
 @given(steps=steps)
-def test_marked_claims_bring_what_whole_ones_would(steps: list[tuple[str, int, int]]) -> None:
-    """As long as nothing goes back, and whoever else claims too."""
+def test_claims_with_cursors_return_the_same_jobs_as_full_scans(steps: list[tuple[str, int, int]]) -> None:
+    """This holds as long as no job is requeued, even if other workers claim too."""
     clocked = Clocked()
     for what, number, priority in steps:
         match what:

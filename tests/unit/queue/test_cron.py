@@ -41,7 +41,7 @@ def schedule_of(line, **options):
         ("0 0 * * monday#1", ["2026-02-02", "2026-03-02"]),
     ],
 )
-def test_a_line_is_due_at_these_times(line, times):
+def test_cron_line_is_due_at_the_expected_times(line, times):
     schedule, due = parse(schedule_of(line)), WEDNESDAY
     for expected in times:
         due = next_due(schedule, due_at=due, now=due)

@@ -93,7 +93,7 @@ def test_a_method_may_have_a_payload_type(app):
 @pytest.mark.parametrize(
     ("kind", "options", "message"),
     [
-        (["work"], {}, "is no handler"),
+        (["work"], {}, "handler of this app"),
         ("work", {"dedupe": rota.open_key(7)}, "must be a string, not int"),
         ("work", {"dedupe": rota.debounce_key("k", wait_s=None)}, "wait_s=None"),
         ("work", {"dedupe": rota.debounce_key("k", wait_s=-1)}, "wait_s=-1"),

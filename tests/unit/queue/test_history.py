@@ -1,4 +1,4 @@
-"""The bounds of what one run of a job may log, and how long runs overlapped."""
+"""The limits on one run's log, and the computation of overlap between runs."""
 
 import json
 from datetime import UTC, datetime, timedelta
@@ -40,7 +40,7 @@ def test_lines_are_numbered_and_keep_their_lease() -> None:
     assert log.close(now=9.0) is None
 
 
-def test_what_is_too_much_is_counted() -> None:
+def test_records_over_the_limit_are_dropped_and_counted() -> None:
     log = JobLog(LEASE)
     lines = [log.say("info", str(number), {}, now=0.0) for number in range(LOG_LINES_MAX + 10)]
     kept = [line for line in lines if line is not None]
@@ -51,15 +51,14 @@ def test_what_is_too_much_is_counted() -> None:
     assert json.loads(last.fields or "") == {"dropped": 12}
 
 
-def test_a_log_has_a_size() -> None:
+def test_log_size_is_limited_in_bytes() -> None:
     log = JobLog(LEASE)
     kept = [log.say("info", "x" * EVENT_BYTES_MAX, {}, now=0.0) for _ in range(300)]
     assert sum(len(line.event) for line in kept if line is not None) <= LOG_BYTES_MAX + len(FULL)
     assert log.dropped > 0
 
 
-def test_events_are_cut_by_bytes_at_a_border() -> None:
-    """S10."""
+def test_long_event_is_truncated_at_a_character_boundary() -> None:
     line = JobLog(LEASE).say("info", "😀" * 2000, {}, now=0.0)
     assert line is not None and line.event.endswith("😀…")
     assert len(line.event.encode()) <= EVENT_BYTES_MAX
@@ -74,13 +73,13 @@ def test_events_are_cut_by_bytes_at_a_border() -> None:
         ({"n": 2**70}, {"n": str(2**70)}),
     ],
 )
-def test_a_value_that_cannot_be_stored_is_shown(fields: dict[str, object], shown: dict[str, object]) -> None:
+def test_unstorable_field_is_converted_to_text(fields: dict[str, object], shown: dict[str, object]) -> None:
     line = JobLog(LEASE).say("info", "said", fields, now=0.0)
     assert line is not None and json.loads(line.fields or "") in (shown, fields)
 
 
 @given(st.dictionaries(st.text(), st.text() | st.integers() | st.floats() | st.none(), max_size=5))
-def test_any_fields_can_be_kept(fields: dict[str, object]) -> None:
+def test_any_fields_can_be_stored(fields: dict[str, object]) -> None:
     line = JobLog(LEASE).say("info", "said", fields, now=0.0)
     assert line is not None
     if fields:
@@ -89,7 +88,7 @@ def test_any_fields_can_be_kept(fields: dict[str, object]) -> None:
         assert "\\u0000" not in text and "\0" not in text
 
 
-def test_large_fields_are_cut() -> None:
+def test_large_fields_are_truncated() -> None:
     line = JobLog(LEASE).say("info", "said", {f"k{n}": "😀" * 5000 for n in range(200)}, now=0.0)
     assert line is not None and len((line.fields or "").encode()) < 2 * FIELDS_BYTES_MAX
 
@@ -109,13 +108,13 @@ def test_large_fields_are_cut() -> None:
         (at(20), [(at(5), at(10)), (at(12), at(30))], 13),
     ],
 )
-def test_how_long_runs_overlapped(
+def test_overlap_is_the_time_shared_with_later_runs(
     stopped_at: datetime | None, later: list[tuple[datetime, datetime]], seconds: float
 ) -> None:
     assert overlap_s(stopped_at, later) == seconds
 
 
-def test_each_end_has_its_word() -> None:
+def test_try_end_values_are_stable() -> None:
     assert {end.value for end in TryEnd} == {
         "done", "failed", "cancelled", "retry", "stopped", "killed", "fenced", "lost", "given_back", "snoozed",
         "yielded",

@@ -1,4 +1,4 @@
-"""The state table: what may follow what, what is final, and that every state can be reached."""
+"""State transitions, keys, queue order and the validation of handler outcomes."""
 
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
@@ -26,16 +26,16 @@ START = datetime(2026, 1, 1, tzinfo=UTC)
 
 
 def reachable(start: State) -> set[State]:
-    seen, coming = set(), [start]
-    while coming:
-        state = coming.pop()
+    seen, pending = set(), [start]
+    while pending:
+        state = pending.pop()
         if state not in seen:
             seen.add(state)
-            coming += NEXT_STATES[state]
+            pending += NEXT_STATES[state]
     return seen
 
 
-def test_every_state_stands_in_the_table() -> None:
+def test_transition_table_covers_every_state() -> None:
     assert set(NEXT_STATES) == set(State)
     assert all(states <= set(State) for states in NEXT_STATES.values())
 
@@ -45,16 +45,15 @@ def test_every_state_is_reached_from_queued() -> None:
 
 
 def test_from_every_open_state_a_job_can_end() -> None:
-    """I1: nothing is stuck."""
     assert all(reachable(state) & ENDED for state in State if state not in ENDED)
 
 
-def test_an_ended_job_is_only_queued_again_by_a_person_and_never_when_done() -> None:
+def test_ended_job_can_only_be_requeued_and_done_is_final() -> None:
     assert NEXT_STATES[State.DONE] == set()
     assert all(NEXT_STATES[state] <= {State.QUEUED} for state in ENDED)
 
 
-def test_nothing_is_leased_but_what_was_queued() -> None:
+def test_only_queued_jobs_can_be_leased() -> None:
     assert [state for state in State if State.LEASED in NEXT_STATES[state]] == [State.QUEUED]
 
 
@@ -62,13 +61,13 @@ def test_no_state_follows_itself() -> None:
     assert all(state not in NEXT_STATES[state] for state in State)
 
 
-def test_outcomes_are_states_but_for_those_that_go_on() -> None:
+def test_final_outcomes_are_valid_states_after_leased() -> None:
     assert {State(outcome) for outcome in Outcome if outcome not in (Outcome.RETRY, Outcome.AGAIN)} <= NEXT_STATES[
         State.LEASED
     ]
 
 
-def test_keys() -> None:
+def test_key_functions_set_the_scope() -> None:
     assert open_key("a") == Dedupe("a", Scope.OPEN)
     assert queued_key("a") == Dedupe("a", Scope.QUEUED)
     assert forever_key("a") == Dedupe("a", Scope.FOREVER)
@@ -92,7 +91,7 @@ def claimed(number: int, *, priority: int = 0, after_s: float = 0.0) -> ClaimedJ
     )
 
 
-def test_the_queues_order() -> None:
+def test_claimed_jobs_sort_in_queue_order() -> None:
     """Highest priority, then oldest run_after, then oldest job."""
     in_order = [
         claimed(9, priority=50, after_s=99),
@@ -107,26 +106,26 @@ def test_the_queues_order() -> None:
 
 
 @pytest.mark.parametrize(
-    ("make", "said"),
+    ("make", "message"),
     [
-        (lambda: Snooze("3"), "Snooze waits for a number of seconds, and this is a str"),
-        (lambda: Snooze(None), "Snooze waits for a number of seconds, and this is a NoneType"),
-        (lambda: Snooze(3, reason=7), "Snooze takes a text, and this is a int"),
-        (lambda: Retry(after_s=timedelta(minutes=5)), "Retry waits for a number of seconds, and this is a timedelta"),
-        (lambda: Retry(error=ValueError("x")), "Retry takes a text, and this is a ValueError"),
-        (lambda: Again("soon"), "Again waits for a number"),
-        (lambda: GiveBack(after_s=b"1"), "GiveBack waits for a number"),
-        (lambda: GiveBack(5), "GiveBack takes a text"),
-        (lambda: Fail(ValueError("x")), "Fail takes a text, and this is a ValueError"),
-        (lambda: Fail(None), "Fail takes a text, and this is a NoneType"),
-        (lambda: Cancelled(5), "Cancelled takes a text"),
+        (lambda: Snooze("3"), "Snooze takes a number of seconds, not a str"),
+        (lambda: Snooze(None), "Snooze takes a number of seconds, not a NoneType"),
+        (lambda: Snooze(3, reason=7), "Snooze takes a string, not a int"),
+        (lambda: Retry(after_s=timedelta(minutes=5)), "Retry takes a number of seconds, not a timedelta"),
+        (lambda: Retry(error=ValueError("x")), "Retry takes a string, not a ValueError"),
+        (lambda: Again("soon"), "Again takes a number"),
+        (lambda: GiveBack(after_s=b"1"), "GiveBack takes a number"),
+        (lambda: GiveBack(5), "GiveBack takes a string"),
+        (lambda: Fail(ValueError("x")), "Fail takes a string, not a ValueError"),
+        (lambda: Fail(None), "Fail takes a string, not a NoneType"),
+        (lambda: Cancelled(5), "Cancelled takes a string"),
     ],
 )
-def test_an_outcome_that_no_worker_could_do_is_refused_where_it_is_made(make: Callable[[], object], said: str) -> None:
-    with pytest.raises(TypeError, match=f"^rota.{said}"):
+def test_outcome_with_a_wrong_argument_type_raises_on_construction(make: Callable[[], object], message: str) -> None:
+    with pytest.raises(TypeError, match=f"^rota.{message}"):
         make()
 
 
-def test_what_is_left_out_of_an_outcome_is_no_fault() -> None:
+def test_optional_outcome_arguments_have_defaults() -> None:
     assert (Retry().after_s, Snooze(0).reason, Again().after_s, GiveBack().reason) == (None, None, 0.0, None)
     assert (Cancelled().reason, Fail("").reason, Snooze(float("nan")).reason) == (None, "", None)

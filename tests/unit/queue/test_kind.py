@@ -1,4 +1,4 @@
-"""The settings of a kind, and what is said of bad ones."""
+"""The settings of a kind, and the error messages for invalid ones."""
 
 from typing import Any
 
@@ -11,11 +11,11 @@ from rota.queue.retry import Exponential, Fixed
 NAN = float("nan")
 
 
-def test_the_defaults_are_those_of_the_seed() -> None:
+def test_default_settings() -> None:
     kind = Kind("work")
     kind.check()
     assert (kind.limit, kind.lease_s, kind.heartbeat_s, kind.max_tries) == (10, 300.0, 30.0, 3)
-    assert kind.retry.wait_s(1, random=None) == 30.0  # type: ignore[arg-type]  # a fixed wait takes no chance
+    assert kind.retry.wait_s(1, random=None) == 30.0  # type: ignore[arg-type]  # A fixed backoff needs no randomness.
 
 
 @pytest.mark.parametrize(
@@ -36,12 +36,12 @@ def test_the_defaults_are_those_of_the_seed() -> None:
         {"name": "漢字 of any kind: 'quotes', \\"},
     ],
 )
-def test_the_limits_themselves_are_fine(settings: dict[str, Any]) -> None:
+def test_boundary_values_are_accepted(settings: dict[str, Any]) -> None:
     Kind(**{"name": "work", **settings}).check()
 
 
 @pytest.mark.parametrize(
-    ("settings", "said"),
+    ("settings", "message"),
     [
         ({"name": ""}, "needs a name of 1 to 200 characters"),
         ({"name": "k" * 201}, "needs a name of 1 to 200 characters"),
@@ -73,15 +73,15 @@ def test_the_limits_themselves_are_fine(settings: dict[str, Any]) -> None:
         ({"retry": 30}, "has a retry without wait_s; give rota.Fixed or Exponential"),
     ],
 )
-def test_a_bad_setting_names_its_kind_and_itself(settings: dict[str, Any], said: str) -> None:
+def test_invalid_setting_is_reported_with_its_kind(settings: dict[str, Any], message: str) -> None:
     kind = Kind(**{"name": "work", **settings})
     with pytest.raises(SettingsError) as caught:
         kind.check()
     assert str(caught.value).startswith(f"Kind {kind.name!r} ")
-    assert said in str(caught.value)
+    assert message in str(caught.value)
 
 
 @pytest.mark.parametrize("name", ["a\0b", "a\ud800b"])
-def test_a_name_that_cannot_be_stored(name: str) -> None:
+def test_unstorable_name_is_rejected(name: str) -> None:
     with pytest.raises(PayloadError, match="The name of a kind cannot be stored"):
         Kind(name).check()

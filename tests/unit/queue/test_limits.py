@@ -1,4 +1,4 @@
-"""Limits beyond one server: what they may be, and whose turn was the last."""
+"""Fleet-wide limits: their validation, and the position of the round-robin among tenants."""
 
 from typing import Any
 
@@ -11,7 +11,7 @@ from rota.queue.limits import NO_LIMITS, Limits, Rate, last_turn
 
 
 @pytest.mark.parametrize(
-    ("limits", "said"),
+    ("limits", "message"),
     [
         (Limits(fleet=0), "has fleet_limit=0; give 1 to 100,000"),
         (Limits(tenant=-1), "has tenant_limit=-1"),
@@ -22,17 +22,17 @@ from rota.queue.limits import NO_LIMITS, Limits, Rate, last_turn
         (Limits(rate=Rate(5, per_s=0.5)), "has a rate per 0.5 seconds"),
     ],
 )
-def test_wrong_limits_are_refused_by_name(limits: Limits, said: str) -> None:
+def test_invalid_limits_are_rejected_by_name(limits: Limits, message: str) -> None:
     with pytest.raises(SettingsError) as refused:
         Kind("work", limits=limits).check()
-    assert said in str(refused.value)
+    assert message in str(refused.value)
 
 
-def test_limits_that_can_work_are_taken() -> None:
+def test_valid_limits_are_accepted() -> None:
     Kind("work", limits=Limits(5, 2, True, Rate(100, per_s=60))).check()
 
 
-def test_what_needs_a_claim_of_its_own() -> None:
+def test_limits_are_truthy_if_set_and_tenant_limit_implies_round_robin() -> None:
     assert not NO_LIMITS
     assert not NO_LIMITS.by_turns
     for limits in (Limits(fleet=1), Limits(tenant=1), Limits(fair=True), Limits(rate=Rate(1))):
@@ -56,11 +56,11 @@ def test_what_needs_a_claim_of_its_own() -> None:
         (["a", "a", "b", "b", "b", "c"], "c", "b"),
     ],
 )
-def test_the_last_turn(tenants: list[str | None], after: str | None, last: str | None) -> None:
+def test_last_turn_is_the_tenant_served_last(tenants: list[str | None], after: str | None, last: str | None) -> None:
     assert last_turn(tenants, after=after) == last
 
 
-def test_the_program_and_the_settings_say_the_limits() -> None:
+def test_settings_override_the_declared_limits() -> None:
     app = rota.App(settings=rota.Settings(fleet_limits={"ROTA_FLEET_LIMIT_BUILD": 3}, limits={"scan": 2}))
 
     @app.job(fleet_limit=9, tenant_limit=2, rate=rota.Rate(5, per_s=10))
@@ -80,24 +80,24 @@ def test_the_program_and_the_settings_say_the_limits() -> None:
 
 
 @pytest.mark.parametrize(
-    ("options", "said"),
+    ("options", "message"),
     [
-        ({"urgent_priority": 5}, "only means something with limit='cpu'"),
+        ({"urgent_priority": 5}, "applies only with limit='cpu'"),
         ({"fleet_limit": 0}, "has fleet_limit=0"),
         ({"limit": "gpu"}, "has limit='gpu'"),
     ],
 )
-def test_wrong_limits_of_a_handler_are_refused(options: dict[str, Any], said: str) -> None:
+def test_invalid_limits_of_a_handler_are_rejected(options: dict[str, Any], message: str) -> None:
     app = rota.App(settings=rota.Settings())
 
     def build() -> None: ...
 
     with pytest.raises(SettingsError) as refused:
         app.job(**options)(build)
-    assert said in str(refused.value)
+    assert message in str(refused.value)
 
 
-def test_limits_are_said_without_what_is_not_set() -> None:
+def test_json_form_omits_unset_limits() -> None:
     assert Limits().said() == {}
     assert Limits(fleet=9, tenant=2, fair=True, rate=Rate(5, per_s=60)).said() == {
         "fleet": 9, "tenant": 2, "fair": True, "rate_count": 5, "rate_s": 60

@@ -1,4 +1,4 @@
-"""What a worker makes of the pauses that a poll answers, and which pauses can be stored."""
+"""Parsing the pauses that a poll returns, and validating the arguments of a pause."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ from rota.errors import RotaError
 from rota.queue.pause import NOTHING_PAUSED, Paused, check, paused_of
 
 
-def test_words_of_a_poll() -> None:
+def test_pauses_of_a_poll_are_parsed() -> None:
     assert paused_of(()) == NOTHING_PAUSED
     paused = paused_of(("kind:thumbnail", "kind:all:", "kind:a:b", "tenant:acme"))
     assert paused == Paused(kinds=frozenset({"thumbnail", "all:", "a:b"}), tenants=frozenset({"acme"}))
@@ -23,7 +23,7 @@ def test_words_of_a_poll() -> None:
         {"for_s": float("nan")}, {"for_s": float("inf")},
     ],
 )  # fmt: skip
-def test_what_cannot_be_stored_is_refused_by_name(bad: dict[str, Any]) -> None:
+def test_invalid_argument_is_rejected_by_name(bad: dict[str, Any]) -> None:
     with pytest.raises(RotaError, match=next(iter(bad))):
         check(**{"note": None, "paused_by": None, "for_s": None, **bad})
     check(note="x" * 500, paused_by="me", for_s=0.5)

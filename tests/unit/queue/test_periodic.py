@@ -1,4 +1,4 @@
-"""When passes are due, also where clocks are changed, and what becomes of them with code and servers."""
+"""The due times of passes, including across clock changes, and reconciling stored passes with their declarations."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -34,8 +34,8 @@ AUTUMN = datetime(2026, 10, 25, 1, tzinfo=UTC)
 """In Berlin, 03:00 summer time is followed by 02:00."""
 
 
-def dues(schedule: Schedule, start: datetime, count: int) -> list[datetime]:
-    """The due times after `start` of a pass whose runs take no time."""
+def due_times(schedule: Schedule, start: datetime, count: int) -> list[datetime]:
+    """Returns the due times after `start` of a pass whose runs take no time."""
     found = [start]
     for _ in range(count):
         found.append(next_due(schedule, due_at=found[-1], now=found[-1]))
@@ -47,32 +47,31 @@ def berlin(times: list[datetime]) -> list[str]:
     return [f"{time.astimezone(ZoneInfo(BERLIN)):%d %H:%M%z}" for time in times]
 
 
-# The raster
+# Due times
 
 
 @pytest.mark.parametrize("change", [SPRING, AUTUMN])
 @pytest.mark.parametrize("interval", [HOUR, DAY])
-def test_intervals_are_elapsed_time_where_clocks_are_changed(change: datetime, interval: timedelta) -> None:
-    """S16: neither skipped nor doubled, and stored in UTC."""
+def test_intervals_are_unaffected_by_daylight_saving_changes(change: datetime, interval: timedelta) -> None:
     start = (change - 2 * DAY).astimezone(ZoneInfo(BERLIN))
-    times = dues(Every(interval.total_seconds()), start, 100)
+    times = due_times(Every(interval.total_seconds()), start, 100)
     assert [later - earlier for earlier, later in pairwise([start, *times])] == [interval] * 100
 
 
-def test_a_daily_line_follows_the_clocks_into_summer() -> None:
-    assert berlin(dues(Cron("0 3 * * *", BERLIN), SPRING - DAY, 3)) == [
+def test_daily_cron_line_follows_local_time_into_summer() -> None:
+    assert berlin(due_times(Cron("0 3 * * *", BERLIN), SPRING - DAY, 3)) == [
         "28 03:00+0100",
         "29 03:00+0200",
         "30 03:00+0200",
     ]
-    # 02:30 does not come that day: the run comes as soon as the clocks are past it.
-    assert berlin(dues(Cron("30 2 * * *", BERLIN), SPRING - DAY, 3)) == [
+    # 02:30 does not exist on that day, so the run is due as soon as the clocks have passed it.
+    assert berlin(due_times(Cron("30 2 * * *", BERLIN), SPRING - DAY, 3)) == [
         "28 02:30+0100", "29 03:00+0200", "30 02:30+0200",
     ]  # fmt: skip
 
 
-def test_a_daily_line_runs_once_where_its_hour_comes_twice() -> None:
-    assert berlin(dues(Cron("30 2 * * *", BERLIN), AUTUMN - DAY, 3)) == [
+def test_daily_cron_line_runs_once_in_the_repeated_hour() -> None:
+    assert berlin(due_times(Cron("30 2 * * *", BERLIN), AUTUMN - DAY, 3)) == [
         "25 02:30+0200", "26 02:30+0100", "27 02:30+0100",
     ]  # fmt: skip
     between = AUTUMN + timedelta(minutes=15)  # the second 02:15
@@ -80,17 +79,17 @@ def test_a_daily_line_runs_once_where_its_hour_comes_twice() -> None:
 
 
 @pytest.mark.parametrize("change", [SPRING, AUTUMN])
-def test_a_line_of_every_hour_runs_each_hour_that_there_is(change: datetime) -> None:
-    times = dues(Cron("0 * * * *", BERLIN), change - 3 * HOUR, 8)
+def test_hourly_cron_line_runs_every_elapsed_hour(change: datetime) -> None:
+    times = due_times(Cron("0 * * * *", BERLIN), change - 3 * HOUR, 8)
     assert [later - earlier for earlier, later in pairwise(times)] == [HOUR] * 7
 
 
-def test_a_line_means_the_clocks_of_its_zone() -> None:
-    assert dues(Cron("0 3 * * *"), NOW, 1) == [datetime(2026, 6, 2, 3, tzinfo=UTC)]
-    assert dues(Cron("0 3 * * *", "Asia/Kolkata"), NOW, 1) == [datetime(2026, 6, 1, 21, 30, tzinfo=UTC)]
+def test_cron_line_uses_its_time_zone() -> None:
+    assert due_times(Cron("0 3 * * *"), NOW, 1) == [datetime(2026, 6, 2, 3, tzinfo=UTC)]
+    assert due_times(Cron("0 3 * * *", "Asia/Kolkata"), NOW, 1) == [datetime(2026, 6, 1, 21, 30, tzinfo=UTC)]
 
 
-def test_the_next_run_is_due_from_the_one_before_and_missed_ones_collapse() -> None:
+def test_next_run_follows_from_the_previous_due_time_and_missed_runs_collapse() -> None:
     hourly = Every(3600)
     for late_s, hours in ((0, 1), (60, 1), (3599, 1), (3600, 2), (3601, 2), (36_000, 11), (-60, 1)):
         now = NOW + timedelta(seconds=late_s)
@@ -100,45 +99,45 @@ def test_the_next_run_is_due_from_the_one_before_and_missed_ones_collapse() -> N
     assert next_due(daily, due_at=NOW, now=NOW - 10 * DAY) == datetime(2026, 6, 2, 3, tzinfo=UTC)
 
 
-def test_a_new_pass_is_never_due_at_once_unless_its_code_says_so() -> None:
+def test_new_pass_is_not_due_at_once_unless_first_after_s_is_zero() -> None:
     assert first_due(Declared("every 3600 s"), now=NOW) == NOW + HOUR
     assert first_due(Declared("every 3600 s", first_after_s=0.0), now=NOW) == NOW
     assert first_due(Declared("cron 0 12 * * * UTC"), now=NOW) == NOW + DAY
 
 
-# What is no schedule
+# Invalid schedules
 
 
 @pytest.mark.parametrize(
-    ("schedule", "words"),
+    ("schedule", "pattern"),
     [
         (Every(0.5), "interval of 0.5 s"), (Every(-1), "interval"), (Every(float("nan")), "interval"),
         (Every(1e12), "interval"), (Cron("0 3 * *"), "'0 3 \\* \\*'"), (Cron("61 * * * *"), "'61"),
         (Cron("0 0 31 2 *"), "'0 0 31 2 \\*'"), (Cron("0 3 * * *", "Mars/Base"), "Mars/Base"),
-        (Cron("0 3 * * *", "../etc/passwd"), "no time zone"), (Cron("0 3 * * *", ""), "no time zone"),
+        (Cron("0 3 * * *", "../etc/passwd"), "not a known time zone"), (Cron("0 3 * * *", ""), "not a known time zone"),
     ],
 )  # fmt: skip
-def test_what_cannot_work_is_refused_by_the_name_of_the_pass(schedule: Schedule, words: str) -> None:
-    with pytest.raises(SettingsError, match=f"The pass 'nightly' has .*{words}"):
+def test_invalid_schedule_is_reported_with_its_pass(schedule: Schedule, pattern: str) -> None:
+    with pytest.raises(SettingsError, match=f"The pass 'nightly' has .*{pattern}"):
         periodic.check(schedule, name="nightly")
 
 
 @pytest.mark.parametrize(
     "schedule", [Every(1), Every(86_400), Every(0.1 + 1.2), Every(300_000_000), Cron("*/5 1-3 * * mon", BERLIN)]
 )
-def test_a_schedule_is_read_as_it_was_written(schedule: Schedule) -> None:
+def test_schedule_round_trips_through_text(schedule: Schedule) -> None:
     periodic.check(schedule, name="nightly")
     read = periodic.parse(str(schedule))
     assert str(read) == str(schedule)
-    assert dues(read, NOW, 5) == dues(schedule, NOW, 5)
+    assert due_times(read, NOW, 5) == due_times(schedule, NOW, 5)
 
 
-def test_the_schedule_of_another_version_is_no_schedule() -> None:
-    with pytest.raises(ValueError, match="no schedule of this version"):
+def test_unknown_schedule_format_is_rejected() -> None:
+    with pytest.raises(ValueError, match="not a schedule that this version"):
         periodic.parse("moon full")
 
 
-# Code and servers
+# Reconciliation
 
 HOURLY, TWO_HOURLY = Declared("every 3600 s", 5), Declared("every 7200 s", 5)
 RUN = JobId(UUID(int=1))
@@ -153,7 +152,7 @@ def steps(*rows: PassRow, **declared: Declared) -> list[PutPass | MarkPass]:
     return reconcile(rows, declared=declared, now=NOW, gone_s=600)
 
 
-def test_what_is_as_the_code_says_is_left_alone() -> None:
+def test_pass_that_matches_its_declaration_is_unchanged() -> None:
     assert steps(WAITS, p=HOURLY) == []
     assert steps(replace(WAITS, open_state="leased"), p=HOURLY) == []
     assert steps(replace(WAITS, extra=True, open_run_after=NOW), p=HOURLY) == []
@@ -163,8 +162,8 @@ def test_a_new_pass_is_added() -> None:
     assert steps(p=HOURLY) == [PutPass("p", HOURLY, NOW + HOUR, None)]
 
 
-def test_a_pass_without_a_run_gets_its_next() -> None:
-    """A person cancelled it, or its last try ended with its lease."""
+def test_pass_without_an_open_run_gets_the_next_one() -> None:
+    """This happens when the run was cancelled, or its lease expired on the last try."""
     assert steps(NONE_OPEN, p=HOURLY) == [PutPass("p", HOURLY, NOW + 2 * HOUR, NONE_OPEN)]
     late = replace(NONE_OPEN, due_at=NOW - 5 * HOUR - timedelta(minutes=10))
     assert steps(late, p=HOURLY) == [PutPass("p", HOURLY, NOW + timedelta(minutes=50), late)]
@@ -172,13 +171,13 @@ def test_a_pass_without_a_run_gets_its_next() -> None:
     assert steps(extra, p=HOURLY) == [PutPass("p", HOURLY, NOW + HOUR, extra)]
 
 
-def test_a_change_of_the_interval_goes_on_from_the_last_run() -> None:
+def test_changed_interval_counts_from_the_last_run() -> None:
     assert steps(WAITS, p=TWO_HOURLY) == [PutPass("p", TWO_HOURLY, NOW + 2 * HOUR, WAITS)]
     slow = replace(WAITS, schedule="every 86400 s", due_at=NOW + 10.25 * HOUR)
     assert steps(slow, p=HOURLY) == [PutPass("p", HOURLY, NOW + 0.25 * HOUR, slow)]
 
 
-def test_a_change_between_interval_and_line_begins_anew() -> None:
+def test_switch_between_interval_and_cron_restarts_the_schedule() -> None:
     nightly = Declared("cron 0 3 * * * UTC", 5)
     assert steps(WAITS, p=nightly) == [PutPass("p", nightly, datetime(2026, 6, 2, 3, tzinfo=UTC), WAITS)]
     was = replace(WAITS, schedule=nightly.schedule, due_at=NOW + 15 * HOUR)
@@ -194,18 +193,18 @@ def test_a_change_between_interval_and_line_begins_anew() -> None:
         replace(WAITS, extra=True, open_run_after=NOW),
     ],
 )
-def test_a_change_leaves_a_run_that_is_due_or_begun(row: PassRow) -> None:
+def test_schedule_change_leaves_a_due_or_started_run_alone(row: PassRow) -> None:
     assert steps(row, p=TWO_HOURLY) == [PutPass("p", TWO_HOURLY, row.due_at, row, extra=row.extra)]
 
 
-def test_a_change_of_the_priority_moves_nothing() -> None:
+def test_priority_change_keeps_the_due_time() -> None:
     urgent = replace(HOURLY, priority=9)
     assert steps(WAITS, p=urgent) == [PutPass("p", urgent, WAITS.due_at, WAITS)]
-    # When it runs first is of no account once it is known.
+    # first_after_s is ignored once the pass exists.
     assert steps(WAITS, p=replace(HOURLY, first_after_s=0.0)) == []
 
 
-def test_a_pass_that_no_live_code_has_goes_after_a_while() -> None:
+def test_undeclared_pass_is_removed_after_a_delay() -> None:
     assert steps(WAITS) == [MarkPass("p", missing=True)]
     since = replace(WAITS, missing_since=NOW - timedelta(seconds=599))
     assert steps(since) == []
@@ -219,22 +218,22 @@ def test_a_removed_pass_has_no_queued_run() -> None:
     gone = replace(WAITS, missing_since=NOW - HOUR, removed_at=NOW - HOUR)
     assert steps(replace(gone, open_id=None, open_state=None)) == []
     assert steps(replace(gone, open_state="leased")) == []
-    # The run that went on when it was removed came back to the queue.
+    # The run that was in progress at the removal has been requeued.
     assert steps(gone) == [MarkPass("p", missing=True, removed=True, cancels=RUN)]
 
 
-def test_a_pass_that_comes_back_goes_on_in_its_raster() -> None:
+def test_redeclared_pass_keeps_its_scheduled_times() -> None:
     gone = replace(NONE_OPEN, due_at=NOW - 30.25 * HOUR, missing_since=NOW - DAY, removed_at=NOW - DAY)
     assert steps(gone, p=HOURLY) == [PutPass("p", HOURLY, NOW + 0.75 * HOUR, gone)]
 
 
-def test_a_schedule_of_a_newer_version_is_left_to_it() -> None:
+def test_unknown_schedule_format_is_left_alone() -> None:
     assert steps(WAITS, p=Declared("moon full"), q=Declared("moon full")) == []
     assert steps(replace(WAITS, schedule="moon full"), p=HOURLY) == []
     assert periodic.next_runs([replace(WAITS, schedule="moon full"), replace(WAITS, removed_at=NOW)], ends=RUN) == []
 
 
-def test_the_end_of_a_run_is_followed_by_the_next() -> None:
+def test_end_of_a_run_schedules_the_next() -> None:
     late = replace(WAITS, due_at=NOW - 2.5 * HOUR, open_state="leased")
     assert periodic.next_runs([late], ends=RUN) == [PutPass("p", HOURLY, NOW + 0.5 * HOUR, late)]
     extra = replace(WAITS, extra=True)
@@ -242,8 +241,8 @@ def test_the_end_of_a_run_is_followed_by_the_next() -> None:
     assert periodic.next_runs([late], ends=JobId(UUID(int=2))) == [], "another job of its kind"
 
 
-def test_two_versions_side_by_side_decide_the_same() -> None:
-    """A rolling deploy: the server that started last is believed, whoever asks and in whatever order."""
+def test_conflicting_declarations_resolve_to_the_newest_worker() -> None:
+    """In a rolling deploy, every worker must reach the same result, in whatever order it reads the rows."""
     old: Mapping[str, Declared] = {"p": HOURLY, "q": HOURLY}
     new: Mapping[str, Declared] = {"p": TWO_HOURLY}
     servers = [(NOW, "a", old), (NOW + HOUR, "b", new), (NOW - HOUR, "c", old)]

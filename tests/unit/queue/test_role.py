@@ -1,4 +1,4 @@
-"""Which kinds a server takes by its role."""
+"""Which kinds a worker runs for its roles."""
 
 from collections.abc import Mapping, Sequence
 
@@ -19,25 +19,25 @@ KINDS = {"mail": "default", "import": "default", "build": "builds", "sweep": "bu
         (["builds"], {}, {"build", "sweep"}),
         (["builds", "default"], {}, {"mail", "import", "build", "sweep"}),
         (["api"], {"api": ["mail", "sweep"]}, {"mail", "sweep"}),
-        # Where the table names a role, the code's word for it does not count.
+        # An entry in [roles] overrides the declarations for that role.
         (["builds"], {"builds": ["build"]}, {"build"}),
         (["builds", "api"], {"api": ["mail"]}, {"build", "sweep", "mail"}),
     ],
 )
-def test_kinds_of_roles(roles: Sequence[str], table: Mapping[str, Sequence[str]], taken: set[str]) -> None:
+def test_roles_select_kinds(roles: Sequence[str], table: Mapping[str, Sequence[str]], taken: set[str]) -> None:
     assert kinds_of(roles, kinds=KINDS, table=table) == taken
 
 
-def test_a_role_that_nothing_has_is_refused_with_those_that_there_are() -> None:
+def test_unknown_role_is_rejected_with_the_known_roles() -> None:
     with pytest.raises(SettingsError, match=r"'bulids'\. Its roles: all, api, builds, default\.$"):
         kinds_of(["bulids"], kinds=KINDS, table={"api": ["mail"]})
 
 
-def test_a_table_that_names_no_kind_is_refused_whatever_the_role() -> None:
+def test_unknown_kind_in_the_roles_table_is_always_rejected() -> None:
     with pytest.raises(SettingsError, match=r"api names 'mial'.*Its kinds: build, import, mail, sweep"):
         kinds_of(["all"], kinds=KINDS, table={"api": ["mial"]})
 
 
-def test_names_of_roles() -> None:
+def test_role_names_are_validated() -> None:
     assert all(map(is_role, ("builds", "gpu-2", "a_b")))
     assert not any(map(is_role, ("all", "", "Builds", "a,b", "a" * 51, None, 5)))

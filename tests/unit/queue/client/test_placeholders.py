@@ -1,4 +1,4 @@
-"""Statements in each library's words: parameters, percent signs, quotes, comments, JSON."""
+"""Rewriting statements for each driver: parameters, percent signs, quotes, comments and JSON."""
 
 from datetime import UTC, datetime
 from typing import Any
@@ -29,13 +29,13 @@ from rota.queue.client.placeholders import by_name, named, numbered
         ),
     ],
 )
-def test_statements(text: str, as_numbered: str, as_named: str) -> None:
+def test_statement_is_rewritten_in_both_styles(text: str, as_numbered: str, as_named: str) -> None:
     assert numbered(text) == as_numbered
     assert named(text) == as_named
 
 
 @pytest.mark.parametrize(("name", "count"), [("enqueue.sql", 14), ("enqueue_many.sql", 14), ("wake.sql", 2)])
-def test_the_statements_of_the_files(name: str, count: int) -> None:
+def test_real_statements_are_equivalent_in_both_styles(name: str, count: int) -> None:
     text = statement("rota.queue.io.sql", name, "rota")
     assert numbered(text).startswith("SELECT")
     assert "--" not in named(text)
@@ -58,12 +58,12 @@ def test_parameters_by_name() -> None:
         ([], []),
     ],
 )
-def test_seconds_in_one_list_are_of_one_type(value: list[Any], sent: list[Any]) -> None:
+def test_list_of_mixed_int_and_float_becomes_floats(value: list[Any], sent: list[Any]) -> None:
     (found,) = by_name([value]).values()
     assert found == sent
     assert list(map(type, found)) == list(map(type, sent))
 
 
-def test_statements_are_written_once() -> None:
+def test_rewritten_statements_are_cached() -> None:
     assert named("SELECT $1 -- once") is named("SELECT $1 -- once")
     assert numbered("SELECT $1 -- once") is numbered("SELECT $1 -- once")

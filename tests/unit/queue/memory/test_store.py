@@ -1,4 +1,4 @@
-"""The reference queue itself; what it does as a queue is in `tests/conformance`, and here is that it would notice."""
+"""The in-memory store's ids, clock and self-checks. Its behaviour as a queue is tested in `tests/conformance`."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -26,14 +26,14 @@ class Clock:
         return self.now
 
 
-def reference(*, seed: int = 1) -> tuple[MemoryStore, Clock]:
+def new_store(*, seed: int = 1) -> tuple[MemoryStore, Clock]:
     clock = Clock()
     return MemoryStore(clock=clock, random=Random(seed)), clock
 
 
 def with_one_of_each() -> tuple[MemoryStore, dict[State, JobId]]:
-    """A queue with a queued, a leased, a failed and a done job."""
-    queue, _ = reference()
+    """Returns a store with a queued, a leased, a failed and a done job."""
+    queue, _ = new_store()
     ids = [queue.enqueue(NewJob(kind)).id for kind in ("queued", "leased", "failed", "done")]
     for number, outcome in ((1, None), (2, Outcome.FAILED), (3, Outcome.DONE)):
         kind = ("queued", "leased", "failed", "done")[number]
@@ -44,10 +44,10 @@ def with_one_of_each() -> tuple[MemoryStore, dict[State, JobId]]:
     return queue, dict(zip((State.QUEUED, State.LEASED, State.FAILED, State.DONE), ids, strict=True))
 
 
-def test_one_seed_gives_the_same_ids() -> None:
+def test_same_seed_gives_the_same_ids() -> None:
     made = []
     for seed in (1, 1, 2):
-        queue, clock = reference(seed=seed)
+        queue, clock = new_store(seed=seed)
         first = queue.enqueue(NewJob("work")).id
         clock.now += timedelta(seconds=1)
         made.append([first, *(one.id for one in queue.enqueue_many([NewJob("work")] * 3))])
@@ -55,8 +55,8 @@ def test_one_seed_gives_the_same_ids() -> None:
     assert len(set(made[0])) == 4
 
 
-def test_ids_rise_even_while_the_clock_stands_or_steps_back() -> None:
-    queue, clock = reference()
+def test_ids_increase_even_if_the_clock_stops_or_goes_back() -> None:
+    queue, clock = new_store()
     ids = [one.id for one in queue.enqueue_many([NewJob("work")] * 50)]
     ids.append(queue.enqueue(NewJob("work")).id)
     clock.now -= timedelta(days=1)
@@ -64,8 +64,8 @@ def test_ids_rise_even_while_the_clock_stands_or_steps_back() -> None:
     assert all(earlier < later for earlier, later in pairwise(ids))
 
 
-def test_the_clock_is_asked_where_no_time_is_given() -> None:
-    queue, clock = reference()
+def test_clock_is_used_unless_now_is_given() -> None:
+    queue, clock = new_store()
     queue.enqueue(NewJob("work", delay_s=10.0))
     assert queue.claim([ClaimRequest("work", 1, 60.0, 3)], holder=HOLDER) == []
     assert len(queue.claim([ClaimRequest("work", 1, 60.0, 3)], holder=HOLDER, now=START + timedelta(seconds=10))) == 1
@@ -74,7 +74,7 @@ def test_the_clock_is_asked_where_no_time_is_given() -> None:
 
 
 @pytest.mark.parametrize(
-    ("state", "changes", "said"),
+    ("state", "changes", "message"),
     [
         (State.QUEUED, {"lease_until": START}, "lease_until and queued"),
         (State.QUEUED, {"cancel_asked_at": START}, "queued and asked to stop"),
@@ -92,17 +92,17 @@ def test_the_clock_is_asked_where_no_time_is_given() -> None:
         (State.DONE, {"lease_until": START}, "lease_until and done"),
     ],
 )
-def test_a_row_that_cannot_be_is_noticed(state: State, changes: dict[str, Any], said: str) -> None:
+def test_check_invariants_detects_an_inconsistent_row(state: State, changes: dict[str, Any], message: str) -> None:
     queue, ids = with_one_of_each()
     table = queue.rows.open if ids[state] in queue.rows.open else queue.rows.ended
     table[ids[state]] = replace(table[ids[state]], **changes)
-    with pytest.raises(AssertionError, match=said):
+    with pytest.raises(AssertionError, match=message):
         queue.check_invariants()
 
 
 @pytest.mark.parametrize("key", [open_key("a"), queued_key("a")], ids=lambda key: key.scope)
-def test_a_key_that_is_held_twice_is_noticed(key: Any) -> None:
-    queue, _ = reference()
+def test_check_invariants_detects_a_key_held_twice(key: Any) -> None:
+    queue, _ = new_store()
     first = queue.enqueue(NewJob("work", dedupe=key)).id
     other = queue.enqueue(NewJob("work")).id
     queue.rows.open[other] = replace(queue.rows.open[first], id=other)
@@ -110,15 +110,15 @@ def test_a_key_that_is_held_twice_is_noticed(key: Any) -> None:
         queue.check_invariants()
 
 
-def test_a_forever_key_of_another_job_is_noticed() -> None:
-    queue, _ = reference()
+def test_check_invariants_detects_a_forever_key_of_another_job() -> None:
+    queue, _ = new_store()
     queue.enqueue(NewJob("work", dedupe=forever_key("a")))
     queue.rows.forever["a"] = queue.enqueue(NewJob("work")).id
     with pytest.raises(AssertionError, match=r".* has another job's forever key"):
         queue.check_invariants()
 
 
-def test_a_job_in_two_places_is_noticed() -> None:
+def test_check_invariants_detects_a_job_in_both_tables() -> None:
     queue, ids = with_one_of_each()
     queue.rows.open[ids[State.DONE]] = queue.rows.ended[ids[State.DONE]]
     with pytest.raises(AssertionError, match="open and ended"):
@@ -126,7 +126,7 @@ def test_a_job_in_two_places_is_noticed() -> None:
 
 
 @pytest.mark.parametrize(
-    ("state", "changes", "said"),
+    ("state", "changes", "message"),
     [
         (State.QUEUED, {"state": State.DONE}, "goes from queued to done"),
         (State.DONE, {"state": State.QUEUED}, "goes from done to queued"),
@@ -138,15 +138,15 @@ def test_a_job_in_two_places_is_noticed() -> None:
         (State.QUEUED, {"state": State.LEASED}, "the epoch of .* goes from 0 to 0"),
     ],
 )
-def test_a_step_that_cannot_be_is_refused(state: State, changes: dict[str, Any], said: str) -> None:
+def test_write_rejects_an_invalid_transition(state: State, changes: dict[str, Any], message: str) -> None:
     queue, ids = with_one_of_each()
     (row,) = queue.show(ids[state])
-    with pytest.raises(AssertionError, match=said):
+    with pytest.raises(AssertionError, match=message):
         queue.rows.write(row, **changes)
 
 
-def test_notices_wait_for_who_reads_them() -> None:
-    queue, _ = reference()
+def test_notices_accumulate_until_cleared() -> None:
+    queue, _ = new_store()
     queue.wait(HOLDER, kinds=["work"], seconds=60)
     queue.enqueue(NewJob("work"))
     queue.enqueue_many([NewJob("work"), NewJob("other")])
@@ -157,8 +157,8 @@ def test_notices_wait_for_who_reads_them() -> None:
     assert queue.notices == [f"!{HOLDER}"]
 
 
-def test_who_died_asleep_is_forgotten_by_the_next_that_wakes() -> None:
-    queue, clock = reference()
+def test_awake_removes_stale_idle_registrations() -> None:
+    queue, clock = new_store()
     queue.wait(Holder("dead:1:aa"), kinds=["work"], seconds=60)
     clock.now += timedelta(seconds=119)
     queue.awake(HOLDER)
@@ -179,7 +179,7 @@ Act = Callable[[MemoryStore], Any]
         lambda queue: queue.prune(Rule(None, True, 1000)),
     ],
 )
-def test_looking_changes_nothing(act: Act) -> None:
+def test_reads_change_no_rows(act: Act) -> None:
     queue, _ = with_one_of_each()
     before = (dict(queue.rows.open), dict(queue.rows.ended))
     act(queue)

@@ -1,4 +1,4 @@
-"""Payloads: what may be stored, what is refused by its field, and how stored JSON becomes a handler's type."""
+"""Encoding payloads, rejecting those that cannot be stored, and decoding stored JSON into a handler's type."""
 
 import enum
 import json
@@ -18,7 +18,7 @@ from rota.errors import PayloadError
 from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX, TEXT_BYTES_MAX, check_text, cut_text, decoder, encode, readable
 
 NUL = "has the character U+0000, which PostgreSQL cannot store"
-SURROGATE = "has a lone surrogate (U+D800), which is no Unicode text"
+SURROGATE = "has a lone surrogate (U+D800), which is not valid Unicode"
 NAN, INF = float("nan"), float("inf")
 
 
@@ -55,7 +55,7 @@ def refusal(value: Any, **options: Any) -> PayloadError:
     return caught.value
 
 
-# What may be stored
+# Values that can be stored
 
 
 @pytest.mark.parametrize(
@@ -81,15 +81,15 @@ def refusal(value: Any, **options: Any) -> PayloadError:
         ({"orders": [Order(number=1, note=Order(number=2))]}, None),
     ],
 )
-def test_what_is_stored(value: Any, text: str | None) -> None:
+def test_supported_values_are_encoded(value: Any, text: str | None) -> None:
     stored = encode(value)
     assert text is None or stored == text
     json.loads(stored)
 
 
 @pytest.mark.parametrize("text", ["\\u0000", "\\ud800", "\\\\u0000", "😀👩‍👩‍👧 漢字", '"', "\x01\x7f\u2028", "null"])
-def test_text_comes_back_as_it_was_typed(text: str) -> None:
-    """S8: six visible characters are six characters."""
+def test_text_survives_encoding(text: str) -> None:
+    """Text that merely looks like an escape sequence is stored literally."""
     assert json.loads(encode({text: [text]})) == {text: [text]}
 
 
@@ -101,7 +101,7 @@ json_values = st.recursive(
 
 
 @given(json_values)
-def test_any_json_value_is_stored_unless_postgresql_could_not(value: Any) -> None:
+def test_any_json_value_without_nul_round_trips(value: Any) -> None:
     if "\\u0000" in json.dumps(value) and "\0" in str(flat(value)):
         assert "U+0000" in str(refusal(value))
     else:
@@ -110,7 +110,7 @@ def test_any_json_value_is_stored_unless_postgresql_could_not(value: Any) -> Non
 
 
 def flat(value: Any) -> str:
-    """All texts of a value, its keys among them."""
+    """Returns all strings in a value, including its keys, concatenated."""
     if isinstance(value, dict):
         return "".join(key + flat(child) for key, child in value.items())
     if isinstance(value, list):
@@ -118,7 +118,7 @@ def flat(value: Any) -> str:
     return value if isinstance(value, str) else ""
 
 
-# What is refused, by its field
+# Values that are rejected
 
 
 BAD = {
@@ -148,12 +148,11 @@ PLACES: dict[str, tuple[Callable[[Any], Any], str]] = {
         (bad, place)
         for bad in BAD
         for place in PLACES
-        # A model says itself what it is in JSON, and makes null of NaN in a field of any type.
+        # A pydantic model does its own JSON conversion, and turns NaN into null in an untyped field.
         if not (place.startswith("pydantic") and bad.endswith(("nan", "inf")))
     ],
 )
-def test_the_first_bad_field_is_named(bad: str, place: str) -> None:
-    """S7."""
+def test_error_names_the_first_invalid_field(bad: str, place: str) -> None:
     value, reason = BAD[bad]
     wrap, path = PLACES[place]
     error = refusal(wrap(value))
@@ -162,13 +161,13 @@ def test_the_first_bad_field_is_named(bad: str, place: str) -> None:
 
 
 @pytest.mark.parametrize(("key", "reason"), [("k\0", NUL), ("k\ud800", SURROGATE), (Colour.BAD, NUL)])
-def test_a_bad_key_is_named_by_where_it_stands(key: Any, reason: str) -> None:
+def test_invalid_key_is_reported_at_its_mapping(key: Any, reason: str) -> None:
     error = refusal({"a": [{key: 1}]})
     assert error.path == "$.a[0]"
     assert str(error) == f"The payload cannot be stored: $.a[0] has a key that {reason}."
 
 
-def test_a_field_of_a_model_that_is_no_number() -> None:
+def test_nan_in_a_model_field_is_rejected() -> None:
     assert refusal(Order(number=1, share=NAN)).path == "$.share"
 
 
@@ -177,15 +176,15 @@ def test_a_field_of_a_model_that_is_no_number() -> None:
     [{(1, 2): 3}, Order, Size, 10**5000, (x for x in [1])],
     ids=["tuple key", "model", "dataclass", "huge", "generator"],
 )
-def test_what_json_cannot_say(value: Any) -> None:
+def test_values_without_a_json_form_are_rejected(value: Any) -> None:
     assert refusal(value).path == "$"
 
 
-def test_what_the_value_is_called() -> None:
+def test_error_uses_the_given_name_for_the_value() -> None:
     assert str(refusal(NAN, what="result")).startswith("The result cannot be stored: $ is nan")
 
 
-def test_a_value_that_contains_itself() -> None:
+def test_circular_value_is_rejected() -> None:
     ring: list[Any] = []
     ring.append({"again": ring})
     error = refusal({"ring": ring})
@@ -212,14 +211,14 @@ def nested(depth: int) -> str:
     ],
     ids=lambda given: str(given)[:12],
 )
-def test_what_python_cannot_read_is_shown_as_its_text(text: str, value: Any) -> None:
+def test_readable_falls_back_to_text_if_python_cannot_parse_it(text: str, value: Any) -> None:
     assert readable(text) == value
     assert json.dumps({"jobs": [{"payload": readable(text)}]}, indent=2), "it can be written, too"
 
 
 @pytest.mark.parametrize("depth", [400, 700, 990, 3000, 200_000])
 @pytest.mark.parametrize("inmost", [1, None])
-def test_deep_values_are_stored_or_refused_and_nothing_else(depth: int, inmost: Any) -> None:
+def test_deep_value_is_stored_or_raises_payload_error(depth: int, inmost: Any) -> None:
     value = inmost
     for _ in range(depth):
         value = [value]
@@ -231,7 +230,7 @@ def test_deep_values_are_stored_or_refused_and_nothing_else(depth: int, inmost: 
         assert stored.count("[") == depth
 
 
-def test_the_limit_in_bytes() -> None:
+def test_size_limit_counts_bytes() -> None:
     assert encode("x" * 98, bytes_max=100) == f'"{"x" * 98}"'
     error = refusal("x" * 99, bytes_max=100)
     assert str(error) == (
@@ -240,7 +239,7 @@ def test_the_limit_in_bytes() -> None:
     )
     assert error.path == "$"
     refusal("漢" * 33, bytes_max=100)  # 99 bytes and two quotes
-    assert len(encode("x" * 8_000_000)) == 8_000_002  # S9
+    assert len(encode("x" * 8_000_000)) == 8_000_002
     refusal("x" * PAYLOAD_BYTES_MAX)
 
 
@@ -248,12 +247,12 @@ def test_the_limit_in_bytes() -> None:
 
 
 @pytest.mark.parametrize("text", [None, "", "漢字 😀", "\\u0000", "\x01"])
-def test_text_that_can_be_stored(text: str | None) -> None:
+def test_check_text_accepts_storable_text(text: str | None) -> None:
     check_text("tenant", text)
 
 
 @pytest.mark.parametrize(("text", "reason"), [("a\0", NUL), ("\ud800", SURROGATE)])
-def test_text_that_cannot_be_stored(text: str, reason: str) -> None:
+def test_check_text_rejects_nul_and_surrogates(text: str, reason: str) -> None:
     with pytest.raises(PayloadError) as caught:
         check_text("tenant", text)
     assert str(caught.value) == f"tenant cannot be stored: it {reason}."
@@ -274,20 +273,19 @@ def test_text_that_cannot_be_stored(text: str, reason: str) -> None:
         ("a\0b\ud800c", 20, "a�b?c"),
     ],
 )
-def test_a_cut_is_at_a_code_point(text: str, bytes_max: int, cut: str) -> None:
+def test_cut_text_truncates_at_a_character_boundary(text: str, bytes_max: int, cut: str) -> None:
     assert cut_text(text, bytes_max=bytes_max) == cut
 
 
 @given(st.text(st.characters(codec=None)), st.integers(3, 60))
-def test_any_text_can_be_stored_after_a_cut(text: str, bytes_max: int) -> None:
+def test_cut_text_makes_any_text_storable(text: str, bytes_max: int) -> None:
     cut = cut_text(text, bytes_max=bytes_max)
     check_text("text", cut)
     assert len(cut.encode()) <= bytes_max
     assert cut_text(cut, bytes_max=bytes_max) == cut
 
 
-def test_two_thousand_characters_of_four_bytes() -> None:
-    """S10."""
+def test_text_limit_fits_two_thousand_four_byte_characters() -> None:
     text = "😀" * 2000
     assert cut_text(text) == text
     assert len(cut_text("😀" * 2049).encode()) <= TEXT_BYTES_MAX
@@ -315,7 +313,7 @@ def test_json_becomes_the_handlers_type(payload_type: Any, text: str, value: Any
 
 
 @pytest.mark.parametrize("value", [Size(3, ["a"]), Picture("a", [Size(1)]), Order(number=1, note=[1])])
-def test_there_and_back(value: Any) -> None:
+def test_records_round_trip(value: Any) -> None:
     assert decoder(type(value))(encode(value)) == value
 
 
@@ -331,14 +329,14 @@ def test_there_and_back(value: Any) -> None:
         (Order, "{}", "$.number", "Field required"),
     ],
 )
-def test_what_does_not_fit_is_named(payload_type: Any, text: str, path: str, reason: str) -> None:
+def test_decode_error_names_the_field(payload_type: Any, text: str, path: str, reason: str) -> None:
     with pytest.raises(PayloadError) as caught:
         decoder(payload_type)(text)
     assert caught.value.path == path
     assert str(caught.value).startswith(f"The payload does not fit the handler's type: {path}: {reason}")
 
 
-def test_the_models_own_rule() -> None:
+def test_model_validator_error_names_the_field() -> None:
     class Even(pydantic.BaseModel):
         numbers: list[int]
 
@@ -353,7 +351,7 @@ def test_the_models_own_rule() -> None:
         decoder(Even)('{"numbers": [1]}')
 
 
-def test_a_type_that_json_cannot_become() -> None:
+def test_decoder_rejects_an_unsupported_type() -> None:
     with pytest.raises(TypeError):
         decoder(object())
 
@@ -374,26 +372,26 @@ ADA = Customer(customerId=7, Since=datetime(2026, 1, 2, tzinfo=UTC))
 @pytest.mark.parametrize(
     ("kind", "value"), [(Customer, ADA), (list[Customer], [ADA]), (Visit, Visit(ADA)), (Customer | None, ADA)]
 )
-def test_a_model_comes_back_wherever_it_stands_and_whatever_its_aliases(kind: Any, value: Any) -> None:
+def test_model_with_aliases_round_trips_at_any_depth(kind: Any, value: Any) -> None:
     assert decoder(kind)(encode(value)) == value
 
 
-def test_another_language_may_write_a_model_by_its_aliases() -> None:
+def test_model_can_be_decoded_from_its_aliases() -> None:
     assert decoder(Customer)('{"customerId": 7, "Since": "2026-01-02T00:00:00Z"}') == ADA
 
 
-def test_what_does_not_fit_a_model_inside_is_named_by_its_whole_path() -> None:
+def test_error_in_a_nested_model_has_the_full_path() -> None:
     with pytest.raises(PayloadError, match="valid integer") as caught:
         decoder(list[Visit])('[{"who": {"customer_id": "x", "since": "2026-01-02T00:00:00Z"}}]')
     assert caught.value.path == "$[0].who.customer_id"
 
 
-def test_a_class_that_is_no_model_does_not_fit() -> None:
+def test_decoding_into_an_arbitrary_class_fails() -> None:
     with pytest.raises(PayloadError, match=r"\$\[0\]: Expected `Exception`"):
         decoder(list[Exception])("[{}]")
 
 
-def test_a_coroutine_is_told_as_one_that_nobody_awaited() -> None:
+def test_unawaited_coroutine_gets_a_specific_error() -> None:
     async def handler() -> None: ...
 
     forgotten = handler()

@@ -1,4 +1,4 @@
-"""Which payloads an enqueue refuses because the handler would get something else, and which it converts."""
+"""Which payloads an enqueue converts, and which it rejects because the handler would receive something else."""
 
 import enum
 import threading
@@ -269,7 +269,7 @@ def test_a_field_is_converted_to_its_declared_type(annotation, value, expected):
     assert received(cls, cls(value)).value == expected
 
 
-def test_a_private_attribute_that_is_no_data_is_ignored():
+def test_private_attribute_without_data_is_ignored():
     assert received(Private, Private())._user == 0
 
 
@@ -297,7 +297,7 @@ def test_an_instance_that_its_own_class_cannot_read_back_is_refused():
         app_for(Lookup).new("work", Lookup("a"))
 
 
-def test_a_kind_of_another_program_is_checked_against_the_payloads_own_class():
+def test_undeclared_kind_is_checked_against_the_payloads_own_class():
     app = rota.App(settings=rota.Settings())
     for value, path in [(LOGIN, "$.token"), ([Hidden(note="a")], "$[0].note"), (Doubled(cents=1), "$.cents")]:
         with pytest.raises(rota.PayloadError) as refused:
@@ -343,7 +343,7 @@ def ring():
         ring,
     ],
 )
-def test_too_deep_a_value_gets_one_short_sentence(what, make):
+def test_deeply_nested_value_gets_a_short_error(what, make):
     with pytest.raises(rota.PayloadError) as refused:
         encode(make(), what=what)
     assert str(refused.value) == f"The {what} is nested over 500 levels deep, or contains itself."
@@ -353,7 +353,7 @@ def test_a_value_at_the_depth_limit_is_accepted():
     assert app_for(Any).new("work", nested(500, lambda inner: (inner,))).payload.count("[") == 500
 
 
-def test_too_deep_a_stored_payload_gets_one_short_sentence():
+def test_deeply_nested_stored_payload_gets_a_short_error():
     for annotation, message in [(Any, "500 levels deep"), (Loose, "200 levels deep, the limit of pydantic")]:
         with pytest.raises(rota.PayloadError) as refused:
             decoder(annotation)('{"value":' + "[" * 10**6 + "]" * 10**6 + "}")

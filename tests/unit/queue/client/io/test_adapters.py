@@ -1,4 +1,4 @@
-"""Which connection is whose: by the names of its classes, without importing any library; and errors in Rota's words."""
+"""Recognising connections by class name, without importing their libraries, and translating their errors."""
 
 import asyncio
 import subprocess
@@ -12,18 +12,18 @@ from rota.queue.client.io.adapters import fetch_on, fetch_on_sync, is_asyncpg, t
 
 
 def class_of(module: str, name: str, *bases: type) -> type:
-    """A class that looks like a library's."""
+    """Returns a class with the module and name of a library's class."""
     return type(name, bases, {"__module__": module})
 
 
-def thing_of(module: str, name: str) -> Any:
-    """An object of a subclass of it, as programs make them."""
+def instance_of(module: str, name: str) -> Any:
+    """Returns an instance of an application's subclass of such a class."""
     theirs = class_of(module, name)
     return class_of("shop.database", "TracedConnection", class_of("shop.mixins", "Traced"), theirs)()
 
 
 def refusal(conn: Any, *, sync: bool) -> str:
-    """What is said to a connection that cannot be used."""
+    """Returns the error message for an unsupported connection."""
     with pytest.raises(EnqueueError) as caught:
         if sync:
             fetch_on_sync(conn, "SELECT $1", [1], schema="rota")
@@ -56,20 +56,20 @@ ASYNC = [
 
 
 @pytest.mark.parametrize(("module", "name"), SYNC)
-def test_a_synchronous_connection_is_sent_to_app_sync(module: str, name: str) -> None:
-    said = refusal(thing_of(module, name), sync=False)
-    assert said == "shop.database.TracedConnection is synchronous. Use app.sync.enqueue(…) with it, without await."
+def test_sync_connection_in_async_call_suggests_app_sync(module: str, name: str) -> None:
+    text = refusal(instance_of(module, name), sync=False)
+    assert text == "shop.database.TracedConnection is synchronous. Use app.sync.enqueue(…) with it, without await."
 
 
 @pytest.mark.parametrize(("module", "name"), ASYNC)
-def test_an_asynchronous_connection_is_sent_to_await(module: str, name: str) -> None:
-    said = refusal(thing_of(module, name), sync=True)
-    assert said == "shop.database.TracedConnection is asynchronous. Use `await app.enqueue(…)` with it."
+def test_async_connection_in_sync_call_suggests_await(module: str, name: str) -> None:
+    text = refusal(instance_of(module, name), sync=True)
+    assert text == "shop.database.TracedConnection is asynchronous. Use `await app.enqueue(…)` with it."
 
 
 @pytest.mark.parametrize("sync", [True, False])
 @pytest.mark.parametrize(
-    ("module", "name", "way"),
+    ("module", "name", "advice"),
     [
         ("asyncpg.pool", "Pool", "async with pool.acquire() as conn, conn.transaction()"),
         ("asyncpg.pool", "PoolAcquireContext", "async with pool.acquire() as conn, conn.transaction()"),
@@ -83,35 +83,37 @@ def test_an_asynchronous_connection_is_sent_to_await(module: str, name: str) -> 
         ("django.db.utils", "ConnectionHandler", "connections['default']"),
     ],
 )
-def test_a_pool_is_no_transaction(module: str, name: str, way: str, sync: bool) -> None:
-    said = refusal(thing_of(module, name), sync=sync)
-    assert "is not a connection and has no transaction" in said
-    assert said.endswith(f" pass that: {way}.")
+def test_pool_is_rejected_with_advice_on_getting_a_connection(module: str, name: str, advice: str, sync: bool) -> None:
+    text = refusal(instance_of(module, name), sync=sync)
+    assert "is not a connection and has no transaction" in text
+    assert text.endswith(f" pass that: {advice}.")
 
 
 @pytest.mark.parametrize("sync", [True, False])
-@pytest.mark.parametrize("conn", ["postgresql://localhost/shop", 7, object(), thing_of("pg8000.dbapi", "Connection")])
-def test_anything_else_is_named_with_what_is_taken(conn: Any, sync: bool) -> None:
-    said = refusal(conn, sync=sync)
-    assert said.startswith(f"Rota cannot enqueue on a {type(conn).__module__}.{type(conn).__qualname__}. It takes ")
-    for taken in ("asyncpg", "psycopg", "psycopg2", "SQLAlchemy", "Session", "Django"):
-        assert taken in said
+@pytest.mark.parametrize(
+    "conn", ["postgresql://localhost/shop", 7, object(), instance_of("pg8000.dbapi", "Connection")]
+)
+def test_unknown_object_is_rejected_with_the_supported_types(conn: Any, sync: bool) -> None:
+    text = refusal(conn, sync=sync)
+    assert text.startswith(f"Rota cannot enqueue on a {type(conn).__module__}.{type(conn).__qualname__}. It takes ")
+    for library in ("asyncpg", "psycopg", "psycopg2", "SQLAlchemy", "Session", "Django"):
+        assert library in text
 
 
-def test_a_name_alone_is_not_enough() -> None:
-    assert refusal(thing_of("sqlite3", "Connection"), sync=True).startswith("Rota cannot enqueue on")
-    assert refusal(thing_of("asyncpg_like", "Connection"), sync=False).startswith("Rota cannot enqueue on")
+def test_class_name_from_another_package_is_not_recognised() -> None:
+    assert refusal(instance_of("sqlite3", "Connection"), sync=True).startswith("Rota cannot enqueue on")
+    assert refusal(instance_of("asyncpg_like", "Connection"), sync=False).startswith("Rota cannot enqueue on")
 
 
 def test_is_asyncpg() -> None:
-    assert is_asyncpg(thing_of("asyncpg.connection", "Connection"))
-    assert is_asyncpg(thing_of("asyncpg.pool", "PoolConnectionProxy"))
-    assert not is_asyncpg(thing_of("asyncpg.pool", "Pool"))
-    assert not is_asyncpg(thing_of("psycopg", "AsyncConnection"))
+    assert is_asyncpg(instance_of("asyncpg.connection", "Connection"))
+    assert is_asyncpg(instance_of("asyncpg.pool", "PoolConnectionProxy"))
+    assert not is_asyncpg(instance_of("asyncpg.pool", "Pool"))
+    assert not is_asyncpg(instance_of("psycopg", "AsyncConnection"))
     assert not is_asyncpg(None)
 
 
-def test_no_library_is_imported_for_being_known() -> None:
+def test_adapters_import_no_database_library() -> None:
     found = subprocess.run(
         [
             sys.executable,
@@ -129,8 +131,8 @@ def test_no_library_is_imported_for_being_known() -> None:
 class Failure(Exception):
     """A library's error."""
 
-    def __init__(self, said: str, *, cause: BaseException | None = None, **attributes: Any) -> None:
-        super().__init__(said)
+    def __init__(self, text: str, *, cause: BaseException | None = None, **attributes: Any) -> None:
+        super().__init__(text)
         self.__cause__ = cause
         for name, value in attributes.items():
             setattr(self, name, value)
@@ -158,10 +160,10 @@ REFUSED = "rota: job 3 of this enqueue has no usable kind"
         Failure("django's", cause=Failure(f"{REFUSED}\n…", sqlstate="22023")),
     ],
 )
-def test_a_refused_job_in_the_words_of_the_function(error: Failure) -> None:
-    said = translate_error(error, schema="rota")
-    assert isinstance(said, EnqueueError)
-    assert str(said) == REFUSED
+def test_invalid_job_becomes_enqueue_error_with_the_sql_message(error: Failure) -> None:
+    text = translate_error(error, schema="rota")
+    assert isinstance(text, EnqueueError)
+    assert str(text) == REFUSED
 
 
 @pytest.mark.parametrize(
@@ -173,11 +175,11 @@ def test_a_refused_job_in_the_words_of_the_function(error: Failure) -> None:
         ("42883", "Funktion jobs.wake(text[]) existiert nicht"),
     ],
 )
-def test_a_missing_schema(state: str, message: str) -> None:
-    said = translate_error(Failure(message, sqlstate=state), schema="jobs")
-    assert isinstance(said, SchemaError)
-    assert message in str(said)
-    assert str(said).endswith("Run: rota migrate up")
+def test_missing_schema_becomes_schema_error(state: str, message: str) -> None:
+    text = translate_error(Failure(message, sqlstate=state), schema="jobs")
+    assert isinstance(text, SchemaError)
+    assert message in str(text)
+    assert str(text).endswith("Run: rota migrate up")
 
 
 @pytest.mark.parametrize(
@@ -193,5 +195,5 @@ def test_a_missing_schema(state: str, message: str) -> None:
         Failure("rota", sqlstate=22023),
     ],
 )
-def test_all_other_errors_are_not_rotas_to_tell(error: Exception) -> None:
+def test_other_errors_are_not_translated(error: Exception) -> None:
     assert translate_error(error, schema="rota") is None

@@ -1,4 +1,4 @@
-"""Which jobs may go by COPY, and the bytes that are sent for them."""
+"""Which jobs can be enqueued with COPY, and the bytes that are sent for them."""
 
 import json
 from datetime import UTC, datetime, timedelta
@@ -16,7 +16,7 @@ NOON = datetime(2030, 1, 1, 12, tzinfo=UTC)
 
 
 class TestPlan:
-    def test_only_columns_that_some_job_sets(self) -> None:
+    def test_includes_only_columns_that_some_job_sets(self) -> None:
         def columns(*jobs: NewJob) -> set[str]:
             plan = bulk._plan(jobs)
             assert plan is not None
@@ -29,14 +29,14 @@ class TestPlan:
         assert columns(NewJob("a", max_tries=1), NewJob("b", max_tries=1000)) == {"max_tries"}
         assert columns(NewJob("a", run_after=NOON)) == {"run_after"}
 
-    def test_the_first_job_of_each_kind_says_when(self) -> None:
+    def test_records_the_earliest_due_time_of_each_kind(self) -> None:
         hour = timedelta(hours=1)
         jobs = [("a", 2), ("b", 5), ("a", 1), ("a", 3), ("b", 7)]
         plan = bulk._plan([NewJob(kind, run_after=NOON + hours * hour) for kind, hours in jobs])
         assert plan is not None
         assert plan.first_due == {"a": NOON + hour, "b": NOON + 5 * hour}
 
-    def test_without_times_all_kinds_are_due(self) -> None:
+    def test_kinds_without_run_after_are_due_now(self) -> None:
         plan = bulk._plan([NewJob("a"), NewJob("b"), NewJob("a")])
         assert plan is not None
         assert plan.first_due == {"a": None, "b": None}
@@ -58,30 +58,30 @@ class TestPlan:
             NewJob("a", run_after=NOON),
         ],
     )
-    def test_one_job_that_needs_the_function_is_enough(self, job: NewJob) -> None:
+    def test_one_unsuitable_job_disables_copy(self, job: NewJob) -> None:
         assert bulk._plan([NewJob("a"), job, NewJob("a")]) is None
 
-    def test_a_time_without_zone_needs_the_driver_to_refuse_it(self) -> None:
+    def test_naive_datetime_disables_copy(self) -> None:
         naive = NOON.replace(tzinfo=None)
         assert bulk._plan([NewJob("a", run_after=NOON), NewJob("a", run_after=naive)]) is None
 
 
 class TestIds:
-    def test_they_are_those_of_uuid_v7s(self) -> None:
+    def test_ids_match_uuid_v7s(self) -> None:
         us = 1_893_456_000_000_000 - 1500
         ours = [raw.hex() for raw in bulk._new_ids(5000, unix_us=us)]
         theirs = [new.hex for new in uuid_v7s(5000, unix_us=us)]
         assert [new[:16] for new in ours] == [new[:16] for new in theirs]
         assert {new[16] for new in ours} <= set("89ab")
 
-    def test_they_sort_and_differ_from_another_batch(self) -> None:
+    def test_ids_ascend_and_differ_between_calls(self) -> None:
         ids = list(bulk._new_ids(3000, unix_us=1))
         assert all(one < other for one, other in pairwise(ids))
         assert not set(ids) & set(bulk._new_ids(3000, unix_us=1))
 
 
 class TestChunks:
-    def test_the_bytes_of_a_row(self) -> None:
+    def test_row_encoding(self) -> None:
         new = bytes(range(16))
         job = NewJob("é", '{"a":1}', priority=None, tenant=None, max_tries=3, trace="t", run_after=NOON)
         columns = ("priority", "tenant", "max_tries", "trace", "run_after")
