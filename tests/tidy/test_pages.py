@@ -125,6 +125,10 @@ def logged_events(paths):
             match node:
                 case ast.Call(func=ast.Attribute(ast.Name("log"), level), args=[ast.Constant(str(event))]):
                     yield event, "error" if level == "exception" else level
+                case ast.Call(func=ast.Attribute(ast.Name("log"), level), args=[ast.IfExp(body=one, orelse=other)]):
+                    yield from ((ast.literal_eval(event), level) for event in (one, other))
+                case ast.Assign(targets=[ast.Name("event_name")], value=ast.IfExp(body=one, orelse=other)):
+                    yield from ((ast.literal_eval(event), "info") for event in (one, other))
                 case ast.AnnAssign(target=ast.Name(id="LOSS_WORDS" | "LOSS_EVENTS"), value=ast.Dict(values=events)):
                     yield from ((ast.literal_eval(event), "warning") for event in events)
                 case ast.AnnAssign(target=ast.Name(id="EVENT"), value=ast.Constant(str(event))):
@@ -133,5 +137,7 @@ def logged_events(paths):
 
 def test_the_documented_state_transitions_are_those_in_the_code():
     page = (ROOT / "docs/guide/handlers.md").read_text()
-    drawn = set(re.findall(r"^  (\w+) --> (\w+)", page, flags=re.MULTILINE))
-    assert drawn and drawn == {(str(one), str(other)) for one, others in NEXT_STATES.items() for other in others}
+    rows = re.findall(
+        r"^\| `(\w+)` \|.*\|(.*)\|$", page.partition("## Job states")[2].partition("## ")[0], re.MULTILINE
+    )
+    assert {state: set(re.findall(r"\w+", targets)) for state, targets in rows} == NEXT_STATES

@@ -97,8 +97,8 @@ def test_each_statement_is_used() -> None:
 
 def test_no_file_has_a_marker_for_unfinished_work() -> None:
     texts = files(
-        MODULES, "src/**/*.sql", "tests/**/*.py", "bench/**/*.py", "tools/**/*.py", "docs/**/*.md", "*.md", "dev", ".ci/run",
-        where=lambda path: path != Path(__file__),
+        MODULES, "src/**/*.sql", "tests/**/*.py", "bench/**/*.py", "tools/**/*.py", "docs/**/*.md", "*.md", "dev",
+        ".ci/run", where=lambda path: path != Path(__file__),
     )  # fmt: skip
     marker = re.compile(
         r"\b(?:" + "|".join(("TO" + "DO", "FIX" + "ME", "XX" + "X", "NotImplemented" + "Error")) + r")\b"
@@ -109,7 +109,7 @@ def test_no_file_has_a_marker_for_unfinished_work() -> None:
 
 def test_nothing_suggests_installing_rota_from_an_index() -> None:
     """Rota is in no index: such a command fails, or installs a stranger's package."""
-    by_name = re.compile(r"(?:pip3? install|uv add|poetry add) +(?:-\S+ +)*['\"]?rota(?![\w/.-])|\brota\[\w")
+    by_name = re.compile(r"(?:pip3? install|uv add|poetry add) +(?:-\S+ +)*['\"]?rota(?![\w/.-])|(?<![\w/])rota\[\w")
     texts = files(MODULES, "docs/**/*.md", "*.md", "dev", where=lambda path: path.name != "CHANGELOG.md")
     assert_none("Install Rota by path", [name_of(path) for path in texts if by_name.search(path.read_text())])
 

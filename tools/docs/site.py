@@ -28,5 +28,6 @@ def build(root: Path, output: Path) -> Path | None:
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(page, copy)
     shutil.copy(CONFIG, output)
+    shutil.copy(CONFIG.with_name("style.css"), staging)
     command = [sys.executable, "-m", "zensical", "build", "--clean", "--strict"]
     return site if subprocess.run(command, cwd=output, check=False).returncode == 0 else None  # noqa: S603

@@ -29,18 +29,18 @@ UNFINISHED_JOBS: Final = """
 
 
 @dataclass
-class Place:
+class Reader:
     """A reader's working directory and database.
 
     Attributes:
         workers: The worker processes that were started here.
-        said: The output of the commands that `walk` has run.
+        output: The output of the commands that `follow` has run.
     """
 
     folder: Path
     dsn: str
     workers: list[subprocess.Popen[bytes]] = field(default_factory=list)
-    said: str = ""
+    output: str = ""
 
     @property
     def environ(self) -> dict[str, str]:
@@ -69,11 +69,11 @@ class Place:
     def settle(self) -> None:
         """Waits until all jobs have finished."""
         deadline = time.monotonic() + SETTLE_S_MAX
-        while self.ask(UNFINISHED_JOBS):
+        while self.query_value(UNFINISHED_JOBS):
             assert time.monotonic() < deadline, f"the jobs did not finish\n{self.logs()}"
             time.sleep(0.1)
 
-    def ask(self, query: str) -> object:
+    def query_value(self, query: str) -> object:
         """Runs a query and returns its single value."""
 
         async def fetch() -> object:
@@ -100,7 +100,7 @@ class Place:
                 worker.kill()
         assert not any(statuses), f"{statuses}\n{self.logs()}"
 
-    def walk(self, blocks: list[Block]) -> list[str]:
+    def follow(self, blocks: list[Block]) -> list[str]:
         """Saves the programs of a page and runs its shell and SQL blocks, in order.
 
         Returns:
@@ -111,7 +111,7 @@ class Place:
             if block.program is not None:
                 (self.folder / block.program).write_text(block.text)
             elif block.language == "sql":
-                self.ask(block.text)
+                self.query_value(block.text)
                 if self.workers:
                     self.settle()
             elif block.language == "sh":
@@ -123,14 +123,14 @@ class Place:
                         self.start_worker(line)
                         self.settle()
                     else:
-                        self.said += self.run(line)
+                        self.output += self.run(line)
         return commands
 
 
 @contextmanager
-def place(folder: Path, dsn: str) -> Iterator[Place]:
-    """Yields a `Place` and stops its workers afterwards."""
-    reader = Place(folder, dsn)
+def open_reader(folder: Path, dsn: str) -> Iterator[Reader]:
+    """Yields a `Reader` and stops its workers afterwards."""
+    reader = Reader(folder, dsn)
     try:
         yield reader
     except BaseException:

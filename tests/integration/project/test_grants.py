@@ -11,7 +11,7 @@ from rota.runners.gateway.io.retention import Retention
 from rota.runners.gateway.io.usage import UsageRecorder
 from rota.runners.monitor.io.status import read_runners
 from rota.settings import Settings
-from tests.integration.project.reader import Place, place
+from tests.integration.project.reader import Reader, open_reader
 from tests.integration.runners.gateways import Engine, connected, gateway, pair
 from tests.pages import ROOT, blocks_of
 from tests.postgres_servers import Psql
@@ -45,11 +45,11 @@ def test_the_grants_are_enough(granted: Callable[[str], str], tmp_path: Path, ps
     for scope in ("open", "queued", "forever", "replace", "merge", "debounce"):
         job = f"""'greet', '{{"name": "Ada"}}', dedupe_key => 'ada', dedupe_scope => '{scope}'"""
         psql(granted("rota_enqueuer"), f"SELECT rota.enqueue({job})")
-    with place(tmp_path, granted("rota_worker")) as worker:
+    with open_reader(tmp_path, granted("rota_worker")) as worker:
         (tmp_path / "greet.py").write_text(PROGRAM)
         worker.start_worker("rota worker greet:app")
         worker.settle()
-        reader = Place(tmp_path, granted("rota_reader"))
+        reader = Reader(tmp_path, granted("rota_reader"))
         listed = reader.run("rota jobs list --json")
         shown = reader.run(f"rota jobs show --logs --json {json.loads(listed)['jobs'][0]['id']}")
         for line in ("rota top --once", "rota admin jobs", "rota jobs why --key ada"):

@@ -11,7 +11,7 @@ from typing import Final
 
 import pytest
 
-from tests.integration.project.reader import place
+from tests.integration.project.reader import open_reader
 from tests.pages import GUIDES, ROOT, blocks_of, name_of
 
 GETTING_STARTED: Final = ROOT / "docs/guide/first-job.md"
@@ -29,12 +29,12 @@ STANDALONE: Final = [page for page in GUIDES if page != GETTING_STARTED and page
 
 
 def test_getting_started_runs_a_retried_job_and_a_periodic_task(tmp_path: Path, dsn: str) -> None:
-    with place(tmp_path, dsn) as reader:
-        reader.walk(blocks_of(GETTING_STARTED))
-        assert re.search(r"send_welcome +done +3/5 .*took", reader.said)
-        assert re.search(r"clean_up +done +1/3 .*took", reader.said)
-        assert re.search(r"clean_up +every 10 s", reader.said)
-        error = reader.ask("SELECT last_error FROM rota.jobs WHERE kind = 'send_welcome'")
+    with open_reader(tmp_path, dsn) as reader:
+        reader.follow(blocks_of(GETTING_STARTED))
+        assert re.search(r"send_welcome +done +3/5 .*took", reader.output)
+        assert re.search(r"clean_up +done +1/3 .*took", reader.output)
+        assert re.search(r"clean_up +every 10 s", reader.output)
+        error = reader.query_value("SELECT last_error FROM rota.jobs WHERE kind = 'send_welcome'")
         assert f"`{error}`" in GETTING_STARTED.read_text()
     assert reader.logs().count("try failed") == 2
     assert "cleaning up" in reader.logs()
@@ -44,7 +44,7 @@ def test_getting_started_runs_a_retried_job_and_a_periodic_task(tmp_path: Path, 
 def test_example_programs_print_the_documented_output(page: Path, tmp_path: Path, migrated_dsn: str) -> None:
     blocks = blocks_of(page)
     assert any(block.program for block in blocks)
-    with place(tmp_path, migrated_dsn) as reader:
+    with open_reader(tmp_path, migrated_dsn) as reader:
         for block, following in zip(blocks, [*blocks[1:], None], strict=True):
             if block.program is None:
                 continue

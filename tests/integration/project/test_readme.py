@@ -5,22 +5,22 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.project.reader import place
+from tests.integration.project.reader import open_reader
 from tests.pages import PAGES, ROOT, blocks_of, name_of
 from tests.postgres_servers import Psql
 
 
-def test_the_readme_does_what_it_says(tmp_path: Path, dsn: str) -> None:
-    blocks = blocks_of(ROOT / "README.md", heading="## A program")
-    assert [block.program or block.language for block in blocks] == ["shop.py", "sh", "sql"]
-    with place(tmp_path, dsn) as here:
-        met = here.walk(blocks)
-        assert met[1:] == ["rota migrate up", "python shop.py", "rota worker shop:app", "rota jobs list"]
-        assert re.search(r"thumbnail +done +1/5 .*took", here.said)
-        assert here.ask("SELECT count(*) FROM videos") == 1
-        assert here.ask("SELECT count(*) FROM rota.jobs WHERE kind = 'thumbnail' AND state = 'done'") == 2
-        wanted = '{"path": "a.mp4", "width": 320}'
-        assert here.ask(f"SELECT bool_and(result = '{wanted}') FROM rota.jobs")
+def test_the_example_runs_both_jobs_and_schedules_the_periodic_task(tmp_path: Path, dsn: str) -> None:
+    blocks = blocks_of(ROOT / "README.md", heading="## Example")
+    with open_reader(tmp_path, dsn) as reader:
+        commands = reader.follow(blocks)
+        assert commands[1:] == ["rota migrate up", "python shop.py", "rota worker shop:app", "rota jobs list"]
+        assert re.search(r"send_receipt +done +1/5", reader.output)
+        results = reader.query_value(
+            "SELECT array_agg(result #>> '{}' ORDER BY id) FROM rota.jobs WHERE kind = 'send_receipt'"
+        )
+        assert results == ["Sent the receipt for order 42", "Sent the receipt for order 43"]
+        assert reader.query_value("SELECT to_char(due_at AT TIME ZONE 'UTC', 'HH24:MI') FROM rota.passes") == "03:00"
 
 
 @pytest.mark.parametrize("page", PAGES, ids=name_of)
