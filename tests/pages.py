@@ -1,4 +1,4 @@
-"""The pages of the documentation, and the blocks of code in them."""
+"""Finds the pages of the manual and their code blocks."""
 
 import re
 from dataclasses import dataclass
@@ -26,13 +26,13 @@ class Block:
 
     @property
     def program(self) -> str | None:
-        """The file that this block is, if it is a program."""
+        """The file name in the first line, if this block is a runnable program."""
         found = PROGRAM_NAME.match(self.text) if self.language == "python" else None
         return found and found[1]
 
 
 def blocks_of(page: Path, *, heading: str | None = None) -> list[Block]:
-    """The blocks of a page, or of the one section with this heading, in their order."""
+    """Returns the code blocks of a page, or of the section with this heading."""
     text = page.read_text(encoding="utf-8")
     first, last = 0, len(text)
     if heading is not None:

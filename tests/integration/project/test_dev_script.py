@@ -1,4 +1,4 @@
-"""`./dev` as somebody meets it who has just cloned: wrong words, other folders, no Python, nothing installed."""
+"""`./dev` in a fresh clone: unknown commands, a missing Python, and an interrupted installation."""
 
 import os
 import shutil
@@ -22,7 +22,7 @@ def clone(tmp_path: Path) -> Path:
 
 
 def dev(clone: Path, *words: str, **environ: str) -> subprocess.CompletedProcess[str]:
-    """Calls it from another folder, with no index that could be reached."""
+    """Runs `./dev` from another folder, without a reachable package index."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith(("ROTA_", "PIP_"))}
     return subprocess.run(
         [clone / "dev", *words], cwd=clone.parent, capture_output=True, text=True, timeout=120, check=False,
@@ -30,7 +30,7 @@ def dev(clone: Path, *words: str, **environ: str) -> subprocess.CompletedProcess
     )  # fmt: skip
 
 
-def test_without_a_word_it_says_which_there_are_and_a_wrong_one_is_named(clone: Path) -> None:
+def test_no_command_prints_the_usage_and_an_unknown_one_is_an_error(clone: Path) -> None:
     plain, asked, wrong = dev(clone), dev(clone, "help"), dev(clone, "tset")
     assert (plain.returncode, plain.stdout) == (0, asked.stdout) and "test [ARGS…]" in plain.stdout
     assert (wrong.returncode, wrong.stdout) == (2, "")
@@ -38,14 +38,14 @@ def test_without_a_word_it_says_which_there_are_and_a_wrong_one_is_named(clone: 
     assert not (clone / ".venv").exists()
 
 
-def test_a_python_that_is_named_and_no_good_is_not_passed_over_in_silence(clone: Path) -> None:
+def test_an_unusable_python_in_the_variable_is_an_error(clone: Path) -> None:
     for named in ("/bin/false", "/nowhere/python"):
         done = dev(clone, "check", ROTA_DEV_PYTHON=named)
         assert done.returncode == 1 and "or name it in ROTA_DEV_PYTHON" in done.stderr
     assert not (clone / ".venv").exists()
 
 
-def test_an_environment_that_was_cut_short_in_the_making_is_made_anew(clone: Path) -> None:
+def test_an_environment_without_pip_is_created_again(clone: Path) -> None:
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", clone / ".venv"], check=True)
     done = dev(clone, "check", ROTA_DEV_PYTHON=sys.executable)
     assert done.returncode == 1 and done.stderr.startswith("Making an environment in .venv …\n")

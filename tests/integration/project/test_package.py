@@ -1,4 +1,4 @@
-"""What is published: a wheel with the program alone, an sdist with all that belongs to it, and both work elsewhere."""
+"""The wheel and the source archive have the right contents, and the wheel works in a separate environment."""
 
 import configparser
 import email
@@ -29,17 +29,17 @@ from tests.integration.programs import Done, nothing_runs, run
 ROOT = Path(__file__).parents[3]
 SOURCE = ROOT / "src"
 QUIET = {"PYTHONWARNINGS": "ignore", "PIP_DISABLE_PIP_VERSION_CHECK": "1"}
-"""For tools that are not ours."""
+"""Silences third-party tools."""
 
 
 def source_files(*suffixes: str) -> set[str]:
-    """The files of the program as the checkout has them."""
+    """Returns the paths of the source files with these suffixes."""
     return {str(path.relative_to(SOURCE)) for path in SOURCE.rglob("*") if path.suffix in suffixes}
 
 
 @dataclass(frozen=True, slots=True)
 class Built:
-    """Both packages."""
+    """The built wheel and source archive."""
 
     wheel: Path
     sdist: Path
@@ -49,14 +49,14 @@ class Built:
         with zipfile.ZipFile(self.wheel) as archive:
             return set(archive.namelist())
 
-    def of_info(self, name: str) -> str:
-        """A file about the wheel itself."""
+    def dist_info(self, name: str) -> str:
+        """Returns a file from the wheel's dist-info folder."""
         with zipfile.ZipFile(self.wheel) as archive:
             return archive.read(f"rota-{rota.__version__}.dist-info/{name}").decode()
 
     @property
     def metadata(self) -> email.message.Message:
-        return email.message_from_string(self.of_info("METADATA"))
+        return email.message_from_string(self.dist_info("METADATA"))
 
     @property
     def in_sdist(self) -> dict[str, tarfile.TarInfo]:
@@ -76,7 +76,7 @@ def built(tmp_path_factory: pytest.TempPathFactory) -> Built:
     return Built(wheel, sdist)
 
 
-def test_the_wheel_has_the_whole_program_and_nothing_else(built: Built) -> None:
+def test_the_wheel_contains_exactly_the_source_files(built: Built) -> None:
     info = f"rota-{rota.__version__}.dist-info/"
     program = {name for name in built.in_wheel if not name.startswith(info)}
     assert program == source_files(".py", ".sql", ".typed")
@@ -90,22 +90,24 @@ def test_the_wheel_has_the_whole_program_and_nothing_else(built: Built) -> None:
     assert built.wheel.name == f"rota-{rota.__version__}-py3-none-any.whl"
 
 
-def test_the_wheel_says_what_it_is_and_what_it_needs(built: Built) -> None:
-    told = built.metadata
-    assert (told["Name"], told["Version"], told["License-Expression"]) == ("rota", rota.__version__, "Apache-2.0")
-    assert told["Requires-Python"] == ">=3.11"
-    assert set(told.get_all("Provides-Extra", [])) == {"embedded", "media", "otel", "all", "dev"}
-    assert told.get_payload().startswith("# Rota\n")
-    assert "Apache License" in built.of_info("licenses/LICENSE")
-    always = {re.split(r"[><=!~;\[ ]", need)[0] for need in told.get_all("Requires-Dist", []) if "extra ==" not in need}
+def test_the_wheel_declares_its_name_dependencies_and_entry_point(built: Built) -> None:
+    fields = built.metadata
+    assert (fields["Name"], fields["Version"], fields["License-Expression"]) == ("rota", rota.__version__, "Apache-2.0")
+    assert fields["Requires-Python"] == ">=3.11"
+    assert set(fields.get_all("Provides-Extra", [])) == {"embedded", "media", "otel", "all", "docs", "dev"}
+    assert fields.get_payload().startswith("# Rota\n")
+    assert "Apache License" in built.dist_info("licenses/LICENSE")
+    always = {
+        re.split(r"[><=!~;\[ ]", need)[0] for need in fields.get_all("Requires-Dist", []) if "extra ==" not in need
+    }
     assert always >= {"asyncpg", "msgspec", "rich", "structlog", "typer"}
     assert not always & {"sqlalchemy", "django", "psycopg", "pytest", "pydantic"}, "these are the caller's own"
     entry = configparser.ConfigParser()
-    entry.read_string(built.of_info("entry_points.txt"))
+    entry.read_string(built.dist_info("entry_points.txt"))
     assert dict(entry["console_scripts"]) == {"rota": "rota.cli.main:main"}
 
 
-def test_the_sdist_has_all_that_is_needed_to_change_and_test_it(built: Built) -> None:
+def test_the_sdist_contains_the_source_tests_and_docs(built: Built) -> None:
     names = built.in_sdist
     assert {f"src/{name}" for name in source_files(".py", ".sql", ".typed")} <= set(names)
     for name in (
@@ -122,17 +124,14 @@ def test_the_sdist_has_all_that_is_needed_to_change_and_test_it(built: Built) ->
     assert not [name for name in names if "__pycache__" in name or name.endswith(".pyc")]
 
 
-# --- elsewhere ---
-
-
 @dataclass(frozen=True, slots=True)
-class Elsewhere:
-    """An environment that has the wheel and what it needs, and nothing of this checkout."""
+class Installation:
+    """A virtual environment with only the wheel and its dependencies."""
 
     folder: Path
 
     def __call__(self, program: str, *args: str | Path, timeout_s: float = 120.0) -> Done:
-        """Runs a program of it, in a folder beside it, with no program of this environment on PATH."""
+        """Runs one of its programs in a scratch folder, without the test environment on PATH."""
         work = self.folder / "work"
         work.mkdir(exist_ok=True)
         argv = [self.folder / "venv/bin" / program, *args]
@@ -141,23 +140,23 @@ class Elsewhere:
 
 
 def needed_by(wheel: Built, extras: frozenset[str]) -> set[str]:
-    """The names of all that the wheel needs with these extras, directly or not, on this machine."""
-    asked: dict[str, frozenset[str]] = {}
-    open_ = [("rota", extras)]
-    while open_:
-        name, of_it = open_.pop()
+    """Returns the names of the wheel's direct and indirect dependencies with these extras."""
+    found: dict[str, frozenset[str]] = {}
+    pending = [("rota", extras)]
+    while pending:
+        name, its_extras = pending.pop()
         texts = wheel.metadata.get_all("Requires-Dist") if name == "rota" else metadata.requires(name)
         for need in map(Requirement, texts or ()):
-            wanted = need.marker is None or any(need.marker.evaluate({"extra": extra}) for extra in of_it | {""})
+            wanted = need.marker is None or any(need.marker.evaluate({"extra": extra}) for extra in its_extras | {""})
             key = canonicalize_name(need.name)
-            if wanted and not (key in asked and need.extras <= asked[key]):
-                asked[key] = asked.get(key, frozenset()) | need.extras
-                open_.append((key, asked[key]))
-    return set(asked) - {"rota"}
+            if wanted and not (key in found and need.extras <= found[key]):
+                found[key] = found.get(key, frozenset()) | need.extras
+                pending.append((key, found[key]))
+    return set(found) - {"rota"}
 
 
 def link(source: Path, target: Path) -> None:
-    """One file at two places, without a copy of its bytes where the file system can do that."""
+    """Hard-links a file, or copies it if the file system cannot."""
     target.parent.mkdir(parents=True, exist_ok=True)
     try:
         os.link(source, target)
@@ -166,10 +165,10 @@ def link(source: Path, target: Path) -> None:
 
 
 @pytest.fixture(scope="module")
-def elsewhere(built: Built, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Elsewhere]:
-    """Made once, of the wheel and of what it declares, as this interpreter has that.
+def installed(built: Built, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
+    """Installs the wheel beside links to the dependencies that it declares.
 
-    pip, which may not look anywhere else, refuses the wheel if that is not all, or of other versions.
+    pip runs without an index, so it refuses the wheel if a dependency is missing or has the wrong version.
     """
     folder = tmp_path_factory.mktemp("elsewhere")
     venv.create(folder / "venv", with_pip=False)
@@ -185,7 +184,7 @@ def elsewhere(built: Built, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     wheel = f"{built.wheel}[{','.join(sorted(extras))}]"
     done = run([*pip, "install", "--quiet", "--no-index", wheel], folder=folder, environ=QUIET)
     assert done.status == 0, done.out + done.err
-    yield Elsewhere(folder)
+    yield Installation(folder)
     nothing_runs(folder)
     shutil.rmtree(folder)
 
@@ -196,39 +195,39 @@ import pkgutil
 import rota
 
 names = [found.name for found in pkgutil.walk_packages(rota.__path__, "rota.")]
-# Whoever asks pytest for fixtures has pytest.
+# The fixtures need pytest.
 skipped = {"rota.io.postgres.embedded.launcher", "rota.demo.queue.worker", "rota.testing.fixtures"}
 for name in names:
-    # Whoever imports rota.contrib.django has Django.
+    # rota.contrib.django needs Django.
     if name not in skipped and not name.startswith("rota.contrib.django"):
         importlib.import_module(name)
 print(len(names), rota.__file__)
 """
 
 
-def test_every_module_can_be_imported_without_what_is_for_development(elsewhere: Elsewhere) -> None:
-    done = elsewhere("python", "-I", "-c", IMPORT_ALL)
+def test_every_module_imports_without_the_development_dependencies(installed: Installation) -> None:
+    done = installed("python", "-I", "-c", IMPORT_ALL)
     assert (done.status, done.err) == (0, "")
     count, file = done.out.split()
-    assert int(count) > 40 and Path(file).is_relative_to(elsewhere.folder)
-    absent = elsewhere("python", "-I", "-c", "import sqlalchemy")
-    assert "No module named 'sqlalchemy'" in absent.err, "else the test above would say little"
+    assert int(count) > 40 and Path(file).is_relative_to(installed.folder)
+    absent = installed("python", "-I", "-c", "import sqlalchemy")
+    assert "No module named 'sqlalchemy'" in absent.err, "the environment must lack the development dependencies"
 
 
-def test_the_command_is_installed(elsewhere: Elsewhere) -> None:
-    done = elsewhere("rota", "--version")
+def test_the_command_is_installed(installed: Installation) -> None:
+    done = installed("rota", "--version")
     assert (done.status, done.out, done.err) == (0, f"rota {rota.__version__}\n", "")
 
 
-def test_the_demo_runs_with_what_the_wheel_brings(elsewhere: Elsewhere) -> None:
+def test_the_demo_runs_from_the_installed_wheel(installed: Installation) -> None:
     tools = find_tools(os.environ.get("ROTA_FFMPEG"))
-    tone = elsewhere.folder / "tone.wav"
+    tone = installed.folder / "tone.wav"
     sound = ["-f", "lavfi", "-i", "aevalsrc=0.1*sin(2000*PI*t):sample_rate=48000:duration=2"]
     subprocess.run([tools.ffmpeg, "-v", "error", *sound, tone], check=True, stdin=subprocess.DEVNULL)
-    done = elsewhere("rota", "demo", "--no-kill", tone)
+    done = installed("rota", "demo", "--no-kill", tone)
     assert (done.status, done.err) == (0, "")
     assert "\n5 of 5 jobs done in " in done.out
-    assert (elsewhere.folder / "work/rota-demo/results/index.html").is_file()
-    nothing_runs(elsewhere.folder)
-    look = done.out.partition("Look further:\n")[2].splitlines()[0]
-    assert look.split()[0].endswith("/bin/rota") and " jobs list --dsn embedded:" in look
+    assert (installed.folder / "work/rota-demo/results/index.html").is_file()
+    nothing_runs(installed.folder)
+    suggestion = done.out.partition("Look further:\n")[2].splitlines()[0]
+    assert suggestion.split()[0].endswith("/bin/rota") and " jobs list --dsn embedded:" in suggestion
