@@ -1,7 +1,7 @@
-"""The connections that callers have, each as one test double of a caller: begin, enqueue, commit, look at the error.
+"""One wrapper for each supported database library, so that a test can be written once and run with all of them.
 
-The tests are written once and run for every library. They are synchronous, because Django refuses to work beside a
-running event loop; an asynchronous library gets a loop of its own and runs one call at a time on it.
+The wrappers are synchronous, because Django refuses to work in a running event loop. An asynchronous library gets a
+loop of its own, on which it runs one call at a time.
 """
 
 import asyncio
@@ -27,38 +27,38 @@ SQL = "rota.queue.io.sql"
 
 
 class Caller(ABC):
-    """A program with a connection of one library: all is in one transaction until `commit` or `rollback`."""
+    """An application with one connection. Everything is in one transaction until `commit` or `rollback`."""
 
     is_async: ClassVar[bool]
     conn: Any
-    """What is given to Rota."""
+    """The object that is passed to Rota as the connection."""
 
     def __init__(self, dsn: str) -> None:
         self.dsn = dsn
 
     @abstractmethod
     def autocommit(self) -> None:
-        """From now on each statement is committed by itself."""
+        """Switches the connection to autocommit."""
 
     @abstractmethod
     def begin(self) -> None:
-        """Begins a transaction in the library's own words."""
+        """Begins a transaction with the library's own API."""
 
     @abstractmethod
     def execute(self, text: str) -> list[tuple[Any, ...]]:
-        """Runs SQL on the same connection, and gives the rows."""
+        """Runs SQL on the same connection and returns the rows."""
 
     @abstractmethod
     def commit(self) -> None:
-        """Ends the transaction."""
+        """Commits the transaction."""
 
     @abstractmethod
     def rollback(self) -> None:
-        """Takes the transaction back."""
+        """Rolls the transaction back."""
 
     @abstractmethod
     def in_savepoint(self, work: Callable[[], object]) -> None:
-        """Runs something inside a savepoint of the library's, and takes it back."""
+        """Runs `work` inside a savepoint, and rolls back to it."""
 
     @abstractmethod
     def close(self) -> None:
@@ -66,24 +66,24 @@ class Caller(ABC):
 
     @abstractmethod
     def fetch(self, text: str, args: Sequence[Any], *, schema: str = "rota") -> list[Any]:
-        """The function of Rota for this kind of connection."""
+        """Runs a statement with the adapter function for this connection, synchronous or asynchronous."""
 
     @abstractmethod
     def fetch_wrongly(self, text: str) -> list[Any]:
-        """The function for the other kind."""
+        """Runs a statement with the other adapter function, which must fail."""
 
     def enqueue(self, job: NewJob, *, schema: str = "rota") -> Any:
-        """One row: id, created."""
+        """Enqueues one job and returns its row: id, created."""
         (row,) = self.fetch(statement(SQL, "enqueue.sql", schema), one_job(job), schema=schema)
         return row
 
     def enqueue_many(self, jobs: Sequence[NewJob]) -> list[Any]:
-        """Rows: id, created."""
+        """Enqueues jobs and returns their rows: id, created."""
         return self.fetch(statement(SQL, "enqueue_many.sql", "rota"), many_jobs(jobs))
 
 
 class SyncCaller(Caller):
-    """A program without an event loop."""
+    """An application without an event loop."""
 
     is_async = False
 
@@ -95,7 +95,7 @@ class SyncCaller(Caller):
 
 
 class AsyncCaller(Caller):
-    """A program with an event loop; `run` is `await`."""
+    """An application with an event loop. `run` stands in for `await`."""
 
     is_async = True
 
@@ -127,7 +127,7 @@ class Asyncpg(AsyncCaller):
         self.conn = self.run(asyncpg.connect(dsn))
 
     def autocommit(self) -> None:
-        """asyncpg knows no other way."""
+        """asyncpg always autocommits outside a transaction."""
 
     def begin(self) -> None:
         self.transaction = self.conn.transaction()
@@ -181,7 +181,7 @@ class PsycopgAsync(AsyncCaller):
         self.run(self.connection.set_autocommit(True))
 
     def begin(self) -> None:
-        """psycopg begins by itself."""
+        """psycopg begins transactions implicitly."""
 
     def execute(self, text: str) -> list[tuple[Any, ...]]:
         async def rows() -> list[tuple[Any, ...]]:
@@ -225,7 +225,7 @@ class Psycopg(SyncCaller):
         self.connection.autocommit = True
 
     def begin(self) -> None:
-        """psycopg begins by itself."""
+        """psycopg begins transactions implicitly."""
 
     def execute(self, text: str) -> list[tuple[Any, ...]]:
         cursor = self.connection.execute(text)
@@ -265,7 +265,7 @@ class Psycopg2(SyncCaller):
         self.connection.autocommit = True
 
     def begin(self) -> None:
-        """psycopg2 begins by itself."""
+        """psycopg2 begins transactions implicitly."""
 
     def execute(self, text: str) -> list[tuple[Any, ...]]:
         with self.connection.cursor() as cursor:
@@ -317,7 +317,7 @@ class SqlalchemyAsync(AsyncCaller):
         self.conn = self.open()
 
     def begin(self) -> None:
-        """SQLAlchemy begins by itself."""
+        """SQLAlchemy begins transactions implicitly."""
 
     def execute(self, text: str) -> list[tuple[Any, ...]]:
         result = self.run(self.conn.execute(sqlalchemy.text(text)))
@@ -340,7 +340,7 @@ class SqlalchemyAsync(AsyncCaller):
 
 
 class SqlalchemyAsyncPsycopg(SqlalchemyAsync):
-    """The same over psycopg."""
+    """`AsyncEngine.connect()` with the psycopg driver."""
 
     driver = "psycopg"
 
@@ -353,7 +353,7 @@ class SqlalchemyAsyncSession(SqlalchemyAsync):
 
 
 class SqlalchemyAsyncSessionPsycopg(SqlalchemyAsyncSession):
-    """The same over psycopg."""
+    """`AsyncSession` with the psycopg driver."""
 
     driver = "psycopg"
 
@@ -386,7 +386,7 @@ class Sqlalchemy(SyncCaller):
         self.conn = self.open()
 
     def begin(self) -> None:
-        """SQLAlchemy begins by itself."""
+        """SQLAlchemy begins transactions implicitly."""
 
     def execute(self, text: str) -> list[tuple[Any, ...]]:
         result = self.conn.execute(sqlalchemy.text(text))
@@ -409,7 +409,7 @@ class Sqlalchemy(SyncCaller):
 
 
 class SqlalchemyPsycopg2(Sqlalchemy):
-    """The same over psycopg2."""
+    """`Engine.connect()` with the psycopg2 driver."""
 
     driver = "psycopg2"
 
@@ -422,13 +422,13 @@ class SqlalchemySession(Sqlalchemy):
 
 
 class SqlalchemySessionPsycopg2(SqlalchemySession):
-    """The same over psycopg2."""
+    """`Session` with the psycopg2 driver."""
 
     driver = "psycopg2"
 
 
 class SqlalchemyScopedSession(Sqlalchemy):
-    """`scoped_session`, as Flask-SQLAlchemy has it."""
+    """`scoped_session`, as Flask-SQLAlchemy uses it."""
 
     def open(self) -> Any:
         return sqlalchemy.orm.scoped_session(sqlalchemy.orm.sessionmaker(self.engine))
@@ -523,7 +523,7 @@ class DjangoCursor(Django):
 
 
 def alchemy_url(dsn: str, driver: str) -> sqlalchemy.URL:
-    """The same database, as SQLAlchemy names it."""
+    """Converts a DSN to an SQLAlchemy URL."""
     parts = conninfo_to_dict(dsn)
     host = str(parts.get("host", ""))
     return sqlalchemy.URL.create(

@@ -1,6 +1,6 @@
-"""A program that has used its app, forks, and goes on in all processes, as a preloading web server does.
+"""A program that uses its app, forks, and keeps using it in every process, like a preloading web server.
 
-It prints how many jobs the parent added afterwards, and whether it still has the connection from before the fork.
+It prints how many jobs the parent added after the fork, and whether the parent kept its connection.
 """
 
 import asyncio
@@ -32,7 +32,7 @@ def main() -> None:
     for _ in range(CHILDREN):
         if not os.fork():
             signal.alarm(60)
-            # Not os._exit: what it has of its parent's is collected, as in a worker of a web server.
+            # Not os._exit, so that the objects inherited from the parent are finalised, as in a web server's worker.
             sys.exit(0 if asyncio.run(add()) == EACH and app.sync.enqueue("mail").created else 1)
     assert [os.wait()[1] for _ in range(CHILDREN)] == [0] * CHILDREN
     print(

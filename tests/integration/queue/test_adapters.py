@@ -1,7 +1,7 @@
-"""Jobs added on the caller's own connection, of every library that Rota takes.
+"""Enqueueing on the caller's own connection, with every supported library.
 
-They come and go with the caller's transaction, answers and errors are the same whatever the library, and nothing else
-of the caller's connection changes.
+Jobs commit and roll back with the caller's transaction. Results and errors are the same for all libraries, and the
+connection is otherwise left unchanged.
 """
 
 import contextlib
@@ -41,13 +41,13 @@ from tests.postgres_servers import Server
 Library = TypeVar("Library", bound=Caller)
 Opened = Callable[..., Any]
 
-STRANGE = """Zoë 🦀 100% %s %(p1)s $1 :name 'single' "double" \\ back -- no comment /* nor this */"""
+SPECIAL_TEXT = """Zoë 🦀 100% %s %(p1)s $1 :name 'single' "double" \\ back -- no comment /* nor this */"""
 ENQUEUE = statement("rota.queue.io.sql", "enqueue.sql", "rota")
 
 
 @pytest.fixture(scope="module")
 def shared_dsn(default_server: Server) -> Iterator[str]:
-    """One database for all tests here, because making one takes longer than most of them."""
+    """One database for the whole module, because creating one takes longer than most of these tests."""
     with default_server.database(template=default_server.template()) as address:
         yield address
 
@@ -57,13 +57,13 @@ def dsn(shared_dsn: str) -> Iterator[str]:
     """The shared database, emptied after each test."""
     yield shared_dsn
     with psycopg.connect(shared_dsn, autocommit=True) as conn:
-        conn.execute("SET lock_timeout = '5s'")  # a caller that was not closed fails one test, and hangs none
+        conn.execute("SET lock_timeout = '5s'")  # An unclosed connection then fails a test instead of hanging it.
         conn.execute("TRUNCATE rota.open_jobs, rota.ended_jobs, rota.forever_keys, rota.waiting")
 
 
 @pytest.fixture
 def opened(dsn: str) -> Iterator[Opened]:
-    """Makes callers: `opened(Psycopg)`; they are closed after the test, however it went."""
+    """A factory for callers, as in `opened(Psycopg)`. They are closed after the test."""
     with contextlib.ExitStack() as stack:
 
         def one(library: type[Library], **options: Any) -> Library:
@@ -83,18 +83,18 @@ def caller(request: pytest.FixtureRequest, opened: Opened) -> Caller:
 
 @pytest.fixture
 def observer(dsn: str) -> Iterator[psycopg.Connection[dict[str, Any]]]:
-    """Somebody else, who sees what is committed."""
+    """A separate connection, which sees only committed data."""
     with psycopg.connect(dsn, autocommit=True, row_factory=psycopg.rows.dict_row) as conn:
         yield conn
 
 
 def jobs(observer: psycopg.Connection[dict[str, Any]]) -> list[dict[str, Any]]:
-    """The jobs that are committed, oldest first."""
+    """Returns the committed jobs, oldest first."""
     return observer.execute("SELECT * FROM rota.jobs ORDER BY id").fetchall()
 
 
 def sqlstate(error: BaseException | None) -> str | None:
-    """The SQLSTATE of a library's error, or of the one that it wraps."""
+    """Returns the SQLSTATE of a library's error, or of the error that it wraps."""
     while error is not None:
         found = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
         if found:
@@ -104,7 +104,7 @@ def sqlstate(error: BaseException | None) -> str | None:
 
 
 class TestTransaction:
-    def test_jobs_come_with_the_callers_commit(self, caller: Caller, observer: Any) -> None:
+    def test_jobs_appear_when_the_caller_commits(self, caller: Caller, observer: Any) -> None:
         caller.begin()
         row = caller.enqueue(NewJob("one"))
         many = caller.enqueue_many([NewJob("two"), NewJob("three")])
@@ -126,7 +126,7 @@ class TestTransaction:
 
         assert jobs(observer) == []
 
-    def test_jobs_vanish_with_the_callers_savepoint_alone(self, caller: Caller, observer: Any) -> None:
+    def test_savepoint_rollback_removes_only_its_jobs(self, caller: Caller, observer: Any) -> None:
         caller.begin()
         caller.enqueue(NewJob("stays"))
         caller.in_savepoint(lambda: caller.enqueue(NewJob("goes")))
@@ -136,8 +136,8 @@ class TestTransaction:
 
         assert [job["kind"] for job in jobs(observer)] == ["stays", "stays too"]
 
-    def test_the_callers_settings_stay(self, caller: Caller) -> None:
-        # Of the connection and of the transaction.
+    def test_callers_settings_are_unchanged(self, caller: Caller) -> None:
+        # This covers both session and transaction settings.
         text = "SELECT name, setting FROM pg_settings WHERE name NOT LIKE 'plpgsql.%' ORDER BY name"
         caller.begin()
         before = caller.execute(text)
@@ -148,8 +148,8 @@ class TestTransaction:
         assert caller.execute(text) == before
 
 
-class TestAnswers:
-    def test_a_held_key_answers_with_its_holder(self, caller: Caller) -> None:
+class TestResults:
+    def test_duplicate_returns_the_existing_job(self, caller: Caller) -> None:
         caller.begin()
         first = caller.enqueue(NewJob("one", dedupe=open_key("the key")))
 
@@ -158,7 +158,7 @@ class TestAnswers:
         assert first["created"] is True
         assert (again["id"], again["created"]) == (first["id"], False)
 
-    def test_many_answer_in_order_also_where_they_hold_each_others_keys(self, caller: Caller) -> None:
+    def test_results_are_in_order_even_with_duplicates_in_the_call(self, caller: Caller) -> None:
         caller.begin()
         held = caller.enqueue(NewJob("one", dedupe=open_key("held")))["id"]
 
@@ -178,8 +178,8 @@ class TestAnswers:
         assert (ids[2], ids[3], ids[5]) == (held, ids[0], ids[4])
         assert len(set(ids)) == 4
 
-    def test_any_text_comes_back_as_it_was(self, caller: Caller, observer: Any) -> None:
-        job = NewJob("Größe 🎞", json.dumps({"text": STRANGE, "n": [1, 2.5, None, "\u2028"]}), tenant=STRANGE)
+    def test_special_characters_are_stored_unchanged(self, caller: Caller, observer: Any) -> None:
+        job = NewJob("Größe 🎞", json.dumps({"text": SPECIAL_TEXT, "n": [1, 2.5, None, "\u2028"]}), tenant=SPECIAL_TEXT)
         caller.begin()
         caller.enqueue(job)
         caller.enqueue_many([job, job])
@@ -187,8 +187,8 @@ class TestAnswers:
 
         for found in jobs(observer):
             assert found["kind"] == "Größe 🎞"
-            assert found["payload"] == {"text": STRANGE, "n": [1, 2.5, None, "\u2028"]}
-            assert found["tenant"] == STRANGE
+            assert found["payload"] == {"text": SPECIAL_TEXT, "n": [1, 2.5, None, "\u2028"]}
+            assert found["tenant"] == SPECIAL_TEXT
         assert len(jobs(observer)) == 3
 
     def test_all_optional_fields_arrive(self, caller: Caller, observer: Any) -> None:
@@ -204,7 +204,7 @@ class TestAnswers:
             trace="00-aa-bb-01",
         )
         later = NewJob("later", delay_s=3600)
-        # A whole number of seconds beside a broken one, and nothing: what one list of a library may not hold.
+        # Mix int, float and None delays, which some libraries reject in one list.
         mixed = [full, NewJob("bare"), later, NewJob("later", delay_s=0.5)]
         caller.begin()
         caller.enqueue(full)
@@ -226,7 +226,7 @@ class TestAnswers:
 
 
 class TestErrors:
-    def test_a_refused_job_is_named_by_its_number(self, caller: Caller) -> None:
+    def test_invalid_job_is_identified_by_its_number(self, caller: Caller) -> None:
         caller.begin()
 
         with pytest.raises(
@@ -237,26 +237,26 @@ class TestErrors:
         assert sqlstate(caught.value.__cause__) == "22023"
         assert "\n" not in str(caught.value)
 
-    def test_one_refused_job_is_job_1(self, caller: Caller) -> None:
+    def test_single_invalid_job_is_number_1(self, caller: Caller) -> None:
         caller.begin()
 
         with pytest.raises(EnqueueError, match=r"^rota: job 1 of this enqueue has a max_tries outside 1 to 1000$"):
             caller.enqueue(NewJob("good", max_tries=0))
 
-    def test_a_missing_schema_says_what_to_run(self, caller: Caller) -> None:
+    def test_missing_schema_raises_schema_error(self, caller: Caller) -> None:
         caller.begin()
 
         with pytest.raises(SchemaError, match=r"'nowhere' in the database .* missing .*\. Run: rota migrate up$"):
             caller.enqueue(NewJob("one"), schema="nowhere")
 
-    def test_a_missing_function_says_so_too(self, caller: Caller) -> None:
+    def test_missing_function_raises_schema_error(self, caller: Caller) -> None:
         caller.begin()
         caller.execute("DROP FUNCTION rota.job_ok")
 
         with pytest.raises(SchemaError, match=r"rota\.job_ok.*Run: rota migrate up$"):
             caller.enqueue(NewJob("one"))
 
-    def test_other_errors_stay_the_librarys(self, caller: Caller) -> None:
+    def test_other_errors_keep_the_librarys_type(self, caller: Caller) -> None:
         caller.begin()
 
         with pytest.raises(Exception, match="json") as caught:
@@ -266,7 +266,7 @@ class TestErrors:
         assert sqlstate(caught.value) == "22P02"
         assert type(caught.value).__module__.split(".")[0] in type(caller.conn).__module__
 
-    def test_what_a_trigger_of_the_callers_misses_is_not_the_schemas_fault(self, caller: Caller) -> None:
+    def test_missing_table_in_a_callers_trigger_is_not_a_schema_error(self, caller: Caller) -> None:
         caller.begin()
         caller.execute(
             "CREATE FUNCTION theirs() RETURNS trigger LANGUAGE plpgsql AS "
@@ -290,7 +290,7 @@ class TestErrors:
         assert not isinstance(caught.value, RotaError)
         assert sqlstate(caught.value) == "25P02"
 
-    def test_after_an_error_the_caller_goes_on_with_a_new_transaction(self, caller: Caller, observer: Any) -> None:
+    def test_connection_is_usable_after_an_error_and_a_rollback(self, caller: Caller, observer: Any) -> None:
         caller.begin()
         with pytest.raises(EnqueueError):
             caller.enqueue(NewJob(""))
@@ -303,8 +303,8 @@ class TestErrors:
         assert [job["kind"] for job in jobs(observer)] == ["one"]
 
 
-class TestKinds:
-    def test_the_wrong_function_says_which_is_right(self, caller: Caller) -> None:
+class TestUnsupportedConnections:
+    def test_sync_async_mismatch_names_the_right_call(self, caller: Caller) -> None:
         caller.begin()
         right = (
             r"Use `await app\.enqueue\(…\)` with it\." if caller.is_async else r"Use app\.sync\.enqueue\(…\) with it"
@@ -313,7 +313,7 @@ class TestKinds:
         with pytest.raises(EnqueueError, match=right):
             caller.fetch_wrongly(ENQUEUE)
 
-    async def test_pools_are_refused_with_the_way_to_a_connection(self, dsn: str) -> None:
+    async def test_pools_are_rejected_with_advice_on_getting_a_connection(self, dsn: str) -> None:
         engine = sqlalchemy.create_engine(alchemy_url(dsn, "psycopg"))
         async_engine = sqlalchemy.ext.asyncio.create_async_engine(alchemy_url(dsn, "asyncpg"))
         async with asyncpg.create_pool(dsn, min_size=0) as pool:
@@ -347,7 +347,7 @@ class TestKinds:
 
 
 class TestAutocommit:
-    """Without a transaction the job is there at once."""
+    """Without a transaction, the job is committed at once."""
 
     def test_asyncpg(self, opened: Opened, observer: Any) -> None:
         caller = opened(Asyncpg)
@@ -379,8 +379,8 @@ class TestAutocommit:
         assert len(jobs(observer)) == 1
 
 
-class TestCallersHabits:
-    """What a caller may have set on a connection."""
+class TestConnectionOptions:
+    """Enqueueing works with the options that a caller may have set on a connection."""
 
     @pytest.mark.parametrize(
         "factory",
@@ -411,10 +411,10 @@ class TestCallersHabits:
     ) -> None:
         for caller in (opened(Psycopg), opened(PsycopgAsync)):
             caller.conn.cursor_factory = async_factory if caller.is_async else sync_factory
-            caller.enqueue(NewJob("one", tenant=STRANGE, delay_s=1))
-            caller.enqueue_many([NewJob("one", tenant=STRANGE, delay_s=delay_s) for delay_s in (1, 0.5, None)])
+            caller.enqueue(NewJob("one", tenant=SPECIAL_TEXT, delay_s=1))
+            caller.enqueue_many([NewJob("one", tenant=SPECIAL_TEXT, delay_s=delay_s) for delay_s in (1, 0.5, None)])
             caller.commit()
-        assert [job["tenant"] for job in jobs(observer)] == [STRANGE] * 8
+        assert [job["tenant"] for job in jobs(observer)] == [SPECIAL_TEXT] * 8
 
     @pytest.mark.parametrize("name", ["RealDictCursor", "NamedTupleCursor", "DictCursor"])
     def test_cursor_factories_of_psycopg2(self, name: str, opened: Opened) -> None:
@@ -422,7 +422,7 @@ class TestCallersHabits:
         caller.conn.cursor_factory = getattr(pytest.importorskip("psycopg2.extras"), name)
         assert caller.enqueue(NewJob("one"))["created"] is True
 
-    def test_a_cursor_of_the_callers_keeps_its_rows(self, opened: Opened) -> None:
+    def test_callers_cursor_keeps_its_rows(self, opened: Opened) -> None:
         caller = opened(PsycopgCursor)
         caller.conn.execute("SELECT generate_series(1, 3)")
         assert caller.conn.fetchone() == (1,)
@@ -433,11 +433,11 @@ class TestCallersHabits:
 
     @pytest.mark.parametrize("payload", ["{}", "{no json"])
     @pytest.mark.parametrize("library", [Psycopg, PsycopgAsync, Psycopg2])
-    def test_no_cursor_of_ours_stays_open(self, library: type[Caller], payload: str, opened: Opened) -> None:
+    def test_adapter_closes_its_own_cursor(self, library: type[Caller], payload: str, opened: Opened) -> None:
         made: list[Any] = []
 
         class Watched(type(opened(library).conn)):  # type: ignore[misc]
-            """A subclass, as tracing libraries make one."""
+            """A subclass like those that tracing libraries create."""
 
             def cursor(self, *args: Any, **options: Any) -> Any:
                 made.append(super().cursor(*args, **options))
@@ -454,7 +454,7 @@ class TestCallersHabits:
         assert [each.closed for each in made] == [True]
 
     def test_codecs_of_asyncpg(self, opened: Opened, observer: Any) -> None:
-        # The most usual one would store the payload as a JSON string.
+        # The usual jsonb codec would store the payload as a JSON string.
         caller = opened(Asyncpg)
         for name, encode, decode in (
             ("jsonb", json.dumps, json.loads),
@@ -507,7 +507,7 @@ class TestCallersHabits:
         caller.commit()
         assert len(jobs(observer)) == 21
 
-    def test_sqlalchemys_synchronous_side_of_an_asynchronous_connection(self, opened: Opened, observer: Any) -> None:
+    def test_sqlalchemy_run_sync_connection(self, opened: Opened, observer: Any) -> None:
         caller = opened(SqlalchemyAsync)
         rows = caller.run(
             caller.conn.run_sync(lambda conn: fetch_on_sync(conn, ENQUEUE, one_job(NewJob("one")), schema="rota"))
@@ -518,7 +518,8 @@ class TestCallersHabits:
     def test_many_jobs_at_once_in_every_library(self, caller: Caller, observer: Any) -> None:
         text = statement("rota.queue.io.sql", "enqueue_many.sql", "rota")
         many = [
-            NewJob("many", json.dumps({"n": number}), tenant=STRANGE if number % 2 else None) for number in range(300)
+            NewJob("many", json.dumps({"n": number}), tenant=SPECIAL_TEXT if number % 2 else None)
+            for number in range(300)
         ]
         caller.begin()
         rows = caller.fetch(text, many_jobs(many))
@@ -526,4 +527,4 @@ class TestCallersHabits:
         found = jobs(observer)
         assert [job["id"] for job in found] == [row["id"] for row in rows]
         assert [job["payload"]["n"] for job in found] == list(range(300))
-        assert all((job["tenant"] == STRANGE) == (job["payload"]["n"] % 2 == 1) for job in found)
+        assert all((job["tenant"] == SPECIAL_TEXT) == (job["payload"]["n"] % 2 == 1) for job in found)

@@ -1,4 +1,4 @@
-"""The app as a program holds it: handlers, enqueueing in a transaction and without, refusals, starts and stops."""
+"""`App` on a real database: handlers, settings, enqueueing, validation, cancellation, starting and stopping."""
 
 import asyncio
 import json
@@ -33,7 +33,7 @@ class Thumbnail:
 
 @pytest.fixture(autouse=True)
 def clean(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """No settings of whoever runs the tests."""
+    """Isolates the test from the developer's environment variables and rota.toml."""
     for name in [name for name in os.environ if name.startswith("ROTA_")]:
         monkeypatch.delenv(name)
     monkeypatch.chdir(tmp_path)
@@ -54,7 +54,7 @@ async def conn(migrated_dsn: str) -> AsyncIterator[asyncpg.Connection]:
 
 
 async def jobs(app: rota.App) -> list[JobRow]:
-    """All jobs, newest first."""
+    """Returns all jobs, newest first."""
     return await (await app.store()).page(JobFilter(), limit=100)
 
 
@@ -72,7 +72,7 @@ def refusal(error: type[Exception], call: Callable[[], Any]) -> str:
 # --- handlers ---
 
 
-def test_a_function_stays_itself_and_its_kind_is_its_name() -> None:
+def test_decorator_returns_the_function_and_names_the_kind_after_it() -> None:
     app = rota.App(settings=rota.Settings())
 
     @app.job
@@ -91,7 +91,7 @@ def test_a_function_stays_itself_and_its_kind_is_its_name() -> None:
     assert other(None) == "it stays itself"
 
 
-def test_one_function_may_have_two_kinds_and_no_kind_two_functions() -> None:
+def test_function_may_have_two_kinds_but_a_kind_only_one_handler() -> None:
     app = rota.App(settings=rota.Settings())
 
     async def work(ctx: Any) -> None: ...
@@ -99,11 +99,11 @@ def test_one_function_may_have_two_kinds_and_no_kind_two_functions() -> None:
     app.job("one")(work)
     app.job("two")(work)
     assert sorted(app.handlers) == ["one", "two"]
-    said = refusal(rota.SettingsError, lambda: app.job("one")(lambda ctx: None))
-    assert said == "The kind 'one' has two handlers. Give one of them another name."
+    message = refusal(rota.SettingsError, lambda: app.job("one")(lambda ctx: None))
+    assert message == "The kind 'one' has two handlers. Give one of them another name."
 
 
-def test_names_that_no_kind_can_have_are_refused() -> None:
+def test_invalid_kind_names_are_rejected() -> None:
     app = rota.App(settings=rota.Settings())
     assert refusal(rota.SettingsError, lambda: app.job("x" * 201)(lambda ctx: None)).endswith(
         "use 1 to 200 characters."
@@ -111,7 +111,7 @@ def test_names_that_no_kind_can_have_are_refused() -> None:
     assert "U+0000" in refusal(rota.PayloadError, lambda: app.job("a\0b")(lambda ctx: None))
 
 
-def test_a_kind_takes_what_it_does_not_say_from_the_settings() -> None:
+def test_kind_defaults_come_from_the_settings() -> None:
     settings = rota.Settings(limit=7, lease_s=100.0, heartbeat_s=20.0, max_tries=9, limits={"ROTA_LIMIT_SECOND": 0})
     app = rota.App(settings=settings)
     app.job("first")(lambda ctx: None)
@@ -122,7 +122,7 @@ def test_a_kind_takes_what_it_does_not_say_from_the_settings() -> None:
     assert first.retry == rota.Fixed() and second.retry == rota.Exponential()
 
 
-def test_a_limit_of_a_kind_that_is_not_there_is_refused() -> None:
+def test_limit_for_an_unknown_kind_is_rejected() -> None:
     app = rota.App(settings=rota.Settings(limits={"biuld": 1}))
     app.job("build")(lambda ctx: None)
     assert refusal(rota.SettingsError, lambda: app.handlers) == (
@@ -131,11 +131,11 @@ def test_a_limit_of_a_kind_that_is_not_there_is_refused() -> None:
 
 
 def test_an_app_without_handlers_has_no_worker(migrated_dsn: str) -> None:
-    said = refusal(rota.SettingsError, rota.App(dsn=migrated_dsn).worker)
-    assert said == "This app has no handlers. Decorate a function with @app.job."
+    message = refusal(rota.SettingsError, rota.App(dsn=migrated_dsn).worker)
+    assert message == "This app has no handlers. Decorate a function with @app.job."
 
 
-def test_handlers_that_come_later_count_too() -> None:
+def test_handlers_can_be_added_after_first_use() -> None:
     app = rota.App(settings=rota.Settings())
     app.job("first")(lambda ctx: None)
     assert list(app.handlers) == ["first"]
@@ -167,7 +167,7 @@ def test_given_settings_are_not_mixed_with_others(monkeypatch: pytest.MonkeyPatc
     )
 
 
-async def test_without_a_database_the_first_use_says_so() -> None:
+async def test_first_use_without_a_dsn_raises() -> None:
     app = rota.App()
     for use in (app.start(), app.enqueue("mail"), app.cancel(JobId(uuid4()))):
         with pytest.raises(rota.SettingsError, match="No database is set"):
@@ -178,9 +178,7 @@ async def test_without_a_database_the_first_use_says_so() -> None:
 # --- enqueueing ---
 
 
-async def test_a_job_is_there_if_and_when_the_callers_transaction_commits(
-    app: rota.App, conn: asyncpg.Connection
-) -> None:
+async def test_job_exists_only_once_the_callers_transaction_commits(app: rota.App, conn: asyncpg.Connection) -> None:
     class Undone(Exception): ...
 
     with pytest.raises(Undone):
@@ -196,9 +194,7 @@ async def test_a_job_is_there_if_and_when_the_callers_transaction_commits(
     assert await payload_of(app, added.id) == {"path": "b.mp4", "width": 320}
 
 
-async def test_an_error_in_a_nested_transaction_takes_back_its_jobs_alone(
-    app: rota.App, conn: asyncpg.Connection
-) -> None:
+async def test_failed_savepoint_removes_only_its_jobs(app: rota.App, conn: asyncpg.Connection) -> None:
     async with conn.transaction():
         kept = await app.enqueue("mail", conn=conn)
         with pytest.raises(asyncpg.DivisionByZeroError):
@@ -208,7 +204,7 @@ async def test_an_error_in_a_nested_transaction_takes_back_its_jobs_alone(
     assert [row.id for row in await jobs(app)] == [kept.id]
 
 
-async def test_without_a_connection_a_job_is_there_at_once(app: rota.App) -> None:
+async def test_job_without_a_connection_is_committed_at_once(app: rota.App) -> None:
     due = datetime.now(UTC) + timedelta(hours=1)
     added = await app.enqueue(
         "mail", {"to": ["a", "b"], "n": 1.5}, priority=-3, tenant="acme", run_after=due, max_tries=2
@@ -219,7 +215,7 @@ async def test_without_a_connection_a_job_is_there_at_once(app: rota.App) -> Non
     assert await payload_of(app, added.id) == {"to": ["a", "b"], "n": 1.5}
 
 
-async def test_a_handler_stands_for_its_kind_with_its_tries(app: rota.App) -> None:
+async def test_enqueue_by_handler_uses_its_kind_and_max_tries(app: rota.App) -> None:
     @app.job("thumbnail", max_tries=5)
     async def make(ctx: Any, job: Thumbnail) -> None: ...
 
@@ -231,7 +227,7 @@ async def test_a_handler_stands_for_its_kind_with_its_tries(app: rota.App) -> No
     ]  # fmt: skip
 
 
-def test_a_function_of_no_kind_is_refused() -> None:
+def test_handler_of_another_app_is_rejected() -> None:
     app, other = rota.App(settings=rota.Settings()), rota.App(settings=rota.Settings())
 
     @other.job
@@ -243,7 +239,7 @@ def test_a_function_of_no_kind_is_refused() -> None:
     assert "is not a handler of this app" in refusal(rota.EnqueueError, lambda: app.new(5))  # type: ignore[arg-type]
 
 
-async def test_no_payload_is_an_empty_object_and_null_is_null(app: rota.App) -> None:
+async def test_missing_payload_is_an_empty_object_and_falsy_ones_are_kept(app: rota.App) -> None:
     assert await payload_of(app, (await app.enqueue("mail")).id) == {}
     for value in (0, "", [], {"a": None}):
         assert await payload_of(app, (await app.enqueue("mail", value)).id) == value
@@ -262,17 +258,17 @@ async def test_one_open_job_holds_its_key(app: rota.App, conn: asyncpg.Connectio
     assert await app.enqueue("mail", dedupe=rota.forever_key("k")) == rota.Enqueued(once.id, created=False)
 
 
-async def test_many_jobs_are_added_all_or_none(app: rota.App, conn: asyncpg.Connection) -> None:
+async def test_enqueue_many_is_atomic(app: rota.App, conn: asyncpg.Connection) -> None:
     held = await app.enqueue("mail", dedupe=rota.open_key("held"))
     new = [
         app.new("mail", {"n": 1}),
         app.new("scan", dedupe=rota.open_key("held")),
         app.new("mail", {"n": 3}, priority=1),
     ]
-    answers = await app.enqueue_many(new)
-    assert [answer.created for answer in answers] == [True, False, True]
-    assert answers[1].id == held.id
-    assert await payload_of(app, answers[2].id) == {"n": 3}
+    results = await app.enqueue_many(new)
+    assert [result.created for result in results] == [True, False, True]
+    assert results[1].id == held.id
+    assert await payload_of(app, results[2].id) == {"n": 3}
     transaction = conn.transaction()
     await transaction.start()
     assert len(await app.enqueue_many(new, conn=conn)) == 3
@@ -286,11 +282,11 @@ async def test_keys_twice_in_one_call_are_one_job(app: rota.App) -> None:
     assert first.created and second == rota.Enqueued(first.id, created=False)
 
 
-# --- what is refused ---
+# --- validation ---
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "message"),
     [
         ({"priority": 2**31}, "Invalid priority=2147483648: use a whole number. Higher priorities run first."),
         ({"priority": -(2**31)}, "Invalid priority=-2147483648"),
@@ -321,23 +317,23 @@ async def test_keys_twice_in_one_call_are_one_job(app: rota.App) -> None:
         ({"dedupe": rota.open_key("a\0b")}, "dedupe key cannot be stored: it has the character U+0000"),
     ],
 )
-async def test_arguments_that_make_no_sense_are_refused(app: rota.App, arguments: dict[str, Any], said: str) -> None:
+async def test_invalid_arguments_are_rejected(app: rota.App, arguments: dict[str, Any], message: str) -> None:
     arguments = {"kind": "mail", **arguments}
     with pytest.raises((rota.EnqueueError, rota.PayloadError)) as caught:
         await app.enqueue(**arguments)
-    assert said in str(caught.value)
+    assert message in str(caught.value)
     assert refusal(type(caught.value), lambda: app.new(**arguments)) == str(caught.value)
     assert await jobs(app) == []
 
 
 @pytest.mark.parametrize("given", ["x", None, 5, b"0" * 16, "0190" * 9])
-async def test_what_is_no_id_is_said_to_be_none(app: rota.App, given: Any) -> None:
-    said = re.escape(f"{given!r} is not a job id: pass the result of enqueue, its id, or the id as a string.")
+async def test_invalid_id_is_rejected(app: rota.App, given: Any) -> None:
+    message = re.escape(f"{given!r} is not a job id: pass the result of enqueue, its id, or the id as a string.")
     for call in (
         lambda: app.result(given), lambda: app.cancel(given), lambda: app.move(given, priority=1),
         lambda: asyncio.to_thread(app.sync.result, given),
     ):  # fmt: skip
-        with pytest.raises(rota.JobNotFound, match=said):
+        with pytest.raises(rota.JobNotFound, match=message):
             await call()
     with pytest.raises(rota.BatchNotFound, match="is not a batch id: pass the id that enqueue_batch returned"):
         await app.batch_status(given)
@@ -350,23 +346,23 @@ async def test_an_id_may_be_given_as_text(app: rota.App) -> None:
 
 
 @pytest.mark.parametrize("jobs", [[5], ["mail"], [None], [("mail", {})]])
-async def test_what_is_no_new_job_is_not_enqueued(app: rota.App, jobs: list[Any]) -> None:
+async def test_enqueue_many_accepts_only_new_jobs(app: rota.App, jobs: list[Any]) -> None:
     mixed = [app.new("mail"), *jobs]
     for add in (app.enqueue_many, app.enqueue_batch):
         with pytest.raises(rota.EnqueueError, match="is not a NewJob: create one"):
             await add(mixed)
 
 
-async def test_jobs_may_come_one_by_one_from_a_generator(app: rota.App) -> None:
+async def test_enqueue_many_accepts_a_generator(app: rota.App) -> None:
     assert len(await app.enqueue_many(app.new("mail") for _ in range(3))) == 3  # type: ignore[arg-type]
 
 
-class Deep:
-    """Nothing that JSON could say."""
+class Opaque:
+    """A class that JSON cannot represent."""
 
 
 @pytest.mark.parametrize(
-    ("payload", "path", "said"),
+    ("payload", "path", "message"),
     [
         ("a\0b", "$", "has the character U+0000, which PostgreSQL cannot store"),
         ({"a": [{"b": "x\0"}]}, "$.a[0].b", "has the character U+0000"),
@@ -375,18 +371,18 @@ class Deep:
         ({"a": {"b": math.nan}}, "$.a.b", "is nan, which JSON cannot hold"),
         ([1, math.inf], "$[1]", "is inf, which JSON cannot hold"),
         (Thumbnail("a\0b"), "$.path", "has the character U+0000"),
-        ({"parts": [0, Deep()]}, "$.parts[1]", "is a Deep"),
-        ({"a": {1, 2, Deep}}, "$.a", ""),
+        ({"parts": [0, Opaque()]}, "$.parts[1]", "is a Deep"),
+        ({"a": {1, 2, Opaque}}, "$.a", ""),
         ({"big": "x" * (16 * 1024 * 1024)}, "$", "bytes of JSON; at most 16,777,216 are allowed"),
     ],
 )
-async def test_payloads_that_cannot_be_stored_are_refused_by_their_place(
-    app: rota.App, conn: asyncpg.Connection, payload: Any, path: str, said: str
+async def test_unstorable_payload_is_rejected_with_its_path(
+    app: rota.App, conn: asyncpg.Connection, payload: Any, path: str, message: str
 ) -> None:
     for use in (app.enqueue("mail", payload), app.enqueue("mail", payload, conn=conn)):
         with pytest.raises(rota.PayloadError) as caught:
             await use
-        assert caught.value.path.startswith(path) and said in str(caught.value)
+        assert caught.value.path.startswith(path) and message in str(caught.value)
     assert await jobs(app) == []
 
 
@@ -397,7 +393,7 @@ async def test_a_payload_that_contains_itself_is_refused(app: rota.App) -> None:
         await app.enqueue("mail", endless)
 
 
-async def test_what_is_no_connection_is_refused(app: rota.App) -> None:
+async def test_invalid_connection_is_rejected(app: rota.App) -> None:
     with pytest.raises(
         rota.EnqueueError, match=r"Rota cannot enqueue on a builtins\.str\. It takes an asyncpg Connection"
     ):
@@ -410,7 +406,7 @@ async def test_what_is_no_connection_is_refused(app: rota.App) -> None:
 # --- cancel ---
 
 
-async def test_cancel_says_what_became_of_the_job(app: rota.App) -> None:
+async def test_cancel_returns_the_new_state(app: rota.App) -> None:
     added = await app.enqueue("mail")
     assert await app.cancel(added.id, reason="not wanted") is rota.State.CANCELLED
     (row,) = await jobs(app)
@@ -419,7 +415,7 @@ async def test_cancel_says_what_became_of_the_job(app: rota.App) -> None:
     assert await app.cancel(JobId(uuid4())) is None
 
 
-async def test_a_running_job_is_asked_and_ends_cancelled(app: rota.App) -> None:
+async def test_running_job_is_stopped_and_ends_cancelled(app: rota.App) -> None:
     started = asyncio.Event()
 
     @app.job
@@ -445,7 +441,7 @@ async def test_a_running_job_is_asked_and_ends_cancelled(app: rota.App) -> None:
 # --- start and stop ---
 
 
-async def test_start_and_stop_may_come_twice_and_in_any_order(migrated_dsn: str) -> None:
+async def test_start_and_stop_are_idempotent(migrated_dsn: str) -> None:
     app = rota.App(dsn=migrated_dsn)
     await app.stop()
     await app.stop()
@@ -469,7 +465,7 @@ async def test_many_first_uses_at_once_open_one_pool(app: rota.App, conn: asyncp
     assert 1 <= used <= app.settings.pool_size
 
 
-async def test_it_leaves_no_connection_behind(migrated_dsn: str, conn: asyncpg.Connection) -> None:
+async def test_stop_closes_all_connections(migrated_dsn: str, conn: asyncpg.Connection) -> None:
     async with rota.App(dsn=migrated_dsn) as app:
         await app.enqueue("mail")
     async with asyncio.timeout(10):
@@ -510,7 +506,7 @@ async def test_a_newer_schema_is_refused(migrated_dsn: str, psql: Psql) -> None:
     await app.stop()
 
 
-async def test_a_schema_of_another_name_is_its_own(dsn: str) -> None:
+async def test_apps_with_different_schemas_are_independent(dsn: str) -> None:
     await migrate.up(Target(dsn, schema="jobs_a"))
     await migrate.up(Target(dsn, schema="jobs_b"))
     async with rota.App(dsn=dsn, schema="jobs_a") as a, rota.App(dsn=dsn, schema="jobs_b") as b:
@@ -519,7 +515,7 @@ async def test_a_schema_of_another_name_is_its_own(dsn: str) -> None:
         assert await jobs(b) == []
 
 
-async def test_a_database_that_is_away_can_be_asked_again(tmp_path: Path) -> None:
+async def test_unavailable_database_raises_on_every_call(tmp_path: Path) -> None:
     app = rota.App(dsn=f"postgresql://rota@/rota?host={tmp_path}")
     for _ in range(2):
         with pytest.raises(rota.DatabaseAway, match=r"The database at postgresql://local socket/rota does not answer"):
@@ -527,7 +523,7 @@ async def test_a_database_that_is_away_can_be_asked_again(tmp_path: Path) -> Non
     await app.stop()
 
 
-async def test_a_database_that_goes_away_and_comes_back(tmp_path: Path) -> None:
+async def test_app_recovers_after_a_database_restart(tmp_path: Path) -> None:
     with EmbeddedPostgres(tmp_path / "server", fsync=False) as server:
         await migrate.up(Target(server.dsn))
         async with rota.App(dsn=server.dsn) as app:
@@ -545,10 +541,10 @@ async def test_a_database_that_goes_away_and_comes_back(tmp_path: Path) -> None:
             assert [row.id for row in await jobs(app)] == [second.id, first.id]
 
 
-def test_a_program_brings_its_own_database(tmp_path: Path) -> None:
-    place = tmp_path / "program"
-    place.mkdir()
-    (place / "own.py").write_text(
+def test_app_starts_and_stops_an_embedded_database(tmp_path: Path) -> None:
+    folder = tmp_path / "program"
+    folder.mkdir()
+    (folder / "own.py").write_text(
         "import asyncio, rota\n"
         "from rota.io.postgres import migrate\n"
         "async def main():\n"
@@ -558,9 +554,9 @@ def test_a_program_brings_its_own_database(tmp_path: Path) -> None:
         "        print((await app.enqueue('mail')).created)\n"
         "asyncio.run(main())\n"
     )
-    done = run([ROTA[0], "own.py"], folder=place)
+    done = run([ROTA[0], "own.py"], folder=folder)
     assert (done.status, done.out, done.err) == (0, "True\n", "")
-    nothing_runs(place)
-    listed = run([*ROTA, "jobs", "list", "--dsn", "embedded:data"], folder=place)
+    nothing_runs(folder)
+    listed = run([*ROTA, "jobs", "list", "--dsn", "embedded:data"], folder=folder)
     assert listed.status == 0 and " mail " in listed.out
-    nothing_runs(place)
+    nothing_runs(folder)

@@ -24,7 +24,7 @@ def app_of(dsn: str, **flags: object) -> rota.App:
     return rota.App(settings=load(flags={"dsn": dsn, **flags}, environ={}))
 
 
-def test_one_event_loop_after_the_other_and_none_leaves_a_connection(migrated_dsn: str, psql: Psql) -> None:
+def test_consecutive_event_loops_leave_no_connection(migrated_dsn: str, psql: Psql) -> None:
     app = app_of(migrated_dsn)
     for _ in range(3):
         added = asyncio.run(app.enqueue("mail"))
@@ -36,7 +36,7 @@ def test_one_event_loop_after_the_other_and_none_leaves_a_connection(migrated_ds
     until(lambda: psql(migrated_dsn, OTHERS) == "0", "all connections are closed")
 
 
-def test_event_loops_side_by_side(migrated_dsn: str, psql: Psql) -> None:
+def test_concurrent_event_loops_share_an_app(migrated_dsn: str, psql: Psql) -> None:
     app = app_of(migrated_dsn)
 
     async def add() -> None:
@@ -57,7 +57,7 @@ def test_a_forked_process_has_its_own_connections_and_leaves_its_parents_alone(
     assert psql(migrated_dsn, JOBS) == str(4 * 51 + 1)
 
 
-async def test_commands_from_one_event_loop_after_the_other(caplog: pytest.LogCaptureFixture) -> None:
+async def test_exec_calls_work_from_consecutive_event_loops(caplog: pytest.LogCaptureFixture) -> None:
     async with real_exec_server() as server:
         app = app_of("postgresql://unused", exec_addresses=f"127.0.0.1:{server.port}")
         for text in ("one", "two"):
@@ -68,7 +68,7 @@ async def test_commands_from_one_event_loop_after_the_other(caplog: pytest.LogCa
 
 async def test_a_handler_in_a_thread_uses_the_app_of_its_worker(migrated_dsn: str, psql: Psql) -> None:
     port = free_port()
-    # It does not look again in time: that an exec server has come, the client of its own loop has to tell it.
+    # The poll interval is too long to help, so the exec client must notify the worker that a server has connected.
     app = app_of(migrated_dsn, exec_addresses=f"127.0.0.1:{port}", poll_s=60)
 
     @app.job(exec=["say"], max_tries=1)
@@ -80,7 +80,7 @@ async def test_a_handler_in_a_thread_uses_the_app_of_its_worker(migrated_dsn: st
         ]  # fmt: skip
 
     async with app:
-        # Made where no loop runs, as by a program that then calls asyncio.run(worker.run()).
+        # Create the worker outside any event loop, like a program that then calls asyncio.run(worker.run()).
         worker = await asyncio.to_thread(app.worker)
         job = await app.enqueue(plain)
         working = asyncio.create_task(worker.run())
@@ -93,7 +93,7 @@ async def test_a_handler_in_a_thread_uses_the_app_of_its_worker(migrated_dsn: st
             await working
 
 
-def test_the_same_words_without_await_and_without_a_connection(migrated_dsn: str, psql: Psql) -> None:
+def test_sync_api_works_without_a_connection(migrated_dsn: str, psql: Psql) -> None:
     app = app_of(migrated_dsn)
     one = app.sync.enqueue("mail", delay_s=60, tenant="acme")
     assert psql(migrated_dsn, JOBS) == "1", "it is committed"
@@ -120,7 +120,7 @@ def test_many_threads_share_the_pool(migrated_dsn: str, psql: Psql) -> None:
     assert int(psql(migrated_dsn, OTHERS)) <= 2
 
 
-def test_without_a_database_it_says_so() -> None:
+def test_sync_api_raises_without_a_database() -> None:
     with pytest.raises(rota.DatabaseAway, match="does not answer"):
         app_of("postgresql://127.0.0.1:1/none").sync.enqueue("mail")
     with pytest.raises(rota.SettingsError, match="ROTA_DSN"):
@@ -128,7 +128,7 @@ def test_without_a_database_it_says_so() -> None:
 
 
 def test_an_embedded_database_is_started_by_the_caller(tmp_path: Path) -> None:
-    """Only the main thread can: the server ends with the thread that started it."""
+    """The server stops when the thread that started it exits, so the main thread must start it."""
     code = "import rota\ntry: rota.App(dsn='embedded:pg').sync.enqueue('mail')\nexcept rota.SchemaError: print('there')"
     done = run([sys.executable, "-c", code], folder=tmp_path)
     assert done.out == "there\n", done.err

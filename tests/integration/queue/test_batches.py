@@ -1,4 +1,4 @@
-"""Batches as a program adds them, and their one follow-up however the last jobs end."""
+"""Enqueueing batches. Each gets exactly one follow-up, however its last jobs end."""
 
 import asyncio
 import json
@@ -47,8 +47,8 @@ async def claimed(store: Store, count: int) -> list[ClaimedJob]:
     return jobs
 
 
-async def test_a_block_of_jobs_and_what_follows(bench: Bench) -> None:
-    told: list[Report] = []
+async def test_batch_block_enqueues_jobs_and_their_follow_up(bench: Bench) -> None:
+    reports: list[Report] = []
 
     @bench.app.job
     async def work(ctx: rota.Context, number: int) -> int:
@@ -58,7 +58,7 @@ async def test_a_block_of_jobs_and_what_follows(bench: Bench) -> None:
 
     @bench.app.job
     async def report(ctx: rota.Context, job: Report) -> None:
-        told.append(job)
+        reports.append(job)
 
     async with bench.app.batch(then=(report, {"of": "films"})) as batch:
         for number in range(70):  # enough for COPY
@@ -67,9 +67,9 @@ async def test_a_block_of_jobs_and_what_follows(bench: Bench) -> None:
             _ = batch.id
     assert len(batch.jobs) == 70 and all(job.created for job in batch.jobs)
     async with working(bench.app):
-        await until(lambda: told, what="the follow-up", within_s=30)
-    counts = told[0].batch
-    assert (told[0].of, counts.id) == ("films", batch.id)
+        await until(lambda: reports, what="the follow-up", within_s=30)
+    counts = reports[0].batch
+    assert (reports[0].of, counts.id) == ("films", batch.id)
     assert (counts.jobs, counts.done, counts.failed, counts.cancelled) == (70, 69, 1, 0)
     status = await bench.app.batch_status(batch.id)
     assert (status.open, status.done, status.then_kind) == (0, 69, "report")
@@ -85,7 +85,7 @@ async def test_a_block_that_raises_adds_nothing(bench: Bench) -> None:
     assert await bench.value("SELECT count(*) FROM rota.batches") == 0
 
 
-async def test_a_batch_in_the_caller_s_transaction(bench: Bench) -> None:
+async def test_batch_is_part_of_the_callers_transaction(bench: Bench) -> None:
     jobs = [bench.app.new("work") for _ in range(3)]
     transaction = bench.conn.transaction()
     await transaction.start()
@@ -97,7 +97,7 @@ async def test_a_batch_in_the_caller_s_transaction(bench: Bench) -> None:
     assert (await bench.app.batch_status(added.id)).open == 3
 
 
-async def test_a_batch_of_jobs_that_others_hold_follows_at_once(bench: Bench) -> None:
+async def test_batch_of_duplicates_gets_its_follow_up_at_once(bench: Bench) -> None:
     held = await bench.app.enqueue("work", dedupe=rota.open_key("k"))
     added = await bench.app.enqueue_batch([bench.app.new("work", dedupe=rota.open_key("k"))], then=("report", {}))
     assert added.jobs == [rota.Enqueued(held.id, created=False)]
@@ -105,7 +105,7 @@ async def test_a_batch_of_jobs_that_others_hold_follows_at_once(bench: Bench) ->
     assert await follow_ups(bench) == 1
 
 
-async def test_follow_ups_that_cannot_be_are_refused(bench: Bench) -> None:
+async def test_follow_up_with_a_key_or_delay_is_rejected(bench: Bench) -> None:
     for then in (
         bench.app.new("report", dedupe=rota.open_key("k")), bench.app.new("report", delay_s=3),
     ):  # fmt: skip
@@ -116,14 +116,14 @@ async def test_follow_ups_that_cannot_be_are_refused(bench: Bench) -> None:
 
 
 async def test_the_last_two_jobs_end_in_transactions_that_overlap(bench: Bench) -> None:
-    """Neither sees the other's end when it ends; whoever commits last sees both."""
+    """Neither transaction sees the other's completion. The batch is closed after the later commit."""
     added = await bench.app.enqueue_batch([bench.app.new("work")] * 2, then=("report", {}))
     first, second = await claimed(bench.store, 2)
     finish_one = statement("rota.queue.io.sql", "finish_one.sql", "rota")
     slow = bench.conn.transaction()
     await slow.start()
     await bench.conn.fetch(finish_one, *one_end(Finish(first.lease, Outcome.DONE)))
-    # The second one ends, and looks, while the first one's end is not committed.
+    # The second job ends, and checks the batch, before the first completion is committed.
     assert await bench.store.finish([Finish(second.lease, Outcome.DONE)]) == {second.id: State.DONE}
     assert await follow_ups(bench) == 0
     await slow.commit()
@@ -155,7 +155,7 @@ async def test_a_batch_whose_last_worker_died_is_closed_by_another(
     monkeypatch.setattr(poll_loop, "BATCHES_EVERY_S", 0.05)
     await bench.app.enqueue_batch([bench.app.new("work")], then=("report", {"of": "a"}))
     (job,) = await claimed(bench.store, 1)
-    # Its end is committed, and the process dies before it looks.
+    # The completion is committed, and the worker dies before it checks the batch.
     finish_one = statement("rota.queue.io.sql", "finish_one.sql", "rota")
     await bench.conn.fetch(finish_one, *one_end(Finish(job.lease, Outcome.DONE)))
     seen: list[str] = []
@@ -169,7 +169,7 @@ async def test_a_batch_whose_last_worker_died_is_closed_by_another(
     assert seen == ["a"]
 
 
-async def test_a_job_of_a_batch_that_ends_in_a_transaction_of_its_own(bench: Bench) -> None:
+async def test_batch_closes_when_its_jobs_use_finish_with(bench: Bench) -> None:
     dsn = bench.app.settings.require_dsn()
 
     @bench.app.job

@@ -1,4 +1,4 @@
-"""Many jobs at once on asyncpg: what goes by COPY is the same as what the SQL function adds, and all or none."""
+"""Bulk enqueueing on asyncpg: COPY stores the same rows as the SQL function, and is atomic."""
 
 import asyncio
 import json
@@ -20,9 +20,9 @@ from rota.queue.io.rows import many_jobs
 from rota.queue.job import NewJob, open_key
 
 COUNT = 3000
-"""Jobs of some chunks."""
+"""Enough jobs for several chunks."""
 
-STRANGE = """Zoë 🦀 100% %s $1 :name 'single' "double" \\ \u2028"""
+SPECIAL_TEXT = """Zoë 🦀 100% %s $1 :name 'single' "double" \\ \u2028"""
 DUE = datetime(2031, 2, 3, 4, 5, 6, 789, tzinfo=timezone(timedelta(hours=-5)))
 COMPARED = """
     SELECT kind, payload::text, priority, tenant, max_tries, trace, state, place, tries, lease_epoch, dedupe_key,
@@ -40,7 +40,7 @@ async def conn(migrated_dsn: str) -> AsyncIterator[Any]:
 
 @pytest.fixture
 async def observer(migrated_dsn: str) -> AsyncIterator[Any]:
-    """Somebody else, who sees what is committed."""
+    """A separate connection, which sees only committed data."""
     conn = await asyncpg.connect(migrated_dsn)
     yield conn
     await conn.close()
@@ -59,19 +59,19 @@ def only_function(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def plain(count: int = COUNT) -> list[NewJob]:
-    """Jobs that may go by COPY."""
-    return [NewJob(f"kind {number % 3}", json.dumps({"n": number, "text": STRANGE})) for number in range(count)]
+    """Returns jobs that can be enqueued with COPY."""
+    return [NewJob(f"kind {number % 3}", json.dumps({"n": number, "text": SPECIAL_TEXT})) for number in range(count)]
 
 
 async def count_jobs(conn: Any) -> int:
-    """How many jobs this connection sees."""
+    """Returns the number of jobs that this connection sees."""
     count: int = await conn.fetchval("SELECT count(*) FROM rota.jobs")
     return count
 
 
 @pytest.mark.usefixtures("only_copy")
 class TestCopy:
-    async def test_jobs_come_in_order_and_with_the_callers_commit(self, conn: Any, observer: Any) -> None:
+    async def test_jobs_appear_in_order_when_the_caller_commits(self, conn: Any, observer: Any) -> None:
         jobs = plain()
         async with conn.transaction():
             added = await copy_on(conn, jobs, schema="rota")
@@ -90,7 +90,7 @@ class TestCopy:
                 raise ZeroDivisionError
         assert await count_jobs(observer) == 0
 
-    async def test_without_a_transaction_they_are_there_at_once(self, conn: Any, observer: Any) -> None:
+    async def test_jobs_are_committed_without_a_transaction(self, conn: Any, observer: Any) -> None:
         await copy_on(conn, plain(), schema="rota")
         assert await count_jobs(observer) == COUNT
         assert not conn.is_in_transaction()
@@ -102,7 +102,7 @@ class TestCopy:
         await conn.execute("COMMIT")
         assert await count_jobs(observer) == COUNT
 
-    async def test_a_savepoint_of_the_callers(self, conn: Any, observer: Any) -> None:
+    async def test_savepoint_rollback_removes_only_its_jobs(self, conn: Any, observer: Any) -> None:
         async with conn.transaction():
             await copy_on(conn, plain(COPY_JOBS_MIN), schema="rota")
             inner = conn.transaction()
@@ -111,7 +111,7 @@ class TestCopy:
             await inner.rollback()
         assert await count_jobs(observer) == COPY_JOBS_MIN
 
-    async def test_a_connection_of_a_pool(self, migrated_dsn: str, observer: Any) -> None:
+    async def test_pooled_connection(self, migrated_dsn: str, observer: Any) -> None:
         async with asyncpg.create_pool(migrated_dsn, min_size=1, max_size=1) as pool, pool.acquire() as pooled:
             await copy_on(pooled, plain(), schema="rota")
         assert await count_jobs(observer) == COUNT
@@ -122,9 +122,9 @@ class TestCopy:
         await conn.set_type_codec("uuid", schema="pg_catalog", encoder=str, decoder=str)
         added = await copy_on(conn, plain(), schema="rota")
         rows = await observer.fetch("SELECT id, payload->>'text' AS text FROM rota.open_jobs ORDER BY id")
-        assert [(row["id"], row["text"]) for row in rows] == [(each.id, STRANGE) for each in added]
+        assert [(row["id"], row["text"]) for row in rows] == [(each.id, SPECIAL_TEXT) for each in added]
 
-    async def test_what_a_batch_needs_in_memory_is_bounded(self, conn: Any, observer: Any) -> None:
+    async def test_payloads_larger_than_a_chunk_are_stored(self, conn: Any, observer: Any) -> None:
         # Payloads far larger than a chunk, and one at the limit.
         texts = ["x" * size for size in (0, 1, 70_000, COPY_PAYLOAD_CHARS_MAX - 2, 200_000)] * 10
         await copy_on(conn, [NewJob("big", json.dumps(text)) for text in texts], schema="rota")
@@ -135,7 +135,7 @@ class TestCopy:
 VARIANTS: dict[str, Sequence[NewJob]] = {
     "nothing": [NewJob("a", '{"x": [1, 2.50, "é", null]}')],
     "priority": [NewJob("a", priority=5), NewJob("a"), NewJob("a", priority=-(2**31)), NewJob("a", priority=2**31 - 1)],
-    "tenant": [NewJob("a", tenant=STRANGE), NewJob("a"), NewJob("a", tenant="")],
+    "tenant": [NewJob("a", tenant=SPECIAL_TEXT), NewJob("a"), NewJob("a", tenant="")],
     "max_tries": [NewJob("a", max_tries=1), NewJob("b"), NewJob("b", max_tries=1000)],
     "trace": [NewJob("a", trace="00-aa-bb-01"), NewJob("a")],
     "run_after": [NewJob("a", run_after=DUE), NewJob("b", run_after=datetime(1969, 1, 1, tzinfo=UTC))],
@@ -166,7 +166,7 @@ async def test_copy_and_function_store_the_same(name: str, conn: Any, only_copy:
 
 @pytest.mark.usefixtures("only_function")
 class TestFunction:
-    """What COPY may not decide."""
+    """The cases that must use the SQL function instead of COPY."""
 
     async def test_few_jobs(self, conn: Any, observer: Any) -> None:
         await copy_on(conn, plain(COPY_JOBS_MIN - 1), schema="rota")
@@ -191,7 +191,7 @@ class TestFunction:
         assert [row["run_after"] for row in rows] == [DUE]
 
     @pytest.mark.parametrize(
-        ("bad", "said"),
+        ("bad", "message"),
         [
             (NewJob(""), "no usable kind"),
             (NewJob("k" * 201), "no usable kind"),
@@ -201,13 +201,15 @@ class TestFunction:
             (NewJob("a", "[" + "1," * 4_000_000 + "1]"), "payload over 32 MiB"),
         ],
     )
-    async def test_a_job_that_is_refused_has_its_number(self, bad: NewJob, said: str, conn: Any, observer: Any) -> None:
-        with pytest.raises(EnqueueError, match=f"^rota: job 101 of this enqueue has .*{said}"):
+    async def test_invalid_job_is_identified_by_its_number(
+        self, bad: NewJob, message: str, conn: Any, observer: Any
+    ) -> None:
+        with pytest.raises(EnqueueError, match=f"^rota: job 101 of this enqueue has .*{message}"):
             await copy_on(conn, [*plain(100), bad, *plain(100)], schema="rota")
         assert await count_jobs(observer) == 0
 
     @pytest.mark.parametrize("bad", [NewJob("a", priority=2**31), NewJob("a", priority=-(2**31) - 1)])
-    async def test_what_the_driver_refuses_is_its_own_error(self, bad: NewJob, conn: Any) -> None:
+    async def test_value_that_the_driver_rejects_raises_its_error(self, bad: NewJob, conn: Any) -> None:
         with pytest.raises(asyncpg.DataError):
             await copy_on(conn, [*plain(100), bad], schema="rota")
 
@@ -224,19 +226,19 @@ class TestFunction:
         rows = await observer.fetch("SELECT id FROM rota.jobs ORDER BY id")
         assert [each.id for each in added] == [row["id"] for row in rows]
 
-    async def test_what_is_no_connection(self) -> None:
+    async def test_invalid_connection_is_rejected(self) -> None:
         with pytest.raises(EnqueueError, match=r"Rota cannot enqueue on a builtins\.int"):
             await copy_on(1, plain(), schema="rota")
 
 
 class TestFailing:
-    """All or none, whatever fails."""
+    """No failure leaves some of the jobs behind."""
 
     async def test_a_missing_schema(self, conn: Any) -> None:
         with pytest.raises(SchemaError, match=r"'nowhere' .*Run: rota migrate up"):
             await copy_on(conn, plain(), schema="nowhere")
 
-    async def test_a_missing_function_takes_the_rows_back(self, conn: Any, observer: Any) -> None:
+    async def test_missing_function_rolls_the_rows_back(self, conn: Any, observer: Any) -> None:
         await conn.execute("DROP FUNCTION rota.wake")
         with pytest.raises(SchemaError, match="wake"):
             await copy_on(conn, plain(), schema="rota")
@@ -284,7 +286,7 @@ class TestFailing:
 
 
 class TestWake:
-    """Workers that wait are woken for what is due, once the jobs are there."""
+    """Idle workers are notified of due kinds, at commit."""
 
     @pytest.mark.usefixtures("only_copy")
     @pytest.mark.parametrize(
@@ -298,12 +300,12 @@ class TestWake:
     async def test_only_due_kinds(
         self, run_afters: dict[str, datetime | None], woken: set[str], conn: Any, observer: Any
     ) -> None:
-        heard: list[str] = []
-        await observer.add_listener("rota_wake", lambda *said: heard.append(said[-1]))
+        notifications: list[str] = []
+        await observer.add_listener("rota_wake", lambda *message: notifications.append(message[-1]))
         await observer.execute(
             "INSERT INTO rota.waiting VALUES ('somebody', '{now,later,other}', now() + interval '1 hour')"
         )
-        # The due one stands between later ones of its kind.
+        # Put the due job between later ones of its kind.
         jobs = [NewJob(kind, run_after=run_after) for kind, run_after in run_afters.items()] * COPY_JOBS_MIN
         if run_afters.get("now"):
             jobs = [NewJob("now", run_after=DUE), *jobs, NewJob("now", run_after=DUE)]
@@ -311,8 +313,8 @@ class TestWake:
         async with conn.transaction():
             await copy_on(conn, jobs, schema="rota")
             await observer.fetch("SELECT")
-            assert heard == []
+            assert notifications == []
         await observer.fetch("SELECT")
 
-        assert set(heard) == woken
-        assert len(heard) == len(woken)
+        assert set(notifications) == woken
+        assert len(notifications) == len(woken)

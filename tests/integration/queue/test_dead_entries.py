@@ -1,4 +1,4 @@
-"""S13: while somebody holds an old snapshot, ended jobs stay in the indexes; a claim with marks passes them by."""
+"""An old snapshot keeps dead entries in the indexes. Claim cursors let claims and polls skip them."""
 
 import json
 from collections.abc import AsyncIterator
@@ -18,11 +18,11 @@ from rota.worker.io.claimer import Claimer
 HOLDER = Holder("here:1:aa")
 DEAD = 20_000
 PAGES_MAX = 60
-"""A claim of one job touches about fifty pages where nothing is dead, most of them to write."""
+"""Without dead entries, a claim of one job touches about fifty pages, mostly to write."""
 
 
-class Watched(Store):
-    """A store that says how many pages a claim and a look touch."""
+class Measured(Store):
+    """A store that measures how many pages each claim and poll touches."""
 
     pages = 0
 
@@ -44,15 +44,15 @@ class Watched(Store):
             if name in ("claim.sql", "poll.sql"):
                 transaction = own.transaction()
                 await transaction.start()
-                said = await own.fetchval("EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) " + self._sql.text(name), *args)
+                explained = await own.fetchval("EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) " + self._sql.text(name), *args)
                 await transaction.rollback()
-                (plan,) = json.loads(said)
+                (plan,) = json.loads(explained)
                 self.pages = plan["Plan"]["Shared Hit Blocks"] + plan["Plan"]["Shared Read Blocks"]
             return await self._real_fetch(name, *args, conn=own)
 
 
 @pytest.fixture
-async def store(any_migrated_dsn: str) -> AsyncIterator[Watched]:
+async def store(any_migrated_dsn: str) -> AsyncIterator[Measured]:
     database = Database(Target(any_migrated_dsn), size=2)
     await database.start()
     await database.fetch("ALTER TABLE rota.open_jobs SET (autovacuum_enabled = false)")
@@ -60,14 +60,14 @@ async def store(any_migrated_dsn: str) -> AsyncIterator[Watched]:
     try:
         await snapshot.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
         await snapshot.fetch("SELECT FROM rota.open_jobs")
-        yield Watched(database)
+        yield Measured(database)
     finally:
         await snapshot.close()
         await database.stop()
 
 
-async def come_and_go(store: Store, *, priority: int = 0) -> None:
-    """Many jobs are added, claimed and ended; what a claim and a finish leave behind."""
+async def leave_dead_entries(store: Store, *, priority: int = 0) -> None:
+    """Adds, claims and deletes many jobs, leaving their dead index entries behind."""
     now = datetime.now(UTC)
     for sql in (
         "INSERT INTO rota.open_jobs (id, kind, payload, priority, run_after) "
@@ -81,8 +81,10 @@ async def come_and_go(store: Store, *, priority: int = 0) -> None:
     assert datetime.now(UTC) - now < timedelta(minutes=5)
 
 
-async def test_s13_a_claim_and_a_look_stay_flat(store: Watched, monkeypatch: pytest.MonkeyPatch) -> None:
-    """S13: at the begin they read a few pages, with 20,000 dead entries many, and with marks a few."""
+async def test_cost_of_claims_and_polls_does_not_grow_with_dead_entries(
+    store: Measured, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """They read few pages at first, many with 20,000 dead entries, and few again with cursors."""
     clock = [1000.0]
     monkeypatch.setattr(claims_module, "lease_clock", lambda: clock[0])
     claims = Claimer(store, holder=HOLDER)
@@ -95,19 +97,19 @@ async def test_s13_a_claim_and_a_look_stay_flat(store: Watched, monkeypatch: pyt
         return store.pages
 
     assert await take() < PAGES_MAX
-    await come_and_go(store)
+    await leave_dead_entries(store)
     clock[0] += 10.0
-    assert await take() > 10 * PAGES_MAX, "a whole claim walks over what is dead"
+    assert await take() > 10 * PAGES_MAX, "a full scan reads the dead entries"
     assert store.marks == []
     assert await claims.take([ask]) == []
-    # The look's first is whole, too, and sees that no lease ran out.
+    # The first poll is also a full scan, and finds no expired lease.
     await claims.look(["work"], full=[], grace_s=30.0)
     assert (store.marks, store.none_expired_s) == ((), None)
     assert store.pages > 10 * PAGES_MAX
     for _ in range(2):
-        await come_and_go(store)
-        # Time that a claim would take; the clock of this test stands still meanwhile.
-        claims._marks._lines["work"].wholes.took_s = claims._looks.took_s = 5.0
+        await leave_dead_entries(store)
+        # Set the duration of the full scans, because this test's clock does not advance during them.
+        claims._marks._kinds["work"].full_scans.took_s = claims._looks.took_s = 5.0
         clock[0] += 1.0
         seen = await claims.look(["work"], full=[], grace_s=30.0)
         assert (seen.next_due_s, seen.expired) == (None, False)
@@ -116,17 +118,17 @@ async def test_s13_a_claim_and_a_look_stay_flat(store: Watched, monkeypatch: pyt
         assert store.pages < PAGES_MAX
         assert await take() < PAGES_MAX
         assert store.marks
-    # A priority that nobody has seen is found without a walk over what is dead in others.
+    # A new priority is found without scanning the dead entries of the others.
     await store.enqueue(NewJob("work", priority=5))
     (job,) = await claims.take([ask])
     assert job.priority == 5
     assert store.pages < PAGES_MAX
 
 
-async def test_the_levels_of_a_mark_do_not_hide_each_other(store: Watched) -> None:
-    """Dead entries of several priorities, each with its mark, and live jobs in and between them."""
+async def test_cursors_of_different_priorities_hide_no_jobs(store: Measured) -> None:
+    """Several priorities have dead entries and a cursor, with live jobs in and between them."""
     for priority in (0, 5):
-        await come_and_go(store, priority=priority)
+        await leave_dead_entries(store, priority=priority)
     added = [(await store.enqueue(NewJob("work", priority=priority))).id for priority in (5, 3, 0, -1)]
     marks = [ClaimCursor("work", priority, age_s=1.0) for priority in (0, 5)]
     jobs = await store.claim([ClaimRequest("work", 9, 300.0, 3)], holder=HOLDER, marks=marks)
@@ -134,7 +136,7 @@ async def test_the_levels_of_a_mark_do_not_hide_each_other(store: Watched) -> No
     assert store.pages < 3 * PAGES_MAX
 
 
-def test_the_statements_say_the_same_margin() -> None:
-    """As `rota.queue.claim_cursor.MARGIN_S`."""
+def test_statements_use_the_cursor_margin() -> None:
+    """The SQL must agree with `rota.queue.claim_cursor.MARGIN_S`."""
     for name in ("claim.sql", "poll.sql"):
         assert "secs => 1 + coalesce(m.age_s, 0)" in statement("rota.queue.io.sql", name, "rota")

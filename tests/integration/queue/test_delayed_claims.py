@@ -1,4 +1,4 @@
-"""What a worker does about its own leases when the database has answered late."""
+"""How a worker treats its own leases when the database responds late."""
 
 import asyncio
 
@@ -19,7 +19,7 @@ async def bench(migrated_dsn):
         yield made
 
 
-async def test_a_worker_puts_off_its_sweep_while_it_holds_an_expired_lease_but_not_for_ever(
+async def test_worker_delays_its_sweep_for_a_limited_time_while_it_holds_an_expired_lease(
     migrated_dsn, psql, monkeypatch
 ):
     holder, now, holds_expired = Holder("host:1:late"), 100.0, True
@@ -41,7 +41,7 @@ async def test_a_worker_puts_off_its_sweep_while_it_holds_an_expired_lease_but_n
         holds_expired = False
         assert await sweeps()
 
-        # The answer to a claim is overdue: the expired lease may be one that it brings.
+        # While a claim's response is overdue, the expired lease may be one that it will return.
         monkeypatch.setattr(store, "claim", lambda *_, **__: asyncio.Future())
         unanswered = asyncio.create_task(queue.take([ClaimRequest("one", 1, 3, 1)]))
         assert await sweeps()

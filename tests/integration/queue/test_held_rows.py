@@ -1,4 +1,4 @@
-"""Rows and keys of jobs that somebody's open transaction holds, a person's or a program's. Only these jobs wait."""
+"""Rows and keys that another open transaction has locked delay only the jobs concerned."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -21,7 +21,7 @@ WAITING = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' 
 
 @pytest.fixture
 async def bench(any_migrated_dsn: str, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Bench]:
-    """A program whose connections wait for a lock no longer than a moment."""
+    """An application with a short lock timeout."""
     monkeypatch.setitem(database._SESSION, "lock_timeout", "300")
     async with made_bench(any_migrated_dsn, poll_s=0.05, stop_grace_s=0) as made:
         yield made
@@ -29,7 +29,7 @@ async def bench(any_migrated_dsn: str, monkeypatch: pytest.MonkeyPatch) -> Async
 
 @asynccontextmanager
 async def holding(bench: Bench, *ids: JobId) -> AsyncIterator[None]:
-    """Somebody's transaction that changed these jobs, and goes on."""
+    """Keeps a transaction open that has updated these jobs."""
     conn = await asyncpg.connect(bench.app.settings.require_dsn())
     try:
         async with conn.transaction():
@@ -39,7 +39,7 @@ async def holding(bench: Bench, *ids: JobId) -> AsyncIterator[None]:
         await conn.close()
 
 
-async def test_it_keeps_no_heartbeat_of_others(bench: Bench) -> None:
+async def test_locked_row_does_not_block_other_heartbeats(bench: Bench) -> None:
     ends = asyncio.Event()
 
     @bench.app.job(limit=5, lease_s=60, heartbeat_s=0.2)
@@ -48,7 +48,7 @@ async def test_it_keeps_no_heartbeat_of_others(bench: Bench) -> None:
             ctx.progress()
             await asyncio.sleep(0.02)
 
-    async def beats(job_id: JobId) -> None:
+    async def next_heartbeat(job_id: JobId) -> None:
         before = (await bench.row(job_id)).heartbeat_at
         await bench.reaches(job_id, lambda row: row.heartbeat_at != before)
 
@@ -60,11 +60,11 @@ async def test_it_keeps_no_heartbeat_of_others(bench: Bench) -> None:
             before = (await bench.row(held)).heartbeat_at
             for _ in range(3):
                 for job_id in others:
-                    await beats(job_id)
+                    await next_heartbeat(job_id)
             assert (await bench.row(held)).heartbeat_at == before
             waits = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock'"
             assert await bench.value(f"{waits} AND datname = current_database()") == 0
-        await beats(held)
+        await next_heartbeat(held)
         ends.set()
         for job_id in (held, *others):
             row = await bench.ends(job_id)
@@ -72,7 +72,7 @@ async def test_it_keeps_no_heartbeat_of_others(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("alone", [False, True])
-async def test_it_keeps_no_end_of_others(bench: Bench, alone: bool) -> None:
+async def test_locked_row_does_not_block_other_completions(bench: Bench, alone: bool) -> None:
     go_on = asyncio.Event()
 
     @bench.app.job(limit=10, lease_s=60, ends_alone=alone)
@@ -96,7 +96,7 @@ async def test_it_keeps_no_end_of_others(bench: Bench, alone: bool) -> None:
             assert (row.state, row.lease_epoch, row.result, row.priority) == (State.DONE, 1, '"went well"', 7)
 
 
-async def test_an_end_whose_row_is_removed_meanwhile_is_no_longer_waited_for(bench: Bench) -> None:
+async def test_completion_is_dropped_if_its_locked_row_is_deleted(bench: Bench) -> None:
     go_on = asyncio.Event()
 
     @bench.app.job(lease_s=60)
@@ -113,12 +113,12 @@ async def test_an_end_whose_row_is_removed_meanwhile_is_no_longer_waited_for(ben
         await until(lambda: not worker._completer.waiting, what="nothing waits to be written")
 
 
-# Keys that somebody's transaction holds
+# Locked keys
 
 
 @asynccontextmanager
 async def adding(bench: Bench, kind: str, count: int) -> AsyncIterator[None]:
-    """Somebody's transaction that adds as many jobs with keys, and is rolled back at the end."""
+    """Keeps a transaction open that has enqueued `count` jobs with keys, and then rolls it back."""
     conn = await asyncpg.connect(bench.app.settings.require_dsn())
     transaction = conn.transaction()
     await transaction.start()
@@ -135,10 +135,10 @@ async def adding(bench: Bench, kind: str, count: int) -> AsyncIterator[None]:
         await conn.close()
 
 
-async def test_ends_that_wait_for_twins_leave_connections_to_others(
+async def test_completions_waiting_for_duplicates_do_not_exhaust_the_pool(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """There are more of them than connections."""
+    """There are more of them than there are connections."""
     monkeypatch.setitem(database._SESSION, "lock_timeout", "5000")
     go_on = asyncio.Event()
 
@@ -165,8 +165,8 @@ async def test_ends_that_wait_for_twins_leave_connections_to_others(
             assert (row.state, row.tries) == (State.DONE, 2)
 
 
-async def test_a_sweep_that_met_nobody_begins_with_the_first_the_next_time(bench: Bench) -> None:
-    """Of twins the first in the order of the ids runs, whatever was swept before."""
+async def test_sweep_without_timeouts_restarts_from_the_first_job(bench: Bench) -> None:
+    """Among duplicates, the one with the lowest id is requeued, whatever the previous sweep handled."""
     for count in (2, 3):
         await bench.store.enqueue_many(
             [NewJob("keyed", dedupe=rota.queued_key(f"k{n}")) for n in range(1 if count == 2 else 3, count + 1)]
@@ -177,8 +177,7 @@ async def test_a_sweep_that_met_nobody_begins_with_the_first_the_next_time(bench
         assert len(swept) == count
 
 
-async def test_a_sweep_that_meets_twins_leaves_time_for_others(bench: Bench) -> None:
-    """And comes in turn to those of its jobs that need not wait."""
+async def test_sweep_gives_up_on_locked_keys_and_reaches_other_jobs_later(bench: Bench) -> None:
     holder = Holder("gone:1:aa")
     for n in range(1, 32):
         await bench.store.enqueue(NewJob("keyed", dedupe=rota.queued_key(f"k{n}")))

@@ -1,6 +1,6 @@
-"""Times that a person set with SQL and that Python does not know: they stop no worker and no command.
+"""Times outside Python's range, set with SQL, must not break any worker or command.
 
-`UPDATE rota.open_jobs SET run_after = 'infinity'` parks a job, '-infinity' makes it due; what adds jobs refuses both.
+`UPDATE rota.open_jobs SET run_after = 'infinity'` parks a job, and '-infinity' makes it due. An enqueue rejects both.
 """
 
 import json
@@ -21,17 +21,17 @@ from tests.integration.worker.test_worker import Bench, bench, working
 __all__ = ["bench"]
 
 HOLDER = Holder("here:1:aa")
-ODD = ["-infinity", "0044-03-15 12:00+00 BC", "infinity", "20000-01-01 00:00+00"]
+OUT_OF_RANGE = ["-infinity", "0044-03-15 12:00+00 BC", "infinity", "20000-01-01 00:00+00"]
 
 
 async def set_run_after(database: Database, job_id: rota.JobId, value: str) -> None:
     await database.fetch("UPDATE rota.open_jobs SET run_after = $2::text::timestamptz WHERE id = $1", job_id, value)
 
 
-@pytest.mark.parametrize("value", ODD)
-async def test_statements_read_such_a_row(any_migrated_dsn: str, value: str) -> None:
+@pytest.mark.parametrize("value", OUT_OF_RANGE)
+async def test_statements_handle_an_out_of_range_time(any_migrated_dsn: str, value: str) -> None:
     database = Database(Target(any_migrated_dsn), size=2)
-    store, due = Store(database), value in ODD[:2]
+    store, due = Store(database), value in OUT_OF_RANGE[:2]
     try:
         for limits in (Limits(), Limits(fleet=9)):
             job_id = (await store.enqueue(NewJob("odd"))).id
@@ -51,7 +51,7 @@ async def test_statements_read_such_a_row(any_migrated_dsn: str, value: str) -> 
         await database.stop()
 
 
-async def test_the_jobs_beside_it_run(bench: Bench) -> None:
+async def test_other_jobs_still_run(bench: Bench) -> None:
     @bench.app.job(limit=3)
     async def work(ctx: rota.Context) -> None:
         bench.ran.append(str(ctx.job.id))
@@ -65,10 +65,10 @@ async def test_the_jobs_beside_it_run(bench: Bench) -> None:
     assert (await bench.row(parked)).state is State.QUEUED and len(bench.ran) == 2
 
 
-async def test_the_commands_show_it(tmp_path: Path, migrated_dsn: str) -> None:
+async def test_commands_show_the_job(tmp_path: Path, migrated_dsn: str) -> None:
     database = Database(Target(migrated_dsn), size=1)
     job_id = (await Store(database).enqueue(NewJob("odd"))).id
-    for value in ODD:
+    for value in OUT_OF_RANGE:
         await set_run_after(database, job_id, value)
         for command in (["list"], ["show", str(job_id)], ["why", str(job_id)]):
             for options in ([], ["--json"]):

@@ -1,4 +1,4 @@
-"""Keys that change their twin, or outlive it, while several transactions are open at once."""
+"""Replace, merge, debounce and throttle keys under concurrent transactions."""
 
 import asyncio
 import json
@@ -27,7 +27,7 @@ MODES = {
 
 @pytest.fixture
 async def conns(migrated_dsn: str) -> AsyncIterator[list[asyncpg.Connection]]:
-    """Callers, each with a connection."""
+    """One connection for each caller."""
     async with AsyncExitStack() as stack:
         made = []
         for _ in range(CALLERS):
@@ -43,7 +43,7 @@ async def add(conn: asyncpg.Connection, dedupe: Dedupe, number: int) -> Any:
 
 
 async def waiting(conn: asyncpg.Connection, count: int) -> None:
-    """Until so many sessions of this database wait for a lock."""
+    """Waits until `count` sessions of this database are waiting for a lock."""
     async with asyncio.timeout(30):
         while (
             await conn.fetchval(
@@ -55,10 +55,10 @@ async def waiting(conn: asyncpg.Connection, count: int) -> None:
 
 
 @pytest.mark.parametrize("dedupe", MODES.values(), ids=MODES.keys())
-async def test_callers_wait_for_the_fate_of_an_uncommitted_twin(
+async def test_callers_wait_for_an_uncommitted_duplicate(
     conns: list[asyncpg.Connection], dedupe: Dedupe, migrated_dsn: str
 ) -> None:
-    """S4: the first to get there rolls back; exactly one job is there at the end, and nothing of the others is lost."""
+    """The first caller rolls back. Exactly one job remains, and none of the other callers' data is lost."""
     first, *others = conns
     watcher = await asyncpg.connect(migrated_dsn)
     transaction = first.transaction()
@@ -88,8 +88,8 @@ async def within(work: Awaitable[Any]) -> Any:
 
 
 @pytest.mark.parametrize("word", ["replace", "merge", "debounce"])
-async def test_a_twin_that_is_being_claimed_keeps_its_payload(conns: list[asyncpg.Connection], word: str) -> None:
-    """S20: what a claim has taken is not changed behind its back; one more job waits."""
+async def test_duplicate_that_is_being_claimed_keeps_its_payload(conns: list[asyncpg.Connection], word: str) -> None:
+    """A claimed job is not modified. A new job is queued instead."""
     claimer, caller, watcher, *_ = conns
     first = await add(caller, MODES[word], 1)
     await caller.execute("UPDATE rota.open_jobs SET run_after = now()")
@@ -107,7 +107,7 @@ async def test_a_twin_that_is_being_claimed_keeps_its_payload(conns: list[asyncp
 
 
 async def test_batches_with_the_same_keys_do_not_deadlock(conns: list[asyncpg.Connection]) -> None:
-    """S3: keys are taken in the order of their text, whatever the order of the jobs."""
+    """Keys are locked in the order of their text, whatever the order of the jobs."""
     many = statement("rota.queue.io.sql", "enqueue_many.sql", "rota")
     keys = [f"k{number}" for number in range(20)]
 

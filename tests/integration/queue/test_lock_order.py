@@ -35,7 +35,7 @@ BLOCKED = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_databas
 
 
 def jobs(*keys: str) -> list[NewJob]:
-    """Jobs from words such as `replace a`."""
+    """Returns jobs for descriptions such as `replace a`."""
     return [NewJob("work", dedupe=MODES[mode](key)) for mode, key in map(str.split, keys)]
 
 
@@ -72,7 +72,7 @@ async def enqueue(store: Store, *keys: str) -> list[rota.Enqueued]:
 
 
 async def blocked(store: Store, work, *, waiting: int) -> asyncio.Task:
-    """Starts a call, and returns when so many sessions wait for a lock."""
+    """Starts a call, and returns once `waiting` sessions are waiting for a lock."""
     task = asyncio.create_task(work)
 
     async def waits() -> bool:

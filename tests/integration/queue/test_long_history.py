@@ -1,4 +1,4 @@
-"""What runs every minute, and what people ask in trouble, reads little of a history that is long and has aged."""
+"""Pruning and operators' queries read few pages, even with a long history in a fragmented table."""
 
 import asyncio
 import json
@@ -21,7 +21,7 @@ from tests.postgres_servers import Server
 JOBS = 2 * LOOK_AT + 1000
 FAILED = 1000
 PAGES_MAX = 200
-"""Of a table that has about 800."""
+"""The table has about 800 pages."""
 ADD = """
     INSERT INTO rota.ended_jobs (id, run_after, created_at, finished_at, lease_epoch, priority, tries, state, place,
                                  kind, payload)
@@ -33,13 +33,13 @@ ADD = """
 
 
 def add(conn: psycopg.Connection, *, days_ago: int, apart_s: float) -> None:
-    """A history that begins with an outage; each fourth job is of the kind `brief`."""
+    """Adds a history that begins with an outage. Every fourth job is of the kind `brief`."""
     conn.execute(ADD, {"ago": timedelta(days_ago), "apart": timedelta(0, apart_s), "failed": FAILED, "jobs": JOBS})
 
 
 @pytest.fixture(scope="module")
 def aged_dsn(server: Server) -> Iterator[str]:
-    """Yesterday's jobs, in the pages that retention has emptied of last month's."""
+    """A database with yesterday's jobs, stored in the pages from which last month's were pruned."""
     with server.database(template=server.template()) as dsn:
         with psycopg.connect(dsn, autocommit=True) as conn:
             add(conn, days_ago=30, apart_s=1)
@@ -58,30 +58,33 @@ async def aged(aged_dsn: str) -> AsyncIterator[Database]:
     await database.stop()
 
 
-ASKED = {
-    "retention of a week": ("prune", "NULL, '{}', false, 604800, now() - interval '7 days 3 min', 5000, NULL, 20000"),
-    "the same afresh": ("prune", "NULL, '{}', false, 604800, NULL, 5000, NULL, 20000"),
-    "a piece for a rare kind": ("prune", "'rare', '{}', false, 60, NULL, 5000, NULL, 1000"),
-    "the last minute": ("ended", "60, NULL, NULL"),
-    "the last failures": ("last_failed", "NULL, 20, 100"),
-    "the newest": ("list", "NULL, NULL, NULL, NULL, NULL, NULL, 50, NULL"),
-    "what waits": ("list", "NULL, '{queued}', NULL, NULL, NULL, NULL, 50, NULL"),
-    "what went wrong": ("list", "NULL, '{failed,cancelled}', NULL, NULL, NULL, NULL, 50, NULL"),
+QUERIES = {
+    "prune from a known time": (
+        "prune",
+        "NULL, '{}', false, 604800, now() - interval '7 days 3 min', 5000, NULL, 20000",
+    ),
+    "prune from the beginning": ("prune", "NULL, '{}', false, 604800, NULL, 5000, NULL, 20000"),
+    "prune a rare kind": ("prune", "'rare', '{}', false, 60, NULL, 5000, NULL, 1000"),
+    "count the last minute": ("ended", "60, NULL, NULL"),
+    "list the last failures": ("last_failed", "NULL, 20, 100"),
+    "list the newest": ("list", "NULL, NULL, NULL, NULL, NULL, NULL, 50, NULL"),
+    "list queued": ("list", "NULL, '{queued}', NULL, NULL, NULL, NULL, 50, NULL"),
+    "list failed": ("list", "NULL, '{failed,cancelled}', NULL, NULL, NULL, NULL, 50, NULL"),
 }
 
 
-@pytest.mark.parametrize("asked", ASKED)
-async def test_few_pages_are_read(aged: Database, asked: str) -> None:
-    name, arguments = ASKED[asked]
+@pytest.mark.parametrize("query", QUERIES)
+async def test_few_pages_are_read(aged: Database, query: str) -> None:
+    name, arguments = QUERIES[query]
     async with aged.acquire() as conn:
         await conn.execute("PREPARE asked AS " + statement("rota.queue.io.sql", f"{name}.sql", "rota"))
-        said = await conn.fetchval(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) EXECUTE asked ({arguments})")
-    plan = json.loads(said)[0]["Plan"]
+        explained = await conn.fetchval(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) EXECUTE asked ({arguments})")
+    plan = json.loads(explained)[0]["Plan"]
     assert plan["Shared Hit Blocks"] + plan["Shared Read Blocks"] < PAGES_MAX
 
 
 @pytest.mark.parametrize("apart_s", [1, 0], ids=["one by one", "all at one moment"])
-async def test_a_kind_that_stays_briefly_is_found_in_all_pieces(migrated_dsn: str, apart_s: float) -> None:
+async def test_kind_with_a_short_retention_is_pruned_from_every_chunk(migrated_dsn: str, apart_s: float) -> None:
     database = Database(Target(migrated_dsn), size=1)
     kinds = [Kind(name="brief", keep_s=60, keep_failed_s=60)]
     pruner = Pruner(Store(database), kinds, keep_s=604_800, keep_failed_s=604_800, random=Random(1))
@@ -95,24 +98,24 @@ async def test_a_kind_that_stays_briefly_is_found_in_all_pieces(migrated_dsn: st
     assert left == [("usual", JOBS - JOBS // 4)]
 
 
-@pytest.mark.parametrize("whole", [True, False], ids=["whole", "broken off"])
-async def test_an_index_that_was_built_beforehand_is_kept_if_it_is_whole(dsn: str, whole: bool) -> None:
+@pytest.mark.parametrize("complete", [True, False], ids=["valid", "interrupted"])
+async def test_migration_keeps_a_prebuilt_index_only_if_it_is_valid(dsn: str, complete: bool) -> None:
     index = "SELECT indexrelid, indisvalid FROM pg_index WHERE indexrelid = 'rota.ended_jobs_age'::regclass"
     with psycopg.connect(dsn, autocommit=True) as conn, psycopg.connect(dsn) as writer:
         for number in range(1, 13):
             conn.execute(";".join(migrate.step_sql("rota", number)))
-        if not whole:
+        if not complete:
             writer.execute("DELETE FROM rota.ended_jobs")
             conn.execute("SET lock_timeout = '50ms'")
-        with nullcontext() if whole else pytest.raises(psycopg.errors.LockNotAvailable):
+        with nullcontext() if complete else pytest.raises(psycopg.errors.LockNotAvailable):
             conn.execute("CREATE INDEX CONCURRENTLY ended_jobs_age ON rota.ended_jobs (finished_at)")
         writer.rollback()
         ((before, _),) = conn.execute(index).fetchall()
         await migrate.up(Target(dsn))
         ((after, valid),) = conn.execute(index).fetchall()
-    assert valid and (after == before) is whole
+    assert valid and (after == before) is complete
 
 
-def test_no_job_ends_in_a_state_that_is_none(aged_dsn: str) -> None:
+def test_ended_job_cannot_have_an_open_state(aged_dsn: str) -> None:
     with pytest.raises(psycopg.errors.CheckViolation), psycopg.connect(aged_dsn) as conn:
         conn.execute("UPDATE rota.ended_jobs SET state = 'queued'")

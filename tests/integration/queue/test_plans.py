@@ -1,8 +1,7 @@
-"""The plans of the hot statements, where statistics lie: each row is reached by an index, and few pages are read.
+"""The query plans of the hot statements use indexes and read few pages, even with misleading statistics.
 
-They are looked at on a connection of Rota's own, with its settings (`rota.io.postgres.database`): plans that are kept
-(generic)
-and plans for the values at hand (custom), made while the table was empty, and made from old numbers.
+The tests use one of Rota's own connections, with its settings (`rota.io.postgres.database`). They cover generic and
+custom plans, made while the table was empty or from outdated statistics.
 """
 
 import asyncio
@@ -90,7 +89,7 @@ INDEXES = {
     "put_pass": {"open_jobs_open_key"},
     "run_pass": {"open_jobs_open_key", "open_jobs_pkey"},
 }
-"""The indexes that the headers name: reaching one row by another's would read them all."""
+"""The indexes that each statement's header names. Reaching a row through any other index would scan all of it."""
 
 
 @pytest.fixture(scope="module")
@@ -102,7 +101,7 @@ def target(server: Server) -> Iterator[Target]:
 
 @pytest.fixture
 async def conn(target: Target) -> AsyncIterator[Connection]:
-    """One connection as Rota makes them, to an empty table that nobody analyses meanwhile."""
+    """One of Rota's connections, with an empty table that autovacuum does not analyse."""
     database = Database(target, size=1)
     await database.start()
     try:
@@ -144,7 +143,7 @@ def call(name: str, mode: str, count: int, *, marks: str = NO_MARKS) -> str:
 
 
 @asynccontextmanager
-async def undone(conn: Connection) -> AsyncIterator[None]:
+async def rolled_back(conn: Connection) -> AsyncIterator[None]:
     transaction = conn.transaction()
     await transaction.start()
     try:
@@ -160,7 +159,7 @@ def nodes(plan: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 
 async def faults(conn: Connection, mode: str, count: int) -> list[str]:
-    """What is wrong with the plans of all statements."""
+    """Returns the problems in the plans of all statements."""
     found = []
     for name in ARGUMENTS:
         (plan,) = json.loads(await conn.fetchval(f"EXPLAIN (FORMAT JSON) {call(name, mode, count)}"))
@@ -176,18 +175,18 @@ async def faults(conn: Connection, mode: str, count: int) -> list[str]:
 
 
 async def pages(conn: Connection, command: str) -> int:
-    """The pages that a statement touches; it is undone."""
-    async with undone(conn):
+    """Returns the number of pages that a statement touches, and rolls it back."""
+    async with rolled_back(conn):
         (plan,) = json.loads(await conn.fetchval(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) {command}"))
     return int(plan["Plan"]["Shared Hit Blocks"]) + int(plan["Plan"]["Shared Read Blocks"])
 
 
 @pytest.mark.parametrize("mode", ["generic", "custom"])
-async def test_plans_from_an_empty_table_that_filled(conn: Connection, mode: str) -> None:
+async def test_plans_made_for_an_empty_table_stay_good_when_it_fills(conn: Connection, mode: str) -> None:
     await prepare(conn, mode)
     for count in BATCHES:
         for name in ARGUMENTS:
-            async with undone(conn):
+            async with rolled_back(conn):
                 await conn.execute(call(name, mode, count))
         assert await faults(conn, mode, count) == []
     await fill(conn, 50_000)
@@ -200,8 +199,8 @@ async def test_plans_from_an_empty_table_that_filled(conn: Connection, mode: str
         assert await faults(conn, mode, count) == []
 
 
-async def test_plans_from_a_table_of_the_future_or_of_leases(conn: Connection) -> None:
-    """S18, and the cost of a claim: what is not due yet is not read."""
+async def test_plans_stay_good_with_many_future_or_leased_jobs(conn: Connection) -> None:
+    """In particular, a claim does not read jobs that are not due yet."""
     await fill(conn, FUTURE // 2, first=1_000_001, due="1 day")
     await fill(conn, FUTURE // 2, first=2_000_001, priority=5, due="1 day")
     await conn.execute("ANALYZE rota.open_jobs")
@@ -216,11 +215,11 @@ async def test_plans_from_a_table_of_the_future_or_of_leases(conn: Connection) -
     for mode in ("generic", "custom"):
         for count in BATCHES:
             assert await faults(conn, mode, count) == []
-        # Each claimed row is a page or so to find and lock, and to write in the table and its indexes.
+        # Each claimed row costs a few pages to find, lock and write in the table and its indexes.
         assert await pages(conn, call("claim", mode, 1)) < 50
         assert await pages(conn, call("claim", mode, 100)) < 100 * 25
     await conn.execute(LEASE_ALL)
-    await conn.execute("VACUUM rota.open_jobs")  # what the test has left behind is not what a plan costs
+    await conn.execute("VACUUM rota.open_jobs")  # The test's dead rows must not count as the cost of a plan.
     for analysed in (False, True):
         if analysed:
             await conn.execute("ANALYZE rota.open_jobs")
@@ -233,20 +232,20 @@ async def test_plans_from_a_table_of_the_future_or_of_leases(conn: Connection) -
             assert await pages(conn, call("sweep", mode, 100)) < 40
 
 
-async def test_bare_successes_reach_their_rows_by_key_where_statistics_know_of_no_lease(conn: Connection) -> None:
+async def test_succeed_uses_the_primary_key_despite_outdated_statistics(conn: Connection) -> None:
     """EXPLAIN does not show the plan inside a function, but it counts its pages."""
     ids = ", ".join(ID % number for number in (1, 25_000, 50_000))
     succeed = f"SELECT refused FROM rota.succeed(ARRAY[{ids}]::uuid[], 'h', NULL)"
     assert len(await conn.fetchval(succeed)) == 3, "its plan is made, and kept, while the table is empty"
     await fill(conn, 50_000)
     await conn.execute(LEASE_ALL)
-    async with undone(conn):
+    async with rolled_back(conn):
         assert await conn.fetchval(succeed) is None
     assert await pages(conn, succeed) < 3 * 40
 
 
-async def test_bare_successes_lock_in_the_order_of_ids(conn: Connection) -> None:
-    """Or they would meet a cancel in a deadlock. Here the heap has another order, and a bitmap looks cheapest."""
+async def test_succeed_locks_rows_in_id_order(conn: Connection) -> None:
+    """Otherwise it could deadlock with a cancel. Here the heap order differs, and a bitmap scan looks cheapest."""
     await conn.execute(
         "INSERT INTO rota.open_jobs (id, kind, payload) "
         "SELECT ('00000000-0000-7000-8000-' || lpad(n::text, 12, '0'))::uuid, 'k', '{}' "
@@ -258,9 +257,11 @@ async def test_bare_successes_lock_in_the_order_of_ids(conn: Connection) -> None
     assert len(written) == 500 and written == sorted(written)
 
 
-async def test_what_a_job_is_asked_costs_no_call(conn: Connection) -> None:
-    """The planner writes `job_ok` out, in a fraction of the time of a call, only while no part of it is less sure than
-    the function says to be; the question stands on the way of every job that is not copied in."""
+async def test_job_ok_is_inlined(conn: Connection) -> None:
+    """Inlining is much faster than a call, and `job_ok` runs for every job that is not enqueued with COPY.
+
+    The planner inlines it only while nothing in its body is more volatile than the function is declared to be.
+    """
     plan = await conn.fetch(
         "EXPLAIN (VERBOSE) SELECT rota.job_ok(kind, payload, dedupe_key, dedupe_scope, run_after, 0, max_tries, place, "
         "NULL) FROM rota.open_jobs"

@@ -1,7 +1,7 @@
-"""What changes while a statement runs: each is held after its snapshot was taken, and others commit meanwhile.
+"""Races: a statement is paused after taking its snapshot, while other statements commit.
 
-A statement under READ COMMITTED reads the rows as they were when it began, but writes them as they are. Here a copy of
-each one waits, before it looks at the first row, for an advisory lock that the test holds.
+Under READ COMMITTED, a statement reads rows as of its start but writes their current versions. These tests run a
+modified copy of each statement, which waits for an advisory lock held by the test before it reads its first row.
 """
 
 import asyncio
@@ -38,12 +38,12 @@ FIRST = {
     "succeed.sql": ("($1, $2, $3)", f"((SELECT $1::uuid[] WHERE {GATE}), $2, $3)"),
     "retry.sql": ("WHERE e.id = $1 FOR UPDATE", f"WHERE e.id = $1 AND {GATE} FOR UPDATE"),
 }
-"""Where these statements can be held; the others look at the clock before they look at a row."""
+"""Where to insert the wait in these statements. The others read the clock before any row, so they wait there."""
 CLOCK = ("now()) AS now", f"(SELECT now() WHERE {GATE})) AS now")
 
 
 class Held(Store):
-    """A store whose statements begin, and wait for the lock before they look at a row."""
+    """A store whose statements wait for the advisory lock before they read a row."""
 
     def __init__(self, database: Database, **options: Any) -> None:
         super().__init__(database, **options)
@@ -57,7 +57,7 @@ class Held(Store):
 
 
 class Race:
-    """One job, a store, and the same store held."""
+    """One job, a normal store, and a store whose statements are paused."""
 
     def __init__(self, store: Store, held: Held, gate: asyncpg.Connection) -> None:
         self.store = store
@@ -70,7 +70,7 @@ class Race:
         return self.job_id
 
     async def leased(self, *, ago_s: float = 0.0, max_tries: int = 3) -> Lease:
-        """Claims one job, as if so long ago."""
+        """Claims one job, as if `ago_s` seconds ago."""
         await self.queued(run_after=datetime(2000, 1, 1, tzinfo=UTC), max_tries=max_tries)
         claimed = await self.claim(self.store, now=datetime.now(UTC) - timedelta(seconds=ago_s))
         assert claimed == [Lease(self.job_id, 1)]
@@ -80,7 +80,7 @@ class Race:
         return [job.lease for job in await store.claim([ClaimRequest("work", 10, LEASE_S, 3)], holder=holder, now=now)]
 
     async def meanwhile(self, slow: Awaitable[Any], *quick: Awaitable[Any]) -> Any:
-        """Starts the slow one, does the quick ones when it has its snapshot, lets it go on, and gives its answer."""
+        """Starts `slow`, runs the `quick` calls once it has its snapshot, then resumes it and returns its result."""
         await self._gate.execute("SELECT pg_advisory_lock($1)", LOCK)
         task = asyncio.ensure_future(slow)
         async with asyncio.timeout(10):
@@ -143,11 +143,11 @@ def _release(store: Store, lease: Lease) -> Awaitable[dict[JobId, State]]:
     return store.release([Release(lease)])
 
 
-# A cancel that comes in between
+# A concurrent cancel
 
 
 @pytest.mark.parametrize("end", [_retry, _release])
-async def test_a_cancel_during_an_end_is_obeyed(race: Race, end: End) -> None:
+async def test_cancel_during_a_requeue_is_honoured(race: Race, end: End) -> None:
     lease = await race.leased()
     written = await race.meanwhile(end(race.held, lease), race.store.cancel([lease.job_id], reason="Not wanted"))
     assert written == {lease.job_id: State.CANCELLED}
@@ -163,7 +163,7 @@ async def test_a_cancel_during_the_sweep_is_obeyed(race: Race) -> None:
     assert (row.state, row.last_error) == (State.CANCELLED, "Not wanted")
 
 
-async def test_a_cancel_during_a_renewal_is_told(race: Race) -> None:
+async def test_cancel_during_a_renewal_is_reported(race: Race) -> None:
     lease = await race.leased()
     kept = await race.meanwhile(race.held.renew([Renewal(lease, LEASE_S, None)]), race.store.cancel([lease.job_id]))
     assert kept == {lease.job_id: True}
@@ -175,12 +175,12 @@ async def test_a_cancel_during_a_claim_wins(race: Race) -> None:
     assert await race.state() is State.CANCELLED
 
 
-# A sweep that comes in between
+# A concurrent sweep
 
 
 @pytest.mark.parametrize("end", [_retry, _done, _succeed, _release])
 @pytest.mark.parametrize("max_tries", [1, 3])
-async def test_an_end_after_the_sweep_is_refused(race: Race, end: End, max_tries: int) -> None:
+async def test_completion_after_the_sweep_is_refused(race: Race, end: End, max_tries: int) -> None:
     lease = await race.leased(ago_s=2 * LEASE_S, max_tries=max_tries)
     assert await race.meanwhile(end(race.held, lease), race.store.sweep()) == {}
     row = await race.row()
@@ -189,25 +189,25 @@ async def test_an_end_after_the_sweep_is_refused(race: Race, end: End, max_tries
 
 
 @pytest.mark.parametrize("end", [_done, _succeed])
-async def test_an_end_after_the_next_claim_is_refused(race: Race, end: End) -> None:
+async def test_completion_after_the_next_claim_is_refused(race: Race, end: End) -> None:
     lease = await race.leased(ago_s=2 * LEASE_S)
     assert await race.meanwhile(end(race.held, lease), race.store.sweep(), race.claim(race.store)) == {}
     assert (await race.row()).lease_epoch == 2
 
 
 async def test_a_renewal_after_the_sweep_is_refused(race: Race) -> None:
-    """Its own time is that of its beginning, when the lease had not run out yet; the row says otherwise."""
+    """The lease was valid when the renewal began, but the row has changed since."""
     lease = await race.leased()
     kept = await race.meanwhile(
         race.held.renew([Renewal(lease, LEASE_S, None)]),
         race.store.sweep(now=datetime.now(UTC) + timedelta(seconds=2 * LEASE_S)),
     )
-    assert kept == {lease.job_id: None}, "its row changed under the statement: it is to ask again"
+    assert kept == {lease.job_id: None}, "the row changed during the statement, so the caller must retry"
     assert await race.store.renew([Renewal(lease, LEASE_S, None)]) == {}
     assert await race.state() is State.QUEUED
 
 
-# Renewals, ends and claims during a sweep
+# Renewals, completions and claims during a sweep
 
 
 async def test_a_renewal_during_the_sweep_keeps_the_job(race: Race) -> None:
@@ -218,7 +218,7 @@ async def test_a_renewal_during_the_sweep_keeps_the_job(race: Race) -> None:
     assert await race.state() is State.LEASED
 
 
-async def test_an_end_during_the_sweep_stands(race: Race) -> None:
+async def test_completion_during_the_sweep_wins(race: Race) -> None:
     lease = await race.leased(ago_s=2 * LEASE_S)
     assert await race.meanwhile(race.held.sweep(), _done(race.store, lease)) == []
     assert await race.state() is State.DONE
@@ -240,26 +240,26 @@ async def test_two_sweeps_take_a_job_once(race: Race) -> None:
 # Claims
 
 
-async def test_a_claim_during_a_claim_takes_the_job_alone(race: Race) -> None:
+async def test_only_one_of_two_concurrent_claims_gets_the_job(race: Race) -> None:
     await race.queued()
     assert await race.meanwhile(race.claim(race.held, holder=HOLDER), race.claim(race.store)) == []
     row = await race.row()
     assert (row.leased_by, row.lease_epoch, row.tries) == (OTHER, 1, 1)
 
 
-async def test_a_claim_during_a_cancel_is_asked_to_stop(race: Race) -> None:
+async def test_job_claimed_during_a_cancel_is_asked_to_stop(race: Race) -> None:
     job_id = await race.queued()
     assert await race.meanwhile(race.held.cancel([job_id]), race.claim(race.store)) == {job_id: State.LEASED}
     assert (await race.row()).cancel_asked_at is not None
 
 
-async def test_an_end_during_a_cancel_stands(race: Race) -> None:
+async def test_completion_during_a_cancel_wins(race: Race) -> None:
     lease = await race.leased()
     assert await race.meanwhile(race.held.cancel([lease.job_id]), _done(race.store, lease)) == {}
     assert await race.state() is State.DONE
 
 
-async def test_what_a_claim_took_during_a_disowning_is_seen_by_the_next(race: Race) -> None:
+async def test_job_claimed_during_a_disown_is_found_by_the_next_one(race: Race) -> None:
     await race.queued()
     assert (
         await race.meanwhile(race.held.disown(OTHER, known=[], before=await race.store.clock()), race.claim(race.store))
@@ -269,27 +269,27 @@ async def test_what_a_claim_took_during_a_disowning_is_seen_by_the_next(race: Ra
     assert await race.store.disown(OTHER, known=[], before=await race.store.clock()) == 1
 
 
-# A person's retry
+# Manual retries
 
 
-async def test_a_claim_during_a_retry(race: Race) -> None:
+async def test_retry_reports_a_job_claimed_meanwhile_as_leased(race: Race) -> None:
     job_id = await race.queued()
-    answer = await race.meanwhile(race.held.retry(job_id), race.claim(race.store))
-    assert answer == Retried(job_id, "leased")
+    result = await race.meanwhile(race.held.retry(job_id), race.claim(race.store))
+    assert result == Retried(job_id, "leased")
 
 
-async def test_a_retry_during_a_retry(race: Race) -> None:
+async def test_concurrent_retries_both_report_queued(race: Race) -> None:
     lease = await race.leased()
     await race.store.finish([Finish(lease, Outcome.FAILED)])
-    answer = await race.meanwhile(race.held.retry(lease.job_id), race.store.retry(lease.job_id))
-    assert answer == Retried(lease.job_id, "queued")
+    result = await race.meanwhile(race.held.retry(lease.job_id), race.store.retry(lease.job_id))
+    assert result == Retried(lease.job_id, "queued")
     assert (await race.row()).tries == 0
 
 
-async def test_a_renewal_that_began_before_its_lease_ran_out_is_refused_once_a_claim_counts_it_no_more(
+async def test_slow_renewal_is_refused_once_a_claim_has_reused_its_slot(
     race: Race,
 ) -> None:
-    """S19, to the letter: a limit is not exceeded by a lease that comes back."""
+    """Otherwise the revived lease would exceed the fleet limit."""
     limits = Limits(fleet=1)
     await race.queued()
     await race.queued()
@@ -309,8 +309,8 @@ async def test_a_renewal_that_began_before_its_lease_ran_out_is_refused_once_a_c
     assert len(claimed) == 1
 
 
-async def test_a_renewal_under_way_counts(race: Race) -> None:
-    """Its row is locked, so it may be extended yet: a claim does not take its place."""
+async def test_lease_that_is_being_renewed_counts_towards_the_limit(race: Race) -> None:
+    """Its row is locked and may still be extended, so a claim must not reuse its slot."""
     limits = Limits(fleet=1)
     await race.queued()
     await race.queued()

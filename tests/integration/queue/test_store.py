@@ -1,6 +1,6 @@
-"""The queue on a real PostgreSQL: what only many connections, open transactions and killed sessions can show.
+"""The store under concurrent connections, open transactions and killed sessions.
 
-What each method does is in `tests/conformance`. S18 and S19 are there too, and S18's cost is in `test_plans.py`.
+The behaviour of each method is tested in `tests/conformance`, and the cost of the statements in `test_plans.py`.
 """
 
 import asyncio
@@ -69,7 +69,7 @@ async def database(target: Target) -> AsyncIterator[Database]:
     try:
         await empty(database)
         yield database
-        # Whatever a test did: no job is in two places, or in a state that does not fit the rest of its row.
+        # After every test, no job is in both tables or in a state that contradicts the rest of its row.
         assert await database.fetch(BROKEN_ROWS) == []
     finally:
         await database.stop()
@@ -80,14 +80,14 @@ def store(database: Database) -> Store:
     return Store(database)
 
 
-def ask(*, free: int = 1000, lease_s: float = LEASE_S, max_tries: int = 3) -> ClaimRequest:
+def claim_request(*, free: int = 1000, lease_s: float = LEASE_S, max_tries: int = 3) -> ClaimRequest:
     return ClaimRequest("work", free, lease_s, max_tries)
 
 
 async def take(store: Store, count: int, *, ago_s: float = 0.0, **one: Any) -> list[ClaimedJob]:
-    """Adds jobs and claims them; with `ago_s`, as if so long ago."""
+    """Adds jobs and claims them, as if `ago_s` seconds ago."""
     await store.enqueue_many([NewJob("work", run_after=datetime(2000, 1, 1, tzinfo=UTC)) for _ in range(count)])
-    claimed = await store.claim([ask(free=count, **one)], holder=HOLDER, now=in_the_past(ago_s))
+    claimed = await store.claim([claim_request(free=count, **one)], holder=HOLDER, now=in_the_past(ago_s))
     assert len(claimed) == count
     return claimed
 
@@ -106,14 +106,14 @@ async def deadlocks(database: Database) -> int:
 
 
 async def eventually(holds: Callable[[], Awaitable[bool]]) -> None:
-    """Waits until something is so; a test that waits in vain fails after 10 s."""
+    """Waits until the condition holds, and fails after 10 s."""
     async with asyncio.timeout(10):
         while not await holds():
             await asyncio.sleep(0.005)
 
 
 async def until_waiting(database: Database, count: int) -> None:
-    """Waits until so many sessions of this database wait for a lock."""
+    """Waits until `count` sessions of this database are waiting for a lock."""
 
     async def waiting() -> bool:
         rows = await database.fetch(
@@ -126,7 +126,7 @@ async def until_waiting(database: Database, count: int) -> None:
 
 @asynccontextmanager
 async def transaction(target: Target) -> AsyncIterator[tuple[asyncpg.Connection, asyncpg.transaction.Transaction]]:
-    """A caller's own connection in a transaction of its own; rolled back unless the test ends it."""
+    """Yields a new connection with an open transaction, which is rolled back unless the test commits it."""
     conn = await asyncpg.connect(target.dsn)
     try:
         open_transaction = conn.transaction()
@@ -139,13 +139,13 @@ async def transaction(target: Target) -> AsyncIterator[tuple[asyncpg.Connection,
 # Claims
 
 
-async def test_claims_at_the_same_time_never_overlap(store: Store) -> None:
+async def test_concurrent_claims_never_get_the_same_job(store: Store) -> None:
     count, rest = 3000, Random(5)
     await store.enqueue_many([NewJob("work", priority=rest.randrange(4)) for _ in range(count)])
 
     async def worker(number: int) -> list[Lease]:
         leases: list[Lease] = []
-        while claimed := await store.claim([ask(free=13 + number)], holder=Holder(f"here:{number}:aa")):
+        while claimed := await store.claim([claim_request(free=13 + number)], holder=Holder(f"here:{number}:aa")):
             assert len(claimed) <= 13 + number
             assert [job.order for job in claimed] == sorted(job.order for job in claimed)
             leases += [job.lease for job in claimed]
@@ -155,15 +155,15 @@ async def test_claims_at_the_same_time_never_overlap(store: Store) -> None:
 
     shares = await asyncio.gather(*(worker(number) for number in range(CONNECTIONS)))
     leases = [lease for share in shares for lease in share]
-    # A row that another claim is looking at is passed over, so a claim may come back empty before all is taken.
-    leases += [job.lease for job in await store.claim([ask()], holder=HOLDER)]
+    # A claim skips locked rows, so it can return nothing while jobs are still queued.
+    leases += [job.lease for job in await store.claim([claim_request()], holder=HOLDER)]
     assert len(leases) == len({lease.job_id for lease in leases}) >= count
     assert {lease.epoch for lease in leases} == {1}
     assert set((await states(store.database)).values()) == {State.LEASED}
 
 
 async def test_a_claim_that_is_cut_off_loses_nothing(store: Store, target: Target) -> None:
-    """S26: there is nothing between 'taken off the queue' and 'recorded as started'."""
+    """Taking a job off the queue and recording its start are one atomic step."""
     await store.enqueue_many([NewJob("work") for _ in range(600)])
     random, killer = Random(6), await asyncpg.connect(target.dsn)
     cut = 0
@@ -172,7 +172,9 @@ async def test_a_claim_that_is_cut_off_loses_nothing(store: Store, target: Targe
             victim = Database(target, size=1)
             await victim.start()
             pid = (await victim.fetch("SELECT pg_backend_pid()"))[0][0]
-            claim = asyncio.create_task(Store(victim).claim([ask(free=20)], holder=Holder(f"dead:{number}:aa")))
+            claim = asyncio.create_task(
+                Store(victim).claim([claim_request(free=20)], holder=Holder(f"dead:{number}:aa"))
+            )
             await asyncio.sleep(random.random() * 0.004)
             await killer.execute("SELECT pg_terminate_backend($1)", pid)
             try:
@@ -189,14 +191,14 @@ async def test_a_claim_that_is_cut_off_loses_nothing(store: Store, target: Targe
         assert cut > 0, "no claim was cut off"
     finally:
         await killer.close()
-    # Whatever was leased comes back by its lease, and runs.
+    # The jobs that were leased are requeued when their leases expire.
     later = datetime.now(UTC) + timedelta(seconds=LEASE_S + 60)
     await store.sweep(now=later)
-    assert len(await store.claim([ask()], holder=HOLDER, now=later)) == 600
+    assert len(await store.claim([claim_request()], holder=HOLDER, now=later)) == 600
 
 
-async def test_a_program_with_a_wrong_clock_changes_nothing(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
-    """S15: an hour ahead, an hour behind; leases, run_after and expiry are the database's (I5)."""
+async def test_skewed_application_clock_has_no_effect(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Leases, due times and expiry use the database's clock."""
     for skew_s in (3600, -3600):
         with monkeypatch.context() as wrong:
             real, real_ns = time.time, time.time_ns
@@ -204,7 +206,7 @@ async def test_a_program_with_a_wrong_clock_changes_nothing(store: Store, monkey
             wrong.setattr(time, "time_ns", lambda skew_s=skew_s, real=real_ns: real() + skew_s * 10**9)
             due = await store.enqueue(NewJob("work"))
             await store.enqueue(NewJob("work", delay_s=60.0))
-            claimed = await store.claim([ask()], holder=HOLDER)
+            claimed = await store.claim([claim_request()], holder=HOLDER)
             assert [job.id for job in claimed] == [due.id]
             assert await store.sweep() == []
             poll = await store.poll(["work"], holder=HOLDER)
@@ -220,20 +222,20 @@ async def test_a_program_with_a_wrong_clock_changes_nothing(store: Store, monkey
             await store.database.fetch("DELETE FROM rota.open_jobs")
 
 
-# Keys (I6)
+# Unique keys
 
 
 def key_of(text: str, scope: Scope) -> Dedupe:
-    """A key of any scope."""
+    """Returns a key with the given scope."""
     return throttle_key(text, window_s=600) if scope is Scope.THROTTLE else Dedupe(text, scope)
 
 
 @pytest.mark.parametrize("scope", list(Scope))
 @pytest.mark.parametrize("first_commits", [False, True], ids=["rollback", "commit"])
-async def test_an_enqueue_waits_for_the_fate_of_its_twin(
+async def test_enqueue_waits_for_an_uncommitted_duplicate(
     store: Store, target: Target, scope: Scope, first_commits: bool
 ) -> None:
-    """S4: five transactions with one key; the first decides late."""
+    """Five transactions use one key, and the first one ends last."""
     job = NewJob("work", dedupe=key_of("key", scope))
 
     async def other() -> Enqueued:
@@ -249,21 +251,20 @@ async def test_an_enqueue_waits_for_the_fate_of_its_twin(
         await until_waiting(store.database, 4)
         assert not any(task.done() for task in others)
         await (first.commit() if first_commits else first.rollback())
-        answers = await asyncio.gather(*others)
-    assert sum(answer.created for answer in answers) == (0 if first_commits else 1)
+        results = await asyncio.gather(*others)
+    assert sum(result.created for result in results) == (0 if first_commits else 1)
     (row,) = await store.database.fetch("SELECT id FROM rota.open_jobs")
-    assert {answer.id for answer in answers} == {row["id"]}
+    assert {result.id for result in results} == {row["id"]}
     assert (row["id"] == added.id) == first_commits
 
 
 @pytest.mark.parametrize(("key", "jobs"), [(open_key("a"), 1), (queued_key("a"), 2)], ids=["open", "queued"])
 async def test_twenty_enqueues_while_a_keyed_job_runs(store: Store, key: Dedupe, jobs: int) -> None:
-    """S20."""
     await store.enqueue(NewJob("work", dedupe=key))
-    assert len(await store.claim([ask()], holder=HOLDER)) == 1
-    answers = await asyncio.gather(*(store.enqueue(NewJob("work", dedupe=key)) for _ in range(20)))
-    assert sum(answer.created for answer in answers) == jobs - 1
-    assert len({answer.id for answer in answers}) == 1
+    assert len(await store.claim([claim_request()], holder=HOLDER)) == 1
+    results = await asyncio.gather(*(store.enqueue(NewJob("work", dedupe=key)) for _ in range(20)))
+    assert sum(result.created for result in results) == jobs - 1
+    assert len({result.id for result in results}) == 1
     assert len(await states(store.database)) == jobs
 
 
@@ -277,34 +278,34 @@ async def test_batches_with_the_same_keys_do_not_deadlock(store: Store) -> None:
         return [added[order.index(key)] for key in keys]
 
     for _ in range(5):
-        answers = await asyncio.gather(*(add(seed) for seed in range(CONNECTIONS)))
-        for same in zip(*answers, strict=True):
-            assert len({answer.id for answer in same}) == 1
+        results = await asyncio.gather(*(add(seed) for seed in range(CONNECTIONS)))
+        for same in zip(*results, strict=True):
+            assert len({result.id for result in same}) == 1
         await store.database.fetch("DELETE FROM rota.open_jobs")
         await store.database.fetch("DELETE FROM rota.forever_keys")
 
 
-async def test_a_key_that_is_freed_while_an_enqueue_looks_at_it(store: Store) -> None:
-    """The holder ends between the insert and the look at who holds the key: then the key is free."""
+async def test_key_freed_during_an_enqueue_creates_at_most_one_job(store: Store) -> None:
+    """The job that holds the key may end between the insert and the lookup of that job."""
     for _ in range(60):
         await store.enqueue(NewJob("work", dedupe=open_key("a")))
-        (job,) = await store.claim([ask()], holder=HOLDER)
+        (job,) = await store.claim([claim_request()], holder=HOLDER)
         ending = asyncio.create_task(store.finish([Finish(job.lease, Outcome.DONE)]))
-        answers = await asyncio.gather(*(store.enqueue(NewJob("work", dedupe=open_key("a"))) for _ in range(4)))
+        results = await asyncio.gather(*(store.enqueue(NewJob("work", dedupe=open_key("a"))) for _ in range(4)))
         assert await ending == {job.id: State.DONE}
-        others = {answer.id for answer in answers if answer.id != job.id}
+        others = {result.id for result in results if result.id != job.id}
         assert len(others) <= 1
-        assert sum(answer.created for answer in answers) == len(others)
+        assert sum(result.created for result in results) == len(others)
         await store.cancel(others)
 
 
-async def test_same_keys_never_stop_a_claim(store: Store) -> None:
-    """S3: retries and fresh jobs of one key among unrelated ones, with several workers and callers."""
-    random, over = Random(8), asyncio.Event()
+async def test_contended_keys_never_block_claims(store: Store) -> None:
+    """Several workers and callers retry and enqueue jobs with the same keys, among unrelated jobs."""
+    random, stop = Random(8), asyncio.Event()
     key_of = {"open": open_key("a"), "queued": queued_key("a")}
 
     async def caller() -> None:
-        while not over.is_set():
+        while not stop.is_set():
             kind = random.choice(["open", "queued"])
             await store.enqueue(NewJob(kind, dedupe=key_of[kind], delay_s=random.choice([None, 0.01])))
             await store.enqueue(NewJob("plain"))
@@ -313,7 +314,7 @@ async def test_same_keys_never_stop_a_claim(store: Store) -> None:
 
     async def worker(number: int) -> int:
         ended = 0
-        while not over.is_set():
+        while not stop.is_set():
             asks = [ClaimRequest(kind, 2, LEASE_S, 3) for kind in ("open", "queued", "plain")]
             claimed = await store.claim(asks, holder=Holder(f"here:{number}:aa"))
             for job in claimed:
@@ -331,15 +332,15 @@ async def test_same_keys_never_stop_a_claim(store: Store) -> None:
     work = [asyncio.create_task(worker(number)) for number in range(4)]
     calls = [asyncio.create_task(caller()) for _ in range(2)]
     await asyncio.sleep(1.5)
-    over.set()
+    stop.set()
     assert all(await asyncio.gather(*work))
     await asyncio.gather(*calls)
 
 
 async def _hold_keyed(store: Store, *, ago_s: float = 0.0) -> tuple[Lease, list[Lease]]:
-    """One leased job with a queued-scope key, and three plain ones."""
+    """Returns one leased job with a queued-scope key, and three without a key."""
     await store.enqueue(NewJob("work", dedupe=queued_key("a")))
-    claimed = await store.claim([ask(max_tries=5)], holder=HOLDER)
+    claimed = await store.claim([claim_request(max_tries=5)], holder=HOLDER)
     others = await take(store, 3, max_tries=5)
     leases = [job.lease for job in claimed + others]
     if ago_s:
@@ -364,12 +365,12 @@ async def _sweep_all(store: Store, keyed: Lease, plain: Sequence[Lease]) -> Any:
 
 
 @pytest.mark.parametrize("end", [_retry_all, _release_all, _sweep_all])
-@pytest.mark.parametrize("twin_commits", [True, False], ids=["commit", "rollback"])
-async def test_an_uncommitted_twin_holds_up_nobody_else(
-    store: Store, target: Target, end: Ended, twin_commits: bool
+@pytest.mark.parametrize("duplicate_commits", [True, False], ids=["commit", "rollback"])
+async def test_uncommitted_duplicate_blocks_no_other_job(
+    store: Store, target: Target, end: Ended, duplicate_commits: bool
 ) -> None:
     keyed, plain = await _hold_keyed(store, ago_s=60 if end is _sweep_all else 0)
-    async with transaction(target) as (conn, twin):
+    async with transaction(target) as (conn, duplicate):
         assert (await store.enqueue(NewJob("work", dedupe=queued_key("a")), conn=conn)).created
         ending = asyncio.create_task(end(store, keyed, plain))
 
@@ -381,19 +382,18 @@ async def test_an_uncommitted_twin_holds_up_nobody_else(
         await until_waiting(store.database, 1)
         assert (await states(store.database))[keyed.job_id] is State.LEASED
         assert not ending.done()
-        await (twin.commit() if twin_commits else twin.rollback())
+        await (duplicate.commit() if duplicate_commits else duplicate.rollback())
         written = await ending
-    fate = State.DONE if twin_commits else State.QUEUED
-    assert written == {keyed.job_id: fate, **{lease.job_id: State.QUEUED for lease in plain}}
-    assert (await states(store.database))[keyed.job_id] is fate
+    expected = State.DONE if duplicate_commits else State.QUEUED
+    assert written == {keyed.job_id: expected, **{lease.job_id: State.QUEUED for lease in plain}}
+    assert (await states(store.database))[keyed.job_id] is expected
 
 
-# Ends that meet
+# Concurrent completions
 
 
 @pytest.mark.parametrize(("max_tries", "lost"), [(1, State.FAILED), (3, State.QUEUED)], ids=["last try", "more tries"])
-async def test_a_sweep_and_a_finish_at_the_same_moment(store: Store, max_tries: int, lost: State) -> None:
-    """S5, 500 times in all: one of the two is first, and the other changes nothing."""
+async def test_exactly_one_of_a_concurrent_sweep_and_finish_wins(store: Store, max_tries: int, lost: State) -> None:
     random, won = Random(9), 0
     for _ in range(250):
         (job,) = await take(store, 1, ago_s=2 * LEASE_S, max_tries=max_tries)
@@ -422,11 +422,11 @@ async def test_a_sweep_and_a_finish_at_the_same_moment(store: Store, max_tries: 
     assert 0 < won < 250, f"the finish was first {won} times: there was no race"
 
 
-async def test_whatever_meets_there_is_no_deadlock(store: Store) -> None:
-    """Every statement over the same jobs at the same time, in any order, under leases that hold or are old."""
+async def test_concurrent_statements_do_not_deadlock(store: Store) -> None:
+    """All statements run concurrently on the same jobs, with both valid and stale leases."""
     before = await deadlocks(store.database)
     leases = [job.lease for job in await take(store, 60)]
-    random, over = Random(10), asyncio.Event()
+    random, stop = Random(10), asyncio.Event()
 
     def some() -> list[Lease]:
         return random.sample(leases, 25)
@@ -447,7 +447,7 @@ async def test_whatever_meets_there_is_no_deadlock(store: Store) -> None:
         await store.cancel([lease.job_id for lease in random.sample(leases, 3)])
 
     async def claim() -> None:
-        wanted = ask(free=20, lease_s=random.choice([0.01, LEASE_S]), max_tries=1000)
+        wanted = claim_request(free=20, lease_s=random.choice([0.01, LEASE_S]), max_tries=1000)
         claimed = await store.claim([wanted], holder=HOLDER)
         if len(claimed) < 10:
             await store.enqueue_many([NewJob("work")] * 20)
@@ -461,7 +461,7 @@ async def test_whatever_meets_there_is_no_deadlock(store: Store) -> None:
 
     async def again_and_again(act: Callable[[], Awaitable[None]]) -> int:
         count = 0
-        while not over.is_set():
+        while not stop.is_set():
             await act()
             count += 1
         return count
@@ -469,26 +469,26 @@ async def test_whatever_meets_there_is_no_deadlock(store: Store) -> None:
     acts = [renew, finish, release, sweep, cancel, claim, claim, retry]
     tasks = [asyncio.create_task(again_and_again(act)) for act in acts]
     await asyncio.sleep(2.5)
-    over.set()
+    stop.set()
     assert all(await asyncio.gather(*tasks))  # a deadlock would be a DatabaseAway
     assert await deadlocks(store.database) == before
 
 
-async def test_a_person_who_clicks_twice(store: Store) -> None:
+async def test_concurrent_retries_all_find_the_job(store: Store) -> None:
     """The second retry begins before the first has committed, and still finds the job."""
     for _ in range(40):
         (job,) = await take(store, 1)
         await store.finish([Finish(job.lease, Outcome.FAILED)])
-        answers = await asyncio.gather(*(store.retry(job.id) for _ in range(4)))
-        assert {answer.outcome for answer in answers} == {"queued"}
+        results = await asyncio.gather(*(store.retry(job.id) for _ in range(4)))
+        assert {result.outcome for result in results} == {"queued"}
         await store.cancel([job.id])
 
 
-async def test_a_retry_while_the_job_is_claimed(store: Store) -> None:
+async def test_retry_concurrent_with_a_claim_finds_the_job(store: Store) -> None:
     for _ in range(40):
         added = await store.enqueue(NewJob("work"))
-        answer, claimed = await asyncio.gather(store.retry(added.id), store.claim([ask()], holder=HOLDER))
-        assert answer.outcome in ("queued", "leased")
+        result, claimed = await asyncio.gather(store.retry(added.id), store.claim([claim_request()], holder=HOLDER))
+        assert result.outcome in ("queued", "leased")
         await store.finish([Finish(job.lease, Outcome.DONE) for job in claimed])
         await store.cancel([added.id])
 
@@ -497,11 +497,11 @@ async def test_a_retry_while_the_job_is_claimed(store: Store) -> None:
 
 
 async def test_an_enqueue_is_part_of_the_callers_transaction(store: Store, target: Target) -> None:
-    heard: list[str] = []
+    notifications: list[str] = []
     async with AsyncExitStack() as stack:
-        ears = await asyncpg.connect(target.dsn)
-        stack.push_async_callback(ears.close)
-        await ears.add_listener(channel("rota"), lambda *said: heard.append(said[-1]))
+        listener = await asyncpg.connect(target.dsn)
+        stack.push_async_callback(listener.close)
+        await listener.add_listener(channel("rota"), lambda *notification: notifications.append(notification[-1]))
         await store.wait(HOLDER, kinds=["work"], seconds=60)
         async with transaction(target) as (conn, own):
             await store.enqueue(NewJob("work"), conn=conn)
@@ -511,19 +511,19 @@ async def test_an_enqueue_is_part_of_the_callers_transaction(store: Store, targe
         assert await states(store.database) == {}
         async with transaction(target) as (conn, own):
             await store.enqueue_many([NewJob("work")] * 3, conn=conn)
-            await ears.execute("SELECT 1")
-            assert heard == []
+            await listener.execute("SELECT 1")
+            assert notifications == []
             await own.commit()
         assert len(await states(store.database)) == 3
 
-        async def told() -> bool:
-            return heard == ["work"]
+        async def notified() -> bool:
+            return notifications == ["work"]
 
-        await eventually(told)
+        await eventually(notified)
 
 
-async def test_a_refused_enqueue_takes_the_callers_change_along(store: Store, target: Target) -> None:
-    """S7: never half a transaction, and never a change that is lost without a word."""
+async def test_failed_enqueue_aborts_the_callers_transaction(store: Store, target: Target) -> None:
+    """The transaction is never half committed, and the caller's change is never lost silently."""
     await store.database.fetch("DROP TABLE IF EXISTS orders")
     await store.database.fetch("CREATE TABLE orders (id integer)")
     async with transaction(target) as (conn, own):
@@ -543,7 +543,7 @@ async def test_a_refused_enqueue_takes_the_callers_change_along(store: Store, ta
     assert [row["id"] for row in rows] == [2]
 
 
-# SQL from anywhere
+# The SQL interface
 
 
 async def test_enqueue_from_plain_sql(store: Store, psql: Callable[[str, str], str]) -> None:
@@ -616,14 +616,14 @@ async def test_enqueue_from_a_trigger(store: Store, target: Target) -> None:
         ("'k', dedupe_key => ''", "needs a dedupe_key of 1 to 500 characters together with a dedupe_scope"),
     ],
 )
-async def test_sql_says_why_it_refuses(store: Store, call: str, reason: str) -> None:
+async def test_sql_enqueue_explains_why_a_job_is_invalid(store: Store, call: str, reason: str) -> None:
     with pytest.raises(asyncpg.InvalidParameterValueError) as caught:
         await store.database.fetch(f"SELECT * FROM rota.enqueue({call})")
     assert str(caught.value).startswith(f"rota: job 1 of this enqueue {reason}")
     assert await states(store.database) == {}
 
 
-async def test_what_the_seed_shows_to_operators_works(store: Store) -> None:
+async def test_typical_operator_queries_work(store: Store) -> None:
     failed, expired, _ = await take(store, 3, max_tries=1)
     await store.finish([Finish(failed.lease, Outcome.FAILED, error="broken")])
     await store.database.fetch(
@@ -653,17 +653,16 @@ async def test_what_the_seed_shows_to_operators_works(store: Store) -> None:
 
 @pytest.mark.parametrize("text", ["a\0b", "a\ud800b"], ids=["U+0000", "lone surrogate"])
 async def test_text_that_cannot_be_stored_is_refused_by_its_field(text: str) -> None:
-    """S7 in the library: before anything is sent."""
+    """The library rejects it before anything is sent."""
     with pytest.raises(PayloadError) as caught:
         encode({"order": {"lines": [{"name": "good"}, {"name": text}]}})
     assert caught.value.path == "$.order.lines[1].name"
 
 
-async def test_payload_and_result_come_back_as_they_were(store: Store) -> None:
-    """S8."""
+async def test_payload_and_result_are_stored_unchanged(store: Store) -> None:
     value = {"typed": "\\u0000 \\ud800 \\\\n", "more": 'emoji 😀👩‍👩‍👧, 漢字, "quotes", \u2028, \x7f\x01', "n": 2**70}
     await store.enqueue(NewJob("work", encode(value), tenant="Ünï😀", trace="\\u0000"))
-    (job,) = await store.claim([ask()], holder=HOLDER)
+    (job,) = await store.claim([claim_request()], holder=HOLDER)
     assert json.loads(job.payload) == value
     assert (job.tenant, job.trace) == ("Ünï😀", "\\u0000")
     await store.renew([Renewal(job.lease, LEASE_S, value)])
@@ -673,29 +672,28 @@ async def test_payload_and_result_come_back_as_they_were(store: Store) -> None:
     assert row.last_error == "\\u0000 😀"
 
 
-async def test_big_payloads_with_a_listener(store: Store, target: Target) -> None:
-    """S9: a NOTIFY carries no payload, so no size of one can break it."""
-    heard: list[str] = []
-    ears = await asyncpg.connect(target.dsn)
+async def test_large_payloads_do_not_break_notifications(store: Store, target: Target) -> None:
+    """A NOTIFY carries only the kind, so the size of the payload does not matter."""
+    notifications: list[str] = []
+    listener = await asyncpg.connect(target.dsn)
     try:
-        await ears.add_listener(channel("rota"), lambda *said: heard.append(said[-1]))
+        await listener.add_listener(channel("rota"), lambda *notification: notifications.append(notification[-1]))
         await store.wait(HOLDER, kinds=["work", "漢" * 200], seconds=60)
         for size in (20_000, 8_000_000):
             await store.enqueue(NewJob("work", encode({"blob": "x" * size})))
         await store.enqueue(NewJob("漢" * 200))
 
-        async def told() -> bool:
-            return heard == ["work", "work", "漢" * 200]
+        async def notified() -> bool:
+            return notifications == ["work", "work", "漢" * 200]
 
-        await eventually(told)
+        await eventually(notified)
     finally:
-        await ears.close()
-    claimed = await store.claim([ask()], holder=HOLDER)
+        await listener.close()
+    claimed = await store.claim([claim_request()], holder=HOLDER)
     assert [len(json.loads(job.payload)["blob"]) for job in claimed] == [20_000, 8_000_000]
 
 
 async def test_long_texts_are_cut_and_stored(store: Store) -> None:
-    """S10."""
     (job,) = await take(store, 1)
     error = cut_text("😀" * 3000 + "\0\ud800")
     await store.finish([Finish(job.lease, Outcome.FAILED, error=error)])
@@ -711,20 +709,18 @@ async def test_nested_payloads(store: Store, depth: int) -> None:
     for _ in range(depth):
         value = [value]
     await store.enqueue(NewJob("work", encode(value)))
-    (job,) = await store.claim([ask()], holder=HOLDER)
+    (job,) = await store.claim([claim_request()], holder=HOLDER)
     assert json.loads(job.payload) == value
 
 
-async def test_a_warm_store_has_its_connections_and_their_plans(target: Target) -> None:
+async def test_warm_prepares_the_hot_statements_on_each_connection(target: Target) -> None:
     database = Database(target, size=3)
     await database.start()
     try:
         store = Store(database)
         await store.warm(HOLDER, connections=2)
         async with database.acquire() as one, database.acquire() as other:
-            planned = (
-                "SELECT count(*) FROM pg_prepared_statements WHERE statement ~ '^-- (Takes the next|Writes the end)'"
-            )
+            planned = "SELECT count(*) FROM pg_prepared_statements WHERE statement ~ '^-- (Claims the next|Ends jobs)'"
             assert [await conn.fetchval(planned) for conn in (one, other)] == [3, 3]
     finally:
         await database.stop()

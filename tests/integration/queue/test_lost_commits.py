@@ -1,6 +1,6 @@
-"""A database that lost its last commits: a standby that was behind took over, or an older state was restored.
+"""A database that lost its last commits, after a failover to a lagging standby or a restore.
 
-Then an epoch is given out a second time, and what a former holder says under it is not for the job of the new one (I3).
+It then issues the same epoch a second time. Writes of the former holder must not affect the new holder's job.
 """
 
 import asyncio
@@ -26,12 +26,12 @@ LOSE = """
                               heartbeat_at = NULL, lease_epoch = lease_epoch - 1, tries = tries - 1
     WHERE id = $1 RETURNING id
 """
-"""The commit of a claim is lost."""
+"""Undoes a claim, as if its commit had been lost."""
 
 
 @dataclass(slots=True)
 class Fork:
-    """One job under one lease that two holders have."""
+    """A job whose lease has been issued to two holders."""
 
     former: Store
     new: Store
@@ -55,39 +55,39 @@ async def fork(any_migrated_dsn: str, request: pytest.FixtureRequest) -> AsyncIt
         await database.stop()
 
 
-def end(lease: Lease, **options: Any) -> Finish:
+def completion(lease: Lease, **options: Any) -> Finish:
     return Finish(lease, Outcome.DONE, result='"late"', **options)
 
 
-SAID: dict[str, Callable[[Store, Lease], Awaitable[Any]]] = {
+WRITES: dict[str, Callable[[Store, Lease], Awaitable[Any]]] = {
     "renew": lambda store, lease: store.renew([Renewal(lease, 60.0, None)]),
-    "finish": lambda store, lease: store.finish([end(lease)]),
+    "finish": lambda store, lease: store.finish([completion(lease)]),
     "succeed": lambda store, lease: store.finish([Finish(lease, Outcome.DONE)]),
-    "finish alone": lambda store, lease: store.finish_each([end(lease)]),
+    "finish alone": lambda store, lease: store.finish_each([completion(lease)]),
     "succeed alone": lambda store, lease: store.finish_each([Finish(lease, Outcome.DONE)]),
-    "finish with more": lambda store, lease: store.finish([end(lease, follow_ups=(NewJob("next"),))]),
+    "finish with more": lambda store, lease: store.finish([completion(lease, follow_ups=(NewJob("next"),))]),
     "retry": lambda store, lease: store.finish([Finish(lease, Outcome.RETRY, wait_s=1.0, error="late")]),
     "release": lambda store, lease: store.release([Release(lease, wait_s=1.0, reason="late")]),
     "unstart": lambda store, lease: store.unstart([lease], per_s=60.0),
 }
 
 
-@pytest.mark.parametrize("said", SAID)
-async def test_a_former_holder_changes_nothing_under_the_same_epoch(fork: Fork, said: str) -> None:
+@pytest.mark.parametrize("write", WRITES)
+async def test_a_former_holder_changes_nothing_under_the_same_epoch(fork: Fork, write: str) -> None:
     (before,) = await fork.new.show(fork.lease.job_id)
-    assert not await SAID[said](fork.former, fork.lease)
+    assert not await WRITES[write](fork.former, fork.lease)
     (after,) = await fork.new.show(fork.lease.job_id)
     assert (after.state, after.leased_by, after.lease_until) == (State.LEASED, NEW, before.lease_until)
-    assert await fork.new.page(JobFilter(kinds=("next",)), limit=1) == [], "nothing follows from an end that is refused"
-    assert await SAID[said](fork.new, fork.lease)
+    assert await fork.new.page(JobFilter(kinds=("next",)), limit=1) == [], "a refused completion adds no follow-up"
+    assert await WRITES[write](fork.new, fork.lease)
 
 
 async def lose_its_claim(bench: Bench, job_id: JobId) -> None:
     await bench.conn.fetchval(LOSE, job_id)
 
 
-async def test_a_run_that_is_under_way_goes_on_under_its_lease(bench: Bench) -> None:
-    """Its own worker claims it anew, and does not run it a second time beside itself."""
+async def test_running_job_is_not_started_twice_when_its_claim_is_lost(bench: Bench) -> None:
+    """Its own worker claims it again, and continues the existing run."""
     go = asyncio.Event()
 
     @bench.app.job(limit=3)
