@@ -14,6 +14,8 @@ from urllib.parse import unquote
 
 import pytest
 
+from rota.demo.ffmpeg_run import run_tool
+from rota.demo.files import publish, writing
 from rota.runners.media.io.tools import find_tools
 from tests.integration.programs import ROTA, Done, mentioning, nothing_runs, run, running
 
@@ -231,3 +233,14 @@ def test_a_demo_that_is_killed_leaves_nothing_running_either(first: Demo, work: 
         program.signal(signal.SIGKILL)
         assert program.status() == -signal.SIGKILL
         nothing_runs(work, timeout_s=60)
+
+
+async def test_a_file_written_by_a_tool_gets_the_users_umask(tmp_path: Path) -> None:
+    previous = os.umask(0o022)
+    try:
+        with writing(tmp_path / "out") as part:
+            await run_tool(["/bin/sh", "-c", 'echo data > "$0"', str(part)], timeout_s=60)
+            await publish(part, tmp_path / "out")
+    finally:
+        os.umask(previous)
+    assert (tmp_path / "out").stat().st_mode & 0o777 == 0o644
