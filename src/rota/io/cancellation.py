@@ -10,7 +10,7 @@ CANCEL_AGAIN_S: Final = 1.0
 Result = TypeVar("Result")
 
 
-async def cancelled(tasks: Collection[asyncio.Task[None]]) -> None:
+async def cancel_and_wait(tasks: Collection[asyncio.Task[None]]) -> None:
     """Cancels tasks repeatedly until all of them have finished.
 
     One cancellation is not always enough. While the database is unavailable, a wait for a connection that fails at the

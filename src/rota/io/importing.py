@@ -41,7 +41,7 @@ def import_app(name: str, app_type: type[T]) -> T:
     """
     source, colon, attribute = name.strip().partition(":")
     if not source or source.strip(".") == "" or (colon and not attribute):
-        raise SettingsError(f"{name!r} names no program: give module:attribute, such as shop:app.")
+        raise SettingsError(f"{name!r} does not name a program: use module:attribute, such as shop:app.")
     if (folder := str(Path.cwd())) not in sys.path:
         sys.path.insert(0, folder)
     module = _import_file(source) if _is_path(source) else _import_module(source)
@@ -59,8 +59,8 @@ def import_app(name: str, app_type: type[T]) -> T:
     if (local := Path(f"{source}.py")).is_file():
         _require_same_file(module, local)
     raise SettingsError(
-        f"{source}:{attribute} is no rota.App{'' if found is None else f' but a {type(found).__name__}'}."
-        + (f" {source}:{min(apps)} is one." if apps else "")
+        f"{source}:{attribute} is not a rota.App{'' if found is None else f' but a {type(found).__name__}'}."
+        + (f" Did you mean {source}:{min(apps)}?" if apps else "")
     )
 
 

@@ -189,9 +189,9 @@ def parse_age(text: str) -> float:
     try:
         seconds = parse_duration(text)
     except ValueError as error:
-        raise ValueError(f"{text!r} is no age: {error}") from None
+        raise ValueError(f"{text!r} is not a valid age: {error}") from None
     if seconds < 0:
-        raise ValueError(f"{text!r} is no age: it is negative")
+        raise ValueError(f"{text!r} is not a valid age: it is negative")
     if seconds > AGE_MAX_S:
         raise ValueError(f"{text!r} is more than a hundred years")
     return seconds

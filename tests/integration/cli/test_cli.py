@@ -145,7 +145,7 @@ def test_a_user_who_may_not_create_the_schema_gets_advice(folder: Path, dsn: str
 def test_invalid_options_are_rejected(rota: Rota) -> None:
     cases: list[tuple[tuple[str, ...], str]] = [
         (("--state", "sleeping"), "Invalid value for '--state'"),
-        (("--older", "soon"), "--older: 'soon' is no age: use a duration such as 30s"),
+        (("--older", "soon"), "--older: 'soon' is not a valid age: use a duration such as 30s"),
         (("--newer", "99999999999d"), "--newer: '99999999999d' is more than a hundred years"),
         (("--limit", "0"), "Invalid value for '--limit'"),
         (("--limit", "10001"), "Invalid value for '--limit'"),

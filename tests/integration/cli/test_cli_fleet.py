@@ -92,7 +92,7 @@ def test_passes_are_paused_and_resumed(rota: Rota, psql: Psql) -> None:
         assert rota.json("passes", "resume", "sweep") == [{"pass": "sweep", "was_paused": True}]
         again = rota("passes", "resume", "sweep", "nightly")
         assert (again.status, again.out) == (1, "sweep was not paused.\nnightly is resumed.\n")
-    refused(rota("passes", "pause", "sweep", "--for", "soon"), "--for: 'soon' is no age", status=2)
+    refused(rota("passes", "pause", "sweep", "--for", "soon"), "--for: 'soon' is not a valid age", status=2)
 
 
 def test_passes_are_listed_without_a_running_worker(rota: Rota) -> None:

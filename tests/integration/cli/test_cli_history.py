@@ -162,7 +162,7 @@ def test_retry_rejects_conflicting_or_incomplete_options(rota: Rota) -> None:
     refused(rota("jobs", "retry"), "Give either job ids or --failed", status=2)
     refused(rota("jobs", "retry", "0197c0de", "--failed"), "Give either job ids or --failed", status=2)
     refused(rota("jobs", "retry", "--kind", "mail"), "add --failed", status=2)
-    refused(rota("jobs", "retry", "--failed", "--since", "soon"), "--since: 'soon' is no age", status=2)
+    refused(rota("jobs", "retry", "--failed", "--since", "soon"), "--since: 'soon' is not a valid age", status=2)
 
 
 def test_a_bulk_retry_with_json_requires_yes(rota: Rota) -> None:

@@ -338,7 +338,7 @@ def test_move_changes_queued_jobs_and_exits_with_1_for_others(rota: Rota) -> Non
     assert (leased.status, leased.out) == (1, f"{ids.leased} is running on {HOLDER} and was not changed\n")
     assert (ended.status, ended.out) == (1, f"{ids.done} has already ended: done\n")
     refused(nothing, "Nothing to change: give --priority, --after, or both.", status=2)
-    refused(no_age, "--after: 'soon' is no age", status=2)
+    refused(no_age, "--after: 'soon' is not a valid age", status=2)
     (queued, waiting) = rota.json("jobs", "show", str(ids.queued), str(ids.waiting))
     assert queued["priority"] == 50
     assert datetime.fromisoformat(waiting["run_after"]) <= datetime.fromisoformat(waiting["now"])

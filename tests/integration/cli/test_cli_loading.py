@@ -91,7 +91,7 @@ def test_a_program_that_is_not_found_gets_one_line(rota: Rota):
         "pkg.gone.store:app": "There is no module 'pkg.gone.store' here.",
         "shop.app": "Did you mean shop:app?",
         ".shop:app": "is a relative module name",
-        "shop.py:other": "shop.py:other is no rota.App. shop.py:app is one.",
+        "shop.py:other": "shop.py:other is not a rota.App. Did you mean shop.py:app?",
         "two.py": "two.py has several apps (one, two): name one, as in two.py:one.",
         "queue.py": "the module name 'queue' is taken by",
         "queue:app": "the module name 'queue' is taken by",

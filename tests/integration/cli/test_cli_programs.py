@@ -41,13 +41,13 @@ def test_programs_that_cannot_be_run_are_refused(rota: Rota) -> None:
     )
     (folder / "shape.py").write_text("import rota\napp = rota.App()\n@app.job()\ndef f(a, b, c): ...")
     cases = [
-        (":app", "':app' names no program: give module:attribute, such as shop:app."),
-        ("shop:", "names no program"),
+        (":app", "':app' does not name a program: use module:attribute, such as shop:app."),
+        ("shop:", "does not name a program"),
         ("nowhere:app", "There is no module 'nowhere' here. Run this in the folder that holds it, or set PYTHONPATH."),
         ("shop.more:app", "There is no module 'shop.more' here."),
-        ("shop:other", "shop:other is no rota.App. shop:app is one."),
-        ("shop:hello", "shop:hello is no rota.App but a function."),
-        ("shop:app.job", "shop:app.job is no rota.App but a method."),
+        ("shop:other", "shop:other is not a rota.App. Did you mean shop:app?"),
+        ("shop:hello", "shop:hello is not a rota.App but a function."),
+        ("shop:app.job", "shop:app.job is not a rota.App but a method."),
         ("twice:app", "The kind 'a' has two handlers."),
         ("shape:app", "The handler of kind 'f' takes (a, b, c); it may take (ctx, payload), (ctx) or nothing."),
         ("empty:app", "This app has no handlers"),
@@ -55,7 +55,7 @@ def test_programs_that_cannot_be_run_are_refused(rota: Rota) -> None:
     for (_, message), done in zip(cases, rota.each(*(("worker", name) for name, _ in cases)), strict=True):
         refused(done, message, status=2)
     refused(rota("worker", "shop:app", "--processes", "0"), "Invalid value for '--processes'", status=2)
-    refused(rota("dev", "shop:other"), "shop:other is no rota.App.", status=2)
+    refused(rota("dev", "shop:other"), "shop:other is not a rota.App.", status=2)
 
 
 @pytest.mark.parametrize("options", [["--alone"], []])

@@ -92,7 +92,7 @@ class Demo:
 
     def commands(self) -> list[list[str]]:
         """Returns the follow-up commands that the demo suggests."""
-        return [shlex.split(line) for line in self.done.out.partition("Look further:\n")[2].splitlines()]
+        return [shlex.split(line) for line in self.done.out.partition("Next steps:\n")[2].splitlines()]
 
 
 def demo(work: Path, *args: str | Path) -> Demo:

@@ -229,5 +229,5 @@ def test_the_demo_runs_from_the_installed_wheel(installed: Installation) -> None
     assert "\n5 of 5 jobs done in " in done.out
     assert (installed.folder / "work/rota-demo/results/index.html").is_file()
     nothing_runs(installed.folder)
-    suggestion = done.out.partition("Look further:\n")[2].splitlines()[0]
+    suggestion = done.out.partition("Next steps:\n")[2].splitlines()[0]
     assert suggestion.split()[0].endswith("/bin/rota") and " jobs list --dsn embedded:" in suggestion

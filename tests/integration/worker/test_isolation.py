@@ -105,7 +105,7 @@ async def test_a_child_answers_and_serves_again(migrated_dsn: str) -> None:
         ("fail at length", "failed", 1, "for good for good"),
         ("fail by a wait without end", "failed", 1, "What the handler returned cannot be handed to its worker"),
         ("fail garbling", "failed", 2, "The child process could not be understood and was killed: a frame of"),
-        ("fail by too much", "failed", 1, "bytes, with the jobs that follow it; at most"),
+        ("fail by too much", "failed", 1, "bytes, including its follow-up jobs; at most"),
         ("not-json", "failed", 1, "The result cannot be stored: $ is a object"),
         ("die", "failed", 2, "The child process ended in the middle of the job (exit status 9)"),
     ],

@@ -21,9 +21,9 @@ async def test_a_task_that_misses_its_cancellation_is_cancelled_again(monkeypatc
     task = asyncio.create_task(ignores_first_cancellation())
     await asyncio.sleep(0)
     async with asyncio.timeout(30):
-        await cancellation.cancelled([task])
+        await cancellation.cancel_and_wait([task])
     assert task.cancelled() and missed
 
 
 async def test_an_empty_collection_returns_at_once() -> None:
-    await cancellation.cancelled([])
+    await cancellation.cancel_and_wait([])

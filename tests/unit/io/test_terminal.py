@@ -195,7 +195,7 @@ def test_ages_are_parsed(text: str, seconds: float) -> None:
 
 @pytest.mark.parametrize("text", ["", "soon", "-5", "1,5h", "nan", "inf", "5\n6"])
 def test_an_invalid_age_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match="is no age: "):
+    with pytest.raises(ValueError, match="is not a valid age: "):
         parse_age(text)
 
 

@@ -297,7 +297,7 @@ def _report(
     page = folder / "results" / "index.html"
     rota, dsn = _rota_command(), shlex.quote(f"embedded:{folder / 'postgres'}")
     example = next((row for row in rows if row.tries > 1), rows[0])
-    console.print(f"\nResults: {page}\n\nLook further:", soft_wrap=True)
+    console.print(f"\nResults: {page}\n\nNext steps:", soft_wrap=True)
     for command in (
         f"{rota} jobs list --dsn {dsn}",
         f"{rota} jobs show {str(example.id)[:18]} --dsn {dsn}",

@@ -26,7 +26,7 @@ from rota.ids import Holder, JobId, new_holder
 from rota.interfaces.commands import Call, Commands, ExecCapacity
 from rota.interfaces.sessions import Sessions
 from rota.io.backoff import Backoff
-from rota.io.cancellation import cancelled
+from rota.io.cancellation import cancel_and_wait
 from rota.io.clock import lease_clock
 from rota.io.host import cpu_count
 from rota.io.logs.log import get_logger
@@ -278,7 +278,7 @@ class Worker:
             await self._drain(claiming)
             raise
         finally:
-            await cancelled({*loops, completing, *self._asides.tasks})
+            await cancel_and_wait({*loops, completing, *self._asides.tasks})
 
     async def _say_farewell(self, heart: HeartbeatThread) -> None:
         if len(self._crew) and not self._options.ends_process:

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import msgspec
 
-from rota.io.cancellation import cancelled
+from rota.io.cancellation import cancel_and_wait
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.metrics import ExecStats, Family, Metric, collect
@@ -254,7 +254,7 @@ class _CachedQuery:
     async def stop(self) -> None:
         """Cancels the query if it is running."""
         if self._task is not None:
-            await cancelled([self._task])
+            await cancel_and_wait([self._task])
 
     async def _run(self) -> None:
         started = self._clock()

@@ -18,7 +18,7 @@ import msgspec
 from starlette.routing import BaseRoute
 
 from rota.errors import DatabaseAway, SettingsError
-from rota.io.cancellation import cancelled
+from rota.io.cancellation import cancel_and_wait
 from rota.io.logs.log import get_logger
 from rota.io.net.server import ListenAddress, is_loopback
 from rota.io.net.tls import trusted_gateways
@@ -181,7 +181,7 @@ class Replica:
         """Says goodbye to the runners, who keep their jobs and dial another replica; safe to repeat."""
         if self._server is None:
             return
-        await cancelled(self._tasks)
+        await cancel_and_wait(self._tasks)
         await self._server.exchange.stop()
         await self._server.stop()
         await self._database.stop()

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Hashable
 from typing import Final, Generic, TypeVar
 
-from rota.io.cancellation import cancelled
+from rota.io.cancellation import cancel_and_wait
 from rota.io.logs.log import get_logger
 
 STOP_S: Final = 5.0
@@ -52,7 +52,7 @@ class WriteQueue:
         """Waits a little for what is to be written, then drops the rest."""
         if self._tasks:
             _, late = await asyncio.wait(set(self._tasks), timeout=STOP_S)
-            await cancelled(late)
+            await cancel_and_wait(late)
 
 
 class Batcher(Generic[Item]):
