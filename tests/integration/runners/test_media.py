@@ -1,6 +1,6 @@
-"""The demo's media work on real ffmpeg: what it makes, what it refuses, and that nothing of it stays behind.
+"""The demo's media functions on a real ffmpeg: their results, their errors, and their cleanup.
 
-The clips are small (a second or two of 320 by 180), so that the whole file takes well under half a minute.
+The clips are small (a second or two at 320 by 180), so the whole file runs in well under half a minute.
 """
 
 import asyncio
@@ -29,20 +29,20 @@ from rota.errors import MediaError
 from rota.io.process import command
 from rota.runners.media.io.tools import Tools, ffmpeg_argv, find_tools
 
-PATIENCE_S = 20.0  # for what takes milliseconds on a machine that is not busy
+TIMEOUT_S = 20.0  # a timeout for things that take milliseconds on an idle machine
 
-FIVE = ["probe", "contact_sheet", "loudness", "transcode", "waveform"]
+FUNCTIONS = ["probe", "contact_sheet", "loudness", "transcode", "waveform"]
 
 
 @pytest.fixture(scope="module")
 def tools() -> Tools:
-    """The installed ffmpeg, or that of the media extra where there is none."""
+    """The installed ffmpeg, or else the one from the media extra."""
     return find_tools(os.environ.get("ROTA_FFMPEG"))
 
 
 @pytest.fixture(scope="module")
 def clips(tools: Tools, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    """A folder of small clips, made once."""
+    """A folder of small clips, generated once."""
     folder = tmp_path_factory.mktemp("clips")
     picture = ["-f", "lavfi", "-i", "testsrc2=size=320x180:rate=25:duration=2"]
     sound = ["-f", "lavfi", "-i", "aevalsrc=0.1*sin(2000*PI*t):sample_rate=48000:duration=2"]
@@ -77,12 +77,12 @@ def clips(tools: Tools, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pa
 
 
 def make(tools: Tools, path: Path, *args: str | Path) -> None:
-    """Make a file with ffmpeg itself, without anything of Rota."""
+    """Creates a file by running ffmpeg directly, without Rota's code."""
     subprocess.run([tools.ffmpeg, "-v", "error", *args, path], check=True, stdin=subprocess.DEVNULL)
 
 
 def stream_hashes(path: Path, tools: Tools) -> bytes:
-    """What is in a result; ffmpeg interleaves picture and sound as its threads happen to run, so the bytes differ."""
+    """Returns a hash per stream. The file's bytes vary, because interleaving depends on thread timing."""
     if path.read_bytes().startswith(b"\x89PNG"):
         return path.read_bytes()
     argv = [tools.ffmpeg, "-v", "error", "-i", path, "-c", "copy", "-f", "streamhash", "-"]
@@ -90,7 +90,7 @@ def stream_hashes(path: Path, tools: Tools) -> bytes:
 
 
 def streams_and_frames(path: Path, tools: Tools) -> bytes:
-    """What a film is made of: its streams, their sizes and lengths, and how many frames can be decoded of each."""
+    """Returns the codec, dimensions, duration and number of decodable frames of each stream."""
     entries = "stream=codec_name,width,height,duration,sample_rate,nb_read_frames"
     argv = [tools.ffprobe, "-v", "error", "-count_frames", "-show_entries", entries, "-of", "csv", path]
     found = subprocess.run(argv, check=True, capture_output=True, stdin=subprocess.DEVNULL).stdout
@@ -107,42 +107,42 @@ def names(folder: Path | str) -> list[str]:
 
 
 async def run_one(name: str, path: Path | str, out: Path, tools: Tools) -> object:
-    """One of the five by its name; `out` is given to those that write."""
+    """Runs one of the demo's media functions by name. `out` is passed to those that write a file."""
     if name in ("probe", "loudness"):
         return await getattr(media, name)(path, tools=tools)
     return await getattr(media, name)(path, out, tools=tools)
 
 
 def described(path: Path, tools: Tools) -> dict[str, str]:
-    """What ffprobe itself says of the first stream of a result."""
+    """Returns ffprobe's description of a file's first stream."""
     argv = [tools.ffprobe, "-v", "error", "-of", "json", "-show_streams", path]
     streams = json.loads(subprocess.run(argv, check=True, capture_output=True).stdout)["streams"]
     return {key: str(value) for key, value in streams[0].items()}
 
 
-def eventually(holds: Callable[[], object], what: str) -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    while not holds():
-        assert time.monotonic() < deadline, what
+def eventually(condition: Callable[[], object], failure_message: str) -> None:
+    deadline = time.monotonic() + TIMEOUT_S
+    while not condition():
+        assert time.monotonic() < deadline, failure_message
         time.sleep(0.01)
 
 
 def is_gone(pid: int) -> bool:
-    """Ended; a zombie whose parent (whoever took it over) has not looked yet has ended too."""
+    """Returns whether a process has exited. A zombie that has not been reaped yet counts as exited."""
     try:
         return psutil.Process(pid).status() == psutil.STATUS_ZOMBIE
     except psutil.NoSuchProcess:
         return True
 
 
-# --- what it makes ---
+# Results
 
 
 async def test_probe(clips: Path, tools: Tools) -> None:
-    told: list[float] = []
+    fractions: list[float] = []
 
     async def progress(fraction: float) -> None:
-        told.append(fraction)
+        fractions.append(fraction)
 
     facts = await media.probe(clips / "clip.mp4", tools=tools, progress=progress)
 
@@ -153,18 +153,18 @@ async def test_probe(clips: Path, tools: Tools) -> None:
     assert facts["codecs"] == ["h264", "aac"]
     assert facts["size_bytes"] == (clips / "clip.mp4").stat().st_size
     assert [stream["summary"] for stream in facts["streams"]] == ["h264 320×180 25 fps", "aac 48 kHz mono"]
-    assert told == [1.0]
+    assert fractions == [1.0]
     json.dumps(facts, allow_nan=False)
 
 
-async def test_probe_tells_the_picture_as_it_is_shown(clips: Path, tools: Tools, tmp_path: Path) -> None:
+async def test_probe_reports_the_display_dimensions(clips: Path, tools: Tools, tmp_path: Path) -> None:
     turned = tmp_path / "turned.mp4"
     turn = ["-display_rotation", "90", "-i", clips / "clip.mp4", "-c", "copy"]
     can_turn = succeeds([tools.ffmpeg, "-v", "error", *turn, turned])
     stretched = await media.probe(clips / "stretched.mkv", tools=tools)
 
     assert (stretched["width"], stretched["height"]) == (427, 180)
-    if can_turn:  # ffmpeg before 6 cannot make one
+    if can_turn:  # ffmpeg before version 6 cannot create a rotated file
         facts = await media.probe(turned, tools=tools)
         assert (facts["width"], facts["height"]) == (180, 320)
         result = await media.transcode(turned, tmp_path / "out.mp4", tools=tools)
@@ -172,10 +172,10 @@ async def test_probe_tells_the_picture_as_it_is_shown(clips: Path, tools: Tools,
 
 
 async def test_contact_sheet(clips: Path, tools: Tools, tmp_path: Path) -> None:
-    told: list[float] = []
+    fractions: list[float] = []
 
     async def progress(fraction: float) -> None:
-        told.append(fraction)
+        fractions.append(fraction)
 
     result = await media.contact_sheet(clips / "clip.mp4", tmp_path / "sheet.jpg", tools=tools, progress=progress)
 
@@ -186,9 +186,9 @@ async def test_contact_sheet(clips: Path, tools: Tools, tmp_path: Path) -> None:
     jpeg = described(tmp_path / "sheet.jpg", tools)
     assert (jpeg["codec_name"], jpeg["width"], jpeg["height"]) == ("mjpeg", "1300", "556")
     assert result["size_bytes"] == (tmp_path / "sheet.jpg").stat().st_size
-    assert len(told) == 13
-    assert told == sorted(told)
-    assert told[-1] == 1.0
+    assert len(fractions) == 13
+    assert fractions == sorted(fractions)
+    assert fractions[-1] == 1.0
 
 
 async def test_contact_sheet_of_upright_and_of_short_video(clips: Path, tools: Tools, tmp_path: Path) -> None:
@@ -204,7 +204,7 @@ async def test_contact_sheet_of_upright_and_of_short_video(clips: Path, tools: T
     assert single["at_s"] == [0.0]
 
 
-async def test_sound_that_outlasts_the_picture_is_no_damage(clips: Path, tools: Tools, tmp_path: Path) -> None:
+async def test_audio_longer_than_the_video_is_not_treated_as_damage(clips: Path, tools: Tools, tmp_path: Path) -> None:
     path = tmp_path / "long sound.mkv"
     args = ["-i", clips / "mute.mp4", "-f", "lavfi", "-i", "sine=duration=6", "-c:v", "copy", "-c:a", "aac"]
     make(tools, path, *args)
@@ -216,7 +216,7 @@ async def test_sound_that_outlasts_the_picture_is_no_damage(clips: Path, tools: 
     assert (await media.transcode(path, tmp_path / "out.mp4", tools=tools))["duration_s"] == pytest.approx(6, abs=0.2)
 
 
-async def test_pictures_that_stand_still_are_no_damage(tools: Tools, tmp_path: Path) -> None:
+async def test_long_still_frames_are_not_treated_as_damage(tools: Tools, tmp_path: Path) -> None:
     path = tmp_path / "slides.mp4"
     slides = "testsrc2=size=320x180:rate=1:duration=3,setpts=if(eq(N\\,0)\\,0\\,10/TB)"  # one at 0 s, one at 10 s
     make(tools, path, "-f", "lavfi", "-i", slides, "-fps_mode", "vfr", "-c:v", "libx264", "-preset", "ultrafast")
@@ -255,23 +255,23 @@ async def test_loudness_of_silence_can_be_stored_as_json(clips: Path, tools: Too
 
 async def test_transcode(clips: Path, tools: Tools, tmp_path: Path) -> None:
     out = tmp_path / "new folder" / "out.mp4"
-    told: list[float] = []
+    fractions: list[float] = []
 
     async def progress(fraction: float) -> None:
-        told.append(fraction)
+        fractions.append(fraction)
 
     result = await media.transcode(clips / "clip.mkv", out, tools=tools, progress=progress)
 
-    assert (result["width"], result["height"]) == (320, 180)  # never larger
+    assert (result["width"], result["height"]) == (320, 180)  # the video is never upscaled
     assert result["video_encoder"] == "libx264"
     assert result["audio_encoder"] == "aac"
     assert result["duration_s"] == pytest.approx(2.0, abs=0.15)
     whole = out.read_bytes()
     assert result["size_bytes"] == len(whole)
-    assert 0 < whole.index(b"moov") < whole.index(b"mdat")  # it plays before it is all loaded
+    assert 0 < whole.index(b"moov") < whole.index(b"mdat")  # the index comes first, for streaming
     assert described(out, tools)["pix_fmt"] == "yuv420p"
-    assert told == sorted(told)
-    assert told[-1] == 1.0
+    assert fractions == sorted(fractions)
+    assert fractions[-1] == 1.0
 
 
 @pytest.mark.parametrize(
@@ -283,7 +283,7 @@ async def test_transcode_sizes(name: str, size: tuple[int, int], clips: Path, to
     assert (result["width"], result["height"]) == size
 
 
-async def test_transcode_of_sound_alone(clips: Path, tools: Tools, tmp_path: Path) -> None:
+async def test_transcode_of_audio_only(clips: Path, tools: Tools, tmp_path: Path) -> None:
     result = await media.transcode(clips / "tone.wav", tmp_path / "out.mp4", tools=tools)
 
     assert (result["width"], result["video_encoder"], result["audio_encoder"]) == (None, None, "aac")
@@ -298,10 +298,10 @@ async def test_waveform(clips: Path, tools: Tools, tmp_path: Path) -> None:
     assert struct.unpack(">II", file[16:24]) == (1200, 200)
     pixels = zlib.decompress(file[file.index(b"IDAT") + 4 : file.index(b"IEND") - 8])
     opaque = sum(alpha > 0 for alpha in pixels[4::4])
-    assert opaque > 1200  # a tone has at least a line
+    assert opaque > 1200  # a tone draws at least one pixel per column
 
 
-async def test_what_is_not_there_is_skipped_and_writes_nothing(clips: Path, tools: Tools, tmp_path: Path) -> None:
+async def test_a_missing_stream_is_skipped_without_output(clips: Path, tools: Tools, tmp_path: Path) -> None:
     out = tmp_path / "out"
 
     assert await media.contact_sheet(clips / "tone.wav", out, tools=tools) == {"skipped": "no video"}
@@ -311,9 +311,9 @@ async def test_what_is_not_there_is_skipped_and_writes_nothing(clips: Path, tool
 
 
 @pytest.mark.parametrize("name", ["contact_sheet", "transcode", "waveform"])
-async def test_second_run_makes_the_same_again(name: str, clips: Path, tools: Tools, tmp_path: Path) -> None:
+async def test_a_second_run_produces_the_same_output(name: str, clips: Path, tools: Tools, tmp_path: Path) -> None:
     out = tmp_path / "out"
-    # An encoder with several threads on a busy machine may choose other bits for the same pictures.
+    # A multi-threaded encoder on a busy machine may encode the same frames differently.
     made = streams_and_frames if name == "transcode" else stream_hashes
     await run_one(name, clips / "clip.mp4", out, tools)
     content = made(out, tools)
@@ -324,7 +324,7 @@ async def test_second_run_makes_the_same_again(name: str, clips: Path, tools: To
     assert names(tmp_path) == ["out"]
 
 
-async def test_samples_are_made_once_and_are_what_they_say(
+async def test_samples_are_generated_once_with_the_declared_properties(
     tools: Tools, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     short = tuple(replace(sample, length_s=1) for sample in samples._SAMPLES)
@@ -346,7 +346,7 @@ async def test_samples_are_made_once_and_are_what_they_say(
     assert [fact["audio_index"] is not None for fact in facts] == [True, True, True, True, False]
 
 
-# --- names and files that are not what they seem ---
+# Unusual names and misleading files
 
 
 @pytest.mark.parametrize(
@@ -364,12 +364,12 @@ async def test_samples_are_made_once_and_are_what_they_say(
         "a" * 251 + ".mp4",
     ],
 )
-async def test_any_name_is_only_a_name(
+async def test_special_characters_in_file_names_are_not_interpreted(
     name: str, clips: Path, tools: Tools, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
     os.link(clips / "clip.mp4", name)
-    out = Path("out") / name  # relative, as a person gives it
+    out = Path("out") / name  # a relative path, as a user would give it
 
     assert (await media.probe(name, tools=tools))["width"] == 320
     assert (await media.transcode(name, out, tools=tools))["width"] == 320
@@ -378,9 +378,9 @@ async def test_any_name_is_only_a_name(
     assert os.listdir(".") in (["out", name], [name, "out"])
 
 
-@pytest.mark.parametrize("name", FIVE)
+@pytest.mark.parametrize("name", FUNCTIONS)
 @pytest.mark.parametrize("content", ["just text\n", "", "ftypisom" * 500, b"\x00\x00\x00\x18ftypmp42" + bytes(5000)])
-async def test_broken_file_is_an_error_that_names_it(
+async def test_a_malformed_file_raises_an_error_that_names_it(
     name: str, content: str | bytes, tools: Tools, tmp_path: Path
 ) -> None:
     path = tmp_path / "broken.mp4"
@@ -395,7 +395,7 @@ async def test_broken_file_is_an_error_that_names_it(
 
 @pytest.mark.parametrize("name", ["contact_sheet", "loudness", "transcode", "waveform"])
 @pytest.mark.parametrize("clip", ["cut clip.mp4", "cut clip.mkv", "nicked clip.mp4", "nicked clip.mkv"])
-async def test_file_cut_short_never_looks_whole(
+async def test_a_truncated_file_raises_and_keeps_the_previous_output(
     name: str, clip: str, clips: Path, tools: Tools, tmp_path: Path
 ) -> None:
     out = tmp_path / "out"
@@ -408,7 +408,7 @@ async def test_file_cut_short_never_looks_whole(
     assert names(tmp_path) == ["out"]
 
 
-@pytest.mark.parametrize("name", FIVE)
+@pytest.mark.parametrize("name", FUNCTIONS)
 @pytest.mark.parametrize("lure", ["list.mp4", "list.m3u8", "concat.mp4", "list.mpd"])
 async def test_a_playlist_is_not_followed(name: str, lure: str, clips: Path, tools: Tools, tmp_path: Path) -> None:
     secret = tmp_path / "secret.ts"
@@ -425,7 +425,7 @@ async def test_a_playlist_is_not_followed(name: str, lure: str, clips: Path, too
     }
     path = tmp_path / lure
     path.write_text(texts[lure])
-    if lure in ("list.m3u8", "concat.mp4"):  # the lure works on an ffmpeg that is only kept to files
+    if lure in ("list.m3u8", "concat.mp4"):  # a protocol whitelist alone would follow these
         argv = [tools.ffprobe, "-v", "error", "-protocol_whitelist", "file", "-i", path]
         assert succeeds(argv)
 
@@ -433,7 +433,7 @@ async def test_a_playlist_is_not_followed(name: str, lure: str, clips: Path, too
         await run_one(name, path, tmp_path / "out", tools)
 
 
-async def test_what_is_no_file_is_not_opened(clips: Path, tools: Tools, tmp_path: Path) -> None:
+async def test_anything_but_a_regular_file_is_not_opened(clips: Path, tools: Tools, tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe.mp4")
 
     with pytest.raises(MediaError, match=r"missing\.mp4 cannot be read: No such file"):
@@ -445,7 +445,7 @@ async def test_what_is_no_file_is_not_opened(clips: Path, tools: Tools, tmp_path
         await media.probe("a\0b.mp4", tools=tools)
 
 
-async def test_results_that_cannot_be_written(clips: Path, tools: Tools, tmp_path: Path) -> None:
+async def test_unwritable_outputs_are_reported(clips: Path, tools: Tools, tmp_path: Path) -> None:
     (tmp_path / "folder.mp4").mkdir()
     (tmp_path / "file").write_text("")
     own = tmp_path / "own.mp4"
@@ -461,21 +461,21 @@ async def test_results_that_cannot_be_written(clips: Path, tools: Tools, tmp_pat
     assert own.read_bytes() == (clips / "clip.mp4").read_bytes()
 
 
-# --- how a run ends ---
+# Stopping and cleanup
 
 
 def python(program: str) -> list[str]:
     return [sys.executable, "-I", "-c", textwrap.dedent(program)]
 
 
-async def test_much_output_neither_hangs_nor_is_kept() -> None:
+async def test_large_output_is_truncated_and_does_not_block() -> None:
     program = """
         import sys
         for n in range(10):
             sys.stderr.write(f"err {n} " + "x" * 1_000_000 + chr(10))
             sys.stdout.write(f"out {n} " + "x" * 1_000_000 + chr(10))
     """
-    result = await run_tool(python(program), timeout_s=PATIENCE_S)
+    result = await run_tool(python(program), timeout_s=TIMEOUT_S)
 
     assert result.stdout_cut
     assert result.stderr_cut
@@ -486,15 +486,15 @@ async def test_much_output_neither_hangs_nor_is_kept() -> None:
     assert result.stderr.endswith("x\n")
 
 
-async def test_failure_says_why() -> None:
+async def test_a_failure_reports_its_reason() -> None:
     with pytest.raises(MediaError, match=r"^python\S* on a\.mp4 failed: no such codec\.$"):
-        await run_tool(python("import sys; sys.exit('[error] no such codec')"), timeout_s=PATIENCE_S, about="a.mp4")
+        await run_tool(python("import sys; sys.exit('[error] no such codec')"), timeout_s=TIMEOUT_S, about="a.mp4")
     with pytest.raises(MediaError, match="failed: exit code 7, and it gave no reason"):
-        await run_tool(python("import sys; sys.exit(7)"), timeout_s=PATIENCE_S)
+        await run_tool(python("import sys; sys.exit(7)"), timeout_s=TIMEOUT_S)
     with pytest.raises(MediaError, match=r"was ended by signal 9 \(Killed\); the machine may be short of memory"):
-        await run_tool(python("import os; os.kill(os.getpid(), 9)"), timeout_s=PATIENCE_S)
+        await run_tool(python("import os; os.kill(os.getpid(), 9)"), timeout_s=TIMEOUT_S)
     with pytest.raises(MediaError, match="cannot be started"):
-        await run_tool(["/nowhere/ffmpeg"], timeout_s=PATIENCE_S)
+        await run_tool(["/nowhere/ffmpeg"], timeout_s=TIMEOUT_S)
 
 
 async def test_the_tool_gets_no_stdin_no_tty_and_no_environment(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -503,13 +503,13 @@ async def test_the_tool_gets_no_stdin_no_tty_and_no_environment(monkeypatch: pyt
         import os, sys
         print(repr(sys.stdin.read()), sorted(set(os.environ) - {"LC_CTYPE"}), os.getsid(0) == os.getpid())
     """
-    result = await run_tool(python(program), timeout_s=PATIENCE_S)
+    result = await run_tool(python(program), timeout_s=TIMEOUT_S)
 
     assert result.stdout == b"'' ['LC_ALL', 'PATH'] True\n"
 
 
-async def start_family(tmp_path: Path, **options: object) -> tuple[asyncio.Task[object], list[int]]:
-    """Run a tool that ignores SIGTERM and has a child that does too; gives the run and both process ids."""
+async def start_with_child(tmp_path: Path, **options: object) -> tuple[asyncio.Task[object], list[int]]:
+    """Starts a tool and a child of it that both ignore SIGTERM. Returns the run and both process IDs."""
     family = tmp_path / "family"
     program = f"""
         import os, signal, subprocess, sys, time
@@ -522,58 +522,56 @@ async def start_family(tmp_path: Path, **options: object) -> tuple[asyncio.Task[
         time.sleep(600)
     """
     run: asyncio.Task[object] = asyncio.create_task(run_tool(python(program), **options))  # type: ignore[arg-type]
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while not family.exists():
         assert time.monotonic() < deadline
         await asyncio.sleep(0.01)
     return run, [int(pid) for pid in family.read_text().split()]
 
 
-async def test_cancel_kills_the_whole_group_though_it_ignores_sigterm(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_cancelling_kills_processes_that_ignore_sigterm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(command, "TERM_GRACE_S", 0.1)
-    run, pids = await start_family(tmp_path, timeout_s=600)
+    run, pids = await start_with_child(tmp_path, timeout_s=600)
 
     run.cancel()
     await asyncio.sleep(0)
-    run.cancel()  # a second one does not make it leave early
+    run.cancel()  # a second cancellation must not cut the cleanup short
     with pytest.raises(asyncio.CancelledError):
         await run
 
-    assert not psutil.pid_exists(pids[0])  # gone and reaped when the call is left
-    eventually(lambda: is_gone(pids[1]), "the child of the tool lives on")
+    assert not psutil.pid_exists(pids[0])  # already reaped when the call returns
+    eventually(lambda: is_gone(pids[1]), "the tool's child is still running")
 
 
-async def test_timeout_kills_and_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_timeout_kills_the_tool_and_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(command, "TERM_GRACE_S", 0.1)
-    run, pids = await start_family(tmp_path, timeout_s=1.0, about="a.mp4")
+    run, pids = await start_with_child(tmp_path, timeout_s=1.0, about="a.mp4")
 
     with pytest.raises(MediaError, match=r"on a\.mp4 did not end within 1 s and was stopped"):
         await run
 
     assert not psutil.pid_exists(pids[0])
-    eventually(lambda: is_gone(pids[1]), "the child of the tool lives on")
+    eventually(lambda: is_gone(pids[1]), "the tool's child is still running")
 
 
-async def test_an_error_of_the_progress_call_ends_the_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_error_in_the_progress_callback_ends_the_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(command, "TERM_GRACE_S", 0.1)
 
     async def lost(fraction: float) -> None:
-        raise TimeoutError("the database is away")  # must not be taken for our own timeout
+        raise TimeoutError("the database is away")  # must not be mistaken for the run's own timeout
 
-    run, pids = await start_family(tmp_path, timeout_s=600, on_progress=lost)
+    run, pids = await start_with_child(tmp_path, timeout_s=600, on_progress=lost)
 
     with pytest.raises(TimeoutError, match="the database is away"):
         await run
     assert not psutil.pid_exists(pids[0])
 
 
-async def test_a_slow_progress_call_does_not_hold_up_the_tool(tools: Tools) -> None:
-    told: list[float] = []
+async def test_a_slow_progress_callback_does_not_block_the_tool(tools: Tools) -> None:
+    fractions: list[float] = []
 
     async def slow(fraction: float) -> None:
-        told.append(fraction)
+        fractions.append(fraction)
         await asyncio.sleep(0.2)
 
     program = """
@@ -582,14 +580,14 @@ async def test_a_slow_progress_call_does_not_hold_up_the_tool(tools: Tools) -> N
             print(f"out_time_us={n}", "progress=continue", "x" * 50, sep=chr(10))
         sys.stderr.write("done")
     """
-    result = await run_tool(python(program), timeout_s=PATIENCE_S, on_progress=slow, duration_s=0.02)
+    result = await run_tool(python(program), timeout_s=TIMEOUT_S, on_progress=slow, duration_s=0.02)
 
     assert result.stderr == "done"
-    assert told[-1] == 1.0
-    assert len(told) < 20
+    assert fractions[-1] == 1.0
+    assert len(fractions) < 20
 
 
-async def test_what_the_tool_leaves_behind_does_not_hold_up_the_end(
+async def test_a_leftover_child_does_not_block_the_end_of_the_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(command, "TERM_GRACE_S", 0.1)
@@ -598,7 +596,7 @@ async def test_what_the_tool_leaves_behind_does_not_hold_up_the_end(
         child = subprocess.Popen([sys.executable, "-c", "import time; time.sleep(600)"])  # it holds both pipes
         open({str(tmp_path / "pid")!r}, "w").write(str(child.pid))
     """
-    await run_tool(python(program), timeout_s=PATIENCE_S)
+    await run_tool(python(program), timeout_s=TIMEOUT_S)
 
     assert is_gone(int((tmp_path / "pid").read_text()))
 
@@ -613,7 +611,7 @@ async def test_cancelled_transcode_leaves_nothing(tools: Tools, tmp_path: Path) 
         moved.set()
 
     run = asyncio.create_task(media.transcode(source, tmp_path / "out" / "a.mp4", tools=tools, progress=progress))
-    await asyncio.wait_for(moved.wait(), PATIENCE_S)
+    await asyncio.wait_for(moved.wait(), TIMEOUT_S)
     run.cancel()
     with pytest.raises(asyncio.CancelledError):
         await run
@@ -622,18 +620,18 @@ async def test_cancelled_transcode_leaves_nothing(tools: Tools, tmp_path: Path) 
     assert [p for p in psutil.Process().children(recursive=True) if "ffmpeg" in p.name()] == []
 
 
-def test_it_runs_in_a_loop_of_another_thread(clips: Path, tools: Tools) -> None:
+def test_probe_works_on_an_event_loop_in_another_thread(clips: Path, tools: Tools) -> None:
     results: list[media.ProbeResult] = []
     thread = threading.Thread(target=lambda: results.append(asyncio.run(media.probe(clips / "clip.mp4", tools=tools))))
     thread.start()
-    thread.join(PATIENCE_S)
+    thread.join(TIMEOUT_S)
 
     assert [result["width"] for result in results] == [320]
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux ends a child with its parent")
 @pytest.mark.parametrize("loop", ["asyncio", "uvloop"])
-def test_a_killed_worker_leaves_no_ffmpeg_and_no_file_that_looks_whole(
+def test_a_killed_worker_leaves_no_ffmpeg_and_no_partial_output(
     loop: str, clips: Path, tools: Tools, tmp_path: Path
 ) -> None:
     endless = [str(tools.ffmpeg), "-nostdin", "-y", "-v", "error", "-re", "-stream_loop", "-1"]
@@ -685,11 +683,11 @@ async def test_many_runs_at_once(clips: Path, tools: Tools) -> None:
     assert {result["width"] for result in results} == {320}
 
 
-async def test_levels_tell_errors_from_news(clips: Path, tools: Tools) -> None:
+async def test_log_levels_distinguish_errors_from_information(clips: Path, tools: Tools) -> None:
     argv = ffmpeg_argv(tools, ["-i", str(clips / "clip.mp4"), "-f", "null", "-"], level="info")
-    whole = await run_tool(argv, timeout_s=PATIENCE_S)
+    whole = await run_tool(argv, timeout_s=TIMEOUT_S)
     argv = ffmpeg_argv(tools, ["-i", str(clips / "cut clip.mkv"), "-f", "null", "-"], level="info")
-    cut = await run_tool(argv, timeout_s=PATIENCE_S)
+    cut = await run_tool(argv, timeout_s=TIMEOUT_S)
 
     assert "Stream" in whole.stderr
     assert not whole.has_errors
