@@ -1,13 +1,14 @@
-"""Leases as a holder keeps them: what it may still do, what it has to renew, and when it must stop.
+"""A holder's view of its leases: which are valid, which are due for renewal, and which jobs must stop.
 
-Pure: no clock, no thread, no database. Times are seconds of a clock that never steps and that also counts while the
-machine sleeps; the caller passes `now`. Not thread-safe: the shell that owns a book guards it.
+Two rules are implemented here (see docs/guide/delivery-guarantees.md):
 
-Keeps I2 (a holder stops before its lease can run out: the deadline counts from *before* the claim or renewal was
-sent, while the database counts from when it took it) and I4 (a lease follows progress: without progress since the
-last write it is not renewed, and the job is stopped one heartbeat before its lease ends).
+- A holder stops a job before its lease can expire in the database. The holder's deadline counts from just before the
+  claim or renewal was sent, while the database counts from when it executed the statement.
+- A lease follows progress. It is renewed only if the job has made progress since the last renewal. Otherwise the job is
+  stopped one heartbeat interval before the lease expires.
 
-Spec: job queue, "Leases, heartbeats and the stall kill".
+This module is pure: the caller passes `now`, in seconds of a monotonic clock that keeps counting while the machine
+sleeps. It is not thread-safe; `rota.worker.io.leases.table` adds a lock.
 """
 
 from collections.abc import Iterable, Iterator
@@ -22,35 +23,35 @@ from msgspec import Struct
 from rota.ids import JobId
 
 GIVE_BACK_S: Final = 2.0
-"""What it may take to end a process from outside, and to give back what else ran in it."""
+"""The time allowed for killing a worker from outside and giving back its other jobs."""
 
 
 class Lease(Struct, frozen=True, order=True, gc=False):
-    """The right to run one job. Everything said after the claim carries it, and an older epoch changes nothing (I3)."""
+    """The right to run one job. Every write after the claim carries it, and a write with an old epoch is ignored."""
 
     job_id: JobId
     epoch: int
 
 
 class Loss(StrEnum):
-    """Why a holder has to stop a job that it runs."""
+    """Why a holder must stop a running job."""
 
     STALLED = "stalled"
-    """The job made no progress, and its lease is about to end."""
+    """The job made no progress, and its lease is about to expire."""
 
     UNWRITTEN = "unwritten"
-    """The job made progress, but the renewal could not be written for the lease time."""
+    """The job made progress, but no renewal could be written within the lease time."""
 
     TAKEN = "taken"
-    """The database says that the lease is over: another holder may run the job, or somebody ended it."""
+    """The database refused the renewal: the job has ended, or another holder may be running it."""
 
     CANCELLED = "cancelled"
-    """Somebody cancelled the job, and it did not end within the grace."""
+    """The job was cancelled and did not stop within the grace period."""
 
 
 @dataclass(frozen=True, slots=True)
 class Renewal:
-    """One lease to extend. `progress` is what to store with it; None leaves what is stored."""
+    """A request to extend one lease. `progress` is stored with it; None keeps the stored progress."""
 
     lease: Lease
     lease_s: float
@@ -58,103 +59,107 @@ class Renewal:
 
 
 class HeldLease(Struct, gc=False):
-    """One lease as its holder keeps it. The book changes it; others read `deadline`."""
+    """The holder's state for one lease, maintained by `LeaseTable`."""
 
     lease: Lease
     lease_s: float
     heartbeat_s: float
     deadline: float
-    """When the lease is over as far as this holder may trust it; 0 once it is lost."""
-    next_beat: float
+    """Until when the holder may rely on the lease; 0 once it is lost."""
+    next_renewal_at: float
     rest_s: float
-    """How long before the deadline its run gets no further step: one that begins later may not be over in time, and
-    whoever ends the process for it needs a while."""
-    guard_s: float
-    """How long before the deadline a process is ended in which nobody can look: then there is time to give back what
-    else ran in it."""
+    """The run gets no further step this long before the deadline. A later step might not finish in time, and exiting
+    the process because of it takes a while.
+    """
+    watchdog_margin_s: float
+    """An unresponsive process is killed this long before the deadline, which leaves time to give back its other
+    jobs.
+    """
     stall_notice_s: float
-    """How long before the deadline its job is told to stop if it has not moved."""
-    moved_notice_s: float
-    """The same if it has: until then its renewal may be written."""
+    """A job without progress is asked to stop this long before the deadline."""
+    progress_notice_s: float
+    """The same for a job with progress. It is shorter, because the renewal may still succeed."""
     progressed: bool = False
-    """Whether the job moved since the last renewal was sent."""
+    """Whether the job has made progress since the last renewal was sent."""
     progress: Any | None = None
     sent_at: float | None = None
-    """When the renewal that is under way was sent."""
+    """When the renewal in flight was sent."""
     closing: bool = False
-    """It is renewed no more: its job was cancelled, or ends in a transaction of its handler's."""
+    """Whether renewals have stopped, because the job was cancelled or its handler is writing the completion."""
     ends_at: float = inf
-    """When its job has to have ended whatever the lease says, because somebody cancelled it."""
+    """When a cancelled job must have stopped, regardless of the lease."""
     ended_at: float | None = None
-    """When the job's run ended."""
+    """When the run ended."""
     lost_deadline: float = 0.0
-    """The deadline that stood when the lease was lost."""
+    """The deadline at the time the lease was lost."""
     in_thread: bool = False
-    """Whether the run is in a thread, which nothing stops but the end of its process."""
+    """Whether the run is in a thread, which only exiting the process can stop."""
     guarded: bool = False
-    """Whether the run got no further step because its lease was over: what it did, it did before."""
-    unbegun: bool = False
-    """Whether the job goes back to the queue without its handler having been called."""
+    """Whether the run was cut off at its deadline, so that all its work happened before then."""
+    unstarted: bool = False
+    """Whether the job returns to the queue without its handler having been called."""
 
     @property
-    def runs(self) -> bool:
-        """Whether a handler runs under this lease or is about to. If not, there is nothing to stop when it ends."""
-        return self.ended_at is None and not self.unbegun
+    def is_active(self) -> bool:
+        """Whether a handler is running or about to run under this lease. If not, there is nothing to stop."""
+        return self.ended_at is None and not self.unstarted
 
-    def ends(self, *, now: float) -> float:
-        """Notes that the run has ended. Returns: when it took its last step of its own accord, at the latest."""
-        over = self.deadline or self.lost_deadline
-        self.ended_at = min(now, over) if self.guarded else now
+    def mark_ended(self, *, now: float) -> float:
+        """Records that the run has ended. Returns the latest time at which it can have done any work."""
+        expired_at = self.deadline or self.lost_deadline
+        self.ended_at = min(now, expired_at) if self.guarded else now
         return self.ended_at
 
     @property
-    def moved(self) -> bool:
-        """Whether there is progress that the database does not have yet."""
+    def has_progress(self) -> bool:
+        """Whether there is progress that the database has not confirmed yet."""
         return self.progressed or self.sent_at is not None
 
 
 @lru_cache(maxsize=64)
-def _ends_of(lease_s: float, heartbeat_s: float, margin_s: float) -> tuple[float, float, float, float]:
-    """`HeldLease.rest_s`, `guard_s` and both notices: the same for all jobs of a kind, and asked for each."""
-    margin_s, beat_s = min(margin_s, lease_s / 4), min(heartbeat_s, lease_s / 2)
+def _margins(lease_s: float, heartbeat_s: float, margin_s: float) -> tuple[float, float, float, float]:
+    """Returns the four margins of a `HeldLease`. They are cached, because all jobs of a kind share them."""
+    margin_s, interval_s = min(margin_s, lease_s / 4), min(heartbeat_s, lease_s / 2)
     rest_s = margin_s / 2
-    # Well after a job that moved is told to stop: from then on somebody looks all the time, if anybody can.
-    guard_s = max(rest_s / 8, min(GIVE_BACK_S, beat_s / 4))
-    return rest_s, guard_s, max(beat_s, margin_s), max(beat_s / 2, margin_s)
+    # This falls well after a job with progress is asked to stop. From then on, a healthy heartbeat thread checks the
+    # table continuously.
+    watchdog_margin_s = max(rest_s / 8, min(GIVE_BACK_S, interval_s / 4))
+    return rest_s, watchdog_margin_s, max(interval_s, margin_s), max(interval_s / 2, margin_s)
 
 
 @dataclass(slots=True)
 class LeaseTable:
     """The leases that one process holds.
 
-    `margin_s` is kept between the moment a stop is asked for and the end of the lease where the heartbeat is longer
-    than the lease allows; it is a lower bound for the time that stopping may take.
+    `margin_s` is the least time that a job gets to stop: the minimum interval between the request to stop and the end
+    of the lease. It is capped at a quarter of the lease.
     """
 
     margin_s: float = 1.0
     abandoned: bool = False
-    """The process is about to end: it gives back what it holds, so none of it is its own any more."""
-    gone_by: float = inf
-    """When the process has to be gone, because it gives back jobs that go on in it."""
+    """Whether the process is about to exit and give back its jobs, so that none of its leases is valid."""
+    exit_by: float = inf
+    """When the process must have exited, because it is giving back jobs that are still running in it."""
     _held: dict[JobId, HeldLease] = field(default_factory=dict)
 
     def grant(self, lease: Lease, *, lease_s: float, heartbeat_s: float, sent_at: float) -> HeldLease | None:
         """Records a claimed lease.
 
         Args:
-            lease: what the claim returned.
-            lease_s: how long it lasts, over 0.
-            heartbeat_s: how often the job's progress is written, over 0 and under `lease_s`.
-            sent_at: the clock before the claim was sent.
+            lease: The lease that the claim returned.
+            lease_s: Its duration, greater than 0.
+            heartbeat_s: How often progress is written; greater than 0 and less than `lease_s`.
+            sent_at: The clock just before the claim was sent.
 
-        Returns: the entry, for whoever has to look at its deadline often; None if this very lease is held already, by
-            a run that is under way or whose end is to be written. A database that lost its last commits, as a standby
-            that was behind and took over, gives an epoch a second time.
+        Returns:
+            The new entry, for callers that check its deadline often. None if the same lease is already held, by a run
+            that is active or has an unwritten completion. A database issues an epoch twice if it lost its last commits,
+            for example in a failover to a lagging standby.
         """
         deadline = 0.0 if self.abandoned else sent_at + lease_s
-        rest_s, guard_s, stall_s, moved_s = _ends_of(lease_s, heartbeat_s, self.margin_s)
+        rest_s, watchdog_margin_s, stall_s, progress_s = _margins(lease_s, heartbeat_s, self.margin_s)
         held = HeldLease(
-            lease, lease_s, heartbeat_s, deadline, sent_at + heartbeat_s, rest_s, guard_s, stall_s, moved_s
+            lease, lease_s, heartbeat_s, deadline, sent_at + heartbeat_s, rest_s, watchdog_margin_s, stall_s, progress_s
         )
         known = self._held.setdefault(lease.job_id, held)
         if known is not held:
@@ -164,15 +169,16 @@ class LeaseTable:
         return held
 
     def drop(self, lease: Lease) -> None:
-        """Forgets a lease that was given back or whose job ended; an unknown one is fine."""
+        """Removes the lease of a job that has ended or was given back. An unknown lease is ignored."""
         held = self._held.get(lease.job_id)
         if held is not None and held.lease == lease:
             del self._held[lease.job_id]
 
     def progressed(self, lease: Lease, *, progress: Any | None = None) -> bool:
-        """Notes that the job moved. `progress` is stored with the next renewal.
+        """Records that the job made progress. `progress` is stored with the next renewal.
 
-        Returns: False if this lease is not held any more; the caller must then stop.
+        Returns:
+            False if the lease is not held. The caller must then stop.
         """
         held = self._held.get(lease.job_id)
         if held is None or held.lease != lease:
@@ -183,7 +189,7 @@ class LeaseTable:
         return True
 
     def close(self, lease: Lease) -> bool:
-        """Renews a lease no more, because its job's end is being written. Returns: False if it is not held."""
+        """Stops renewing a lease, because its completion is being written. Returns False if it is not held."""
         held = self._held.get(lease.job_id)
         if held is None or held.lease != lease:
             return False
@@ -191,8 +197,7 @@ class LeaseTable:
         return True
 
     def cancelled(self, job_id: JobId, *, ends_at: float) -> None:
-        """Notes that somebody cancelled a job: it is renewed no more, and has to have ended at this time. What was
-        noted first stands."""
+        """Stops renewing the lease of a cancelled job, which must end by `ends_at`. Only the first call counts."""
         held = self._held.get(job_id)
         if held is not None and held.ends_at == inf:
             held.closing = True
@@ -200,29 +205,32 @@ class LeaseTable:
             held.deadline = min(held.deadline, ends_at)
 
     def abandon(self, *, now: float) -> None:
-        """Trusts no lease any more, before the process gives its jobs back and ends: another holder may run them soon,
-        and until its very end this process may stand still and go on. No job takes a step after this (I2)."""
+        """Invalidates all leases before the process gives back its jobs and exits. No job takes a step after this.
+
+        Another holder may soon run these jobs, and this process could still be suspended and resumed before it exits.
+        """
         self.abandoned = True
         for held in self._held.values():
             held.lost_deadline, held.deadline = min(now, held.deadline or held.lost_deadline), 0.0
             held.closing = True
 
     def holds(self, lease: Lease, *, now: float) -> bool:
-        """Whether its holder may still act under this lease."""
+        """Returns whether the holder may still act under this lease."""
         held = self._held.get(lease.job_id)
         return held is not None and held.lease == lease and now < held.deadline
 
     def due(self, *, now: float) -> list[Renewal]:
-        """Takes the renewals to send now, in the order of their ids; answer each batch with `renewed` or `unanswered`.
+        """Returns the renewals to send now, ordered by job ID, and marks them as in flight.
 
-        A job without progress since its last renewal is not among them (I4), nor is one whose renewal is under way.
+        Report each batch's outcome with `renewed` or `unanswered`. Jobs without progress since their last renewal are
+        left out, and so are jobs with a renewal in flight.
         """
         renewals = []
         for held in self._held.values():
-            # Without progress the beat stays due, so that the first move after it is written at once.
+            # Without progress the renewal stays due, so that the next progress is written immediately.
             if held.closing:
                 continue
-            if held.progressed and held.sent_at is None and held.next_beat <= now < held.deadline:
+            if held.progressed and held.sent_at is None and held.next_renewal_at <= now < held.deadline:
                 renewals.append(Renewal(held.lease, held.lease_s, held.progress))
                 held.progressed = False
                 held.progress = None
@@ -230,14 +238,15 @@ class LeaseTable:
         return sorted(renewals, key=lambda renewal: renewal.lease)
 
     def renewed(self, renewals: Iterable[Renewal], *, kept: Iterable[JobId], now: float) -> list[Lease]:
-        """Notes the database's answer.
+        """Records the database's reply to a batch of renewals.
 
         Args:
-            renewals: what `due` gave.
-            kept: the ids of the leases that were extended.
-            now: the clock.
+            renewals: The batch that `due` returned.
+            kept: The IDs of the jobs whose leases were extended.
+            now: The clock.
 
-        Returns: the leases that are lost; each is forgotten, and its job must be stopped.
+        Returns:
+            The lost leases. They are removed from the table, and their jobs must be stopped.
         """
         extended, lost = set(kept), []
         for renewal in renewals:
@@ -246,7 +255,7 @@ class LeaseTable:
                 continue
             if renewal.lease.job_id in extended:
                 held.deadline = 0.0 if self.abandoned else min(held.sent_at + held.lease_s, held.ends_at)
-                held.next_beat = max(held.sent_at + held.heartbeat_s, now)
+                held.next_renewal_at = max(held.sent_at + held.heartbeat_s, now)
                 held.sent_at = None
             else:
                 held.lost_deadline, held.deadline = held.deadline, 0.0
@@ -255,7 +264,7 @@ class LeaseTable:
         return lost
 
     def unanswered(self, renewals: Iterable[Renewal], *, now: float) -> None:
-        """Notes that a batch of renewals failed; each is tried again, soon but not at once."""
+        """Records that a batch of renewals failed. Each is retried after a short delay."""
         for renewal in renewals:
             held = self._held.get(renewal.lease.job_id)
             if held is None or held.lease != renewal.lease:
@@ -264,89 +273,99 @@ class LeaseTable:
             held.progressed = True
             if held.progress is None:
                 held.progress = renewal.progress
-            held.next_beat = now + min(1.0, held.heartbeat_s / 4)
+            held.next_renewal_at = now + min(1.0, held.heartbeat_s / 4)
 
     def overdue(self, *, now: float) -> list[tuple[Lease, Loss]]:
-        """The leases whose jobs must be stopped now: one heartbeat before they end (seed: the stall kill).
+        """Returns the leases whose jobs must be stopped now, with the reason for each.
 
-        A job that moved is given up later, half a heartbeat before the end: until then its renewal may be written.
-        Each is given at every look until its run has ended, and stays held until `drop`, so that the job's end can
-        still be written in time.
+        A job without progress is stopped one heartbeat interval before its deadline. A job with progress gets another
+        half interval, in which its renewal may still succeed. A lease is returned by every call until its run ends. It
+        stays in the table until `drop`, so that the completion can still be written in time.
         """
         return [
-            (held.lease, Loss.CANCELLED if held.ends_at < inf else Loss.UNWRITTEN if held.moved else Loss.STALLED)
+            (
+                held.lease,
+                Loss.CANCELLED if held.ends_at < inf else Loss.UNWRITTEN if held.has_progress else Loss.STALLED,
+            )
             for held in self._held.values()
-            if now >= self._stop_at(held) and held.runs
+            if now >= self._stop_at(held) and held.is_active
         ]
 
     def ending(self, *, now: float) -> list[Lease]:
-        """The leases that are about to end, with a job that should have stopped by now: the last moment to act."""
-        return [held.lease for held in self._held.values() if now >= held.deadline - held.rest_s and held.runs]
+        """Returns the leases that are about to expire while their jobs still run. This is the last moment to act."""
+        return [held.lease for held in self._held.values() if now >= held.deadline - held.rest_s and held.is_active]
 
-    def look_by(self, *, now: float) -> float:
-        """Until when nobody has to look at this book for every run in it to end before its lease does (I2). If nobody
-        has looked by then, nobody can, and the process has to end. inf: nothing runs.
+    def check_by(self, *, now: float) -> float:
+        """Returns when the table must next be checked for every run to end before its lease does; inf if none runs.
 
-        A lease that is over counts no more: whoever looks has seen to it.
+        If the heartbeat thread has not checked by then, it is stuck and the watchdog kills the process. Expired leases
+        are ignored, because the check that calls this has dealt with them.
         """
-        ends = (
-            # Who looks in the guard itself may take half of it to look again, but not beyond the last moments of the
-            # lease; and who looks in those a while in any case, because no step begins there any more.
+        times = (
+            # A check inside the watchdog's margin earns half of that margin for the next check, but not beyond the last
+            # moments of the lease. A check in those last moments always earns a little more time, because no step
+            # starts then.
             max(
-                held.deadline - held.guard_s,
-                min(now + held.guard_s / 2, held.deadline - held.rest_s / 8),
+                held.deadline - held.watchdog_margin_s,
+                min(now + held.watchdog_margin_s / 2, held.deadline - held.rest_s / 8),
                 now + held.rest_s / 2,
             )
             for held in self._held.values()
-            if held.deadline > now and held.runs
+            if held.deadline > now and held.is_active
         )
-        return min(self.gone_by, min(ends, default=inf))
+        return min(self.exit_by, min(times, default=inf))
 
-    def end_by(self, *, now: float) -> float:
-        """By when the process has to end whatever it does, also if it stands still: a thread goes on at once when its
-        process does. inf: nothing runs in a thread, or whoever looks has seen to it."""
-        ends = (held.deadline for held in self._held.values() if held.in_thread and held.deadline > now and held.runs)
-        return min(self.gone_by, min(ends, default=inf))
+    def kill_by(self, *, now: float) -> float:
+        """Returns when the kernel must kill the process, even if it is suspended; inf if no thread needs that.
+
+        When a suspended process resumes, its threads continue at once, before any lease can be checked.
+        """
+        times = (
+            held.deadline for held in self._held.values() if held.in_thread and held.deadline > now and held.is_active
+        )
+        return min(self.exit_by, min(times, default=inf))
 
     def has_expired(self, *, now: float) -> bool:
-        """Whether a lease has ended while the outcome of its job is not written yet."""
+        """Returns whether a lease has expired while its job's completion is still unwritten."""
         return any(held.deadline <= now for held in self._held.values())
 
-    def first_look_s(self, lease_s: float, heartbeat_s: float) -> float:
-        """The same for a lease that is granted, in seconds since its claim was sent."""
-        return lease_s - _ends_of(lease_s, heartbeat_s, self.margin_s)[1]
+    def first_check_s(self, lease_s: float, heartbeat_s: float) -> float:
+        """Returns what `check_by` would be for a new lease, in seconds after its claim was sent."""
+        return lease_s - _margins(lease_s, heartbeat_s, self.margin_s)[1]
 
     def deadline(self, lease: Lease) -> float:
-        """When this lease ends by this holder's clock; 0.0 if it is not held any more."""
+        """Returns when this lease expires by the holder's clock, or 0.0 if it is not held."""
         held = self._held.get(lease.job_id)
         return held.deadline if held is not None and held.lease == lease else 0.0
 
     def ended_at(self, lease: Lease) -> float | None:
-        """When the run under this lease ended; None if it goes on, or the lease is not held any more."""
+        """Returns when the run under this lease ended, or None if it is still running or the lease is not held."""
         held = self._held.get(lease.job_id)
         return held.ended_at if held is not None and held.lease == lease else None
 
     def next_look(self) -> float | None:
-        """The earliest time at which `due`, `overdue` or `ending` may have something; None while nothing is held."""
-        return min(map(self._look_at, self._held.values()), default=None)
+        """Returns the earliest time at which `due`, `overdue` or `ending` may find work; None for an empty table."""
+        return min(map(self._check_at, self._held.values()), default=None)
 
     def pace_s(self) -> float | None:
-        """Within how many seconds to look again whatever `next_look` says, because a job may move at any time; None
-        while nothing is held."""
+        """Returns the longest allowed pause between checks, or None for an empty table.
+
+        A job may report progress at any time, so the scheduled time of the next check is not enough.
+        """
         return min((held.heartbeat_s / 2 for held in self._held.values()), default=None)
 
-    def _look_at(self, held: HeldLease) -> float:
-        if not held.runs:
+    def _check_at(self, held: HeldLease) -> float:
+        if not held.is_active:
             return inf
         if held.progressed and held.sent_at is None and not held.closing:
-            return min(held.next_beat, self._stop_at(held))
+            return min(held.next_renewal_at, self._stop_at(held))
         return self._stop_at(held)
 
     def _stop_at(self, held: HeldLease) -> float:
         if held.ends_at < inf:
-            # It was told when it was cancelled; this is the end of its grace.
+            # The job was asked to stop when it was cancelled. This is the end of its grace period.
             return held.deadline - 2 * held.rest_s
-        return held.deadline - (held.moved_notice_s if held.moved else held.stall_notice_s)
+        return held.deadline - (held.progress_notice_s if held.has_progress else held.stall_notice_s)
 
     def __iter__(self) -> Iterator[Lease]:
         return (held.lease for held in self._held.values())

@@ -1,7 +1,8 @@
-"""Fixtures of the fault tests.
+"""Fixtures for the fault tests.
 
-jobs   the queue of a fresh database, as a test looks at it from outside
-team   worker processes of `tests.faults.troubles` on it; they end with the test, and may not have met a bug of Rota
+- `jobs`: the queue of a fresh database, inspected from outside the workers.
+- `team`: starts workers for `tests.faults.troubles` on that database. They are killed after the test, which fails if
+  one logged an internal error.
 """
 
 from collections.abc import Iterator
@@ -15,7 +16,7 @@ from tests.faults.processes import Workers, workers
 
 PROGRAM = "tests.faults.troubles:app"
 BUGS = ("a loop of the worker failed", "heartbeats failed", "Task exception was never retrieved")
-"""What a worker logs when it meets what nobody thought of."""
+"""The log events that indicate an unexpected error in a worker."""
 
 
 @pytest.fixture
@@ -28,11 +29,11 @@ def jobs(migrated_dsn: str, tmp_path: Path) -> Iterator[Jobs]:
 def team(migrated_dsn: str, tmp_path: Path) -> Iterator[Workers]:
     with workers(PROGRAM, tmp_path, dsn=migrated_dsn, ROTA_POLL_S="0.2", ROTA_STOP_GRACE_S="20") as made:
         yield made
-    refuse_bugs(made)
+    assert_no_internal_errors(made)
 
 
-def refuse_bugs(team: Workers) -> None:
-    """Fails if a worker logged a bug."""
+def assert_no_internal_errors(team: Workers) -> None:
+    """Fails if a worker logged an unexpected error."""
     for worker in team.started:
         log = worker.log.read_text(errors="replace")
-        assert not any(bug in log for bug in BUGS), f"{worker.log.name} tells of a bug:\n{log[-5000:]}"
+        assert not any(bug in log for bug in BUGS), f"{worker.log.name} logged an internal error:\n{log[-5000:]}"

@@ -17,16 +17,16 @@ BACKGROUND = "sleep 0.2 >/dev/null & echo $!"
 
 @app.job(limit=2, lease_s=3, max_tries=1)
 async def short_lease(ctx: rota.Context) -> None:
-    recorder.note(START, ctx.job)
+    recorder.record(START, ctx.job)
     await asyncio.sleep(0)
 
 
 @app.job(limit=20, lease_s=12, heartbeat_s=1, max_tries=1)
 async def reports_progress(ctx: rota.Context) -> None:
-    recorder.note(START, ctx.job)
+    recorder.record(START, ctx.job)
     while not (folder / "go").exists():
         await asyncio.sleep(0.05)
-        recorder.note(MOVE, ctx.job)
+        recorder.record(MOVE, ctx.job)
         ctx.progress()
 
 
@@ -36,7 +36,7 @@ async def instant(ctx: rota.Context) -> None:
 
 
 def leave_an_orphan() -> dict[str, int]:
-    """Counts the background processes that are never reaped, and only then waits for a child of its own."""
+    """Starts background processes and counts those that are never reaped. Only then waits for its own child."""
     child = subprocess.Popen(["sh", "-c", "exit 7"], start_new_session=True)
     orphans = [
         int(subprocess.run(command, shell=True, stdout=subprocess.PIPE, check=True).stdout)
@@ -49,7 +49,7 @@ def leave_an_orphan() -> dict[str, int]:
 
 
 def exists(pid: int) -> bool:
-    """Whether a process is in the process table, as a zombie is."""
+    """Returns whether a process is in the process table, even as a zombie."""
     try:
         os.kill(pid, 0)
     except ProcessLookupError:

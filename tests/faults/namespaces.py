@@ -1,6 +1,6 @@
-"""Network namespaces with links between them: what a test does to a link happens to nobody else.
+"""Network namespaces connected by links, so that a test can break a link without affecting anything else.
 
-One side of each link is a namespace of its own, the client's; the other may be that of several links, the server's.
+Each link has its own client namespace. Several links may share one server namespace.
 """
 
 import itertools
@@ -23,8 +23,8 @@ class Link:
     """A link between two namespaces.
 
     Attributes:
-        names: the namespace of each side.
-        number: of this link among those of its server.
+        names: The namespace of each side.
+        number: The link's index among those of its server.
     """
 
     names: dict[Side, str]
@@ -32,32 +32,32 @@ class Link:
 
     @property
     def device(self) -> str:
-        """The link's name on both sides."""
+        """The name of the network device on both sides."""
         return f"link{self.number}"
 
     def address(self, side: Side) -> str:
-        """The address of a side on this link."""
+        """Returns the IP address of one side."""
         return f"10.77.{self.number}.{1 if side == 'client' else 2}"
 
     def argv(self, side: Side, argv: Sequence[str]) -> list[str]:
-        """A command line that runs on this side."""
+        """Returns a command line that runs `argv` on one side."""
         return ["ip", "netns", "exec", self.names[side], *argv]
 
     def drop(self, *sides: Side) -> None:
-        """What comes in on these sides vanishes from now on, without a word."""
+        """Silently drops all packets that arrive on these sides."""
         for side in sides:
             self._filter(side, "drop")
 
     def reset(self, *sides: Side) -> None:
-        """What comes in on these sides is answered with a reset."""
+        """Answers all TCP packets that arrive on these sides with a reset."""
         for side in sides:
             self._filter(side, "meta l4proto tcp reject with tcp reset")
 
     def heal(self) -> None:
-        """Ends what `drop` and `reset` began."""
+        """Undoes `drop` and `reset`."""
         for side in self.names:
             nft = self.argv(side, ["nft"])
-            run(*nft, "add", "table", "inet", self.device)  # one that is not there cannot be deleted
+            run(*nft, "add", "table", "inet", self.device)  # Deleting a missing table would fail.
             run(*nft, "delete", "table", "inet", self.device)
 
     def _filter(self, side: Side, rule: str) -> None:
@@ -69,23 +69,23 @@ class Link:
 
 @contextmanager
 def link() -> Iterator[Link]:
-    """Makes two namespaces and a link between them, as `links` does."""
+    """Creates two namespaces with one link between them. See `links`."""
     with links(1) as (made,):
         yield made
 
 
 @contextmanager
 def links(count: int) -> Iterator[list[Link]]:
-    """Makes the namespace of a server, and so many of clients with a link to it each; they end with the block.
+    """Creates a server namespace and `count` client namespaces linked to it, for the duration of the block.
 
-    Without the rights or the programs the test is skipped, unless ROTA_DEV_REQUIRE has `netns`.
+    Without the required privileges or programs, the test is skipped, unless ROTA_DEV_REQUIRE includes `netns`.
     """
     for program in ("ip", "nft"):
         if shutil.which(program) is None:
             unavailable("netns", f"{program} is not installed")
-    of_these = f"{os.getpid()}x{next(_numbers)}"
-    server = f"rotas{of_these}"
-    clients = [f"rotac{of_these}x{number}" for number in range(count)]
+    suffix = f"{os.getpid()}x{next(_numbers)}"
+    server = f"rotas{suffix}"
+    clients = [f"rotac{suffix}x{number}" for number in range(count)]
     made = []
     try:
         for name in (server, *clients):
@@ -104,7 +104,7 @@ def links(count: int) -> Iterator[list[Link]]:
 
 
 def _connect(link: Link) -> None:
-    """Makes the link's two ends."""
+    """Creates and configures the link's veth pair."""
     client, server, device = link.names["client"], link.names["server"], link.device
     run("ip", "link", "add", device, "netns", client, "type", "veth", "peer", "name", device, "netns", server)
     for side, name in link.names.items():
@@ -113,6 +113,6 @@ def _connect(link: Link) -> None:
 
 
 def run(*argv: str) -> None:
-    """Runs a command that has to work."""
+    """Runs a command that must succeed."""
     done = subprocess.run(argv, capture_output=True, text=True, check=False)
     assert done.returncode == 0, f"{' '.join(argv)}: {done.stderr}"

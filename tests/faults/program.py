@@ -1,7 +1,7 @@
-"""The program of the fault tests: its workers are killed, stopped and cut off while these handlers run.
+"""The application for the chaos tests, whose workers are killed, suspended and disconnected.
 
-Each handler records its steps in the folder that FAULTS_RECORDS names. How long one works is drawn from its job's id,
-so that a job does the same thing in each of its tries.
+Each handler records its steps in the folder named by FAULTS_RECORDS. Its random durations are seeded with the job's ID,
+so a job behaves the same in every try.
 """
 
 import asyncio
@@ -17,12 +17,12 @@ from tests.faults.records import END, MOVE, START, STOPPED, Recorder
 
 LEASE_S = 2.0
 HEARTBEAT_S = 0.5
-OFTEN = 100
-"""Tries of a job that must not fail, however often the test kills its worker."""
+MANY_TRIES = 100
+"""Enough tries for a job to succeed, however often the test kills its worker."""
 SOON = rota.Fixed(0.1)
 
 if "FAULTS_CLOCK_S" in os.environ:
-    # A machine whose clock is off: all that Python code is told of the time of day is moved.
+    # Simulates a machine with a wrong clock, by shifting the time of day that Python code sees.
     true_time, off_s = time.time, float(os.environ["FAULTS_CLOCK_S"])
     time.time = lambda: true_time() + off_s
 
@@ -32,52 +32,52 @@ recorder = Recorder(Path(os.environ["FAULTS_RECORDS"]))
 
 @contextmanager
 def recorded(ctx: rota.Context) -> Iterator[Random]:
-    """Notes the start, and either the end or that the handler was stopped."""
-    recorder.note(START, ctx.job)
+    """Records the handler's start, and either its end or that it was stopped."""
+    recorder.record(START, ctx.job)
     try:
         yield Random(ctx.id.int)
     except BaseException:
-        recorder.note(STOPPED, ctx.job)
+        recorder.record(STOPPED, ctx.job)
         raise
-    recorder.note(END, ctx.job)
+    recorder.record(END, ctx.job)
 
 
-@app.job(limit=8, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=OFTEN, retry=SOON)
+@app.job(limit=8, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=MANY_TRIES, retry=SOON)
 async def quick(ctx: rota.Context) -> None:
-    """A few milliseconds in three steps."""
+    """Takes a few milliseconds, in three steps."""
     with recorded(ctx) as random:
         await asyncio.sleep(random.uniform(0.001, 0.01))
-        recorder.note(MOVE, ctx.job)
+        recorder.record(MOVE, ctx.job)
         await asyncio.sleep(random.uniform(0.001, 0.01))
 
 
-@app.job(limit=10, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=OFTEN, retry=SOON)
+@app.job(limit=10, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=MANY_TRIES, retry=SOON)
 async def steady(ctx: rota.Context) -> dict[str, int]:
-    """Some hundred milliseconds with progress."""
+    """Takes a few hundred milliseconds, and reports progress."""
     with recorded(ctx) as random:
         pieces = random.randint(2, 6)
         for piece in range(pieces):
             await asyncio.sleep(0.07)
             ctx.progress(piece / pieces, text=f"piece {piece}")
-            recorder.note(MOVE, ctx.job)
+            recorder.record(MOVE, ctx.job)
     return {"pieces": pieces}
 
 
-@app.job(limit=4, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=OFTEN, retry=SOON)
+@app.job(limit=4, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=MANY_TRIES, retry=SOON)
 def plain(ctx: rota.Context) -> None:
     """A plain function in a thread."""
     with recorded(ctx) as random:
         for _ in range(2):
             time.sleep(random.uniform(0.001, 0.01))
             ctx.progress()
-            recorder.note(MOVE, ctx.job)
+            recorder.record(MOVE, ctx.job)
         if ctx.should_stop:
             raise rota.LeaseLost("told to stop")
 
 
-@app.job(limit=8, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=OFTEN, retry=rota.Exponential(0.05, 0.5))
+@app.job(limit=8, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=MANY_TRIES, retry=rota.Exponential(0.05, 0.5))
 async def shaky(ctx: rota.Context) -> rota.Retry | None:
-    """Fails a few times first, by an exception or by its answer."""
+    """Fails once or twice before it succeeds, by raising or by returning `Retry`."""
     with recorded(ctx) as random:
         await asyncio.sleep(random.uniform(0.001, 0.01))
     if ctx.job.tries > random.randint(1, 2):
@@ -89,7 +89,7 @@ async def shaky(ctx: rota.Context) -> rota.Retry | None:
 
 @app.job(limit=8, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=2, retry=SOON)
 async def doomed(ctx: rota.Context) -> None:
-    """Never works."""
+    """Always fails."""
     with recorded(ctx) as random:
         await asyncio.sleep(random.uniform(0.001, 0.01))
     raise ValueError("never")

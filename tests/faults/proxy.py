@@ -54,11 +54,11 @@ class Proxy:
         """New connections pass again; the old ones stay silent for ever, as after a crashed router."""
         self._silent = False
 
-    def lose_answer(self, part: bytes) -> None:
+    def lose_reply(self, part: bytes) -> None:
         """From the next answer on that holds these bytes, nothing that the server says on its connection arrives."""
         self._loses = part
 
-    def stall_at_answer(self, part: bytes) -> None:
+    def stall_at_reply(self, part: bytes) -> None:
         """From the next answer that holds these bytes, all traffic is delayed until `resume`. Nothing is lost."""
         self._stalls_at = part
 

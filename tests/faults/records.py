@@ -1,10 +1,10 @@
-"""What handlers did, and when: written by the workers' processes as they run, read by the test when they are gone.
+"""A timeline of handler steps, which worker processes write and the test checks afterwards.
 
-Each process appends to a file of its own, one line for each step, so a process that is killed leaves what it had done
-by then. Times are of the system's monotonic clock, which all processes of a machine share.
+Each process appends one line per step to its own file, so a killed process leaves a record of what it had done. Times
+are on the system's monotonic clock, which all processes of a machine share.
 
-`Run` is one try of one job. `faults_of` looks for what may never be: two runs of one job at the same time (I2), a step
-under an older epoch after a newer one has begun (I3).
+A `Run` is one try of one job. `faults_of` searches for two violations: overlapping runs of one job, and a step under an
+old epoch after a newer one has started.
 """
 
 import os
@@ -19,26 +19,26 @@ from uuid import UUID
 from rota.queue.job import ClaimedJob
 
 START, MOVE, END, STOPPED = "start", "move", "end", "stopped"
-"""The handler began; it did a piece of its work; it came to its end; it was told to stop (its clean-up, no work)."""
+"""The types of step: the handler started, did a piece of work, finished, or cleaned up after being stopped."""
 
 SUFFIX = ".steps"
 PULSE = ".pulse"
-"""The name of a file ends so in which a run that lets nobody else run leaves the time, again and again."""
+"""The suffix of the file in which a handler that holds the GIL continuously writes the time."""
 
 
 class Recorder:
     """Writes the steps of this process.
 
     Args:
-        folder: where the files of all processes lie.
+        folder: The folder with the files of all processes.
     """
 
     def __init__(self, folder: Path) -> None:
         path = folder / f"{os.getpid()}-{os.urandom(3).hex()}{SUFFIX}"
         self._file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC)
 
-    def note(self, what: str, job: ClaimedJob) -> None:
-        """Writes one step. The clock is read first: it is the step's time, however long the write takes."""
+    def record(self, what: str, job: ClaimedJob) -> None:
+        """Writes one step. The clock is read first, so that a slow write does not affect the step's time."""
         at_ns = time.monotonic_ns()
         line = f"{at_ns} {what} {job.id} {job.lease.epoch} {job.tries} {threading.get_native_id()}\n"
         os.write(self._file, line.encode())
@@ -46,10 +46,10 @@ class Recorder:
 
 @dataclass(slots=True)
 class Step:
-    """One line.
+    """One recorded step.
 
     Attributes:
-        taken_ns: when it was taken, as far as it may be held against the process; see `excuse_steps_under_way`.
+        taken_ns: The time that counts when checking for overlaps. See `backdate_interrupted_steps`.
     """
 
     at_ns: int
@@ -64,7 +64,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Pause:
-    """A process stood still (SIGSTOP) from before `from_ns` until after `to_ns`."""
+    """A process was suspended (SIGSTOP) from before `from_ns` until after `to_ns`."""
 
     pid: int
     from_ns: int
@@ -73,7 +73,7 @@ class Pause:
 
 @dataclass(slots=True)
 class Faults:
-    """What the test did to processes, by their ids."""
+    """The suspensions and kills that the test caused, by process ID."""
 
     pauses: list[Pause] = field(default_factory=list)
     killed_ns: dict[int, int] = field(default_factory=dict)
@@ -81,7 +81,7 @@ class Faults:
 
 @dataclass(slots=True)
 class Run:
-    """One try of one job, in the order of its steps."""
+    """One try of one job, with its steps in order."""
 
     job_id: UUID
     epoch: int
@@ -94,21 +94,21 @@ class Run:
 
     @property
     def ended(self) -> bool:
-        """Whether its handler came to its end."""
+        """Whether the handler finished."""
         return any(step.what == END for step in self.steps)
 
     def until_ns(self, faults: Faults) -> int:
-        """Until when it certainly ran: its last step, or, if it had none at its end, when its process was killed."""
+        """Returns until when the run was active: its last step if it finished, or else its stop or kill."""
         last = max(step.taken_ns for step in self.steps if step.what != STOPPED)
         if self.ended:
             return last
         end = next((step.at_ns for step in self.steps if step.what == STOPPED), faults.killed_ns.get(self.pid, last))
-        # What stood still did not run, and may have found its lease over when it went on.
+        # A suspended process was not running, and may have found its lease expired when it resumed.
         return max(last, min([end, *(p.from_ns for p in faults.pauses if p.pid == self.pid and last < p.to_ns)]))
 
 
 def read_steps(folder: Path) -> list[Step]:
-    """All whole lines of all processes, by time."""
+    """Returns the complete lines of all processes, ordered by time."""
     steps = []
     for path in folder.glob(f"*{SUFFIX}"):
         pid = int(path.name.partition("-")[0])
@@ -120,11 +120,11 @@ def read_steps(folder: Path) -> list[Step]:
     return sorted(steps, key=lambda step: step.at_ns)
 
 
-def excuse_steps_under_way(steps: Iterable[Step], pauses: Iterable[Pause]) -> None:
-    """Dates back the first step that a thread took after a pause, if there is one: to the pause's beginning.
+def backdate_interrupted_steps(steps: Iterable[Step], pauses: Iterable[Pause]) -> None:
+    """Backdates each thread's first step after a suspension to the start of that suspension.
 
-    A process can be stopped between its look at the lease and the step that it then takes; nobody outside can tell,
-    and nothing inside can help it. But it is one step for each thread, and before the next one it looks again.
+    A process can be suspended between checking its lease and taking a step, and cannot prevent that. It affects one
+    step per thread, because the lease is checked again before the next.
     """
     by_process: dict[int, list[Step]] = defaultdict(list)
     for step in steps:
@@ -138,7 +138,7 @@ def excuse_steps_under_way(steps: Iterable[Step], pauses: Iterable[Pause]) -> No
 
 
 def runs_of(steps: Iterable[Step]) -> Mapping[UUID, list[Run]]:
-    """The runs of each job, by their epochs."""
+    """Returns the runs of each job, ordered by epoch."""
     found: dict[tuple[UUID, int, int], list[Step]] = defaultdict(list)
     for step in steps:
         found[step.job_id, step.epoch, step.pid].append(step)
@@ -151,7 +151,7 @@ def runs_of(steps: Iterable[Step]) -> Mapping[UUID, list[Run]]:
 
 
 def faults_of(runs: Mapping[UUID, list[Run]], faults: Faults) -> list[str]:
-    """What may never be, in words; empty if all is well."""
+    """Returns a description of each violation, or an empty list."""
     found = []
     for job_id, tries in runs.items():
         for run in tries:

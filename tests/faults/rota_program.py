@@ -1,9 +1,9 @@
-"""`rota` for the fault tests: as it is, but with quicker pings or shorter leases, or as an exec server of the time
-before the broker.
+"""The `rota` command for fault tests, with timing and versions adjustable through environment variables.
 
-FAULTS_GATE is a file for which it waits before it begins, with all of its code read.
-FAULTS_PING_S is how often both sides ping and how long they wait for the answer; with FAULTS_OLD an exec server has the
-two older routes alone. FAULTS_LEASE_S is how long a runner's lease is, and what belongs to it is shorter with it.
+- FAULTS_GATE: a file to wait for after the imports and before starting.
+- FAULTS_PING_S: the ping interval and timeout on both ends of an exec connection.
+- FAULTS_OLD: makes an exec server offer only the two legacy routes, without the broker.
+- FAULTS_LEASE_S: the lease time of runners. Related timeouts are scaled with it.
 """
 
 import functools

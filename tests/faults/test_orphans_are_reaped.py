@@ -24,7 +24,7 @@ def check_orphans(jobs, kinds=KINDS):
 
 
 @pytest.mark.parametrize("processes", ["1", "2"])
-def test_the_parent_of_workers_reaps_what_it_adopts(jobs, tmp_path, processes):
+def test_the_supervisor_reaps_the_orphans_that_it_adopts(jobs, tmp_path, processes):
     with workers(PROGRAM, tmp_path, dsn=jobs.dsn) as team:
         parent = team.start("--processes", processes)
         check_orphans(jobs)
@@ -33,7 +33,7 @@ def test_the_parent_of_workers_reaps_what_it_adopts(jobs, tmp_path, processes):
 
 
 def test_a_worker_without_a_parent_leaves_no_zombies_of_child_processes(jobs, tmp_path):
-    """Those of coroutines and threads go to the system's init."""
+    """The orphans of coroutines and threads go to the system's init process."""
     with workers(PROGRAM, tmp_path, dsn=jobs.dsn) as team:
         team.start("--alone")
         check_orphans(jobs, ["orphan_of_process"])
@@ -41,12 +41,12 @@ def test_a_worker_without_a_parent_leaves_no_zombies_of_child_processes(jobs, tm
 
 @pytest.fixture
 def as_process_1(jobs):
-    """Runs `rota worker` as process 1 of a new namespace, as a container does."""
+    """Runs `rota worker` as PID 1 of a new namespace, as a container does."""
     try:
         subprocess.run([*UNSHARE, "true"], check=True, capture_output=True, timeout=WAIT_S)
     except (OSError, subprocess.CalledProcessError) as error:
         pytest.skip(f"this system does not allow a PID namespace: {error}")
-    # Root needs no user namespace, and in one it could not reach the socket of a server that another user runs.
+    # Root needs no user namespace, and inside one it could not reach the socket of another user's server.
     unshare = [word for word in UNSHARE if word != "--map-root-user" or os.geteuid() != 0]
     jobs.records.mkdir(exist_ok=True)
 
@@ -71,7 +71,7 @@ def test_rota_as_process_1_reaps_orphans_and_stops_on_sigterm(jobs, as_process_1
         assert container.wait(WAIT_S) == 0
 
 
-def test_a_worker_that_was_started_as_process_1_can_be_killed_by_its_warden(jobs, as_process_1):
+def test_a_worker_started_as_process_1_can_be_killed_by_its_watchdog(jobs, as_process_1):
     with as_process_1("tests.faults.troubles:app", "--alone") as container:
         jobs.until_step(jobs.add("hog"), START)
         assert container.wait(WAIT_S) == 128 + signal.SIGKILL

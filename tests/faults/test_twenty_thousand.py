@@ -1,8 +1,9 @@
-"""20,000 jobs on four worker processes that are killed and stopped at random, while PostgreSQL is restarted once.
+"""20,000 jobs on four workers that are killed and suspended at random, while PostgreSQL is restarted once.
 
-What must hold: each job ends exactly once, its recorded runs never overlap, its epochs grow, none is lost (I1–I3).
-Each run draws a new seed and prints it; ROTA_DEV_SEED replays the order of the faults (their moments also depend on
-the machine).
+No job may be lost, each must end exactly once, its runs must never overlap, and its epochs must increase.
+
+Each run draws and prints a new random seed. ROTA_DEV_SEED replays the order of the faults, although their timing also
+depends on the machine.
 """
 
 import os
@@ -27,17 +28,17 @@ from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.queue.job import NewJob
 from rota.worker.io.leases.heartbeat import FENCE_EXIT
-from tests.faults.conftest import refuse_bugs
+from tests.faults.conftest import assert_no_internal_errors
 from tests.faults.processes import WorkerProcess, Workers, until, workers
-from tests.faults.records import END, Faults, Pause, Run, excuse_steps_under_way, faults_of, read_steps, runs_of
+from tests.faults.records import END, Faults, Pause, Run, backdate_interrupted_steps, faults_of, read_steps, runs_of
 
 JOBS = {"quick": 18_000, "steady": 600, "plain": 800, "shaky": 400, "doomed": 200}
 WORKERS = 4
-STANDING_STILL_MAX = 2
-LEASE_S = 2.0  # of the program's kinds
+SUSPENDED_MAX = 2
+LEASE_S = 2.0  # As in tests/faults/program.py.
 CHAOS_S_MAX = 45.0
 DONE_S_MAX = 120.0
-"""After the last fault; most of it only passes if something is wrong."""
+"""The timeout after the last fault. Only a failing test uses most of it."""
 
 AUDIT = """
 CREATE TABLE audit (id uuid, what text);
@@ -62,7 +63,7 @@ CREATE TRIGGER audit AFTER UPDATE ON rota.open_jobs FOR EACH ROW WHEN (
 
 @pytest.fixture
 def postgres(fast_place: Path) -> Iterator[EmbeddedPostgres]:
-    """A server of this test's own, that keeps what it commits."""
+    """A server for this test alone, with durable commits."""
     folder = Path(tempfile.mkdtemp(dir=fast_place))
     folder.chmod(0o711)
     with EmbeddedPostgres(folder / "pg") as server:
@@ -71,7 +72,7 @@ def postgres(fast_place: Path) -> Iterator[EmbeddedPostgres]:
 
 @dataclass
 class Chaos:
-    """Does its worst to four workers until the jobs have ended."""
+    """Injects faults into four workers until the jobs have ended."""
 
     workers: Workers
     postgres: EmbeddedPostgres
@@ -80,62 +81,62 @@ class Chaos:
     counts: Counter[str] = field(default_factory=Counter)
     team: list[WorkerProcess | None] = field(default_factory=list)
     start_again_at: dict[int, float] = field(default_factory=dict)
-    go_on_at: dict[int, float] = field(default_factory=dict)
+    resume_at: dict[int, float] = field(default_factory=dict)
     stopped_ns: dict[int, int] = field(default_factory=dict)
 
     def begin(self) -> None:
-        """Starts the team."""
+        """Starts the workers."""
         self.team = [self.workers.start() for _ in range(WORKERS)]
 
     def end(self) -> None:
-        """Stops the team, which has nothing left to do."""
+        """Stops the workers, which are idle by now."""
         for worker in self.team:
             assert worker is not None, "all that was killed has been started again"
-            until(lambda worker=worker: worker.said("worker started"), what=worker.tail)
+            until(lambda worker=worker: worker.logged("worker started"), what=worker.tail)
             worker.signal(signal.SIGTERM)
         for worker in self.team:
             assert worker is not None and worker.wait() == 0, worker.tail()
 
     def act(self) -> None:
-        """One fault, drawn at random."""
-        place = self.random.randrange(WORKERS)
-        worker = self.team[place]
+        """Injects one random fault."""
+        index = self.random.randrange(WORKERS)
+        worker = self.team[index]
         if worker is None:
             return
         if self.random.random() < 0.5:
-            self._kill(place, worker)
-        elif not worker.stopped and len(self.go_on_at) < STANDING_STILL_MAX:
-            self.stopped_ns[place] = time.monotonic_ns()
+            self._kill(index, worker)
+        elif not worker.stopped and len(self.resume_at) < SUSPENDED_MAX:
+            self.stopped_ns[index] = time.monotonic_ns()
             worker.stop()
-            self.go_on_at[place] = time.monotonic() + self.random.uniform(0.3, 1.8 * LEASE_S)
+            self.resume_at[index] = time.monotonic() + self.random.uniform(0.3, 1.8 * LEASE_S)
             self.counts["stopped"] += 1
 
-    def mend(self, *, calm: bool = False) -> None:
-        """Starts and lets go on what is due; all of it if `calm`."""
+    def repair(self, *, calm: bool = False) -> None:
+        """Restarts and resumes the workers that are due for it, or all of them if `calm` is set."""
         now = time.monotonic()
-        for place, worker in enumerate(self.team):
+        for index, worker in enumerate(self.team):
             if worker is None:
-                if calm or now >= self.start_again_at[place]:
-                    self.team[place] = self.workers.start()
+                if calm or now >= self.start_again_at[index]:
+                    self.team[index] = self.workers.start()
             elif worker.stopped:
-                if calm or now >= self.go_on_at[place]:
-                    self._end_of_pause(place, worker)
-                    worker.go_on()
-            elif not worker.lives:
+                if calm or now >= self.resume_at[index]:
+                    self._end_of_pause(index, worker)
+                    worker.resume()
+            elif not worker.is_running:
                 self.counts[self._why_it_ended(worker)] += 1
-                self.team[place] = self.workers.start()
+                self.team[index] = self.workers.start()
 
     def _why_it_ended(self, worker: WorkerProcess) -> str:
         if worker.wait() == FENCE_EXIT:
-            return "fenced"  # before a lease could run out in a thread
+            return "fenced"  # It exited before the lease of a thread could expire.
         if worker.wait() == -signal.SIGKILL and any(pause.pid == worker.pid for pause in self.faults.pauses):
-            return "killed where it stood"  # by its timer, when a lease in a thread ran out
+            return "killed while suspended"  # Its kill timer fired when the lease of a thread expired.
         met_restart = worker.wait() == 1 and "does not answer" in worker.tail()
         assert met_restart, f"a worker ended with {worker.wait()}\n{worker.tail()}"
         return "not started without a database"
 
     def restart_database(self) -> None:
-        """Ends PostgreSQL, in one of two ways, and starts it again."""
+        """Kills or stops PostgreSQL, at random, and starts it again."""
         if self.random.random() < 0.5:
             assert self.postgres.pid is not None
             server = psutil.Process(self.postgres.pid)
@@ -147,22 +148,22 @@ class Chaos:
             self.counts["database stopped"] += 1
         self.postgres.start()
 
-    def _kill(self, place: int, worker: WorkerProcess) -> None:
+    def _kill(self, index: int, worker: WorkerProcess) -> None:
         self.faults.killed_ns[worker.pid] = time.monotonic_ns()
         if worker.stopped:
-            self._end_of_pause(place, worker)
+            self._end_of_pause(index, worker)
         worker.kill()
-        self.team[place] = None
-        self.start_again_at[place] = time.monotonic() + self.random.uniform(0.0, 0.6)
+        self.team[index] = None
+        self.start_again_at[index] = time.monotonic() + self.random.uniform(0.0, 0.6)
         self.counts["killed"] += 1
 
-    def _end_of_pause(self, place: int, worker: WorkerProcess) -> None:
-        self.faults.pauses.append(Pause(worker.pid, self.stopped_ns.pop(place), time.monotonic_ns()))
-        del self.go_on_at[place]
+    def _end_of_pause(self, index: int, worker: WorkerProcess) -> None:
+        self.faults.pauses.append(Pause(worker.pid, self.stopped_ns.pop(index), time.monotonic_ns()))
+        del self.resume_at[index]
 
 
 def open_jobs(dsn: str) -> int | None:
-    """How many jobs have not ended; None while the database is away."""
+    """Returns the number of jobs that have not ended, or None while the database is unavailable."""
     try:
         with psycopg.connect(dsn) as conn:
             return conn.execute("SELECT count(*) FROM rota.open_jobs").fetchone()[0]
@@ -171,14 +172,14 @@ def open_jobs(dsn: str) -> int | None:
 
 
 def new_jobs(random: Random, jobs: Mapping[str, int] = JOBS) -> list[NewJob]:
-    """All kinds, in a random order."""
+    """Returns the jobs of all kinds, in random order."""
     kinds = [kind for kind, count in jobs.items() for _ in range(count)]
     random.shuffle(kinds)
     return [NewJob(kind=kind, max_tries=2 if kind == "doomed" else 100) for kind in kinds]
 
 
 def seed() -> int:
-    """The seed of this run: a fresh one, or the one that is given."""
+    """Returns the random seed of this run: ROTA_DEV_SEED, or a new one."""
     drawn = int(os.environ.get("ROTA_DEV_SEED") or int.from_bytes(os.urandom(4), "big"))
     print(f"ROTA_DEV_SEED={drawn}")
     return drawn
@@ -199,10 +200,10 @@ def test_twenty_thousand_jobs_each_end_once(postgres: EmbeddedPostgres, tmp_path
         run(chaos, dsn)
         chaos.end()
         print({name: chaos.counts[name] for name in sorted(chaos.counts)})
-        refuse_bugs(team)
+        assert_no_internal_errors(team)
 
     steps = read_steps(tmp_path / "records")
-    excuse_steps_under_way(steps, chaos.faults.pauses)
+    backdate_interrupted_steps(steps, chaos.faults.pauses)
     runs = runs_of(steps)
     print(f"jobs by runs: {sorted(Counter(len(each) for each in runs.values()).items())}")
     assert faults_of(runs, chaos.faults) == []
@@ -219,7 +220,7 @@ def check_table(
     jobs: Mapping[str, int] = JOBS,
     fail: Collection[str] = ("doomed",),
 ) -> None:
-    """Each job has ended, once, and as it should; and it ran as often as the table says."""
+    """Asserts that each job ended once and in the expected state, and that its runs match its row."""
     ended = Counter(conn.execute("SELECT kind, state FROM rota.jobs").fetchall())
     assert ended == {(kind, "failed" if kind in fail else "done"): count for kind, count in jobs.items()}
     assert conn.execute("SELECT what, count(*) FROM audit GROUP BY what").fetchall() == [("ended", len(added))]
@@ -235,28 +236,28 @@ def check_table(
 
 
 def run(chaos: Chaos, dsn: str) -> None:
-    """Lets the team work, with faults, until all jobs have ended."""
+    """Injects faults until all jobs have ended."""
     total, began = sum(JOBS.values()), time.monotonic()
-    restarted, next_fault_at, next_look_at, left = False, began + 1.0, began, total
+    restarted, next_fault_at, next_check_at, left = False, began + 1.0, began, total
     while left and (time.monotonic() < began + CHAOS_S_MAX or not restarted):
         now = time.monotonic()
-        if now >= next_look_at:
+        if now >= next_check_at:
             seen = open_jobs(dsn)
             left = left if seen is None else seen
-            next_look_at = now + 0.3
+            next_check_at = now + 0.3
             if left < total * 0.6 and not restarted:
                 chaos.restart_database()
                 restarted = True
         if now >= next_fault_at:
             chaos.act()
             next_fault_at = now + chaos.random.uniform(0.2, 0.7)
-        chaos.mend()
+        chaos.repair()
         time.sleep(0.01)
     assert restarted, "the database was never restarted"
-    chaos.mend(calm=True)
+    chaos.repair(calm=True)
 
     def all_ended() -> bool:
-        chaos.mend(calm=True)
+        chaos.repair(calm=True)
         return open_jobs(dsn) == 0
 
     until(all_ended, what=lambda: f"all jobs end\n{chaos.workers.tails()}", timeout_s=DONE_S_MAX, every_s=0.2)

@@ -1,10 +1,10 @@
-"""20,000 jobs on four workers whose way to the database is bad in every way at once.
+"""20,000 jobs on four workers whose connections to the database fail in several ways at once.
 
-One connection in a few breaks, also in the middle of a commit, after the database has taken what it was told and before
-it could say so; two workers stand behind a pgbouncer in transaction mode; backends are terminated; the database turns
-read-only for a while, as in a failover; and the clocks of two machines are an hour off, one each way.
+Connections break, even between a commit and its reply. Two workers are behind a pgbouncer in transaction mode. Backends
+are terminated. The database is read-only for a while, as in a failover. The clocks of two workers are off by an hour,
+in opposite directions.
 
-What must hold is what `test_twenty_thousand` says, and the seed is drawn as there.
+The requirements and the random seed are those of `test_twenty_thousand`.
 """
 
 import signal
@@ -20,10 +20,10 @@ from rota.io.postgres import migrate
 from rota.io.postgres.database import statement
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from tests.faults import test_twenty_thousand as whole
-from tests.faults.conftest import refuse_bugs
+from tests.faults.conftest import assert_no_internal_errors
 from tests.faults.processes import WorkerProcess, until, workers
 from tests.faults.proxy import Proxy, proxy
-from tests.faults.records import excuse_steps_under_way, faults_of, read_steps, runs_of
+from tests.faults.records import backdate_interrupted_steps, faults_of, read_steps, runs_of
 from tests.faults.test_twenty_thousand import AUDIT, WORKERS, Chaos, check_table, new_jobs, postgres, run
 from tests.poolers import pgbouncer
 
@@ -34,82 +34,84 @@ HOUR_S = 3600
 
 
 @dataclass
-class BadLines(Chaos):
-    """Does its worst to what lies between the workers and the database."""
+class NetworkChaos(Chaos):
+    """Injects faults between the workers and the database."""
 
-    line: Proxy | None = None
+    network: Proxy | None = None
     pooled: str = ""
     _read_only: bool = field(default=False)
 
     def begin(self) -> None:
-        """Starts the team: two through the line that breaks, two through the pooler."""
+        """Starts two workers behind the unreliable proxy, and two behind the pooler."""
         self.team = [self._start(number) for number in range(WORKERS)]
 
     def _start(self, number: int) -> WorkerProcess:
-        assert self.line is not None, "a line is given"
+        assert self.network is not None, "a proxy is required"
         clock_s = (HOUR_S, -HOUR_S, 0, 0)[number]
-        way = (
-            {"ROTA_DSN": self.line.dsn} if number % 2 == 0 else {"ROTA_DSN": self.pooled, "ROTA_POOLER": "transaction"}
+        route = (
+            {"ROTA_DSN": self.network.dsn}
+            if number % 2 == 0
+            else {"ROTA_DSN": self.pooled, "ROTA_POOLER": "transaction"}
         )
-        # Each way has small batches and large ones.
+        # Each route gets small and large batches.
         limit = (8, 40, 40, 8)[number]
-        return self.workers.start(FAULTS_CLOCK_S=str(clock_s), ROTA_LIMIT_QUICK=str(limit), **way)
+        return self.workers.start(FAULTS_CLOCK_S=str(clock_s), ROTA_LIMIT_QUICK=str(limit), **route)
 
     def end(self) -> None:
-        """Stops the team, which has nothing left to do."""
+        """Stops the workers, which are idle by now."""
 
         def all_started() -> bool:
-            self.mend(calm=True)
-            return all(worker is not None and worker.said("worker started") for worker in self.team)
+            self.repair(calm=True)
+            return all(worker is not None and worker.logged("worker started") for worker in self.team)
 
         until(all_started, what=self.workers.tails)
         for worker in self.team:
-            assert worker is not None and worker.lives, self.workers.tails()
+            assert worker is not None and worker.is_running, self.workers.tails()
             worker.signal(signal.SIGTERM)
         for worker in self.team:
             assert worker is not None and worker.wait() == 0, worker.tail()
 
     def act(self) -> None:
-        """One fault, drawn at random."""
-        assert self.line is not None, "a line is given"
+        """Injects one random fault."""
+        assert self.network is not None, "a proxy is required"
         fault = self.random.choice(("cut", "terminate"))
         self.counts[fault] += 1
         if fault == "cut":
-            self.line.cut()
+            self.network.cut()
         else:
-            self._say(
+            self._execute(
                 "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
                 " WHERE datname = current_database() AND pid <> pg_backend_pid() AND random() < 0.5"
             )
 
-    def mend(self, *, calm: bool = False) -> None:
-        """Lets the database be written again, some time after it was not.
+    def repair(self, *, calm: bool = False) -> None:
+        """Makes the database writable again after a while.
 
-        Starts those again that met it, or a line that broke, at their start, as their supervisor would.
+        Also restarts workers that failed at startup because of a fault, as their supervisor would.
         """
         for number, worker in enumerate(self.team):
-            if worker is not None and not worker.lives and not worker.said("worker started"):
+            if worker is not None and not worker.is_running and not worker.logged("worker started"):
                 assert "The database at" in worker.tail(), worker.tail()
-                self.counts["not started on a bad line"] += 1
+                self.counts["not started on a bad network"] += 1
                 self.team[number] = self._start(number)
         if self._read_only and (calm or self.random.random() < 0.01):
             self._read_only = False
-            self._say("ALTER SYSTEM RESET default_transaction_read_only", "SELECT pg_reload_conf()")
+            self._execute("ALTER SYSTEM RESET default_transaction_read_only", "SELECT pg_reload_conf()")
 
     def restart_database(self) -> None:
-        """The database does not restart here: it turns read-only."""
+        """Makes the database read-only instead of restarting it."""
         self._read_only = True
-        self._say("ALTER SYSTEM SET default_transaction_read_only = on", "SELECT pg_reload_conf()")
+        self._execute("ALTER SYSTEM SET default_transaction_read_only = on", "SELECT pg_reload_conf()")
         self.counts["read-only"] += 1
 
-    def _say(self, *statements: str) -> None:
+    def _execute(self, *statements: str) -> None:
         with psycopg.connect(self.postgres.dsn, autocommit=True) as conn:
-            for said in statements:
-                conn.execute(said)
+            for sql in statements:
+                conn.execute(sql)
 
 
 @pytest.mark.timeout(600)
-def test_twenty_thousand_jobs_on_bad_lines_each_end_once(postgres: EmbeddedPostgres, tmp_path: Path) -> None:
+def test_twenty_thousand_jobs_on_bad_networks_each_end_once(postgres: EmbeddedPostgres, tmp_path: Path) -> None:
     random = Random(whole.seed())
     dsn = postgres.dsn
     with psycopg.connect(dsn, autocommit=True) as conn:
@@ -118,22 +120,22 @@ def test_twenty_thousand_jobs_on_bad_lines_each_end_once(postgres: EmbeddedPostg
     with psycopg.connect(dsn) as conn:
         added = {each.id for each in rota.App(dsn=dsn).sync.enqueue_many(new_jobs(random), conn=conn)}
     with (
-        proxy(dsn, cut_after=CUT_AFTER_BYTES, random=Random(random.random())) as line,
+        proxy(dsn, cut_after=CUT_AFTER_BYTES, random=Random(random.random())) as network,
         pgbouncer(dsn, tmp_path / "pooler", connections=8) as pooled,
         workers("tests.faults.program:app", tmp_path, dsn=dsn, ROTA_POLL_S="0.5") as team,
     ):
-        chaos = BadLines(team, postgres, random, line=line, pooled=pooled)
+        chaos = NetworkChaos(team, postgres, random, network=network, pooled=pooled)
         chaos.begin()
         run(chaos, dsn)
         chaos.end()
-        print(dict(chaos.counts), "cuts", line.cuts)
-        refuse_bugs(team)
-        assert line.cuts >= 3, "the line was too good"
+        print(dict(chaos.counts), "cuts", network.cuts)
+        assert_no_internal_errors(team)
+        assert network.cuts >= 3, "too few connections were cut"
     steps = read_steps(tmp_path / "records")
-    excuse_steps_under_way(steps, chaos.faults.pauses)
+    backdate_interrupted_steps(steps, chaos.faults.pauses)
     runs = runs_of(steps)
     assert faults_of(runs, chaos.faults) == []
     with psycopg.connect(dsn) as conn:
         check_table(conn, added, runs)
         overlap = statement("rota.queue.io.sql", "overlap.sql", "rota")
-        assert psycopg.RawCursor(conn).execute(overlap, [None]).fetchone() == (0,), "holders say that they overlapped"
+        assert psycopg.RawCursor(conn).execute(overlap, [None]).fetchone() == (0,), "the workers reported an overlap"

@@ -1,10 +1,10 @@
-"""20,000 jobs on four worker processes, and among them some that nothing stops in a friendly way.
+"""20,000 jobs on four workers, including some jobs that never stop voluntarily.
 
-They block the event loop, never end in a thread, or run in a child process that ignores SIGTERM and has a grandchild in
-a session of its own. Their workers end themselves before a lease can run out, again and again.
+The bad jobs block the event loop, loop forever in a thread, or run in a child process that ignores SIGTERM and has a
+grandchild in a new session. Their workers repeatedly exit before a lease can expire.
 
-What must hold is what `test_twenty_thousand` says; beside that the good jobs lose no try to the bad ones, the bad ones
-end as they should, and nothing is left running.
+Beyond the requirements of `test_twenty_thousand`, the good jobs must lose no try to the bad ones, the bad ones must end
+as expected, and no process may be left running.
 """
 
 import signal
@@ -27,7 +27,7 @@ from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.worker.io.leases.heartbeat import FENCE_EXIT
 from rota.worker.io.leases.watchdog_process import EVENT
 from tests.faults import test_twenty_thousand as whole
-from tests.faults.conftest import refuse_bugs
+from tests.faults.conftest import assert_no_internal_errors
 from tests.faults.processes import WorkerProcess, until, workers
 from tests.faults.records import Run, faults_of, read_steps, runs_of
 from tests.faults.test_twenty_thousand import AUDIT, Chaos, check_table, new_jobs, postgres, run
@@ -37,39 +37,39 @@ __all__ = ["postgres"]
 BAD = {"blocker": 5, "endless": 5, "parent": 6}
 JOBS = {"good": 19_000, "good_thread": 1_000 - sum(BAD.values()), **BAD}
 UNLUCKY_MAX = 20
-"""Good jobs that may lose a try: those of one claim that is carried out after the last words of its process."""
+"""How many good jobs may lose a try: those of one claim that executes after its process's final writes."""
 WITHIN_S = 6.0
-"""Within this the bad ones come up, so that most of the good ones are met by some."""
+"""The bad jobs become due within this time, so that they coincide with most of the good ones."""
 
 
 @dataclass
 class Bad(Chaos):
-    """Does nothing to the workers: their jobs do."""
+    """Injects no faults, because the jobs cause them."""
 
     def act(self) -> None:
-        """Nothing."""
+        """Does nothing."""
 
     def restart_database(self) -> None:
-        """It stays."""
+        """Leaves the database running."""
 
     def _why_it_ended(self, worker: WorkerProcess) -> str:
-        # One that could not end itself in time, on a busy machine, is ended by its warden.
-        return "killed by its warden" if was_killed_by_its_warden(worker) else super()._why_it_ended(worker)
+        # On a busy machine, a worker that cannot exit in time is killed by its watchdog.
+        return "killed by its watchdog" if was_killed_by_its_watchdog(worker) else super()._why_it_ended(worker)
 
     def end(self) -> None:
-        """Stops the team. The last job may be a bad one, whose process is about to end itself."""
+        """Stops the workers. One may be about to exit, if its last job is a bad one."""
         for worker in self.team:
             assert worker is not None, "nobody was killed"
-            until(lambda worker=worker: worker.said("worker started") or not worker.lives, what=worker.tail)
+            until(lambda worker=worker: worker.logged("worker started") or not worker.is_running, what=worker.tail)
             worker.signal(signal.SIGTERM)
         for worker in self.team:
             assert worker is not None, "nobody was killed"
-            assert worker.wait() in (0, FENCE_EXIT) or was_killed_by_its_warden(worker), worker.tail()
+            assert worker.wait() in (0, FENCE_EXIT) or was_killed_by_its_watchdog(worker), worker.tail()
 
 
-def was_killed_by_its_warden(worker: WorkerProcess) -> bool:
-    """Whether it ended by SIGKILL, and its warden said that it was its doing."""
-    return worker.wait() == -signal.SIGKILL and worker.said(EVENT)
+def was_killed_by_its_watchdog(worker: WorkerProcess) -> bool:
+    """Returns whether the worker died of SIGKILL and its watchdog logged the kill."""
+    return worker.wait() == -signal.SIGKILL and worker.logged(EVENT)
 
 
 @pytest.mark.timeout(600)
@@ -92,21 +92,21 @@ def test_twenty_thousand_jobs_with_bad_ones_each_end_once(postgres: EmbeddedPost
         bad.begin()
         run(bad, dsn)
         bad.end()
-        refuse_bugs(team)
+        assert_no_internal_errors(team)
         until(lambda: not team.running(), what=lambda: f"nothing is left: {team.running()}")
     runs = runs_of(read_steps(tmp_path / "records"))
     assert faults_of(runs, bad.faults) == []
     with psycopg.connect(dsn) as conn:
         check_table(conn, added, runs, jobs=JOBS, fail=BAD)
-        check_tries(conn, runs, gave_back=not any(worker.said("could not be given back") for worker in team.started))
+        check_tries(conn, runs, gave_back=not any(worker.logged("could not be given back") for worker in team.started))
         overlap = statement("rota.queue.io.sql", "overlap.sql", "rota")
-        assert psycopg.RawCursor(conn).execute(overlap, [None]).fetchone() == (0,), "holders say that they overlapped"
+        assert psycopg.RawCursor(conn).execute(overlap, [None]).fetchone() == (0,), "the workers reported an overlap"
     print(dict(bad.counts))
     assert bad.counts["fenced"] >= 3
 
 
 def check_tries(conn: psycopg.Connection[Any], runs: Mapping[UUID, list[Run]], *, gave_back: bool) -> None:
-    """How the runs ended that did not simply succeed. `gave_back`: no machine was so busy that last words were cut."""
+    """Checks how the stored tries ended. `gave_back` means that all final writes succeeded in time."""
     rows = conn.execute(
         "SELECT j.kind, t.ended, count(*) FROM rota.tries AS t JOIN rota.jobs AS j ON j.id = t.job_id GROUP BY 1, 2"
     ).fetchall()
@@ -116,7 +116,7 @@ def check_tries(conn: psycopg.Connection[Any], runs: Mapping[UUID, list[Run]], *
     print(ends)
     for kind in ("blocker", "endless"):
         assert ends[kind].keys() <= {"fenced", "given_back", "lost"}
-    # Where the end of a child is seen late, its worker is fenced.
+    # If a child's exit is noticed late, its worker is fenced.
     assert ends["parent"].keys() <= {"killed", "stopped", "fenced", "given_back", "lost"}
     stopped = conn.execute("SELECT job_id, epoch FROM rota.tries WHERE ended = 'stopped'").fetchall()
     began = {(job_id, run.epoch) for job_id in runs for run in runs[job_id]}

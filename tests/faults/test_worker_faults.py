@@ -1,6 +1,6 @@
-"""Worker processes that are killed, stopped, blocked and cut off, one trouble at a time (S1–S30).
+"""Workers that are killed, suspended, blocked and disconnected, one fault at a time.
 
-Each test is short: leases last 2 seconds, and an idle worker looks five times a second.
+The tests are short: leases last 2 seconds, and an idle worker polls five times a second.
 """
 
 import signal
@@ -17,7 +17,7 @@ import pytest
 
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
-from tests.faults.conftest import PROGRAM, refuse_bugs
+from tests.faults.conftest import PROGRAM, assert_no_internal_errors
 from tests.faults.jobs import Jobs
 from tests.faults.processes import WAIT_S, WorkerProcess, Workers, alive, ready, until, workers
 from tests.faults.proxy import Proxy, proxy
@@ -35,19 +35,19 @@ def now_ns() -> int:
 # A worker that dies
 
 
-def test_a_job_of_a_killed_worker_is_taken_again_when_its_lease_is_over(jobs: Jobs, team: Workers) -> None:
-    """S1, S2, S29: neither earlier, by a namesake that starts at once, nor later, because the namesake is well."""
+def test_a_job_of_a_killed_worker_is_claimed_again_when_its_lease_expires(jobs: Jobs, team: Workers) -> None:
+    """A replacement worker on the same host neither speeds up the recovery nor delays it."""
     job = jobs.add("work", until="go")
     first = team.start()
     jobs.until_step(job, MOVE)
     lease_until = jobs[job].lease_until
     first.kill()
     held = jobs[job]
-    jobs.conn.execute("TRUNCATE rota.waiting")  # whoever keeps a list of servers has lost it
+    jobs.conn.execute("TRUNCATE rota.waiting")  # Recovery must not depend on this table.
 
     other = jobs.add("long_work", until="job is done")
     second = ready(team.start())
-    jobs.let_go("go")
+    jobs.set_flag("go")
     done = jobs.wait(job, "done")
     again = jobs.steps(job, START)
     assert [step.pid for step in again] == [first.pid, second.pid]
@@ -56,13 +56,13 @@ def test_a_job_of_a_killed_worker_is_taken_again_when_its_lease_is_over(jobs: Jo
     assert done.leased_by != held.leased_by
     assert lease_until <= held.lease_until < done.started_at
     assert done.last_error.startswith(f"The lease ran out: {held.leased_by}")
-    jobs.let_go("job is done")
+    jobs.set_flag("job is done")
     assert jobs.wait(other, "done").tries == 1
     jobs.check_runs()
 
 
-def test_jobs_of_the_dead_take_no_slots(jobs: Jobs, team: Workers) -> None:
-    """S19: a limit counts what runs here, not what somebody died with."""
+def test_the_jobs_of_a_dead_worker_occupy_no_slots(jobs: Jobs, team: Workers) -> None:
+    """A concurrency limit counts only the jobs that run in the worker itself."""
     lost = [jobs.add("long_work", until="go") for _ in range(2)]
     first = team.start()
     for job in lost:
@@ -73,13 +73,13 @@ def test_jobs_of_the_dead_take_no_slots(jobs: Jobs, team: Workers) -> None:
     for job in waiting:
         jobs.until_step(job, START)
     assert [jobs[job].state for job in lost] == ["leased"] * 2
-    jobs.let_go("go")
+    jobs.set_flag("go")
     jobs.conn.execute("UPDATE rota.open_jobs SET lease_until = now() WHERE id = ANY(%s)", (lost,))
     assert [jobs.wait(job, "done").tries for job in (*lost, *waiting)] == [2, 2, 1, 1]
 
 
 def test_a_job_that_kills_its_process_fails_after_its_tries(jobs: Jobs, team: Workers) -> None:
-    """S6: the try is counted when it is claimed, since nobody is there to count it afterwards."""
+    """The try is counted at the claim, because the worker does not survive to count it afterwards."""
     job = jobs.add("deadly")
     team.start("--processes", "1")
     failed = jobs.wait(job, "failed")
@@ -90,8 +90,8 @@ def test_a_job_that_kills_its_process_fails_after_its_tries(jobs: Jobs, team: Wo
     assert len({step.pid for step in starts}) == 3
 
 
-def test_there_is_no_gap_between_taken_and_started(jobs: Jobs, team: Workers) -> None:
-    """S26: workers die at random moments around their first claim; nothing is lost, nothing fails without a run."""
+def test_no_job_is_lost_if_workers_die_around_their_first_claim(jobs: Jobs, team: Workers) -> None:
+    """No job may fail without having run, either."""
     random = Random(26)
     added = [jobs.add("tiny") for _ in range(60)]
     for _ in range(8):
@@ -110,36 +110,36 @@ def test_there_is_no_gap_between_taken_and_started(jobs: Jobs, team: Workers) ->
 
 
 def add_and_lose_claim(jobs: Jobs, network: Proxy, kind: str = "work") -> UUID:
-    """A job whose claim the database takes, and its answer never reaches the worker that sent it."""
-    network.lose_answer(b"UPDATE 1\0")  # what PostgreSQL calls a claim of one job
+    """Enqueues a job whose claim commits, but whose reply never reaches the worker."""
+    network.lose_reply(b"UPDATE 1\0")  # PostgreSQL's command tag for a claim of one job.
     job = jobs.add(kind, until="go")
     until(lambda: jobs[job].state == "leased", what="the job is claimed")
     return job
 
 
 def test_a_job_that_was_claimed_and_not_started_is_taken_again(jobs: Jobs, team: Workers) -> None:
-    """S26, at the worst moment: the claim is in the database, and its holder dies before it knows."""
+    """The claim has committed, and the worker dies before it gets the reply."""
     with proxy(jobs.dsn) as network:
         worker = ready(team.start(ROTA_DSN=network.dsn))
         job = add_and_lose_claim(jobs, network)
         worker.kill()
-        jobs.let_go("go")
+        jobs.set_flag("go")
         second = team.start()
         row = jobs.wait(job, "done")
         assert (row.tries, row.lease_epoch) == (2, 2)
         assert [step.pid for step in jobs.steps(job, START)] == [second.pid]
 
 
-def test_a_claim_whose_answer_was_lost_counts_no_try(jobs: Jobs, team: Workers) -> None:
+def test_a_claim_whose_reply_was_lost_counts_no_try(jobs: Jobs, team: Workers) -> None:
     with proxy(jobs.dsn) as network:
         worker = ready(team.start(ROTA_DSN=network.dsn))
         job = add_and_lose_claim(jobs, network, "long_work")
         network.cut()
-        jobs.let_go("go")
+        jobs.set_flag("go")
         row = jobs.wait(job, "done")
         assert (row.tries, row.lease_epoch) == (1, 2)
         assert [step.epoch for step in jobs.steps(job, START)] == [2]
-        assert worker.lives
+        assert worker.is_running
 
 
 # A worker that is stopped by a signal
@@ -154,41 +154,41 @@ def test_sigterm_lets_short_jobs_end_and_gives_long_ones_back(jobs: Jobs, team: 
         jobs.until_step(job, MOVE)
     before = {job: jobs[job] for job in (long, thread)}
     worker.signal(signal.SIGTERM)
-    until(lambda: worker.said("worker stops"), what="it says that it stops")
+    until(lambda: worker.logged("worker stops"), what="it logs that it is stopping")
     late = jobs.add("tiny")
-    jobs.let_go("short")
+    jobs.set_flag("short")
     assert worker.wait() == 0
     assert (jobs[short].state, jobs[short].tries) == ("done", 1)
     assert (jobs[late].state, jobs[late].lease_epoch) == ("queued", 0), "it claimed although it stops"
     for job, held in before.items():
         row = jobs[job]
         assert (row.state, row.tries, row.lease_epoch, row.last_error) == ("queued", 0, 1, None)
-        assert row.run_after == held.run_after, "it lost its place in line"
+        assert row.run_after == held.run_after, "it lost its position in the queue"
         assert jobs.steps(job, STOPPED), "its handler was not told"
 
-    jobs.let_go("long")
+    jobs.set_flag("long")
     team.start()
     assert [jobs.wait(job, "done").tries for job in (long, thread, late)] == [1, 1, 1]
     jobs.check_runs()
 
 
-def test_what_a_claim_brings_after_sigterm_is_given_back_and_nothing_else(jobs: Jobs, team: Workers) -> None:
+def test_only_the_jobs_of_a_claim_that_returns_after_sigterm_are_given_back(jobs: Jobs, team: Workers) -> None:
     worker = ready(team.start())
-    running = jobs.add("long_work", until="go")  # leases are not renewed while the table is locked
+    running = jobs.add("long_work", until="go")  # Leases cannot be renewed while the table is locked.
     jobs.until_step(running, MOVE)
     late = jobs.add("long_work", delay_s=0.3)
     with psycopg.connect(jobs.dsn) as other:
-        other.execute("LOCK TABLE rota.open_jobs IN SHARE MODE")  # looks go through, and a claim waits
+        other.execute("LOCK TABLE rota.open_jobs IN SHARE MODE")  # Polls succeed, but a claim blocks.
         waits = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'next due jobs'"
         until(lambda: jobs.conn.execute(waits).fetchone() == (1,), what="a claim waits", every_s=0.005)
         worker.signal(signal.SIGTERM)
         drains = "SELECT FROM rota.servers WHERE draining"
-        until(lambda: jobs.conn.execute(drains).fetchone() is not None, what="it has heard the signal")
+        until(lambda: jobs.conn.execute(drains).fetchone() is not None, what="it has received the signal")
     row = until(lambda: (row := jobs[late]).lease_epoch == 1 and row.state == "queued" and row, what="it is given back")
     assert row.tries == 0
     moves = len(jobs.steps(running, MOVE))
     jobs.until_step(running, MOVE, count=moves + 5)
-    jobs.let_go("go")
+    jobs.set_flag("go")
     assert worker.wait() == 0
     assert (jobs[running].state, jobs[running].tries) == ("done", 1)
     assert jobs.steps(late) == []
@@ -200,44 +200,44 @@ def test_a_thread_that_does_not_end_is_given_back_to_start_after_its_process(job
     jobs.until_step(job, MOVE)
     worker.signal(signal.SIGTERM)
     other = ready(team.start())
-    assert worker.wait() in (0, 70)  # it may be in a hurry
+    assert worker.wait() in (0, 70)  # It may have to force its exit.
     again = jobs.until_step(job, START, pid=other.pid)
     assert again.at_ns > jobs.steps(job, pid=worker.pid)[-1].at_ns
     assert jobs[job].tries == 1
     jobs.check_runs()
 
 
-def test_sigterm_then_sigkill(jobs: Jobs, team: Workers) -> None:
-    """S21: claiming stops at the first signal; what had not ended runs again when its lease is over."""
+def test_jobs_interrupted_by_sigkill_during_shutdown_run_again(jobs: Jobs, team: Workers) -> None:
+    """Claiming stops at SIGTERM. The unfinished jobs run again when their leases expire."""
     worker = ready(team.start())
     held = [jobs.add("work", until="go") for _ in range(2)]
     for job in held:
         jobs.until_step(job, MOVE)
     worker.signal(signal.SIGTERM)
-    until(lambda: worker.said("worker stops"), what="it says that it stops")
+    until(lambda: worker.logged("worker stops"), what="it logs that it is stopping")
     late = jobs.add("work", until="go")
     for job in held:
-        jobs.until_step(job, MOVE, count=len(jobs.steps(job, MOVE)) + 5)  # they go on, and keep their leases
+        jobs.until_step(job, MOVE, count=len(jobs.steps(job, MOVE)) + 5)  # They keep running and keep their leases.
     assert jobs[late].state == "queued"
     worker.kill()
     team.start()
-    jobs.let_go("go")
+    jobs.set_flag("go")
     assert [jobs.wait(job, "done").tries for job in (*held, late)] == [2, 2, 1]
     jobs.check_runs()
 
 
 def test_a_second_sigterm_gives_back_at_once(jobs: Jobs, team: Workers) -> None:
-    """S21: it loses nothing and doubles nothing."""
+    """No job is lost or run twice at once."""
     worker = ready(team.start(ROTA_STOP_GRACE_S="600", ROTA_LIMIT_LONG_WORK="3"))
     held = [jobs.add("long_work", until="go") for _ in range(3)]
     for job in held:
         jobs.until_step(job, MOVE)
     worker.signal(signal.SIGTERM)
-    until(lambda: worker.said("worker stops"), what="it says that it stops")
+    until(lambda: worker.logged("worker stops"), what="it logs that it is stopping")
     worker.signal(signal.SIGTERM)
     assert worker.wait() == 0
     assert [(jobs[job].state, jobs[job].tries) for job in held] == [("queued", 0)] * 3
-    jobs.let_go("go")
+    jobs.set_flag("go")
     team.start()
     assert [jobs.wait(job, "done").tries for job in held] == [1, 1, 1]
     jobs.check_runs()
@@ -273,17 +273,17 @@ def test_a_child_that_dies_is_started_again(jobs: Jobs, team: Workers) -> None:
     psutil.Process(killed).kill()
     again = jobs.until_step(first[0], START, count=2)
     assert again.pid not in before
-    jobs.let_go("go")
+    jobs.set_flag("go")
     assert [jobs.wait(job, "done").tries for job in first] == [2, 1]
     parent.signal(signal.SIGTERM)
     assert parent.wait() == 0
 
 
-# A job that does not move, or does not stop
+# Jobs that stall or do not stop
 
 
 def test_a_job_without_progress_is_stopped_before_its_lease_ends(jobs: Jobs, team: Workers) -> None:
-    """The stall kill: a try is counted, the process lives on and its other jobs too."""
+    """A try is counted. The process and its other jobs keep running."""
     worker = team.start()
     other = jobs.add("long_work", until="go")
     job = jobs.add("idler")
@@ -293,9 +293,9 @@ def test_a_job_without_progress_is_stopped_before_its_lease_ends(jobs: Jobs, tea
     )  # fmt: skip
     assert len(jobs.steps(job, START)) == len(jobs.steps(job, STOPPED)) == 2
     assert "lost" not in jobs.tries(job), "a lease ran out before its job was stopped"
-    jobs.let_go("go")
+    jobs.set_flag("go")
     assert jobs.wait(other, "done").tries == 1
-    assert worker.lives
+    assert worker.is_running
 
 
 def test_a_coroutine_that_swallows_every_stop_gets_no_further_step(jobs: Jobs, team: Workers) -> None:
@@ -311,14 +311,14 @@ def test_a_coroutine_that_swallows_every_stop_gets_no_further_step(jobs: Jobs, t
     moves = len(jobs.steps(other, MOVE))
     jobs.until_step(other, MOVE, count=moves + 10)
     assert jobs.steps(job) == steps
-    assert worker.lives
-    jobs.let_go("go")
+    assert worker.is_running
+    jobs.set_flag("go")
     assert jobs.wait(other, "done").tries == 1
 
 
 @pytest.mark.parametrize("kind", ["blocker", "deaf"])
-def test_what_cannot_be_stopped_ends_with_its_process(jobs: Jobs, team: Workers, kind: str) -> None:
-    """S22: before the lease lapses; the other jobs are given back without a try, and go on elsewhere."""
+def test_an_unstoppable_job_makes_its_process_exit(jobs: Jobs, team: Workers, kind: str) -> None:
+    """The process exits before the lease expires. Its other jobs are given back without a try and run elsewhere."""
     worker = ready(team.start())
     others = [jobs.add(other, until="go") for other in ("long_work", "long_work", "long_plain", "long_plain")]
     for other in others:
@@ -326,7 +326,7 @@ def test_what_cannot_be_stopped_ends_with_its_process(jobs: Jobs, team: Workers,
     job = jobs.add(kind)
     jobs.until_step(job, START)
     leased_until = jobs[job].lease_until
-    # A machine that is too busy for it to end itself in time leaves that to its warden.
+    # If the machine is too busy for the worker to exit in time, the watchdog kills it.
     assert worker.wait() in (70, -signal.SIGKILL)
     assert (jobs[job].state, jobs[job].tries) == ("failed", 1)
     assert jobs[job].finished_at < leased_until
@@ -334,18 +334,18 @@ def test_what_cannot_be_stopped_ends_with_its_process(jobs: Jobs, team: Workers,
     assert jobs.tries(job) == ["fenced"]
     assert [jobs.tries(other) for other in others] == [["given_back"]] * 4
     assert [(jobs[other].state, jobs[other].tries) for other in others] == [("queued", 0)] * 4
-    assert worker.said("could not be stopped")
+    assert worker.logged("could not be stopped")
     team.start()
-    jobs.let_go("go")
+    jobs.set_flag("go")
     assert [jobs.wait(other, "done").tries for other in others] == [1] * 4
     jobs.check_runs()
 
 
-# A worker that stands still
+# A suspended worker
 
 
 @pytest.mark.parametrize("kind", ["work", "plain"])
-def test_a_worker_that_stood_still_for_longer_than_its_lease_takes_no_further_step(
+def test_a_worker_suspended_for_longer_than_its_lease_takes_no_further_step(
     jobs: Jobs, team: Workers, kind: str
 ) -> None:
     first = team.start()
@@ -357,55 +357,55 @@ def test_a_worker_that_stood_still_for_longer_than_its_lease_takes_no_further_st
     jobs.until_step(job, MOVE, pid=second.pid)
     before = len(jobs.steps(job, MOVE, pid=first.pid))
     paused = Pause(first.pid, pause_ns, now_ns())
-    first.go_on()
+    first.resume()
     if kind == "work":
         until(lambda: jobs.steps(job, STOPPED, pid=first.pid), what="its handler is stopped")
-        until(lambda: first.said("lost its lease") or first.said("not written"), what="it says why")
-        assert first.lives
+        until(lambda: first.logged("lost its lease") or first.logged("not written"), what="it logs why")
+        assert first.is_running
     else:
-        until(lambda: jobs.steps(job, STOPPED, pid=first.pid) or not first.lives, what="its thread ends")
+        until(lambda: jobs.steps(job, STOPPED, pid=first.pid) or not first.is_running, what="its thread ends")
     jobs.until_step(job, MOVE, pid=second.pid, count=len(jobs.steps(job, MOVE, pid=second.pid)) + 5)
-    assert len(jobs.steps(job, MOVE, pid=first.pid)) <= before + 1  # it may have been on its way
-    jobs.let_go("go")
+    assert len(jobs.steps(job, MOVE, pid=first.pid)) <= before + 1  # One step may have been in progress.
+    jobs.set_flag("go")
     done = jobs.wait(job, "done")
     assert (done.tries, done.result) == (2, f"by {second.pid}")
     jobs.check_runs(Faults(pauses=[paused]))
     if kind == "work":
         stopped = "SELECT FROM rota.tries WHERE job_id = %s AND stopped_at IS NOT NULL"
-        until(lambda: jobs.conn.execute(stopped, (job,)).fetchone() is not None, what="it says when it stopped")
+        until(lambda: jobs.conn.execute(stopped, (job,)).fetchone() is not None, what="it reports when it stopped")
         assert jobs.overlap_s() == 0, "what it did, it did before its lease was over"
 
 
-def test_a_child_process_keeps_its_lease_while_its_worker_stands_still(jobs: Jobs, team: Workers) -> None:
-    """The child is not stopped with its worker, and nobody but itself can end it."""
+def test_a_child_process_enforces_its_deadline_while_its_worker_is_suspended(jobs: Jobs, team: Workers) -> None:
+    """The child is not suspended with its worker, so it has to kill itself."""
     both = [ready(team.start()), ready(team.start())]
     for idle in both:
-        # On a busy machine a child may take as long to start as this lease lasts: each worker has one that is warm.
+        # On a busy machine, starting a child may take as long as this lease, so give each worker a warm one.
         idle.stop()
-        jobs.wait(jobs.add("long_apart", seconds=0), "done")
-        idle.go_on()
-    job = jobs.add("apart", until="go")
+        jobs.wait(jobs.add("long_in_child", seconds=0), "done")
+        idle.resume()
+    job = jobs.add("in_child", until="go")
     child = jobs.until_step(job, MOVE, count=int(1.5 * LEASE_S / STEP_S)).pid
     assert jobs[job].tries == 1, "the child is told of each extension of its lease"
     first, second = sorted(both, key=lambda worker: worker.pid != psutil.Process(child).parent().ppid())
     first.stop()
     until(lambda: len(jobs.steps(job, START)) == 2, what="the job is taken again")
     other = next(step.pid for step in jobs.steps(job, START) if step.pid != child)
-    first.go_on()
+    first.resume()
     until(lambda: not alive(child), what="the first child has ended")
     stopped = "SELECT FROM rota.tries WHERE job_id = %s AND stopped_at IS NOT NULL"
-    until(lambda: jobs.conn.execute(stopped, (job,)).fetchone() is not None, what="its worker says when it stopped")
-    jobs.let_go("go")
+    until(lambda: jobs.conn.execute(stopped, (job,)).fetchone() is not None, what="its worker reports when it stopped")
+    jobs.set_flag("go")
     done = jobs.wait(job, "done")
     assert (done.tries, done.result) == (2, f"by {other}")
     assert jobs.tries(job) == ["lost", "done"]
     assert jobs.overlap_s() == 0
-    assert first.lives and second.lives
+    assert first.is_running and second.is_running
     jobs.check_runs()
 
 
-def test_cancel_does_not_wait_for_a_worker_that_says_nothing(jobs: Jobs, team: Workers) -> None:
-    """S30: asking never moves the lease; the job ends with it at the latest."""
+def test_a_cancellation_does_not_wait_for_an_unresponsive_worker(jobs: Jobs, team: Workers) -> None:
+    """Cancelling never extends the lease, and the job ends when the lease does at the latest."""
     silent = team.start()
     job = jobs.add("work")
     jobs.until_step(job, MOVE)
@@ -417,7 +417,7 @@ def test_cancel_does_not_wait_for_a_worker_that_says_nothing(jobs: Jobs, team: W
         assert jobs[job].lease_until in (lease_until, None)
     jobs.wait(job, "cancelled")
     moves = jobs.steps(job, MOVE)
-    silent.go_on()
+    silent.resume()
     jobs.until_step(job, STOPPED)
     assert jobs.steps(job, MOVE)[: len(moves) + 1] == jobs.steps(job, MOVE)
     assert jobs[job].state == "cancelled"
@@ -427,8 +427,8 @@ def test_cancel_does_not_wait_for_a_worker_that_says_nothing(jobs: Jobs, team: W
 # A network that fails
 
 
-def test_a_worker_that_leaves_the_network(jobs: Jobs, team: Workers) -> None:
-    """S25: its jobs are taken within lease and look; it stops in time, and works again when it is back."""
+def test_the_jobs_of_a_disconnected_worker_move_and_it_recovers(jobs: Jobs, team: Workers) -> None:
+    """It stops its jobs in time, another worker claims them, and it works again when the network is back."""
     with proxy(jobs.dsn) as network:
         cut_off = team.start(ROTA_DSN=network.dsn, FAULTS_TIMEOUT_S="1")
         held = [jobs.add("work", until="go"), jobs.add("plain", until="go")]
@@ -441,14 +441,14 @@ def test_a_worker_that_leaves_the_network(jobs: Jobs, team: Workers) -> None:
         jobs.check_runs()
         killed = Faults(killed_ns={other.pid: now_ns()})
         other.kill()
-        jobs.let_go("go")
+        jobs.set_flag("go")
 
         network.come_back()
         for job in (*held, jobs.add("tiny")):
             row = jobs.wait(job, "done")
             assert jobs.steps(job, END, pid=cut_off.pid), "who else could have done it?"
             assert row.tries <= 3
-    assert cut_off.lives
+    assert cut_off.is_running
     jobs.check_runs(killed)
 
 
@@ -463,31 +463,32 @@ CREATE TRIGGER ends AFTER INSERT ON rota.ended_jobs FOR EACH ROW EXECUTE FUNCTIO
 """
 
 
-def test_an_end_that_comes_late_is_refused(jobs: Jobs, team: Workers) -> None:
-    """I3: a job was done, but nobody could be told before its lease ended, and another worker runs it by now."""
+def test_a_completion_under_an_expired_lease_is_rejected(jobs: Jobs, team: Workers) -> None:
+    """The job finished, but the lease expired before that was written, and another worker is running it."""
     with proxy(jobs.dsn) as network:
         late = team.start(ROTA_DSN=network.dsn, FAULTS_TIMEOUT_S="1")
         job = jobs.add("work", until="go")
         jobs.until_step(job, MOVE)
         network.fall_silent()
-        jobs.let_go("go")
+        jobs.set_flag("go")
         jobs.until_step(job, END)
-        jobs.hold_back("go")
+        jobs.clear_flag("go")
         other = team.start(ROTA_LIMIT_TINY="0")
         jobs.until_step(job, MOVE, pid=other.pid)
 
         network.come_back()
-        jobs.wait(jobs.add("tiny"), "done")  # it writes ends in their order, and claims nothing while one waits
+        # The worker writes completions in order, and claims nothing while one is overdue.
+        jobs.wait(jobs.add("tiny"), "done")
         assert jobs.steps(job, END, pid=late.pid)
         assert (jobs[job].state, jobs[job].lease_epoch) == ("leased", 2)
-        jobs.let_go("go")
+        jobs.set_flag("go")
         row = jobs.wait(job, "done")
     assert (row.tries, row.result) == (2, f"by {other.pid}")
     jobs.check_runs()
 
 
-def test_connections_that_break_at_any_moment(jobs: Jobs, team: Workers) -> None:
-    """Also after the database has taken what it was told, and before it could say so: nothing is lost or done twice."""
+def test_jobs_end_exactly_once_when_connections_break_at_random(jobs: Jobs, team: Workers) -> None:
+    """This includes breaks between a commit and its reply."""
     jobs.conn.execute(ENDS)
     added = [jobs.add("tiny") for _ in range(900)]
     with proxy(jobs.dsn, cut_after=40_000, random=Random(25)) as network:
@@ -501,8 +502,8 @@ def test_connections_that_break_at_any_moment(jobs: Jobs, team: Workers) -> None
     jobs.check_runs()
 
 
-def test_backends_that_are_terminated(jobs: Jobs, team: Workers) -> None:
-    """In the middle of claims and of ends: no job is lost, none ends twice."""
+def test_no_job_is_lost_when_backends_are_terminated(jobs: Jobs, team: Workers) -> None:
+    """Backends are terminated in the middle of claims and completions."""
     added = [jobs.add("tiny") for _ in range(500)] + [jobs.add("work", seconds=0.5) for _ in range(30)]
     for _ in range(2):
         team.start()
@@ -520,11 +521,11 @@ def test_backends_that_are_terminated(jobs: Jobs, team: Workers) -> None:
     jobs.check_runs()
 
 
-# A database that changes its mind
+# A database that fails over or restarts
 
 
-def test_a_database_that_turns_read_only(jobs: Jobs, team: Workers, default_server: Server) -> None:
-    """S11: a failover. Connections are made anew until one may write; nothing stays leased."""
+def test_a_worker_recovers_from_a_read_only_database(jobs: Jobs, team: Workers, default_server: Server) -> None:
+    """As in a failover, it reconnects until it can write. No job stays leased."""
     worker = team.start()
     held = [jobs.add("work", until="go") for _ in range(3)]
     queued = [jobs.add("tiny", delay_s=1) for _ in range(10)]
@@ -532,22 +533,22 @@ def test_a_database_that_turns_read_only(jobs: Jobs, team: Workers, default_serv
         jobs.until_step(job, MOVE)
     default_server.psql("ALTER SYSTEM SET default_transaction_read_only = on", "SELECT pg_reload_conf()")
     try:
-        until(lambda: worker.said("trying again"), what="it says that the database is away")
+        until(lambda: worker.logged("trying again"), what="it logs the outage")
         for job in held:
             jobs.until_step(job, STOPPED)
     finally:
         default_server.psql("ALTER SYSTEM RESET default_transaction_read_only", "SELECT pg_reload_conf()")
-    jobs.let_go("go")
+    jobs.set_flag("go")
     for job in (*held, *queued):
-        # One is lost to the failover; on a machine with no time for anybody, such a short lease may be lost again.
+        # The failover costs one try. On an overloaded machine, such a short lease may expire once more.
         assert jobs.wait(job, "done").tries <= 3
-    assert worker.lives
-    assert "read-only" in worker.said("trying again")[0]["error"]
+    assert worker.is_running
+    assert "read-only" in worker.logged("trying again")[0]["error"]
     jobs.check_runs()
 
 
 def test_no_transaction_is_open_while_handlers_work(jobs: Jobs, team: Workers) -> None:
-    """S14: a handler may work for longer than a session may idle in a transaction."""
+    """A handler may therefore run for longer than a session may be idle in a transaction."""
     team.start()
     held = [jobs.add("long_work", until="go"), jobs.add("long_plain", until="go")]
     for job in held:
@@ -563,14 +564,14 @@ def test_no_transaction_is_open_while_handlers_work(jobs: Jobs, team: Workers) -
         seen = max(seen, len(rows))
         time.sleep(0.01)
     assert seen >= 2, "no connection of a worker was seen"
-    jobs.let_go("go")
+    jobs.set_flag("go")
     for job in held:
         jobs.wait(job, "done")
 
 
 @pytest.fixture
 def own_server(fast_place: Path) -> Iterator[EmbeddedPostgres]:
-    """A server that a test may stop, with Rota's schema."""
+    """A server with Rota's schema that the test may stop."""
     folder = Path(tempfile.mkdtemp(dir=fast_place))
     folder.chmod(0o711)
     with EmbeddedPostgres(folder / "pg", fsync=False) as server:
@@ -579,30 +580,32 @@ def own_server(fast_place: Path) -> Iterator[EmbeddedPostgres]:
         yield server
 
 
-def test_a_database_that_is_away_at_the_start(own_server: EmbeddedPostgres, tmp_path: Path) -> None:
-    """One sentence, and an exit status for a supervisor; Rota's own supervisor tries again, less and less often."""
+def test_an_unavailable_database_at_startup_is_reported_and_retried_by_the_supervisor(
+    own_server: EmbeddedPostgres, tmp_path: Path
+) -> None:
+    """A lone worker prints one message and exits with an error. The supervisor retries with backoff."""
     dsn = own_server.dsn
     own_server.stop()
     with workers(PROGRAM, tmp_path, dsn=dsn, ROTA_POLL_S="0.2") as team:
         alone = team.start()
         assert alone.wait() == 1
-        (said,) = alone.tail().splitlines()[1:]
-        assert said.startswith("rota: The database at postgresql://local socket/rota does not answer: [Errno 2] ")
-        assert said.endswith(". Check that it is running and that ROTA_DSN is correct.")
+        (message,) = alone.tail().splitlines()[1:]
+        assert message.startswith("rota: The database at postgresql://local socket/rota does not answer: [Errno 2] ")
+        assert message.endswith(". Check that it is running and that ROTA_DSN is correct.")
         parent = team.start("--processes", "1")
-        until(lambda: len(parent.said("a process ended")) >= 2, what="it tries again")
+        until(lambda: len(parent.logged("a process ended")) >= 2, what="it tries again")
         own_server.start()
         with psycopg.connect(dsn, autocommit=True) as conn:
             jobs = Jobs(conn, tmp_path / "records")
             jobs.wait(jobs.add("tiny"), "done")
-        assert len(parent.said("a process ended")) <= 8
+        assert len(parent.logged("a process ended")) <= 8
         assert "Traceback" not in parent.log.read_text()
         parent.signal(signal.SIGTERM)
         assert parent.wait() == 0
 
 
-def test_ends_wait_for_a_database_that_comes_back(own_server: EmbeddedPostgres, tmp_path: Path) -> None:
-    """A job whose end could not be written for a while ends once and does not run again."""
+def test_completions_are_written_when_the_database_is_back(own_server: EmbeddedPostgres, tmp_path: Path) -> None:
+    """A job whose completion was delayed by the outage ends once and does not run again."""
     dsn = own_server.dsn
     with workers(PROGRAM, tmp_path, dsn=dsn, ROTA_POLL_S="0.2") as team:
         with psycopg.connect(dsn, autocommit=True) as conn:
@@ -612,21 +615,21 @@ def test_ends_wait_for_a_database_that_comes_back(own_server: EmbeddedPostgres, 
             for job in added:
                 jobs.until_step(job, START)
         own_server.stop()
-        jobs.let_go("go")
+        jobs.set_flag("go")
         for job in added:
             until(lambda job=job: jobs.steps(job, END), what="the job ends while the database is away")
-        until(lambda: worker.said("ends of jobs wait"), what="it says so")
+        until(lambda: worker.logged("ends of jobs wait"), what="it logs the delay")
         own_server.start()
         with psycopg.connect(dsn, autocommit=True) as conn:
             jobs = Jobs(conn, tmp_path / "records")
             for job in added:
                 row = jobs.wait(job, "done")
                 assert (row.tries, row.lease_epoch, len(jobs.steps(job, START))) == (1, 1, 1)
-        refuse_bugs(team)
+        assert_no_internal_errors(team)
 
 
-def test_a_database_that_goes_away_for_longer_than_a_lease(own_server: EmbeddedPostgres, tmp_path: Path) -> None:
-    """Jobs stop before their leases end, ends that wait are written or refused, and work goes on by itself."""
+def test_work_resumes_after_an_outage_longer_than_a_lease(own_server: EmbeddedPostgres, tmp_path: Path) -> None:
+    """Jobs stop before their leases expire, and delayed completions are written or rejected."""
     dsn = own_server.dsn
     with workers(PROGRAM, tmp_path, dsn=dsn, ROTA_POLL_S="0.2") as team:
         with psycopg.connect(dsn, autocommit=True) as conn:
@@ -637,7 +640,7 @@ def test_a_database_that_goes_away_for_longer_than_a_lease(own_server: EmbeddedP
             for job in (*long, *short):
                 jobs.until_step(job, MOVE)
         own_server.stop()
-        jobs.let_go("soon")
+        jobs.set_flag("soon")
         for job in short:
             until(lambda job=job: jobs.steps(job, END), what="a short job ends while the database is away")
         for job in long:
@@ -647,9 +650,9 @@ def test_a_database_that_goes_away_for_longer_than_a_lease(own_server: EmbeddedP
         own_server.start()
         with psycopg.connect(dsn, autocommit=True) as conn:
             jobs = Jobs(conn, tmp_path / "records")
-            jobs.let_go("go")
+            jobs.set_flag("go")
             for job in (*long, *short, jobs.add("tiny")):
                 jobs.wait(job, "done")
             jobs.check_runs()
-        assert all(worker.lives for worker in pair)
-        refuse_bugs(team)
+        assert all(worker.is_running for worker in pair)
+        assert_no_internal_errors(team)

@@ -1,8 +1,7 @@
-"""Cases that share one environment and run side by side, each of them a test of its own to pytest.
+"""Runs test cases concurrently in one shared environment, while pytest reports each as a separate test.
 
-An environment of many programs takes long to start, and its cases mostly wait. So the first test that is asked for runs
-all cases that were chosen: those of the first turn together, then those of the next. Each test then tells how its own
-case went.
+An environment of many processes is slow to start, and its cases mostly wait. So the first test runs all selected cases:
+those of turn 1 concurrently, then those of turn 2, and so on. Each test then reports the outcome of its own case.
 """
 
 import asyncio
@@ -15,7 +14,7 @@ from typing import Any, Generic, TypeVar
 import pytest
 
 CASE_S = 120.0
-"""Generous: only a failing case takes that long."""
+"""Generous, because only a failing case takes this long."""
 
 S = TypeVar("S")
 Case = Callable[[S], Awaitable[None]]
@@ -23,30 +22,30 @@ Case = Callable[[S], Awaitable[None]]
 
 @dataclass(slots=True)
 class Cases(Generic[S]):
-    """The cases of one module. Its environment's fixture is to be named `outcomes`."""
+    """The cases of one module. The module must define a fixture named `outcomes` that calls `run`."""
 
     turns: dict[str, int] = field(default_factory=dict)
     runs: dict[str, Case[S]] = field(default_factory=dict)
 
     def case(self, turn: int = 1) -> Callable[[Case[S]], Callable[..., None]]:
-        """Makes a case into a test. Cases of one turn run side by side."""
+        """Turns a case into a test. Cases with the same `turn` run concurrently."""
 
         def made(run: Case[S]) -> Callable[..., None]:
             name = run.__name__  # type: ignore[attr-defined]
             self.turns[name], self.runs[name] = turn, run
 
             def test(outcomes: Outcomes) -> None:
-                outcomes.tell(name)
+                outcomes.check(name)
 
             test.__name__, test.__doc__, test.__module__ = name, run.__doc__, run.__module__
             test.__signature__ = inspect.signature(test)  # type: ignore[attr-defined]
-            test.__wrapped__ = run  # type: ignore[attr-defined]  # where pytest says that it stands
+            test.__wrapped__ = run  # type: ignore[attr-defined]  # Lets pytest report the location.
             return test
 
         return made
 
     def run(self, request: pytest.FixtureRequest, environment: AbstractAsyncContextManager[S]) -> "Outcomes":
-        """Runs those that were chosen."""
+        """Runs the cases that pytest has selected."""
         of_module = [item for item in request.session.items if getattr(item, "module", None) is request.module]
         chosen = {getattr(item, "originalname", item.name) for item in of_module}
         return asyncio.run(self._run([name for name in self.runs if name in chosen], environment))
@@ -67,19 +66,19 @@ class Cases(Generic[S]):
 
 @dataclass(frozen=True, slots=True)
 class Outcomes:
-    """How each case went."""
+    """The exception of each case, or None if it passed."""
 
     of: dict[str, BaseException | None]
 
-    def tell(self, name: str) -> None:
-        """Raises what the case raised."""
+    def check(self, name: str) -> None:
+        """Raises the case's exception, if any."""
         error = self.of[name]
         if error is not None:
             raise error
 
 
 async def eventually(condition: Callable[[], Any], what: str, *, timeout_s: float = 60.0) -> Any:
-    """Waits until a condition, which may be awaited, gives something true, and gives that."""
+    """Waits until a condition, which may be async, returns a true value, and returns that value."""
     found: Any = None
     try:
         async with asyncio.timeout(timeout_s):

@@ -1,6 +1,7 @@
-"""The program of `test_worker_faults.py`: each kind is one sort of work or of trouble.
+"""The application for the worker fault tests. Each kind is one type of work or misbehaviour.
 
-Handlers record their steps in the folder that FAULTS_RECORDS names, where a test also puts files that they wait for.
+Handlers record their steps in the folder named by FAULTS_RECORDS, where tests also create the flag files that handlers
+wait for.
 """
 
 import asyncio
@@ -32,11 +33,11 @@ from tests.faults.records import END, MOVE, PULSE, START, STOPPED, Recorder
 LEASE_S = 2.0
 HEARTBEAT_S = 0.5
 FENCED_S = 6.0
-"""A lease with half a second at its end for last words, on a busy machine."""
+"""A lease that leaves half a second for the final writes, which is enough on a busy machine."""
 CALM_S = 20.0
-"""A lease that is long enough for the warden to see which thread computes."""
+"""A lease long enough for the watchdog to see which thread is busy."""
 CALM_ASLEEP_S = 14
-"""The warden looks who computes in the eighteenth second of it."""
+"""The watchdog samples CPU time in the eighteenth second of that lease, so the handler can sleep until then."""
 LONG_S = 60.0
 """A lease that outlasts a test."""
 SLEPT_S = 3 * 3600.0
@@ -48,30 +49,29 @@ folder = Path(os.environ["FAULTS_RECORDS"])
 recorder = Recorder(folder)
 
 if "FAULTS_TIMEOUT_S" in os.environ:
-    # How long a line may be dead before a worker gives it up: a test does not wait for the real time.
+    # Shorten the timeouts after which a worker gives up on a dead connection.
     database.COMMAND_TIMEOUT_S = float(os.environ["FAULTS_TIMEOUT_S"])
     database.CONNECT_TIMEOUT_S = float(os.environ["FAULTS_TIMEOUT_S"])
 
 if "FAULTS_GRACE_S" in os.environ:
-    # How long a job may take to stop, beside what somebody may set.
+    # Shorten the grace periods that have no setting.
     executor.KILL_GRACE_S = heartbeat.TAKEN_GRACE_S = float(os.environ["FAULTS_GRACE_S"])  # type: ignore[attr-defined, misc]
 
 if "FAULTS_STAND_STILL" in os.environ:
-    # A process that is stopped (SIGSTOP) between its last words and its end, and goes on before it ends. The clock of
-    # the database is the last thing that its heart asks for.
-    ask_clock = Store.clock
+    # Suspend the process (SIGSTOP) between its final writes and its exit, and let it run briefly after it resumes.
+    # Reading the database's clock is one of the heartbeat thread's last steps.
+    read_clock = Store.clock
 
-    async def stand_still(store: Store) -> object:
+    async def suspend_then_read_clock(store: Store) -> object:
         if threading.current_thread().name == "rota-heart":
             os.kill(os.getpid(), signal.SIGSTOP)
             time.sleep(10 * STEP_S)
-        return await ask_clock(store)
+        return await read_clock(store)
 
-    Store.clock = stand_still  # type: ignore[assignment, method-assign]
+    Store.clock = suspend_then_read_clock  # type: ignore[assignment, method-assign]
 
 if "FAULTS_SLEEPER" in os.environ:
-    # A machine that slept for hours: once the file `slept` is there, the clock for leases has counted them, and no
-    # other clock has.
+    # Simulate a machine that slept for hours. Once the file `slept` exists, only the lease clock has advanced.
     true_clock = clock.lease_clock
 
     def slept_clock() -> float:
@@ -84,13 +84,13 @@ if "FAULTS_SLEEPER" in os.environ:
 
 @dataclass
 class Work:
-    """How long to work: for some seconds, or until a file of this name is there."""
+    """How long to work: for `seconds`, or until the flag file `until` exists."""
 
     seconds: float = 60.0
     until: str | None = None
     progress: bool = True
     deaf: bool = False
-    """Does not look whether it should stop, and swallows what tells it so."""
+    """Ignores `should_stop`, and reports no progress."""
 
     def done(self, began: float) -> bool:
         """Whether the work is done."""
@@ -98,14 +98,13 @@ class Work:
 
 
 def hold(ctx: rota.Context, *, asleep_s: int = 0) -> None:
-    """Holds the interpreter for ever: a loop in C, which never asks whether another thread wants to run. It leaves a
-    pulse in a file: the time of the system's monotonic clock, again and again.
+    """Holds the GIL forever, in a loop that runs entirely in C, and keeps writing the monotonic time to a file.
 
-    `asleep_s`: for so long it first sleeps with the interpreter in its hand, and leaves the CPU to other tests.
+    For the first `asleep_s` seconds it sleeps while holding the GIL, which leaves the CPU to other tests.
     """
     path = folder / f"{ctx.id}-{ctx.job.lease.epoch}{PULSE}"
     path.write_bytes(bytes(8))
-    # A view writes its eight bytes at once: a struct would clear them first, and leave none if it is killed in between.
+    # A memoryview writes all eight bytes at once. `struct` would clear them first, and a kill could come in between.
     with path.open("r+b") as file, mmap(file.fileno(), 8) as pulse, memoryview(pulse).cast("d") as beat:
         beats = map(beat.__setitem__, repeat(0), iter(time.monotonic, None))
         deque(chain(map(ctypes.PyDLL(None).sleep, [asleep_s]), beats), maxlen=0)
@@ -114,47 +113,47 @@ def hold(ctx: rota.Context, *, asleep_s: int = 0) -> None:
 @app.job(limit=20, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON)
 async def work(ctx: rota.Context, job: Work) -> str:
     """Works in small steps."""
-    recorder.note(START, ctx.job)
+    recorder.record(START, ctx.job)
     began = time.monotonic()
     try:
         while not job.done(began):
             await asyncio.sleep(STEP_S)
-            recorder.note(MOVE, ctx.job)
+            recorder.record(MOVE, ctx.job)
             if job.progress:
                 ctx.progress()
     except BaseException:
-        recorder.note(STOPPED, ctx.job)
+        recorder.record(STOPPED, ctx.job)
         raise
-    recorder.note(END, ctx.job)
+    recorder.record(END, ctx.job)
     return f"by {os.getpid()}"
 
 
 @app.job(limit=20, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON)
 def plain(ctx: rota.Context, job: Work) -> str | None:
     """The same in a thread."""
-    recorder.note(START, ctx.job)
+    recorder.record(START, ctx.job)
     began = time.monotonic()
     while not job.done(began):
         time.sleep(STEP_S)
         if ctx.should_stop and not job.deaf:
-            recorder.note(STOPPED, ctx.job)
+            recorder.record(STOPPED, ctx.job)
             return None
-        recorder.note(MOVE, ctx.job)
+        recorder.record(MOVE, ctx.job)
         if job.progress and not job.deaf:
             ctx.progress()
-    recorder.note(END, ctx.job)
+    recorder.record(END, ctx.job)
     return f"by {os.getpid()}"
 
 
 @app.job(limit=2, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON, isolation="process")
-def apart(ctx: rota.Context, job: Work) -> str | None:
+def in_child(ctx: rota.Context, job: Work) -> str | None:
     """The same in a child process."""
     return plain(ctx, job)
 
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON)
 async def long_work(ctx: rota.Context, job: Work) -> str:
-    """As `work`, with a lease that outlasts the test."""
+    """Like `work`, with a lease that outlasts the test."""
     return await work(ctx, job)
 
 
@@ -165,15 +164,15 @@ def long_plain(ctx: rota.Context, job: Work) -> str | None:
 
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON, isolation="process")
-def long_apart(ctx: rota.Context, job: Work) -> str | None:
+def long_in_child(ctx: rota.Context, job: Work) -> str | None:
     """The same in a child process."""
     return plain(ctx, job)
 
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON)
 async def long_blocker(ctx: rota.Context) -> None:
-    """Blocks the event loop, and moves."""
-    recorder.note(START, ctx.job)
+    """Blocks the event loop, and reports progress."""
+    recorder.record(START, ctx.job)
     while True:
         time.sleep(STEP_S)
         with suppress(rota.LeaseLost):
@@ -182,105 +181,105 @@ async def long_blocker(ctx: rota.Context) -> None:
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON)
 def long_deaf(ctx: rota.Context) -> None:
-    """A thread that moves, and hears nothing."""
-    recorder.note(START, ctx.job)
+    """A thread that reports progress and ignores requests to stop."""
+    recorder.record(START, ctx.job)
     while True:
         time.sleep(STEP_S)
         with suppress(rota.LeaseLost):
             ctx.progress()
-        recorder.note(MOVE, ctx.job)
+        recorder.record(MOVE, ctx.job)
 
 
 @app.job(limit=20, lease_s=30, heartbeat_s=1, max_tries=5, retry=SOON)
 async def patient(ctx: rota.Context, job: Work) -> None:
     """Works like `work`, with a lease that outlasts a restart of the database."""
-    recorder.note(START, ctx.job)
+    recorder.record(START, ctx.job)
     began = time.monotonic()
     while not job.done(began):
         await asyncio.sleep(STEP_S)
         ctx.progress()
-    recorder.note(END, ctx.job)
+    recorder.record(END, ctx.job)
 
 
 @app.job(limit=2, lease_s=30, heartbeat_s=1, max_tries=5, retry=SOON)
 def endless(ctx: rota.Context) -> None:
-    """A thread that hears nothing, with a lease that is longer than a worker's patience at its stop."""
-    recorder.note(START, ctx.job)
+    """A thread that ignores requests to stop, with a lease that outlasts a worker's shutdown."""
+    recorder.record(START, ctx.job)
     while True:
         time.sleep(STEP_S)
-        recorder.note(MOVE, ctx.job)
+        recorder.record(MOVE, ctx.job)
 
 
 @app.job(limit=2, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=3, retry=SOON)
 async def deadly(ctx: rota.Context) -> None:
-    """Kills its own process, as the kernel does where memory runs out."""
-    recorder.note(START, ctx.job)
+    """Kills its own process, as the kernel does when memory runs out."""
+    recorder.record(START, ctx.job)
     os.kill(os.getpid(), signal.SIGKILL)
 
 
 @app.job(limit=2, lease_s=FENCED_S, heartbeat_s=HEARTBEAT_S, max_tries=1, retry=SOON)
 def deaf(ctx: rota.Context) -> None:
-    """A thread that hears nothing."""
-    recorder.note(START, ctx.job)
+    """A thread that ignores requests to stop."""
+    recorder.record(START, ctx.job)
     while True:
         time.sleep(STEP_S)
 
 
 @app.job(limit=2, lease_s=FENCED_S, heartbeat_s=HEARTBEAT_S, max_tries=1, retry=SOON)
 async def blocker(ctx: rota.Context) -> None:
-    """Blocks the event loop, busily: the clock and a lock are all that others get of the interpreter."""
-    recorder.note(START, ctx.job)
+    """Blocks the event loop with a busy loop, so that other threads get the GIL only when it is preempted."""
+    recorder.record(START, ctx.job)
     while True:
         time.monotonic()
 
 
 @app.job(limit=2, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=2, retry=SOON)
 async def hog(ctx: rota.Context) -> None:
-    """Holds the interpreter."""
-    recorder.note(START, ctx.job)
+    """Holds the GIL."""
+    recorder.record(START, ctx.job)
     hold(ctx)
 
 
 @app.job(limit=2, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=2, retry=SOON)
 def plain_hog(ctx: rota.Context) -> None:
     """The same in a thread."""
-    recorder.note(START, ctx.job)
+    recorder.record(START, ctx.job)
     hold(ctx)
 
 
 @app.job(limit=2, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=2, retry=SOON, isolation="process")
-def apart_hog(ctx: rota.Context) -> None:
+def child_hog(ctx: rota.Context) -> None:
     """The same in a child process."""
-    recorder.note(START, ctx.job)
+    recorder.record(START, ctx.job)
     hold(ctx)
 
 
 @app.job(limit=2, lease_s=30, heartbeat_s=1, max_tries=2, retry=SOON)
 def late_hog(ctx: rota.Context) -> None:
-    """The same at the very end of its process, when that writes out what was printed."""
+    """Takes the GIL just before its process exits, when stdout is flushed."""
     sys.stdout = SimpleNamespace(flush=lambda: hold(ctx))
-    recorder.note(START, ctx.job)
+    recorder.record(START, ctx.job)
     threading.Event().wait()
 
 
 @app.job(limit=2, lease_s=CALM_S, heartbeat_s=CALM_S / 2.5, max_tries=2, retry=SOON)
 async def calm_hog(ctx: rota.Context) -> None:
-    """Holds the interpreter under a longer lease."""
-    recorder.note(START, ctx.job)
+    """Holds the GIL under a longer lease."""
+    recorder.record(START, ctx.job)
     hold(ctx, asleep_s=CALM_ASLEEP_S)
 
 
 @app.job(limit=2, lease_s=CALM_S, heartbeat_s=CALM_S / 2.5, max_tries=2, retry=SOON)
 def plain_calm_hog(ctx: rota.Context) -> None:
     """The same in a thread."""
-    recorder.note(START, ctx.job)
+    recorder.record(START, ctx.job)
     hold(ctx, asleep_s=CALM_ASLEEP_S)
 
 
 @app.job(limit=5, lease_s=2 * LONG_S, max_tries=5, retry=SOON)
 async def calm(ctx: rota.Context, job: Work) -> None:
-    """Waits under a lease that outlasts that of a hog, however long the warden takes to give it back."""
-    recorder.note(START, ctx.job)
+    """Waits under a lease that outlasts a hog's, however long the watchdog takes to give the job back."""
+    recorder.record(START, ctx.job)
     began = time.monotonic()
     while not job.done(began):
         await asyncio.sleep(STEP_S)
@@ -289,7 +288,7 @@ async def calm(ctx: rota.Context, job: Work) -> None:
 @app.job(limit=5, lease_s=2 * LONG_S, max_tries=5, retry=SOON)
 def plain_calm(ctx: rota.Context, job: Work) -> None:
     """The same in a thread."""
-    recorder.note(START, ctx.job)
+    recorder.record(START, ctx.job)
     began = time.monotonic()
     while not job.done(began) and not ctx.should_stop:
         time.sleep(STEP_S)
@@ -297,52 +296,52 @@ def plain_calm(ctx: rota.Context, job: Work) -> None:
 
 @app.job(limit=2, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=2, retry=SOON)
 async def idler(ctx: rota.Context) -> None:
-    """Waits, and never says that it made progress."""
-    recorder.note(START, ctx.job)
+    """Waits without ever reporting progress."""
+    recorder.record(START, ctx.job)
     try:
         await asyncio.sleep(60)
     except asyncio.CancelledError:
-        recorder.note(STOPPED, ctx.job)
+        recorder.record(STOPPED, ctx.job)
         raise
 
 
 @app.job(limit=2, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=1, retry=SOON)
 async def stubborn(ctx: rota.Context) -> None:
-    """Swallows whatever tells it to stop."""
-    recorder.note(START, ctx.job)
+    """Swallows every exception that is meant to stop it."""
+    recorder.record(START, ctx.job)
     while True:
         try:
             await asyncio.sleep(STEP_S)
-            recorder.note(MOVE, ctx.job)
+            recorder.record(MOVE, ctx.job)
         except BaseException:
-            recorder.note(STOPPED, ctx.job)
+            recorder.record(STOPPED, ctx.job)
 
 
 @app.job(limit=5, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=100, retry=SOON)
 async def tiny(ctx: rota.Context) -> None:
-    """Hardly anything."""
-    recorder.note(START, ctx.job)
+    """Does almost nothing."""
+    recorder.record(START, ctx.job)
     await asyncio.sleep(0)
-    recorder.note(END, ctx.job)
+    recorder.record(END, ctx.job)
 
 
 @app.job(limit=40, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON)
 async def waits_for_a_thread(ctx: rota.Context) -> None:
-    """A coroutine that waits for a thread of its event loop, of which there are few."""
-    recorder.note(START, ctx.job)
+    """Waits for a thread of the event loop's default executor, which has only a few."""
+    recorder.record(START, ctx.job)
     await asyncio.to_thread(time.sleep, 10 * LONG_S)
 
 
 @dataclass(frozen=True)
 class Call:
-    """What to stop."""
+    """Selects the handler's behaviour."""
 
     how: str
 
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=1)
 async def loses_streams(ctx: rota.Context, payload: Call) -> None:
-    """Closes the streams of its process, or takes them away."""
+    """Closes stdout and stderr, or sets them to None."""
     if payload.how == "closed":
         sys.stdout.close()
         sys.stderr.close()
@@ -351,7 +350,7 @@ async def loses_streams(ctx: rota.Context, payload: Call) -> None:
 
 
 def start_and_stop(how: str) -> object:
-    """Tells a program to stop, or a forked process, and gives its exit status; or uses a pool, which does the same."""
+    """Terminates a subprocess or a forked process and returns its status, or uses a pool, which does the same."""
     if how == "program":
         with subprocess.Popen(["sleep", "60"]) as program:
             program.terminate()
@@ -369,7 +368,7 @@ def start_and_stop(how: str) -> object:
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=1)
 def stops_others(ctx: rota.Context, payload: Call) -> object:
-    """In a thread."""
+    """Runs `start_and_stop` in a thread."""
     return start_and_stop(payload.how)
 
 
@@ -386,21 +385,23 @@ async def stops_others_in_the_loop(ctx: rota.Context, payload: Call) -> object:
 
 
 @dataclass(frozen=True)
-class Leaves:
-    """What a handler does once it has started programs."""
+class AfterStart:
+    """What the handler does after starting its processes."""
 
     then: str = "waits"
 
 
-def start_programs(ctx: rota.Context, job: Leaves) -> None:
-    """Starts one in its process group, a daemon that leaves group and parent, and a fork that has all its files open.
-    Their process ids are in the file `left`."""
+def start_programs(ctx: rota.Context, job: AfterStart) -> None:
+    """Starts a subprocess, a daemon that leaves its group and parent, and a fork that inherits all open files.
+
+    Their process IDs are written to the file `left`.
+    """
     daemon = subprocess.run(["sh", "-c", "setsid sleep 600 >/dev/null & echo $!"], stdout=subprocess.PIPE, check=True)
     forked = multiprocessing.get_context("fork").Process(target=time.sleep, args=(600,))
     forked.start()
     with subprocess.Popen(["sleep", "600"]) as program:
         (folder / "left").write_text(f"{program.pid} {int(daemon.stdout)} {forked.pid}")
-        recorder.note(START, ctx.job)
+        recorder.record(START, ctx.job)
         if job.then == "crashes":
             os.kill(os.getpid(), signal.SIGKILL)
         elif job.then == "aborts":
@@ -409,12 +410,12 @@ def start_programs(ctx: rota.Context, job: Leaves) -> None:
 
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=1)
-def starts_programs(ctx: rota.Context, job: Leaves) -> None:
-    """In a thread."""
+def starts_programs(ctx: rota.Context, job: AfterStart) -> None:
+    """Runs `start_programs` in a thread."""
     start_programs(ctx, job)
 
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=1, isolation="process")
-def starts_programs_apart(ctx: rota.Context, job: Leaves) -> None:
+def starts_programs_in_child(ctx: rota.Context, job: AfterStart) -> None:
     """The same in a child process."""
     start_programs(ctx, job)

@@ -1,4 +1,4 @@
-"""`rota worker`: runs a program's handlers, in this process or in several."""
+"""`rota worker`: runs an application's handlers in one or more worker processes."""
 
 import asyncio
 import contextlib
@@ -24,22 +24,28 @@ from rota.settings import Settings
 from rota.worker.io.leases.watchdog import PROGRAM
 from rota.worker.io.worker import Worker
 
-HURRY = signal.SIGINT
-"""What a parent sends its workers for a second signal. They are in sessions of their own, so no Ctrl-C reaches them."""
+FORCE_SIGNAL = signal.SIGINT
+"""The signal by which the supervisor forces its workers to stop. They have their own sessions, so a Ctrl-C in the
+terminal does not reach them.
+"""
 KILL_AFTER_S = 20.0
-"""Beyond the jobs' own grace, what a worker process may take to give back its jobs before it is killed."""
+"""How long after `stop_grace_s` a worker process may take to give back its jobs before it is killed."""
 
 
 def worker(  # noqa: PLR0917 - the options of a command
-    program: Annotated[str, typer.Argument(help="Your rota.App, as shop:app, shop.py:app or shop.py", metavar="APP")],
-    processes: Annotated[int, typer.Option("--processes", min=1, max=64, help="Worker processes.", metavar="N")] = 1,
+    program: Annotated[str, typer.Argument(help="Your rota.App, as shop:app, shop.py:app or shop.py.", metavar="APP")],
+    processes: Annotated[
+        int, typer.Option("--processes", min=1, max=64, help="The number of worker processes.", metavar="N")
+    ] = 1,
     alone: Annotated[
-        bool, typer.Option("--alone", help="One worker in this very process, for a supervisor of your own.")
+        bool, typer.Option("--alone", help="Run one worker in this process, for use under your own supervisor.")
     ] = False,
     role: Annotated[
         list[str] | None,
         typer.Option(
-            "--role", help="Take only kinds of this role; may be repeated. Else ROTA_ROLE, else all.", metavar="ROLE"
+            "--role",
+            help="Run only the kinds of this role (queue). Can be repeated. Default: ROTA_ROLE, or all roles.",
+            metavar="ROLE",
         ),
     ] = None,
     supervised: Annotated[bool, typer.Option("--supervised", hidden=True)] = False,
@@ -48,57 +54,63 @@ def worker(  # noqa: PLR0917 - the options of a command
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Run the jobs of a program until a signal stops it: SIGTERM lets jobs end, a second one gives them back at once.
+    """Run an application's jobs until stopped by a signal.
 
-    So does Ctrl-C; a closed terminal (SIGHUP) lets jobs end, too.
+    SIGTERM, Ctrl-C or SIGHUP starts a graceful shutdown, which lets running jobs finish. A second SIGTERM or Ctrl-C
+    requeues them immediately.
 
-    Each worker is a process of its own that is started again when it ends by itself: it does so, before a lease of its
-    can run out, when a thread or a blocked event loop cannot be stopped in any other way.
+    Each worker is a separate process that is restarted if it exits. A worker exits on purpose, before a lease expires,
+    when that is the only way to stop a thread or a blocked event loop.
     """
     flush.by_lines()
     if supervised:
-        # What the parent runs on, also where the program names another database; a command line would show passwords.
-        told = read_settings()
-        dsn, schema, role = told.dsn, told.schema, list(told.role)
+        # Use the supervisor's settings, even if the application names another database. They come from the environment,
+        # because a command line would expose passwords.
+        inherited = read_settings()
+        dsn, schema, role = inherited.dsn, inherited.schema, list(inherited.role)
     app = load_app(program, dsn=dsn, schema=schema, role=role or None)
     setup_logging(app, program)
     if alone or supervised:
-        # Child processes import the program anew, and know of no option.
+        # Child processes import the application again, and do not see the command-line options.
         os.environ.update(_environ_of(app.settings))
         metering = metering_of(app.settings, folder=meters, alone=alone)
-        run(_to_the_end(work(app, supervised=supervised, ready_to=ready_to, metering=metering)))
+        run(_exit_after(work(app, supervised=supervised, ready_to=ready_to, metering=metering)))
     else:
-        # Bad settings show here, once, and not in every child.
+        # Report invalid settings once here, instead of in every worker process.
         app.taken()
         app.settings.require_dsn()
         with meters_folder(app.settings) as folder:
             commands = worker_commands(program, count=processes, settings=app.settings, meters=folder)
             status = run(supervise(app, commands, meters=folder))
-        _end(status)
+        _exit(status)
 
 
 def setup_logging(app: App, program: str | None) -> None:
-    """Sets up logging around a program that has been imported; `program` is its name on the command line."""
+    """Sets up logging after the application has been imported. `program` is its name on the command line."""
     modules = [program or "", *(handler.function.__module__ or "" for handler in app.handlers.values())]
     packages = {re.split(r"[.:]", module)[0] for module in modules}
     log.setup_for_program(app.settings.log_format, app.settings.log_level, packages=packages)
 
 
-async def _to_the_end(working: Awaitable[int]) -> int:
-    """Ends this process with what `working` gives, while the event loop is still there: its own end would wait for
-    every thread that a handler began (`asyncio.to_thread`), however long that takes."""
-    return _end(await working)
+async def _exit_after(working: Awaitable[int]) -> int:
+    """Awaits an exit status, and exits while the event loop is still running.
+
+    Closing the loop would wait indefinitely for threads that handlers started with `asyncio.to_thread`.
+    """
+    return _exit(await working)
 
 
-def _end(status: int) -> NoReturn:
-    """Ends this process: a thread that does not stop must not keep it, as its jobs may start elsewhere in a moment."""
+def _exit(status: int) -> NoReturn:
+    """Exits without waiting for threads, because their jobs may soon start on another worker."""
     flush.flush(wait_s=flush.AT_EXIT_S)
     os._exit(status)
 
 
 def worker_commands(program: str, *, count: int, settings: Settings, meters: Path | None = None) -> list[Command]:
-    """The commands of `count` worker processes of one program, for the database, schema and role of these settings;
-    `meters`: the folder for their numbers."""
+    """Returns the commands that start `count` worker processes with the database, schema and role of `settings`.
+
+    `meters` is the folder in which the workers store their metrics.
+    """
     environ = _environ_of(settings)
     argv = [sys.executable, "-P", "-m", "rota.cli.main", "worker", "--supervised", program]
     argv += [] if meters is None else ["--meters", str(meters)]
@@ -115,25 +127,25 @@ async def work(
     """Runs one worker in this process until a signal stops it.
 
     Args:
-        app: the program.
-        supervised: a parent passes signals on.
-        ready_to: where to say that the worker has looked for work: a file descriptor of the parent.
-        metering: counts; what counts for itself and not for a parent answers scrapes, too.
+        app: The application.
+        supervised: Whether a supervisor process forwards the signals.
+        ready_to: A file descriptor on which to notify the supervisor when the worker is ready.
+        metering: Records metrics. Unless they are recorded for a supervisor, this process also serves them.
     """
     await app.start()
-    running = app.worker(ends_process=True, metering=metering)
+    this_worker = app.worker(ends_process=True, metering=metering)
     signals.hear_for_themselves()
-    (on_signals_of_parent if supervised else on_signals)(running.stop)
-    says = asyncio.create_task(_say_ready(running, ready_to)) if ready_to is not None else None
+    (on_signals_of_parent if supervised else on_signals)(this_worker.stop)
+    notify_task = asyncio.create_task(_notify_ready(this_worker, ready_to)) if ready_to is not None else None
     async with scraped(app, None if metering is None or metering.is_for_parent else metering.snapshot):
-        await running.run()
-    if says is not None:
-        says.cancel()
+        await this_worker.run()
+    if notify_task is not None:
+        notify_task.cancel()
     await app.stop()
     return 0
 
 
-async def _say_ready(worker: Worker, ready_to: int) -> None:
+async def _notify_ready(worker: Worker, ready_to: int) -> None:
     await worker.ready.wait()
     with contextlib.suppress(OSError):
         os.write(ready_to, b"ready")
@@ -141,26 +153,26 @@ async def _say_ready(worker: Worker, ready_to: int) -> None:
 
 
 async def supervise(app: App, commands: list[Command], *, meters: Path | None) -> int:
-    """Runs worker processes of a program until a signal stops them, and answers scrapes for them all."""
-    tree = ProcessTree(commands, grace_s=app.settings.stop_grace_s + KILL_AFTER_S, hurry=HURRY, outlives=PROGRAM)
+    """Supervises worker processes until a signal stops them, and serves their combined metrics."""
+    tree = ProcessTree(commands, grace_s=app.settings.stop_grace_s + KILL_AFTER_S, hurry=FORCE_SIGNAL, outlives=PROGRAM)
     on_signals(tree.stop)
     async with scraped(app, meters_of(tree, meters)):
         return await tree.run()
 
 
 def on_signals_of_parent(stop: Callable[..., None]) -> None:
-    """Calls `stop` on the first SIGTERM, and `stop(now=True)` on HURRY, which the parent alone sends.
+    """Calls `stop` on the first SIGTERM, and `stop(now=True)` on FORCE_SIGNAL, which only the supervisor sends.
 
-    A service manager may signal every process of a service, so a child is told to stop from two sides; its parent
-    knows what a SIGHUP means.
+    A service manager may signal every process of a service, so a worker can get SIGTERM from it and from the
+    supervisor. SIGHUP is left to the supervisor.
     """
-    loop, asked = asyncio.get_running_loop(), asyncio.Event()
+    loop, received = asyncio.get_running_loop(), asyncio.Event()
 
     def on_sigterm() -> None:
-        if not asked.is_set():
-            asked.set()
+        if not received.is_set():
+            received.set()
             stop()
 
     loop.add_signal_handler(signal.SIGTERM, on_sigterm)
-    loop.add_signal_handler(HURRY, lambda: stop(now=True))
+    loop.add_signal_handler(FORCE_SIGNAL, lambda: stop(now=True))
     loop.add_signal_handler(signal.SIGHUP, lambda: None)

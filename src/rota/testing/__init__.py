@@ -1,13 +1,15 @@
-"""Tools for the tests of a program that uses Rota: its queue in memory, with a clock that the test moves.
+"""Tools for testing an application that uses Rota: an in-memory queue, and a clock that the test controls.
 
-    with rota.testing.in_memory(app) as queue:
-        await app.enqueue(thumbnail, Thumbnail("a.mp4"))
-        queue.assert_enqueued(thumbnail, count=1)
-        await queue.drain()
+```python
+with rota.testing.in_memory(app) as queue:
+    await app.enqueue(thumbnail, Thumbnail("a.mp4"))
+    queue.assert_enqueued(thumbnail, count=1)
+    await queue.drain()
+```
 
-Handlers run in the test's own process and thread, and what becomes of a job is decided by the same rules as on a
-worker. Against a real database there are `drain` and `assert_enqueued_on`. `rota.testing.fixtures` has pytest fixtures;
-it alone needs pytest.
+Handlers run in the test's own process and thread, under the same rules as in a worker. For tests against a real
+database, use `drain` and `assert_enqueued_on`. `rota.testing.fixtures` provides pytest fixtures, and is the only module
+that needs pytest.
 """
 
 from rota.testing.added import Added

@@ -1,7 +1,4 @@
-"""Jobs that were added, as a test speaks of them, and what it says when they are not as wanted.
-
-Pure: the queue in memory and a real database bring their rows here, and the same words come back.
-"""
+"""Assertions about enqueued jobs. The in-memory queue and the database helpers share them and their messages."""
 
 import json
 from collections.abc import Callable, Sequence
@@ -15,17 +12,23 @@ from rota.queue.new_job import kind_of
 from rota.queue.payloads.codec import encode
 
 SHOWN_MAX: Final = 10
-"""Jobs that a failed assertion lists."""
+"""The most jobs that a failed assertion lists."""
 
 
 @dataclass(frozen=True, slots=True)
 class Added:
-    """One job that was added.
+    """An enqueued job, as `assert_enqueued` returns it.
 
     Attributes:
-        payload: as JSON values.
-        run_after: when it is due; a retry and its like move it.
-        created_at: when it was added.
+        id: The job's ID.
+        kind: The name of its kind (job type).
+        tenant: Its tenant, if any.
+        priority: Its priority.
+        state: Its current state.
+        payload: Its payload, as JSON values.
+        dedupe_key: Its deduplication (uniqueness) key, if any.
+        run_after: When it is due. A retry or a snooze changes this.
+        created_at: When it was enqueued.
     """
 
     id: JobId
@@ -40,16 +43,20 @@ class Added:
 
     @property
     def delay_s(self) -> float:
-        """How long after it was added it is due, in seconds."""
+        """The seconds from `created_at` to `run_after`."""
         return (self.run_after - self.created_at).total_seconds()
 
 
 class Wanted(TypedDict, total=False):
-    """What a wanted job is; what is left out may be anything.
+    """The values that a job must have to match an assertion. Keys that are left out match anything.
 
-    payload: the whole payload, as it was given to `enqueue`.
-    tenant, priority, dedupe_key, state: as they stand now.
-    delay_s: how long after it was added it is due.
+    Attributes:
+        payload: The whole payload, as it was passed to `enqueue`.
+        tenant: The job's tenant.
+        priority: Its current priority.
+        dedupe_key: Its deduplication key.
+        state: Its current state.
+        delay_s: The seconds from when it was enqueued until it is due.
     """
 
     payload: Any
@@ -63,31 +70,25 @@ class Wanted(TypedDict, total=False):
 def check_enqueued(
     jobs: Sequence[Added], kind: str | Callable[..., Any], *, count: int | None, wanted: Wanted
 ) -> list[Added]:
-    """The jobs of a kind that are as wanted: at least one, or as many as `count` says.
-
-    Raises: AssertionError that lists what was added.
-    """
-    name, found = _found(jobs, kind, wanted)
+    """Returns the matching jobs. Raises AssertionError unless there are `count` of them, or by default at least one."""
+    name, found = _matching(jobs, kind, wanted)
     if (count is None and found) or count == len(found):
         return found
-    wanted_count = "a job" if count is None else f"{count} jobs"
+    expected = "a job" if count is None else f"{count} jobs"
     found_count = "no such job was" if not found else "1 was" if len(found) == 1 else f"{len(found)} were"
     raise AssertionError(
-        f"Wanted {wanted_count} of kind {name!r}{_said(wanted)}, but {found_count} added. {_others(jobs, name)}"
+        f"Expected {expected} of kind {name!r}{_describe(wanted)}, but {found_count} added. {_list_jobs(jobs, name)}"
     )
 
 
 def check_not_enqueued(jobs: Sequence[Added], kind: str | Callable[..., Any], *, wanted: Wanted) -> None:
-    """No job of a kind is as described.
-
-    Raises: AssertionError that lists what was added.
-    """
-    name, found = _found(jobs, kind, wanted)
+    """Raises AssertionError if any job matches."""
+    name, found = _matching(jobs, kind, wanted)
     if found:
-        raise AssertionError(f"Wanted no job of kind {name!r}{_said(wanted)}. {_others(found, name)}")
+        raise AssertionError(f"Expected no job of kind {name!r}{_describe(wanted)}. {_list_jobs(found, name)}")
 
 
-def _found(jobs: Sequence[Added], kind: str | Callable[..., Any], wanted: Wanted) -> tuple[str, list[Added]]:
+def _matching(jobs: Sequence[Added], kind: str | Callable[..., Any], wanted: Wanted) -> tuple[str, list[Added]]:
     name, values = kind_of(kind), dict(wanted)
     if "payload" in values:
         forms = _stored_forms(values.pop("payload"))
@@ -98,17 +99,17 @@ def _found(jobs: Sequence[Added], kind: str | Callable[..., Any], wanted: Wanted
 
 
 def _stored_forms(payload: Any) -> list[Any]:
-    """The JSON values as which a payload may be stored; the handler's type decides between them."""
+    """Returns the JSON values that a payload may be stored as. The handler's payload type determines which."""
     if payload is None:
         return [{}, None]
     return [json.loads(encode(payload, as_input=as_input)) for as_input in (False, True)]
 
 
-def _said(wanted: Wanted) -> str:
+def _describe(wanted: Wanted) -> str:
     return " with " + ", ".join(f"{name}={value!r}" for name, value in wanted.items()) if wanted else ""
 
 
-def _others(jobs: Sequence[Added], name: str) -> str:
+def _list_jobs(jobs: Sequence[Added], name: str) -> str:
     of_kind = [job for job in jobs if job.kind == name]
     if not of_kind:
         kinds = ", ".join(sorted({job.kind for job in jobs}))

@@ -1,8 +1,7 @@
-"""Exec calls answered by a test: no exec server, no process, and a record of what was asked.
+"""A fake exec client that returns prepared answers and records the calls. It starts no process.
 
-It stands on the protocol in `rota.interfaces.commands`, so handlers speak to it as to exec servers, and the errors that
-they get
-are the errors of real receipts.
+It implements the protocol in `rota.interfaces.commands`, so handlers use it like real exec servers and get the same
+errors.
 """
 
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
@@ -17,17 +16,24 @@ from rota.slots.digest import digest_of
 from rota.slots.messages import EndedBy
 from rota.slots.messages import Receipt as Report
 
-ROOM: Final = 1000
-"""Slots that there seem to be: none is ever short."""
+SLOTS: Final = 1000
+"""The number of slots that the fake reports, enough never to limit a test."""
 
 
 class NoAnswer(AssertionError):
-    """A handler asked for a service for which the test gave no answer."""
+    """A handler called a service for which the test has set no answer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """One command that somebody wanted run; `input` is all that it would have read."""
+    """An exec call that a handler made.
+
+    Attributes:
+        service: The name of the service.
+        args: The arguments for its command template.
+        input: All the bytes that the command would have read from stdin.
+        call: The complete call, with options such as `priority` and `timeout_s`.
+    """
 
     service: str
     args: Args
@@ -46,10 +52,10 @@ class _Answer:
 
 
 class Answers:
-    """Answers exec calls; give it to `App.use_exec_servers`, or use `queue.answer` of a queue in memory.
+    """A fake for exec servers. Pass it to `App.use_exec_servers`, or use `queue.answer` of an in-memory queue.
 
     Attributes:
-        asked: the commands that were wanted, in order.
+        asked: The calls made so far, in order.
     """
 
     def __init__(self) -> None:
@@ -68,17 +74,18 @@ class Answers:
         error: Exception | None = None,
         duration_s: float = 0.0,
     ) -> None:
-        """Says what a service answers. Several answers of one service are given in turn, and the last one for ever.
+        """Adds an answer for a service. Several answers are used in order, and the last one is repeated.
 
         Args:
-            service: its name.
-            output: what it writes to stdout, or a function of the `Asked` that makes it.
-            exit: its exit status.
-            stderr_line: the line of its stderr that says what went wrong.
-            ended_by: how it ended: `exit`, `timeout`, `stall`, `memory`, `output`, `stopped`, `refused` or `broken`.
-            retryable: the same call may go well elsewhere or later.
-            error: raised in place of all this, such as `rota.NoSlot(…)`.
-            duration_s: how long it seems to have run.
+            service: The name of the service.
+            output: The command's stdout, or a function that computes it from the `Asked`.
+            exit: The exit status.
+            stderr_line: The line of stderr that explains a failure.
+            ended_by: How the command ended: `exit`, `timeout`, `stall`, `memory`, `output`, `stopped`, `refused` or
+                `broken`.
+            retryable: Whether the same call could succeed later or on another server.
+            error: An exception to raise instead of running the command, such as `rota.NoSlot(…)`.
+            duration_s: The duration to report in the receipt. No time actually passes.
         """
         report = Report(
             ended_by=ended_by, exit=exit if ended_by == EndedBy.EXIT else None, stderr_line=stderr_line,
@@ -88,7 +95,7 @@ class Answers:
 
     @asynccontextmanager
     async def exec(self, call: Call) -> AsyncIterator["AnsweredRun"]:
-        """Answers a call."""
+        """Records a call and plays back its answer. Raises AssertionError if the service has none."""
         asked = Asked(call.service, call.args, await _read(call.stdin), call)
         self.asked.append(asked)
         answer = self._next(call.service)
@@ -104,32 +111,32 @@ class Answers:
         answers = self._answers.get(service)
         if not answers:
             raise NoAnswer(
-                f"A handler wants the service {service!r}, and this test has no answer for it. "
-                f"Give one: queue.answer({service!r}, output=b…)."
+                f"A handler called the service {service!r}, and this test has no answer for it. "
+                f"Add one with queue.answer({service!r}, output=b…)."
             )
         return answers.pop(0) if len(answers) > 1 else answers[0]
 
     def room(self, kind: str, *, services: Mapping[str, Sequence[str]], running: Mapping[str, int]) -> int:
-        """There is always room."""
-        return ROOM
+        """Returns how many jobs of a kind may run, which is always 1000."""
+        return SLOTS
 
     def watch(self, changed: Callable[[], None]) -> None:
-        """Nothing ever changes."""
+        """Does nothing, because the fake's capacity never changes."""
 
     def standing(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
-        """Nothing waits."""
+        """Returns an empty capacity report."""
         return ExecCapacity()
 
     def tally(self) -> ExecStats:
-        """Nothing is counted."""
+        """Returns empty statistics."""
         return ExecStats()
 
     async def stop(self) -> None:
-        """There is nothing to close."""
+        """Does nothing, because there is no connection to close."""
 
 
 class AnsweredRun:
-    """One answered command, as its caller sees it."""
+    """The `run` object of a faked exec call."""
 
     def __init__(self, call: Call, output: bytes, report: Report, *, bytes_in: int) -> None:
         self._call = call
@@ -137,12 +144,12 @@ class AnsweredRun:
         self._report = report
         self._bytes_in = bytes_in
         self._cancelled = False
-        self._over = False
+        self._ended = False
         self._stdout = self._chunks()
 
     @property
     def stdout(self) -> AsyncIterator[bytes]:
-        """Its output in one chunk. Raises, at its end, what a bad receipt means."""
+        """Yields the output as one chunk, and then raises the command's error if it failed."""
         return self._stdout
 
     async def _chunks(self) -> AsyncIterator[bytes]:
@@ -151,51 +158,48 @@ class AnsweredRun:
         self._end()
 
     def close(self) -> None:
-        """The block is left: output that was not read cancels the command; one without output is over."""
-        if self._over:
+        """Ends the call when its block is left. Output that was not read to the end cancels the command."""
+        if self._ended:
             return
         if self._output and self._call.output:
             self._cancelled = True
         self._end()
 
     def _end(self) -> None:
-        self._over = True
+        self._ended = True
         if not self._cancelled and self._call.check and not self._receipt.ok:
             raise error_of(self._call.service, self._receipt)
 
     @property
     def receipt(self) -> Receipt:
-        """How it ended.
-
-        Raises: RuntimeError while it has not.
-        """
-        if not self._over:
-            raise RuntimeError("The command has not ended: its receipt is there after its output, or after the block.")
+        """How the command ended. Raises RuntimeError until it has."""
+        if not self._ended:
+            raise RuntimeError("The command has not ended. Read its receipt after its output, or after the block.")
         return self._receipt
 
     @property
     def _receipt(self) -> Report:
         ended_by = EndedBy.CANCELLED if self._cancelled else self._report.ended_by
-        told: dict[str, Any] = {
+        fields: dict[str, Any] = {
             name: getattr(self._report, name) for name in ("stderr_line", "duration_s", "retryable")
         }
         return Report(
             ended_by=ended_by, exit=None if self._cancelled else self._report.exit, bytes_in=self._bytes_in,
-            bytes_out=len(self._output), digest=digest_of(self._output), **told,
+            bytes_out=len(self._output), digest=digest_of(self._output), **fields,
         )  # fmt: skip
 
     async def started(self) -> None:
-        """It has its slot at once."""
+        """Returns immediately: a faked command never waits for a slot."""
 
     async def position(self) -> Place | None:
-        """It stands in no line."""
+        """Returns None: a faked command is never queued."""
         return None
 
     def cancel(self) -> None:
-        """Stops it."""
+        """Cancels the command."""
         self._cancelled = True
 
 
 async def _read(stdin: Stdin | None) -> bytes:
-    """All that a command would have read."""
+    """Returns all the bytes that a command would have read."""
     return b"" if stdin is None else b"".join([chunk async for chunk in chunks_of(stdin, moved=lambda: None)])

@@ -1,23 +1,23 @@
-"""A clock that stands still until a test moves it.
-
-It is the database's clock of a queue in memory: what is due, how long a lease lasts and when a pass runs follow it. The
-program's own clocks go on as ever.
-"""
+"""A fake clock that only advances when the test tells it to."""
 
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
 START: Final = datetime(2030, 1, 1, 12, tzinfo=UTC)
-"""Where a clock stands when nothing else is said: a noon, far from where days and zones change."""
+"""The default start time: noon, well away from date changes and daylight-saving transitions."""
 
 
 class FakeClock:
-    """A clock that a test moves. Calling it gives its time.
+    """A clock that a test advances by hand. Calling it returns the current time.
+
+    It stands in for the database's clock in an in-memory queue, and so controls due times, leases and periodic tasks.
+    It does not affect the application's own clocks, such as `time.time()`.
 
     Args:
-        now: where it stands at first, with a time zone.
+        now: The start time, with a time zone. The default is noon UTC on 1 January 2030.
 
-    Raises: ValueError for a time without a zone.
+    Raises:
+        ValueError: `now` has no time zone.
     """
 
     def __init__(self, now: datetime = START) -> None:
@@ -30,25 +30,27 @@ class FakeClock:
 
     @property
     def now(self) -> datetime:
-        """Where it stands."""
+        """The current time."""
         return self._now
 
     def advance(self, seconds: float) -> datetime:
-        """Moves it ahead.
+        """Advances the clock.
 
         Args:
-            seconds: 0 or more. A clock never goes back: nothing in a queue is ready for that.
+            seconds: Zero or more. The queue does not support a clock that goes backwards.
 
-        Returns: the new time.
+        Returns:
+            The new time.
 
-        Raises: ValueError for less than 0.
+        Raises:
+            ValueError: `seconds` is negative.
         """
         if seconds < 0:
-            raise ValueError(f"A clock cannot advance by {seconds!r} s: give 0 or more.")
+            raise ValueError(f"A clock cannot advance by {seconds!r} s: pass 0 or more.")
         self._now += timedelta(seconds=seconds)
         return self._now
 
     def advance_to(self, at: datetime) -> datetime:
-        """Moves it ahead to a time; it stays where it is if that has passed. Returns: the new time."""
+        """Advances the clock to `at`, unless that is in the past, and returns the new time."""
         self._now = max(self._now, at)
         return self._now

@@ -1,7 +1,7 @@
-"""What a test of a program says to a real database: run all that is due, and look at what was added on a connection.
+"""Helpers for tests against a real database: run all due jobs, and assert what a connection has enqueued.
 
-The worker is a real one, so nothing differs from production but that it stops when nothing is left to do. What was
-added is read on the caller's connection, in its transaction: nothing has to be committed to be seen.
+`drain` uses a real worker, which differs from production only in stopping when no work is left. The assertions read
+through the caller's connection and transaction, so they see uncommitted jobs.
 """
 
 import asyncio
@@ -21,29 +21,32 @@ from rota.queue.pause import paused_of
 from rota.testing.added import Added, Wanted, check_enqueued, check_not_enqueued
 
 DRAIN_S_MAX: Final = 60.0
-LOOK_S: Final = 0.02
-"""How often `drain` looks whether something is left."""
-SEEN_MAX: Final = 10_000
-"""Jobs of a kind that an assertion reads."""
+POLL_S: Final = 0.02
+"""How often `drain` checks whether work is left."""
+READ_MAX: Final = 10_000
+"""The most jobs of one kind that an assertion reads."""
 
 
 async def drain(app: App, *, timeout_s: float = DRAIN_S_MAX) -> None:
-    """Works on the app's kinds with a worker in this process, until nothing is due and nothing runs.
+    """Runs a real worker in this process until none of the app's jobs is due or running.
 
-    What waits for its time is left, and so is what is paused.
+    Jobs that are scheduled for later or paused stay in the queue.
 
     Args:
-        app: the program, on a database with Rota's schema.
-        timeout_s: how long it may take.
+        app: The application. Its database must have Rota's schema.
+        timeout_s: The longest time to wait.
 
-    Raises: AssertionError when the time is over; SettingsError, DatabaseError.
+    Raises:
+        AssertionError: Jobs are still due or running after `timeout_s`.
+        SettingsError: A handler or a setting is invalid.
+        DatabaseError: The database cannot be used.
     """
     store = await app.store()
     kinds = list(app.taken())
     try:
         async with asyncio.timeout(timeout_s):
-            # A worker that stops may still add what follows a batch, and another one takes that.
-            while not await _is_quiet(store, kinds):
+            # A stopping worker may still enqueue the follow-up of a batch, which needs another worker.
+            while not await _is_idle(store, kinds):
                 await _work(app, store, kinds)
     except TimeoutError:
         left = await store.page(JobFilter(kinds=tuple(kinds), states=(State.QUEUED, State.LEASED)), limit=10)
@@ -55,9 +58,9 @@ async def _work(app: App, store: Store, kinds: Sequence[str]) -> None:
     worker = app.worker()
     working = asyncio.create_task(worker.run())
     try:
-        while not working.done() and not await _is_quiet(store, kinds):
-            # The table tells nobody when its last job has ended.
-            await asyncio.wait([working], timeout=LOOK_S)
+        while not working.done() and not await _is_idle(store, kinds):
+            # There is no notification when the last job ends, so this polls.
+            await asyncio.wait([working], timeout=POLL_S)
         worker.stop()
         await working
     finally:
@@ -66,11 +69,11 @@ async def _work(app: App, store: Store, kinds: Sequence[str]) -> None:
             await asyncio.gather(working, return_exceptions=True)
 
 
-async def _is_quiet(store: Store, kinds: Sequence[str]) -> bool:
+async def _is_idle(store: Store, kinds: Sequence[str]) -> bool:
     holder = Holder("rota.testing")
     paused = paused_of((await store.poll([], holder=holder)).paused)
-    seen = await store.poll([kind for kind in kinds if not paused.holds(kind)], holder=holder)
-    if seen.next_due_s is not None and seen.next_due_s <= 0:
+    poll = await store.poll([kind for kind in kinds if not paused.holds(kind)], holder=holder)
+    if poll.next_due_s is not None and poll.next_due_s <= 0:
         return False
     return not await store.page(JobFilter(kinds=tuple(kinds), states=(State.LEASED,)), limit=1)
 
@@ -78,50 +81,56 @@ async def _is_quiet(store: Store, kinds: Sequence[str]) -> bool:
 async def assert_enqueued_on(
     conn: Any, kind: KindOrHandler, *, count: int | None = None, schema: str = "rota", **wanted: Unpack[Wanted]
 ) -> list[Added]:
-    """Asserts that jobs of a kind were added, as an asynchronous connection sees them within its transaction.
+    """Asserts that an asynchronous connection sees matching jobs, including those of its open transaction.
+
+    Errors of the database driver propagate unchanged.
 
     Args:
-        conn: as for `app.enqueue`.
-        kind: a handler, or a kind by name.
-        count: exactly so many; None: at least one.
-        schema: where Rota's tables live.
-        wanted: what they are, such as `payload=…` or `tenant=…`; see `Wanted`.
+        conn: A connection of a type that `app.enqueue` accepts.
+        kind: A handler, or the name of a kind (job type).
+        count: The exact number of matching jobs. By default, at least one must match.
+        schema: The PostgreSQL schema of Rota's tables.
+        **wanted: The values to match: `payload`, `tenant`, `priority`, `dedupe_key`, `state` and `delay_s`.
 
-    Returns: the jobs, oldest first.
+    Returns:
+        The matching jobs, oldest first.
 
-    Raises: AssertionError that lists what was added; EnqueueError, SchemaError or the library's own errors.
+    Raises:
+        AssertionError: The jobs do not match. The message lists what was enqueued.
+        EnqueueError: The connection is not supported.
+        SchemaError: The database does not have Rota's schema.
     """
-    return check_enqueued(await _on(conn, kind, schema), kind, count=count, wanted=wanted)
+    return check_enqueued(await _fetch_jobs(conn, kind, schema), kind, count=count, wanted=wanted)
 
 
 async def assert_not_enqueued_on(
     conn: Any, kind: KindOrHandler, *, schema: str = "rota", **wanted: Unpack[Wanted]
 ) -> None:
-    """Asserts that an asynchronous connection sees no job of a kind that is as described."""
-    check_not_enqueued(await _on(conn, kind, schema), kind, wanted=wanted)
+    """Asserts that an asynchronous connection sees no matching job. The arguments are as for `assert_enqueued_on`."""
+    check_not_enqueued(await _fetch_jobs(conn, kind, schema), kind, wanted=wanted)
 
 
 def assert_enqueued_on_sync(
     conn: Any, kind: KindOrHandler, *, count: int | None = None, schema: str = "rota", **wanted: Unpack[Wanted]
 ) -> list[Added]:
-    """`assert_enqueued_on` for a synchronous connection, as for `app.sync.enqueue`."""
-    return check_enqueued(_on_sync(conn, kind, schema), kind, count=count, wanted=wanted)
+    """Like `assert_enqueued_on`, for a synchronous connection of a type that `app.sync.enqueue` accepts."""
+    return check_enqueued(_fetch_jobs_sync(conn, kind, schema), kind, count=count, wanted=wanted)
 
 
 def assert_not_enqueued_on_sync(
     conn: Any, kind: KindOrHandler, *, schema: str = "rota", **wanted: Unpack[Wanted]
 ) -> None:
-    """`assert_not_enqueued_on` for a synchronous connection."""
-    check_not_enqueued(_on_sync(conn, kind, schema), kind, wanted=wanted)
+    """Like `assert_not_enqueued_on`, for a synchronous connection."""
+    check_not_enqueued(_fetch_jobs_sync(conn, kind, schema), kind, wanted=wanted)
 
 
-async def _on(conn: Any, kind: str | Callable[..., Any], schema: str) -> list[Added]:
-    rows = await adapters.fetch_on(conn, _statement(schema), (kind_of(kind), SEEN_MAX), schema=schema)
+async def _fetch_jobs(conn: Any, kind: str | Callable[..., Any], schema: str) -> list[Added]:
+    rows = await adapters.fetch_on(conn, _statement(schema), (kind_of(kind), READ_MAX), schema=schema)
     return [_added(row) for row in rows]
 
 
-def _on_sync(conn: Any, kind: str | Callable[..., Any], schema: str) -> list[Added]:
-    rows = adapters.fetch_on_sync(conn, _statement(schema), (kind_of(kind), SEEN_MAX), schema=schema)
+def _fetch_jobs_sync(conn: Any, kind: str | Callable[..., Any], schema: str) -> list[Added]:
+    rows = adapters.fetch_on_sync(conn, _statement(schema), (kind_of(kind), READ_MAX), schema=schema)
     return [_added(row) for row in rows]
 
 

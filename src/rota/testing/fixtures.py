@@ -1,7 +1,7 @@
-"""Fixtures for pytest: write `pytest_plugins = ["rota.testing.fixtures"]` into the top conftest.py of your tests.
+"""pytest fixtures. Enable them with `pytest_plugins = ["rota.testing.fixtures"]` in your top-level conftest.py.
 
-You define one fixture, `rota_app`, that returns your app; `rota_queue` then puts a queue in memory in the place of its
-database for the length of a test.
+Define a fixture `rota_app` that returns your app. `rota_queue` then replaces its database with an in-memory queue for
+the duration of a test.
 """
 
 from collections.abc import Iterator
@@ -15,20 +15,18 @@ from rota.testing.memory import Memory, in_memory
 
 @pytest.fixture
 def rota_app() -> App:
-    """The program under test; yours goes before this one."""
-    pytest.fail(
-        "Define a fixture `rota_app` that returns your rota.App: Rota's other fixtures work on it.", pytrace=False
-    )
+    """The application under test. Override this fixture to return your `rota.App`."""
+    pytest.fail("Define a fixture `rota_app` that returns your rota.App: Rota's other fixtures need it.", pytrace=False)
 
 
 @pytest.fixture
 def rota_clock() -> FakeClock:
-    """The clock of the queue in memory; a fixture of yours with this name may start it at another time."""
+    """The clock of the in-memory queue. Override this fixture to start at another time."""
     return FakeClock()
 
 
 @pytest.fixture
 def rota_queue(rota_app: App, rota_clock: FakeClock) -> Iterator[Memory]:
-    """The app's queue, in memory and empty."""
+    """An empty in-memory queue that replaces the database of `rota_app`."""
     with in_memory(rota_app, clock=rota_clock) as queue:
         yield queue

@@ -1,9 +1,8 @@
-"""A queue in memory for the tests of a program: what the app enqueues is there, and runs when the test says so.
+"""An in-memory queue for testing applications. It collects enqueued jobs, and runs them when the test asks.
 
-It is `rota.queue.memory.store`, the oracle that Rota's own SQL is tested against, with a clock that the test moves.
-Jobs
-run one at a time in the test's own thread, and what becomes of them is decided by the rules of a worker. Nothing runs
-by itself, and nothing reaches a database, an exec server or another process.
+It is built on `rota.queue.memory.store`, the model that Rota's own SQL is tested against, and on a clock that the test
+controls. Jobs run one at a time in the test's thread, under the same rules as in a worker. Nothing runs in the
+background, and no database, exec server or other process is involved.
 """
 
 import asyncio
@@ -30,23 +29,24 @@ from rota.testing.added import Added, Wanted, check_enqueued, check_not_enqueued
 from rota.testing.answers import Answers, Asked, NoAnswer, Output
 from rota.testing.backend import MemoryBackend
 from rota.testing.clock import FakeClock
-from rota.testing.ran import Call, MemoryHost, Ran, ran_of, run_handler, state_of
-from rota.testing.turns import Turns, rows_of
+from rota.testing.ran import Call, MemoryHost, Ran, describe_run, run_handler, state_of
+from rota.testing.turns import JobPicker, rows_of
 from rota.worker.handler import Handler
 
 T = TypeVar("T")
 
 RUNS_MAX: Final = 1000
-"""Runs in one `drain`: more are taken for a job that always puts itself back at once."""
+"""The default limit on runs in one `drain`. More suggests a job that requeues itself forever without a delay."""
 
 
 class Memory:
-    """The queue in memory; `in_memory` makes one.
+    """An in-memory queue. Create one with `in_memory` or the `rota_queue` fixture.
 
     Attributes:
-        clock: its clock.
-        ran: every run so far, in order.
-        sync: `drain` and `run_one` for tests without asyncio.
+        clock: The queue's `FakeClock`.
+        ran: A `Ran` for every run so far, in order.
+        sync: Provides `drain` and `run_one` for tests that do not use asyncio.
+        answers: The `Answers` that stand in for exec servers.
     """
 
     def __init__(self, app: App, *, clock: FakeClock, runs_at_once: bool) -> None:
@@ -57,12 +57,12 @@ class Memory:
         self._app = app
         self._runs_at_once = runs_at_once
         self._random = Random(0)  # noqa: S311 - jitter, the same each time
-        self._reference = MemoryStore(clock=clock, random=self._random)
-        self._turns = Turns(self._reference, app.handlers)
+        self._store = MemoryStore(clock=clock, random=self._random)
+        self._picker = JobPicker(self._store, app.handlers)
         self._draining = False
-        self.desk = MemoryBackend(self._reference, added=self._on_added, added_sync=self._on_added_sync)
+        self.desk = MemoryBackend(self._store, added=self._on_added, added_sync=self._on_added_sync)
 
-    # Running
+    # Running jobs
 
     async def drain(
         self,
@@ -72,19 +72,21 @@ class Memory:
         runs_max: int = RUNS_MAX,
         reraise: bool = False,
     ) -> list[Ran]:
-        """Runs what is due, one job at a time in the queue's order, until nothing is: also what follows from it.
+        """Runs due jobs one at a time, in queue order, until none is due. This includes the jobs that they enqueue.
 
         Args:
-            kinds: only these, by handler or by name.
-            for_s: goes on for so many seconds of the queue's clock: it is moved to each next due time in turn (retries,
-                snoozes, runs of passes), and at last by the whole of it.
-            runs_max: more runs fail the test: some job puts itself back at once, again and again.
-            reraise: an exception of a handler is raised here, after what it means for its job was written.
+            kinds: Runs only these kinds (job types), given as handlers or names.
+            for_s: Simulates this many seconds. The clock jumps to each next due time (retries, snoozes, periodic
+                tasks), and finally to the end of the period.
+            runs_max: Fails the test after this many runs, to catch a job that requeues itself forever.
+            reraise: Raises a handler's exception here, after the job's state has been updated.
 
-        Returns: the runs, in order.
+        Returns:
+            The runs, in order.
 
-        Raises: AssertionError after `runs_max` runs, or for an exec call without an answer; RuntimeError inside a
-            handler that is being drained.
+        Raises:
+            AssertionError: There were more than `runs_max` runs, or an exec call had no answer.
+            RuntimeError: A handler called `drain` while the queue was being drained.
         """
         return await self._drain(_awaited, kinds, for_s, runs_max, reraise=reraise)
 
@@ -101,60 +103,75 @@ class Memory:
         stop_asked: bool = False,
         reraise: bool = False,
     ) -> Ran:
-        """Runs a handler once, without the queue: nothing is added, and no job is there afterwards.
+        """Runs a handler once, bypassing the queue. Neither the job nor its follow-up jobs are stored.
 
         Args:
-            handler: the handler, or its kind by name.
-            payload: as for `enqueue`.
-            tenant, priority: the job's.
-            tries: which try this is.
-            progress: what an earlier try left behind.
-            yield_asked: somebody more urgent waits: `ctx.should_yield`.
-            stop_asked: somebody cancelled the job: `ctx.should_stop`.
-            reraise: an exception of the handler is raised here.
+            handler: The handler, or the name of its kind.
+            payload: The job's input, as for `app.enqueue`.
+            tenant: The job's tenant.
+            priority: The job's priority.
+            tries: The number of this try (attempt), starting at 1.
+            progress: The progress that an earlier try stored.
+            yield_asked: The value of `ctx.should_yield`, as if a more urgent job were waiting.
+            stop_asked: The value of `ctx.should_stop`, as if the job had been cancelled.
+            reraise: Raises the handler's exception here.
 
-        Returns: what became of it.
+        Returns:
+            The outcome of the run.
 
-        Raises: EnqueueError for a kind without a handler in this app; PayloadError.
+        Raises:
+            EnqueueError: The app has no handler for the kind.
+            PayloadError: The payload cannot be stored.
         """
         return await self._run_one(
             _awaited, handler, payload, tenant=tenant, priority=priority, tries=tries, progress=progress,
             yield_asked=yield_asked, stop_asked=stop_asked, reraise=reraise,
         )  # fmt: skip
 
-    # Looking
+    # Inspecting jobs
 
     @property
     def jobs(self) -> list[JobRow]:
-        """All jobs, whole, in the order in which they were added."""
-        return rows_of(self._reference)
+        """All jobs in any state, in the order in which they were enqueued."""
+        return rows_of(self._store)
 
     def job(self, job_id: JobId) -> JobRow:
-        """One job. Raises: AssertionError if there is none."""
-        for row in self._reference.show(job_id):
+        """Returns the current row of one job.
+
+        Raises:
+            AssertionError: The queue has no such job.
+        """
+        for row in self._store.show(job_id):
             return row
         raise AssertionError(f"There is no job {job_id} in this queue.")
 
     def assert_enqueued(
         self, kind: KindOrHandler, *, count: int | None = None, **wanted: Unpack[Wanted]
     ) -> list[Added]:
-        """Asserts that jobs of a kind were added, whether they have run or not.
+        """Asserts that matching jobs were enqueued, whether or not they have run.
 
         Args:
-            kind: a handler, or a kind by name.
-            count: exactly so many; None: at least one.
-            wanted: what they are, such as `payload=…` or `tenant=…`; see `Wanted`.
+            kind: A handler, or the name of a kind.
+            count: The exact number of matching jobs. By default, at least one must match.
+            **wanted: The values to match: `payload`, `tenant`, `priority`, `dedupe_key`, `state` and `delay_s`.
 
-        Returns: the jobs, in the order in which they were added.
+        Returns:
+            The matching jobs, in the order in which they were enqueued.
 
-        Raises: AssertionError that lists what was added.
+        Raises:
+            AssertionError: The jobs do not match. The message lists what was enqueued.
         """
         return check_enqueued(self._added, kind, count=count, wanted=wanted)
 
     def assert_not_enqueued(self, kind: KindOrHandler, **wanted: Unpack[Wanted]) -> None:
-        """Asserts that no job of a kind was added that is as described.
+        """Asserts that no matching job was enqueued.
 
-        Raises: AssertionError that lists those that were.
+        Args:
+            kind: A handler, or the name of a kind.
+            **wanted: The values to match, as for `assert_enqueued`.
+
+        Raises:
+            AssertionError: Some jobs match. The message lists them.
         """
         check_not_enqueued(self._added, kind, wanted=wanted)
 
@@ -171,23 +188,23 @@ class Memory:
     # Exec calls
 
     def answer(self, service: str, *, output: Output = b"", **how: Any) -> None:
-        """Says what a service of exec servers answers; see `Answers.answer`."""
+        """Sets what calls of an exec service return. The arguments are those of `Answers.answer`."""
         self.answers.answer(service, output=output, **how)
 
     @property
     def asked(self) -> list[Asked]:
-        """The exec calls so far, in order."""
+        """The exec calls that handlers have made so far, in order."""
         return self.answers.asked
 
     # Passes
 
     def add_passes(self) -> None:
-        """Adds the passes of the app, as a worker does: the first run of each waits for its time."""
-        for step in reconcile(self._reference.passes(), declared=self._app.passes, now=self.clock()):
+        """Registers the app's passes (periodic tasks) as a worker does, and schedules the first run of each."""
+        for step in reconcile(self._store.passes(), declared=self._app.passes, now=self.clock()):
             if isinstance(step, PutPass):
-                self._reference.put_pass(step)
+                self._store.put_pass(step)
 
-    # Parts
+    # Internals
 
     async def _drain(
         self,
@@ -199,21 +216,21 @@ class Memory:
         reraise: bool = False,
     ) -> list[Ran]:
         if self._draining:
-            raise RuntimeError("This queue is being drained: a handler's own jobs run when it has ended.")
-        among = None if kinds is None else [kind_of(kind) for kind in kinds]
+            raise RuntimeError("This queue is being drained. Jobs that a handler enqueues run after it returns.")
+        names = None if kinds is None else [kind_of(kind) for kind in kinds]
         until = None if for_s is None else self.clock() + timedelta(seconds=for_s)
         done: list[Ran] = []
         self._draining = True
         try:
             while True:
-                job = self._turns.next(among, now=self.clock())
+                job = self._picker.next(names, now=self.clock())
                 if job is not None:
                     self._check_runs(job, done, runs_max)
                     done.append(await self._run(job, call, reraise=reraise))
                     continue
                 if until is None:
                     return done
-                at = self._turns.next_at(among, now=self.clock())
+                at = self._picker.next_at(names, now=self.clock())
                 if at is None or at > until:
                     self.clock.advance_to(until)
                     return done
@@ -223,23 +240,23 @@ class Memory:
 
     def _check_runs(self, job: ClaimedJob, done: list[Ran], runs_max: int) -> None:
         if len(done) >= runs_max:
-            self._reference.release([Release(job.lease)])
+            self._store.release([Release(job.lease)])
             raise AssertionError(
-                f"{runs_max:,} jobs ran, and one of kind {job.kind!r} is still due. A handler that puts its job back "
-                "without a wait is never done; if there are really so many, give runs_max=…"
+                f"{runs_max:,} jobs ran, and one of kind {job.kind!r} is still due. A handler may be requeueing its "
+                "job forever without a delay. If this many runs are expected, raise runs_max."
             )
 
     async def _run(self, job: ClaimedJob, call: Call, *, reraise: bool) -> Ran:
         handler, lease = self._app.handlers[job.kind], job.lease
         host = self._host(
             handler,
-            cancel_asked=lambda: self._reference.show(lease.job_id)[0].cancel_asked_at is not None,
-            moved=lambda progress: bool(self._reference.renew([Renewal(lease, handler.kind.lease_s, progress)])),
+            cancel_asked=lambda: self._store.show(lease.job_id)[0].cancel_asked_at is not None,
+            moved=lambda progress: bool(self._store.renew([Renewal(lease, handler.kind.lease_s, progress)])),
         )
         write, returned, error = await run_handler(job, host, call=call, random=self._random)
-        ran = ran_of(job, host, write, returned=returned, error=error, state=self._write(write))
+        ran = describe_run(job, host, write, returned=returned, error=error, state=self._write(write))
         self.ran.append(ran)
-        _raise(error, every=reraise)
+        _raise(error, reraise=reraise)
         return ran
 
     async def _run_one(
@@ -267,9 +284,9 @@ class Memory:
         host = self._host(handler, cancel_asked=lambda: stop_asked, moved=lambda _progress: True)
         host.yield_asked = yield_asked
         write, returned, error = await run_handler(job, host, call=call, random=self._random)
-        ran = ran_of(job, host, write, returned=returned, error=error, state=state_of(write))
+        ran = describe_run(job, host, write, returned=returned, error=error, state=state_of(write))
         self.ran.append(ran)
-        _raise(error, every=reraise)
+        _raise(error, reraise=reraise)
         return ran
 
     def _handler(self, kind: str) -> Handler:
@@ -284,8 +301,8 @@ class Memory:
 
     def _write(self, write: Finish | Release) -> State:
         if isinstance(write, Finish):
-            return self._reference.finish([write])[write.lease.job_id]
-        return self._reference.release([write])[write.lease.job_id]
+            return self._store.finish([write])[write.lease.job_id]
+        return self._store.release([write])[write.lease.job_id]
 
     async def _on_added(self) -> None:
         if self._runs_at_once and not self._draining:
@@ -297,8 +314,11 @@ class Memory:
 
 
 class SyncMemory:
-    """`queue.sync`: the same for tests without asyncio. Plain handlers run in the test's thread, outside of any event
-    loop; each run of an async one has a loop of its own."""
+    """`queue.sync`: `drain` and `run_one` for tests that do not use asyncio.
+
+    Synchronous handlers run in the test's thread, outside any event loop. Each run of an async handler gets its own
+    loop.
+    """
 
     def __init__(self, memory: Memory) -> None:
         self._memory = memory
@@ -311,30 +331,34 @@ class SyncMemory:
         runs_max: int = RUNS_MAX,
         reraise: bool = False,
     ) -> list[Ran]:
-        """Runs what is due; see `Memory.drain`."""
-        return _at_once(self._memory._drain(_in_a_loop, kinds, for_s, runs_max, reraise=reraise))
+        """Runs the due jobs. See `Memory.drain`."""
+        return _run_without_loop(self._memory._drain(_run_on_new_loop, kinds, for_s, runs_max, reraise=reraise))
 
     def run_one(self, handler: KindOrHandler, payload: Any = None, **options: Any) -> Ran:
-        """Runs a handler once, without the queue; see `Memory.run_one`."""
-        return _at_once(self._memory._run_one(_in_a_loop, handler, payload, **options))
+        """Runs a handler once, bypassing the queue. See `Memory.run_one`."""
+        return _run_without_loop(self._memory._run_one(_run_on_new_loop, handler, payload, **options))
 
 
 @contextmanager
 def in_memory(
     app: App, *, clock: FakeClock | None = None, passes: bool = False, runs_at_once: bool = False
 ) -> Iterator[Memory]:
-    """Puts a queue in memory in the place of the app's database, until the block is left.
+    """Replaces the app's database with an in-memory queue for the duration of a `with` block.
 
-    Whatever the app enqueues, cancels, moves or pauses meanwhile is there, also with `conn` and by `app.sync`. The
-    transaction of a connection decides nothing: a job is there as soon as it is added.
+    Everything that the app enqueues, cancels, moves or pauses goes to this queue, including calls through `app.sync`
+    and calls with `conn`. A connection's transaction is ignored: a job exists as soon as it is enqueued.
 
     Args:
-        app: the program.
-        clock: the queue's clock; else a new one.
-        passes: adds the app's passes, so that `drain(for_s=…)` runs them.
-        runs_at_once: runs jobs as soon as they are added, before `enqueue` returns.
+        app: The application under test.
+        clock: The queue's clock. By default, a new `FakeClock`.
+        passes: Registers the app's passes (periodic tasks), so that `drain(for_s=…)` runs them.
+        runs_at_once: Runs each due job before `enqueue` returns, like Celery's eager mode.
 
-    Raises: SettingsError for handlers or settings that are no good.
+    Yields:
+        The queue.
+
+    Raises:
+        SettingsError: A handler or a setting is invalid.
     """
     queue = Memory(app, clock=clock or FakeClock(), runs_at_once=runs_at_once)
     if passes:
@@ -351,28 +375,28 @@ async def _awaited(coroutine: Coroutine[Any, Any, Any]) -> Any:
     return await coroutine
 
 
-async def _in_a_loop(coroutine: Coroutine[Any, Any, Any]) -> Any:
-    """Runs a coroutine to its end, where nothing can be awaited."""
+async def _run_on_new_loop(coroutine: Coroutine[Any, Any, Any]) -> Any:
+    """Runs a coroutine to completion on a new event loop, without ever suspending the caller."""
     try:
         asyncio.get_running_loop()
     except RuntimeError:
         return asyncio.run(_awaited(coroutine))
-    with ThreadPoolExecutor(1) as beside:
-        return beside.submit(asyncio.run, _awaited(coroutine)).result()
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(asyncio.run, _awaited(coroutine)).result()
 
 
-def _at_once(work: Coroutine[Any, Any, T]) -> T:
-    """Steps a coroutine that waits for nothing."""
+def _run_without_loop(work: Coroutine[Any, Any, T]) -> T:
+    """Runs a coroutine that never suspends, without an event loop."""
     try:
         work.send(None)
     except StopIteration as end:
         value: T = end.value
         return value
     work.close()
-    raise AssertionError("this coroutine waits for something")
+    raise AssertionError("the coroutine suspended unexpectedly")
 
 
-def _raise(error: BaseException | None, *, every: bool) -> None:
-    """A call without an answer is a fault of the test, and never passes for a failed try."""
-    if error is not None and (every or isinstance(error, NoAnswer)):
+def _raise(error: BaseException | None, *, reraise: bool) -> None:
+    """Re-raises a handler's exception if asked to. NoAnswer is a mistake in the test, so it is always raised."""
+    if error is not None and (reraise or isinstance(error, NoAnswer)):
         raise error

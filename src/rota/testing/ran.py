@@ -1,8 +1,7 @@
-"""One run of a handler in a test: what its context speaks to, and what became of it.
+"""Runs one handler in a test, and describes the outcome.
 
-It decides nothing: a handler's end is settled by `rota.worker.transitions`, as on a worker. What differs is who steps
-the
-handler: it runs in the test's own thread, whatever its isolation.
+`rota.worker.transitions` decides what happens to the job, as it does in a worker. The difference is that the handler
+runs in the test's own thread, whatever its isolation.
 """
 
 import asyncio
@@ -32,12 +31,18 @@ from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.job_logger import log_failure
 
 Call = Callable[[Coroutine[Any, Any, Any]], Awaitable[Any]]
-"""How the coroutine of an async handler is run."""
+"""Runs the coroutine of an async handler."""
 
 
 @dataclass(frozen=True, slots=True)
 class Logged:
-    """A line that a handler logged with `ctx.log`, from `info` up."""
+    """A record that a handler logged with `ctx.log`, at level `info` or above.
+
+    Attributes:
+        level: The level's name, such as `"info"`.
+        event: The message.
+        fields: The keyword arguments of the call, and the fields added with `bind`.
+    """
 
     level: str
     event: str
@@ -46,19 +51,19 @@ class Logged:
 
 @dataclass(frozen=True, slots=True)
 class Ran:
-    """What became of one run.
+    """The outcome of one run of a handler.
 
     Attributes:
-        job: the job, as its handler saw it.
-        returned: what the handler returned: an outcome such as `rota.Snooze(60)`, or its result.
-        error: what it raised; a payload that does not fit is one, too.
-        state: the job's state afterwards.
-        result: the job's result, as JSON values.
-        reason: why it did not go well, as it stands in `last_error`.
-        wait_s: how long it waits if it goes on; None if it ended, or keeps its place in line.
-        progress: what it said with `ctx.progress`, in order.
-        logs: what it said with `ctx.log`.
-        follow_ups: the jobs that were added with its success.
+        job: The job, as the handler saw it in `ctx.job`.
+        returned: The handler's return value: a result, or an outcome such as `rota.Snooze(60)`.
+        error: The exception that the handler raised, or a `PayloadError` if the payload did not match its type.
+        state: The job's state after the run.
+        result: The job's result, as JSON values.
+        reason: Why the run did not succeed, as stored in `last_error`.
+        wait_s: The delay before the job runs again. None if it has ended or keeps its position in the queue.
+        progress: What the handler reported with `ctx.progress`, in order.
+        logs: What the handler logged with `ctx.log`, in order.
+        follow_ups: The jobs that were enqueued together with the success.
     """
 
     job: ClaimedJob
@@ -108,16 +113,16 @@ class MemoryHost(Host):
         return self.handler.kind
 
     @property
-    def over(self) -> bool:
-        """Whether the lease ran out while the handler had the clock moved, without progress."""
+    def expired(self) -> bool:
+        """Whether the lease has expired, because the clock was advanced while the handler reported no progress."""
         return self.clock() >= self.lease_until
 
     def must_stop(self) -> bool:
-        """Whether the job may not go on."""
-        return self.over or self.cancel_asked()
+        """Returns whether the lease has expired or the job was cancelled."""
+        return self.expired or self.cancel_asked()
 
     def progressed(self, progress: Any | None) -> bool:
-        """Notes that the job moved."""
+        """Renews the lease and records the progress. Returns False if the job must stop."""
         if self.must_stop() or not self.renew(progress):
             return False
         self.lease_until = self.clock() + timedelta(seconds=self.kind.lease_s)
@@ -126,55 +131,52 @@ class MemoryHost(Host):
         return True
 
     def store_log(self, level: str, event: str, fields: dict[str, Any]) -> None:
-        """Keeps a line that the handler logged."""
+        """Records a `ctx.log` record."""
         self.logs.append(Logged(level, event, fields))
 
     def takes(self, finish: Finish) -> bool:
-        """Keeps the success: there is no table to write it to."""
+        """Keeps the success from `ctx.finish_with`, because there is no database to write it to."""
         self.own_finish = finish
         return True
 
     def commands(self) -> Commands:
-        """Who runs commands for the handler; nobody where it would run in a child process."""
+        """Returns the fake exec client, unless a worker would run the handler in a child process."""
         if self.kind.isolation == "process":
             raise SettingsError(NOT_IN_A_CHILD)
         return self.answers
 
     def sessions(self) -> Sessions:
-        """Who opens sessions on runners: what the test gave to `app.use_sessions`."""
+        """Returns the client that the test passed to `app.use_sessions`."""
         if self.kind.isolation == "process":
             raise SettingsError(NO_SESSIONS_IN_A_CHILD)
         return self.get_sessions()
 
     def run_call(self, call: ExecCall) -> Completed:
-        """Runs a command whole beside the handler, which may stand in an event loop."""
+        """Runs a command in another thread, because an event loop may be running in the handler's."""
         if self.handler.is_async:
             raise SettingsError(ONLY_IN_A_THREAD)
         if self.kind.isolation == "process":
-            # As it would come to the worker: what cannot be handed over is refused here too.
+            # Convert the call as a child process would, so that the same inputs are rejected.
             call = call_of(asks(1, call), name=call.name or "", moved=call.moved)
-        with ThreadPoolExecutor(1) as beside:
-            return beside.submit(asyncio.run, run_whole(self.answers, call)).result()
+        with ThreadPoolExecutor(1) as pool:
+            return pool.submit(asyncio.run, run_whole(self.answers, call)).result()
 
 
 async def run_handler(
     job: ClaimedJob, host: MemoryHost, *, call: Call, random: Random
 ) -> tuple[Finish | Release, Any, BaseException | None]:
-    """Runs a handler and decides what its end means.
-
-    Returns: what to write; what it returned; what it raised.
-    """
+    """Runs a handler. Returns the completion to write, the handler's return value, and its exception."""
     handler, kind = host.handler, host.kind
     try:
         payload = handler.decode(job.payload)
-    except PayloadError as unfit:
-        return transitions.of_pass(transitions.unfit(job, unfit), kind), None, unfit
+    except PayloadError as invalid_payload:
+        return transitions.of_pass(transitions.invalid_payload(job, invalid_payload), kind), None, invalid_payload
     returned: Any = None
     error: BaseException | None = None
     try:
         with in_job(job):
-            given = handler.call(Context(job, payload, host=host), payload)
-            returned = await call(given) if handler.is_async else given
+            called = handler.call(Context(job, payload, host=host), payload)
+            returned = await call(called) if handler.is_async else called
     except Yielded:
         returned = Yield()
     except (Exception, SystemExit) as raised:
@@ -200,8 +202,8 @@ def _settled(
 ) -> Finish | Release:
     kind = host.kind
     ignored = error is not None or (host.stop_seen and not isinstance(returned, HandlerOutcome))
-    if host.over or (ignored and host.must_stop()):
-        loss = Loss.STALLED if host.over else None
+    if host.expired or (ignored and host.must_stop()):
+        loss = Loss.STALLED if host.expired else None
         why = transitions.Stop(loss=loss, cancel_asked=host.cancel_asked())
         stopped = transitions.stopped(job, kind=kind, why=why, random=random)
         assert stopped is not None, "this lease is not taken"
@@ -209,7 +211,7 @@ def _settled(
     return transitions.settle(job, kind=kind, returned=returned, error=error, random=random)
 
 
-def ran_of(
+def describe_run(
     job: ClaimedJob,
     host: MemoryHost,
     write: Finish | Release,
@@ -218,7 +220,7 @@ def ran_of(
     error: BaseException | None,
     state: State,
 ) -> Ran:
-    """What became of a run, once its end is written."""
+    """Describes a run whose completion has been written."""
     result = write.result if isinstance(write, Finish) else None
     return Ran(
         job,
@@ -235,7 +237,7 @@ def ran_of(
 
 
 def state_of(write: Finish | Release) -> State:
-    """The state that this end gives to a job that nobody else touches."""
+    """Returns the state that a completion leads to if nothing else changes the job."""
     if isinstance(write, Release) or write.outcome in (Outcome.RETRY, Outcome.AGAIN):
         return State.QUEUED
     return State(write.outcome)

@@ -1,7 +1,7 @@
-"""Which job of a queue in memory runs next, and when the next one is due.
+"""Picks the next job to run from an in-memory queue, and finds the next due time.
 
-One job at a time, in the queue's order over all kinds: priority, time, id. Pauses, limits and turns of tenants hold as
-on a worker: the claims are those of `rota.queue.memory.store`, and what may be asked for is said by `Slots`.
+Jobs run one at a time, ordered across all kinds by priority, due time and ID. Pauses, limits and tenant fairness apply
+as in a worker, because `Slots` builds the claim requests and `MemoryStore` executes them.
 """
 
 from collections.abc import Collection, Mapping
@@ -24,43 +24,43 @@ ALL_JOBS: Final = (JobId(UUID(int=0)), JobId(UUID(int=2**128 - 1)))
 NO_LIMIT: Final = 2**31
 
 
-class Turns:
-    """Takes jobs one by one.
+class JobPicker:
+    """Claims jobs one at a time.
 
     Args:
-        reference: the queue.
-        handlers: those of the kinds that may run.
+        store: The queue.
+        handlers: The handlers of the kinds that may run.
     """
 
-    def __init__(self, reference: MemoryStore, handlers: Mapping[str, Handler]) -> None:
-        self._reference = reference
+    def __init__(self, store: MemoryStore, handlers: Mapping[str, Handler]) -> None:
+        self._store = store
         self._handlers = handlers
-        self._last: dict[str, str | None] = {}
+        self._last_tenant: dict[str, str | None] = {}
 
     def next(self, among: Collection[str] | None, *, now: datetime) -> ClaimedJob | None:
-        """Claims the job whose turn it is; None if none is due that may run."""
-        paused = paused_of(self._reference.poll([], holder=HOLDER).paused)
+        """Claims the next job. Returns None if no due job is allowed to run."""
+        paused = paused_of(self._store.poll([], holder=HOLDER).paused)
         slots = Slots({name: handler.kind for name, handler in self._handlers.items()}, paused=paused)
-        asks = {ask.kind: ask for ask in slots.asks(among)}
+        asks = {request.kind: request for request in slots.asks(among)}
         due = sorted(
             (row for row in self._queued() if row.kind in asks and row.run_after <= now),
             key=lambda row: (-row.priority, row.run_after, row.id),
         )
         for kind in dict.fromkeys(row.kind for row in due):
-            ask = structs.replace(asks[kind], free=1, after=self._last.get(kind))
-            claim = self._reference.claim_turns if ask.limits else self._reference.claim
-            for job in claim([ask], holder=HOLDER):
-                self._last[kind] = last_turn([job.tenant], after=ask.after)
+            request = structs.replace(asks[kind], free=1, after=self._last_tenant.get(kind))
+            claim = self._store.claim_turns if request.limits else self._store.claim
+            for job in claim([request], holder=HOLDER):
+                self._last_tenant[kind] = last_turn([job.tenant], after=request.after)
                 return job
         return None
 
     def next_at(self, among: Collection[str] | None, *, now: datetime) -> datetime | None:
-        """The first time after now at which another job may be due; None: never, as things are."""
+        """Returns the first time after `now` at which another job may be able to run, or None if there is none."""
         kinds = self._handlers.keys() if among is None else self._handlers.keys() & set(among)
         rows = [row for row in self._queued() if row.kind in kinds]
         times = [row.run_after for row in rows]
         if rows:
-            times += [pause.until for pause in self._reference.pauses() if pause.until is not None]
+            times += [pause.until for pause in self._store.pauses() if pause.until is not None]
         for kind in {row.kind for row in rows if row.run_after <= now}:
             rate = self._handlers[kind].kind.limits.rate
             if rate is not None:
@@ -68,9 +68,9 @@ class Turns:
         return min((at for at in times if at > now), default=None)
 
     def _queued(self) -> list[JobRow]:
-        return [row for row in rows_of(self._reference) if row.state is State.QUEUED]
+        return [row for row in rows_of(self._store) if row.state is State.QUEUED]
 
 
-def rows_of(reference: MemoryStore) -> list[JobRow]:
-    """All jobs, whole, in the order in which they were added."""
-    return reference.show(*ALL_JOBS, limit=NO_LIMIT)[::-1]
+def rows_of(store: MemoryStore) -> list[JobRow]:
+    """Returns all jobs in the order in which they were enqueued."""
+    return store.show(*ALL_JOBS, limit=NO_LIMIT)[::-1]

@@ -10,12 +10,12 @@ from rota.queue.kind import Kind
 from rota.queue.pause import NOTHING_PAUSED, Paused
 
 CLAIM_MAX: Final = 1000
-"""Jobs in one claim. Larger batches gain nothing and hold row locks for longer."""
+"""The most jobs in one claim. Larger batches gain nothing and hold row locks for longer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Room:
-    """Free slots of a kind; with a lowest priority where only urgent jobs may take them."""
+    """The free slots of a kind. `lowest` is the minimum priority if only urgent jobs may take them."""
 
     free: int
     lowest: int | None = None
@@ -23,33 +23,33 @@ class Room:
 
 @dataclass(slots=True)
 class Slots:
-    """How many jobs of each kind run here, and which kinds have room.
+    """Counts the running jobs of each kind, and computes the free slots.
 
-    Kinds that are bound by the CPU share `cpus` slots, whatever kinds they are. Where one of them has urgent jobs, a
-    quarter of these is kept for them.
+    All CPU-bound kinds share `cpus` slots. If any of them has an urgent priority, a quarter of those slots is reserved
+    for urgent jobs.
     """
 
     kinds: Mapping[str, Kind]
     cpus: int = 1
     running: dict[str, int] = field(default_factory=dict)
     open: bool = True
-    """False once the worker takes no new work."""
+    """False once the worker has stopped taking new work."""
     allowances: dict[str, Callable[[], int]] = field(default_factory=dict)
-    """For kinds that need more than a slot: how many of their jobs may run here now. It may change at any time."""
-    _calm: set[str] = field(default_factory=set)
-    """Kinds of which no urgent job was due the last time that only those were asked for."""
-    _asked: int = 0
+    """Dynamic limits by kind. Each returns how many jobs may run here now, which may change at any time."""
+    _no_urgent_jobs: set[str] = field(default_factory=set)
+    """The kinds whose last claim for urgent jobs only did not fill its slots."""
+    _rotation: int = 0
     paused: Paused | None = NOTHING_PAUSED
-    """What nobody may claim for now; None while that is not known."""
+    """The active pauses, or None while they are unknown."""
 
     def asks(self, among: Collection[str] | None = None) -> list[ClaimRequest]:
-        """What to claim now: each kind with a free slot, in all about CLAIM_MAX jobs.
+        """Returns a claim request for each kind with a free slot, for about CLAIM_MAX jobs in total.
 
-        Where the free slots are more than that, kinds with few get all of theirs and the others share the rest, so
-        that a kind with a thousand slots never keeps another out.
+        If more slots are free, kinds with few get all of theirs and the others share the rest. A kind with a thousand
+        slots therefore never crowds out another.
 
         Args:
-            among: kinds to ask for; None for all.
+            among: The kinds to consider, or None for all.
         """
         rooms = [(name, room) for name in self.kinds if (among is None or name in among) and (room := self._room(name))]
         rooms.sort(key=lambda entry: (entry[1].free, entry[0]))
@@ -63,13 +63,13 @@ class Slots:
         return asks
 
     def _with_cpus(self, rooms: list[tuple[str, Room]]) -> list[tuple[str, Room]]:
-        """The same, but kinds that are bound by the CPU get no more than is left of it; who gets first, changes."""
+        """Limits the CPU-bound kinds to the free CPU slots. The kind that is served first rotates."""
         bound = [entry for entry in rooms if self.kinds[entry[0]].cpu_bound]
         if not bound:
             return rooms
-        self._asked += 1
-        first = self._asked % len(bound)
-        left = self._cpus_left - (self.cpus_kept if bound[0][1].lowest is None else 0)
+        self._rotation += 1
+        first = self._rotation % len(bound)
+        left = self._cpus_left - (self.cpus_reserved if bound[0][1].lowest is None else 0)
         shares: dict[str, int] = {}
         for number, (name, room) in enumerate(bound[first:] + bound[:first]):
             shares[name] = min(room.free, -(-left // (len(bound) - number)))
@@ -78,27 +78,27 @@ class Slots:
         return [(name, room) for name, room in given if room.free > 0]
 
     def free_kinds(self) -> list[str]:
-        """The kinds with a free slot."""
+        """Returns the kinds with a free slot."""
         return [name for name in self.kinds if self._free(name) > 0]
 
-    def answered(self, ask: ClaimRequest, count: int) -> None:
-        """Notes how many jobs an ask brought."""
-        if ask.lowest is not None and count < ask.free:
-            self._calm.add(ask.kind)
+    def record_reply(self, request: ClaimRequest, count: int) -> None:
+        """Records how many jobs a claim request returned."""
+        if request.lowest is not None and count < request.free:
+            self._no_urgent_jobs.add(request.kind)
 
-    def heard(self, kinds: Iterable[str]) -> None:
-        """Notes that jobs of these kinds may be due, urgent ones too."""
-        self._calm.difference_update(kinds)
+    def mark_due(self, kinds: Iterable[str]) -> None:
+        """Records that jobs of these kinds may be due, including urgent ones."""
+        self._no_urgent_jobs.difference_update(kinds)
 
     def paused_kinds(self) -> list[str]:
-        """The kinds of which nothing may be claimed for now."""
+        """Returns the paused kinds."""
         return [name for name in self.kinds if self.paused is not None and self.paused.holds(name)]
 
     def _free(self, name: str) -> int:
         room = self._room(name)
         return 0 if room is None else room.free
 
-    def _free_but_for_cpus(self, name: str) -> int:
+    def _free_ignoring_cpus(self, name: str) -> int:
         if not self.open or self.paused is None or self.paused.holds(name):
             return 0
         running = self.running.get(name, 0)
@@ -108,14 +108,14 @@ class Slots:
         return free
 
     def _room(self, name: str) -> Room | None:
-        kind, free = self.kinds[name], self._free_but_for_cpus(name)
+        kind, free = self.kinds[name], self._free_ignoring_cpus(name)
         if not kind.cpu_bound:
             return Room(free) if free > 0 else None
-        general = min(free, self._cpus_left - self.cpus_kept)
+        general = min(free, self._cpus_left - self.cpus_reserved)
         if general > 0:
             return Room(general)
         urgent = min(free, self._cpus_left)
-        if urgent <= 0 or kind.urgent_priority is None or name in self._calm:
+        if urgent <= 0 or kind.urgent_priority is None or name in self._no_urgent_jobs:
             return None
         return Room(urgent, kind.urgent_priority)
 
@@ -124,28 +124,28 @@ class Slots:
         return self.cpus - sum(self.running.get(name, 0) for name, kind in self.kinds.items() if kind.cpu_bound)
 
     @property
-    def cpus_kept(self) -> int:
-        """Slots for the CPU that only urgent jobs may take."""
+    def cpus_reserved(self) -> int:
+        """The number of CPU slots reserved for urgent jobs."""
         urgent = any(kind.cpu_bound and kind.urgent_priority is not None for kind in self.kinds.values())
         return max(1, self.cpus // 4) if urgent and self.cpus > 1 else 0
 
-    def roomy(self, kind: str) -> bool:
-        """Whether at least half of a whole claim of this kind has room: smaller claims cost more for each job."""
+    def has_room_for_batch(self, kind: str) -> bool:
+        """Returns whether at least half of a full claim of this kind fits. Smaller claims cost more per job."""
         settings = self.kinds[kind]
-        free = self._free(kind) if settings.cpu_bound else self._free_but_for_cpus(kind)
+        free = self._free(kind) if settings.cpu_bound else self._free_ignoring_cpus(kind)
         return 2 * free >= min(settings.limit, CLAIM_MAX)
 
     def took(self, claimed: Iterable[ClaimedJob]) -> None:
-        """Notes jobs that start."""
+        """Occupies a slot for each claimed job."""
         for kind, count in Counter([job.kind for job in claimed]).items():
             self.running[kind] = self.running.get(kind, 0) + count
 
     def left(self, kind: str, count: int = 1) -> None:
-        """Notes that so many jobs of this kind have ended or were given back."""
-        assert self.running.get(kind, 0) >= count, f"a slot of {kind} is freed that was not taken"
+        """Frees the slots of jobs that have ended or were given back."""
+        assert self.running.get(kind, 0) >= count, f"freeing a slot of {kind} that was not taken"
         self.running[kind] -= count
 
     @property
     def count(self) -> int:
-        """Jobs that run now."""
+        """The total number of running jobs."""
         return sum(self.running.values())

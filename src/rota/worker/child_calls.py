@@ -1,7 +1,7 @@
-"""How a call of an exec server travels from a child process to its worker, and how it went on the way back. Pure.
+"""Encodes an exec call from a child process to its worker, and the reply. Pure.
 
-A child has no event loop and no connection: its worker makes the call for it, under the job's own name and lease. What
-the handler sees is the same as in a thread: the output and the receipt, or the same exception.
+A child has no event loop and no connection, so its worker makes the call under the job's name and lease. The handler
+sees the same as in a thread: the output and the receipt, or the same exception.
 """
 
 from collections.abc import AsyncIterable, Callable, Mapping
@@ -25,7 +25,7 @@ from rota.errors import (
 from rota.interfaces.commands import Call, Completed, Options, Stdin
 
 INPUT_BYTES_MAX: Final = 32 * 1024 * 1024
-"""What a child hands over to its worker as input; both hold it in memory. A file travels as its path."""
+"""The largest input that a child sends to its worker; both hold it in memory. A `Path` is sent by name."""
 ERRORS: Final[Mapping[str, type[RotaError]]] = {
     error.__name__: error
     for error in (ExecFailed, ExecLost, ExecRefused, ExecStopped, LeaseLost, NoSlot, SettingsError)
@@ -37,7 +37,7 @@ _RECEIPT: Final = (
 
 
 class Report(Struct, frozen=True):
-    """A receipt as it travels; it is a `rota.interfaces.commands.Receipt`."""
+    """A serializable `rota.interfaces.commands.Receipt`."""
 
     ended_by: str
     exit: int | None
@@ -55,7 +55,7 @@ class Report(Struct, frozen=True):
 
 
 class Asks(Struct, frozen=True, tag=True):
-    """To the worker: run this command for the handler. `number` is that of the answer; `path` is a file to feed it."""
+    """To the worker: run this command. `number` identifies the reply, and `path` is a file to use as the input."""
 
     number: int
     service: str
@@ -66,21 +66,18 @@ class Asks(Struct, frozen=True, tag=True):
 
 
 class Answered(Struct, frozen=True, tag=True):
-    """To the child: the command went well (`output` and `report`), or `error` is what to raise, by its name."""
+    """To the child: the command's `output` and `report`, or the name of the `error` to raise and its `message`."""
 
     number: int
     output: bytes = b""
     report: Report | None = None
     error: str | None = None
-    words: str = ""
+    message: str = ""
     after_s: float = 0.0
 
 
 def asks(number: int, call: Call) -> Asks:
-    """A call as it travels.
-
-    Raises: ExecRefused for an input that a child cannot hand over.
-    """
+    """Converts a call to a message. Raises ExecRefused for an input that a child cannot send."""
     data, path = _input(call.stdin)
     options: Options = {
         "env": dict(call.env), "priority": call.priority, "tenant": call.tenant, "timeout_s": call.timeout_s,
@@ -90,41 +87,38 @@ def asks(number: int, call: Call) -> Asks:
     return Asks(number, call.service, args, data, path, dict(options))
 
 
-def call_of(told: Asks, *, name: str, moved: Callable[[], None]) -> Call:
-    """The call that the worker makes for its child."""
-    stdin: Stdin | None = told.input if told.path is None else Path(told.path)
-    return Call(told.service, told.args, stdin, name=name, moved=moved, **told.options)
+def call_of(message: Asks, *, name: str, moved: Callable[[], None]) -> Call:
+    """Converts a child's message to the call that the worker makes."""
+    stdin: Stdin | None = message.input if message.path is None else Path(message.path)
+    return Call(message.service, message.args, stdin, name=name, moved=moved, **message.options)
 
 
 def answered(number: int, done: Completed) -> Answered:
-    """A command that ended as the handler wanted."""
+    """Returns the reply for a call that returned."""
     return Answered(number, done.output, _report(done.receipt))
 
 
 def failed(number: int, error: Exception) -> Answered:
-    """A call that raised."""
+    """Returns the reply for a call that raised."""
     report = _report(error.receipt) if isinstance(error, ExecFailed) else None
     after_s = error.after_s if isinstance(error, NotNow) else 0.0
-    return Answered(number, report=report, error=type(error).__name__, words=str(error), after_s=after_s)
+    return Answered(number, report=report, error=type(error).__name__, message=str(error), after_s=after_s)
 
 
-def completed(told: Answered) -> Completed:
-    """What `ctx.run_sync` returns in a child.
-
-    Raises: what the call raised in the worker.
-    """
-    if told.error is None:
-        assert told.report is not None, "what went well has a receipt"
-        return Completed(told.output, told.report)
-    kind = ERRORS.get(told.error)
+def completed(message: Answered) -> Completed:
+    """Returns the result of `ctx.run_sync` in a child, or raises the exception that the call raised in the worker."""
+    if message.error is None:
+        assert message.report is not None, "a successful call has a receipt"
+        return Completed(message.output, message.report)
+    kind = ERRORS.get(message.error)
     if kind is None:
-        # A mistake of ours, or of what runs the commands: its words say which.
-        raise ExecError(f"{told.error}: {told.words}")
+        # An unexpected exception, from a bug in Rota or in the exec client.
+        raise ExecError(f"{message.error}: {message.message}")
     if issubclass(kind, ExecFailed):
-        raise ExecFailed(told.words, receipt=told.report)
+        raise ExecFailed(message.message, receipt=message.report)
     if issubclass(kind, NotNow):
-        raise kind(told.words, after_s=told.after_s)
-    raise kind(told.words)
+        raise kind(message.message, after_s=message.after_s)
+    raise kind(message.message)
 
 
 def _report(receipt: Any) -> Report:
@@ -137,17 +131,17 @@ def _input(stdin: Any) -> tuple[bytes | None, str | None]:
     if isinstance(stdin, Path):
         return None, str(stdin.absolute())
     if isinstance(stdin, AsyncIterable):
-        raise ExecRefused("A child process has no event loop to read an async iterator: give bytes, or a Path.")
+        raise ExecRefused("A child process has no event loop to read an async iterator: pass bytes or a Path.")
     if isinstance(stdin, bytes | bytearray | memoryview):
         data = bytes(stdin)
     else:
         data = stdin.read(INPUT_BYTES_MAX + 1) if hasattr(stdin, "read") else _joined(stdin)
     if not isinstance(data, bytes):
-        raise ExecRefused("A command is fed bytes, and this is text: give bytes, a Path, or an open binary file.")
+        raise ExecRefused("A command's input must be bytes, not text: pass bytes, a Path or an open binary file.")
     if len(data) > INPUT_BYTES_MAX:
         raise ExecRefused(
-            f"A child process hands at most {INPUT_BYTES_MAX:,} bytes over to its worker: write the input to a file "
-            "and give its Path."
+            f"A child process can send at most {INPUT_BYTES_MAX:,} bytes to its worker: write the input to a file "
+            "and pass its Path."
         )
     return data, None
 
@@ -158,7 +152,7 @@ def _joined(chunks: Any) -> bytes:
         if not isinstance(chunk, bytes | bytearray | memoryview):
             kind = type(chunk).__name__
             raise ExecRefused(
-                f"A command is fed chunks of bytes, and one is {kind}: give bytes, a Path, or an open file."
+                f"A command's input chunks must be bytes, not {kind}: pass bytes, a Path or an open binary file."
             )
         data += chunk
         if len(data) > INPUT_BYTES_MAX:

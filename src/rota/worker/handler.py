@@ -1,7 +1,7 @@
-"""A handler as the worker sees it: the function, its kind, and how to call it. Pure.
+"""Inspects a handler function, and wraps it with its kind's settings and its payload decoder. Pure.
 
-A handler is `async def f(ctx, payload)`, or a plain function of the same shape that runs in a thread. It may leave
-out the payload, or both. The payload's type comes from the annotation of the second parameter.
+A handler is `async def f(ctx, payload)`, or a plain function with the same parameters, which runs in a thread. It may
+omit the payload, or both parameters. The payload's type comes from the annotation of the second parameter.
 """
 
 import contextlib
@@ -24,21 +24,21 @@ from rota.queue.kind import Kind
 from rota.queue.payloads import codec as payloads
 
 PAYLOAD_TYPE = "__rota_payload__"
-"""The attribute of a function that keeps a payload type given to the decorator, so that a child process finds it."""
+"""The function attribute that holds a payload type given to the decorator, so that a child process can find it."""
 AROUND = "__rota_around__"
-"""Likewise, that with a decorator for its calls as a handler, `around(call, is_async=…)`; an adapter sets it."""
+"""The function attribute in which a framework adapter puts a wrapper for each call: `around(call, is_async=…)`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Handler:
-    """One kind's function.
+    """The function that runs the jobs of one kind.
 
     Attributes:
-        kind: its settings.
-        function: what the program gave.
-        call: takes (ctx, payload) and calls the function with as much of it as that takes.
-        is_async: whether calling it gives a coroutine.
-        decode: turns stored JSON text into what the function takes; raises PayloadError.
+        kind: The kind's settings.
+        function: The application's function.
+        call: Takes `(ctx, payload)`, and calls the function with as many of them as it accepts.
+        is_async: Whether `call` returns a coroutine.
+        decode: Converts stored JSON text to the function's payload type, or raises PayloadError.
     """
 
     kind: Kind
@@ -48,23 +48,24 @@ class Handler:
     decode: Callable[[str], Any]
 
     def with_limit(self, limit: int) -> "Handler":
-        """The same handler with another limit."""
+        """Returns a copy with another concurrency limit."""
         return replace(self, kind=replace(self.kind, limit=limit))
 
 
 def make_handler(function: Callable[..., Any], *, kind: Kind) -> Handler:
-    """Reads a function's signature and checks that it can be a handler of this kind.
+    """Checks that a function can be the handler of a kind, and wraps it.
 
     Args:
         function: `f(ctx, payload)`, `f(ctx)` or `f()`, async or not.
-        kind: its settings; the payload type is taken from the annotation unless the kind gives one.
+        kind: The kind's settings. If they have no payload type, it is taken from the annotation.
 
-    Raises: SettingsError that names the kind and says what does not fit.
+    Raises:
+        SettingsError: The function is unsuitable. The message names the kind and the reason.
     """
     name = kind.name
     is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        raise SettingsError(f"The handler of kind {name!r} is a generator: return one result in place of `yield`.")
+        raise SettingsError(f"The handler of kind {name!r} is a generator: return one result instead of using `yield`.")
     if kind.isolation == "async" and not is_async:
         raise SettingsError(f"Kind {name!r} has isolation='async', but its handler is a plain function: make it async.")
     if kind.isolation in ("thread", "process") and is_async:
@@ -73,16 +74,16 @@ def make_handler(function: Callable[..., Any], *, kind: Kind) -> Handler:
         )
     if kind.isolation == "process" and "<" in getattr(function, "__qualname__", "<"):
         raise SettingsError(
-            f"Kind {name!r} has isolation='process', but its handler stands inside another function: "
-            "a child process can only import what stands at the top of a module."
+            f"Kind {name!r} has isolation='process', but its handler is defined inside another function. "
+            "Move it to the top level of a module, so that a child process can import it."
         )
     try:
         parameters = list(inspect.signature(function).parameters.values())
     except (TypeError, ValueError) as error:
-        raise SettingsError(f"The handler of kind {name!r} is no function: {error}.") from None
+        raise SettingsError(f"The handler of kind {name!r} is not a function: {error}.") from None
     positional = [p for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
     required = [p for p in parameters if p.default is p.empty and p.kind not in (p.VAR_POSITIONAL, p.VAR_KEYWORD)]
-    # What takes (*args) is most often a decorator around a handler.
+    # A function that takes *args is usually a decorator's wrapper around a handler.
     taken = 2 if any(p.kind is p.VAR_POSITIONAL for p in parameters) else min(len(positional), 2)
     if len(required) > taken or any(p.kind is p.KEYWORD_ONLY for p in required):
         raise SettingsError(
@@ -101,7 +102,7 @@ def make_handler(function: Callable[..., Any], *, kind: Kind) -> Handler:
     except (TypeError, NameError) as error:
         raise SettingsError(f"The payload type of kind {name!r} cannot be read from JSON: {error}.") from None
     kind.check()
-    # It is called for every job, so the usual one is called as it is.
+    # This is called for every job, so the usual signature gets no wrapper.
     call = function if taken == 2 else functools.partial(_call_with_less, function, taken)
     if hasattr(function, AROUND):
         call = getattr(function, AROUND)(call, is_async=is_async)
@@ -109,9 +110,11 @@ def make_handler(function: Callable[..., Any], *, kind: Kind) -> Handler:
 
 
 def payload_type_of(function: Callable[..., Any], *, kind: str, given: Any) -> Any:
-    """The type given to the decorator, else the annotation of the handler's second parameter, else Any.
+    """Returns the type given to the decorator, or else the annotation of the second parameter, or else Any.
 
-    Raises: SettingsError if the annotation cannot be resolved; TypeError or ValueError if there is no signature.
+    Raises:
+        SettingsError: The annotation cannot be resolved.
+        TypeError: The function has no signature. `inspect` may also raise ValueError for that.
     """
     if given is not Any:
         return given
@@ -128,8 +131,10 @@ DATA: Final = (bool, int, float, str, bytes, list, tuple, dict, set, frozenset, 
 
 
 def _is_data(annotation: Any, *, alone: bool) -> bool:
-    """Whether this can only be meant for a payload. Beside one, a class of the program may be a context of its own,
-    made by a decorator."""
+    """Returns whether an annotation can only be meant for a payload.
+
+    A model class counts only on a sole parameter. Before a payload, it may be a custom context from a decorator.
+    """
     kind = typing.get_origin(annotation) or annotation
     if kind is Annotated:
         return _is_data(typing.get_args(annotation)[0], alone=alone)
@@ -150,7 +155,7 @@ def _annotation_if_there(function: Callable[..., Any], parameter: inspect.Parame
 
 
 def _annotation(function: Callable[..., Any], parameter: inspect.Parameter, *, kind: str) -> Any:
-    """The type of this parameter alone: the other annotations may exist for a type checker only."""
+    """Resolves the annotation of this parameter only. The others may be importable only by a type checker."""
     if parameter.annotation is parameter.empty:
         return Any
     alone = types.SimpleNamespace(__annotations__={parameter.name: parameter.annotation})
@@ -161,14 +166,14 @@ def _annotation(function: Callable[..., Any], parameter: inspect.Parameter, *, k
     cells = zip(code.co_freevars, inner.__closure__ or (), strict=True) if code is not None else ()
     around = {}
     for name, cell in cells:
-        # One that is empty has no value yet, as a variable that is set below the handler has none.
+        # A cell is empty if its variable is assigned after the handler's definition.
         with contextlib.suppress(ValueError):
             around[name] = cell.cell_contents
     try:
         hints = typing.get_type_hints(alone, getattr(inner, "__globals__", {}), around, include_extras=True)
     except Exception as error:
         raise SettingsError(
-            f"The payload type {parameter.annotation!r} of kind {kind!r} is not to be found when the program runs "
-            f"({error}). Define or import it at the top of the module, or give payload=… to @app.job."
+            f"The payload type {parameter.annotation!r} of kind {kind!r} cannot be resolved at run time "
+            f"({error}). Define or import it at the top of the module, or pass payload=… to @app.job."
         ) from error
     return hints[parameter.name]

@@ -15,7 +15,7 @@ _CONTEXT: Final = re.compile(r"^_|^c$|^cx$|ctx|context", re.IGNORECASE)
 
 
 def signature_warning(function: Callable[..., Any], *, kind: str) -> str | None:
-    """The warning for a handler whose parameters will not get what they seem to expect; None for a correct one."""
+    """Returns a warning if a handler's parameters will not receive what they seem to expect, or else None."""
     try:
         parameters = list(inspect.signature(function).parameters.values())
     except (TypeError, ValueError):
@@ -49,13 +49,13 @@ def signature_warning(function: Callable[..., Any], *, kind: str) -> str | None:
 
 
 def _is_context(positional: list[Parameter]) -> bool:
-    """Whether the first parameter is meant for the context."""
+    """Returns whether the first parameter is meant for the context."""
     first, *rest = positional
     if _names_context(first) or getattr(first.annotation, "_is_protocol", False):
         return True
     if not rest or (_names_context(rest[0]) and not rest[0].name.startswith("_")):
         return False
-    # Beside a payload, the first parameter may be a context of the program's own, made by a decorator.
+    # Before a payload, the first parameter may be a custom context that a decorator provides.
     return rest[0].name == "payload" or _has_class(first) or _has_class(rest[0])
 
 
@@ -65,7 +65,7 @@ def _names_context(parameter: Parameter) -> bool:
 
 
 def _has_class(parameter: Parameter) -> bool:
-    """Whether it is annotated with more than a scalar type."""
+    """Returns whether the parameter is annotated with something other than a scalar type."""
     words = set(re.findall(r"\w+", _annotation_text(parameter)))
     return bool(words - {"typing", "Any", "object", "Optional", "None", "int", "str", "float", "bool"})
 

@@ -1,9 +1,7 @@
-"""What a worker decides: which kinds to ask for, and what becomes of a job when its handler returns. Pure.
+"""Decides what happens to a job when its run ends: the handler returned, raised or was stopped.
 
-No clock, no database, no asyncio. The shells (`claim_loop` and `crew` in `rota.queue.io`) report what happened and do
-what they are told.
-
-Spec: job queue, "How a server takes a job", "Limits".
+These are pure functions that return the completion to write. The executor (`rota.worker.io.execution.executor`) and
+`rota.testing` call them. See docs/guide/handlers.md for the rules from a user's point of view.
 """
 
 import traceback
@@ -31,12 +29,12 @@ Write = Finish | Release
 """A completion: the database write that ends a run, by finishing the try or by returning the job to the queue."""
 
 START_SHARE: Final = 0.5
-"""A job begins only while so much of its lease is left."""
+"""A job starts only while at least this fraction of its lease is left."""
 RENEW_SHARE: Final = 0.75
-"""For a job that begins with less of its lease left, the start counts as progress, so that the lease is renewed."""
+"""If less than this fraction of the lease is left, the job's start counts as progress, so that the lease is renewed."""
 
 _DONE: Final = Outcome.DONE
-"""For every job: to ask an enum for a member takes as long as to make a `Finish`."""
+"""Cached for the hot path: looking up an enum member takes as long as creating a `Finish`."""
 
 STALLED: Final = "The job made no progress for the lease time ({lease_s:g} s); its worker stopped it"
 NOT_COMMITTED: Final = "The transaction of ctx.finish_with was not committed"
@@ -93,21 +91,23 @@ def settle(
                 job, kind=kind, error=reason or "The handler asked for a retry", random=random, after_s=after_s
             )
         case outcomes.Snooze(after_s, reason):
-            return Release(job.lease, wait_s=_bounded(after_s), reason=_clean(reason), keyed=keyed, how=TryEnd.SNOOZED)
+            return Release(
+                job.lease, wait_s=_clamp_wait(after_s), reason=_cut_optional(reason), keyed=keyed, how=TryEnd.SNOOZED
+            )
         case outcomes.Again(after_s):
-            return Finish(job.lease, Outcome.AGAIN, wait_s=_bounded(after_s), keyed=keyed)
+            return Finish(job.lease, Outcome.AGAIN, wait_s=_clamp_wait(after_s), keyed=keyed)
         case outcomes.Yield():
             return Release(job.lease, keyed=keyed, how=TryEnd.YIELDED)
         case outcomes.GiveBack(reason, after_s):
-            return Release(job.lease, wait_s=_bounded(after_s), reason=_clean(reason), keyed=keyed)
+            return Release(job.lease, wait_s=_clamp_wait(after_s), reason=_cut_optional(reason), keyed=keyed)
         case outcomes.Fail(reason):
             return Finish(job.lease, Outcome.FAILED, error=cut_text(reason))
         case outcomes.Cancelled(reason):
-            return Finish(job.lease, Outcome.CANCELLED, error=_clean(reason))
+            return Finish(job.lease, Outcome.CANCELLED, error=_cut_optional(reason))
 
 
 def settle_child(job: ClaimedJob, *, kind: Kind, ended: RunEnded, random: Random) -> Finish | Release:
-    """Decides what becomes of a job that a child process ran, from what the child said at its end."""
+    """Returns the completion of a job that ran in a child process, given the child's final message."""
     if ended.final:
         return Finish(job.lease, Outcome.FAILED, error=cut_text(ended.error or ""))
     if ended.error is not None:
@@ -126,53 +126,53 @@ def failed_try(
     after_s: float | None = None,
     how: TryEnd | None = None,
 ) -> Finish:
-    """A try that failed: again after a wait, or failed for good on the last one."""
+    """Returns the completion of a failed try: a retry after a delay, or a permanent failure if it was the last."""
     if job.tries >= job.max_tries:
         return Finish(job.lease, Outcome.FAILED, error=cut_text(error), how=how)
     try:
         wait_s = wait_after(kind.retry, job.tries, random=random) if after_s is None else after_s
-    except BaseException as broken:
-        # The end of the try must be written whatever the program's policy does.
+    except BaseException as policy_error:
+        # The completion must be written even if the application's retry policy raises.
         wait_s = Fixed().seconds
-        note = f"the retry policy failed, so the job waits {wait_s:g} s: {describe_error(broken)}"
+        note = f"the retry policy failed, so the job waits {wait_s:g} s: {describe_error(policy_error)}"
         error = f"{cut_text(error, bytes_max=TEXT_BYTES_MAX // 2)}; {note}"
     return Finish(
         job.lease,
         Outcome.RETRY,
         error=cut_text(error),
-        wait_s=_bounded(wait_s),
+        wait_s=_clamp_wait(wait_s),
         keyed=job.dedupe_scope is Scope.QUEUED,
         how=how,
     )
 
 
-def unfit(job: ClaimedJob, error: PayloadError) -> Finish:
-    """A payload that does not fit the handler's type fails the job at once: no later try could end otherwise."""
+def invalid_payload(job: ClaimedJob, error: PayloadError) -> Finish:
+    """Fails a job whose payload does not match the handler's type. A retry would fail in the same way."""
     return Finish(job.lease, Outcome.FAILED, error=cut_text(str(error)))
 
 
 @dataclass(frozen=True, slots=True)
 class Stop:
-    """Why a handler ended that did not end by itself; several may be true."""
+    """Why a run was stopped. Several reasons may apply at once."""
 
     loss: Loss | None = None
     cancel_asked: bool = False
     given_back: bool = False
     over: bool = False
-    """Its lease has ended by the holder's clock."""
+    """The lease has expired by the worker's clock."""
     started: bool = True
-    """Its handler had been called."""
+    """The handler had been called."""
     killed: bool = False
-    """Its child process was killed."""
+    """The child process was killed."""
 
 
 def stopped(job: ClaimedJob, *, kind: Kind, why: Stop, random: Random) -> Finish | Release | None:
-    """A job that was stopped. None where the lease is gone and nothing may be written."""
+    """Returns the completion of a stopped job, or None if the lease is lost and nothing may be written."""
     how = TryEnd.KILLED if why.killed else TryEnd.STOPPED
     if why.loss is Loss.TAKEN:
         return None
     if not why.started and (why.given_back or not why.cancel_asked):
-        return give_back_unbegun(job, kind=kind)
+        return give_back_unstarted(job, kind=kind)
     if why.cancel_asked:
         return Finish(job.lease, Outcome.CANCELLED, how=how)
     if why.loss is Loss.STALLED:
@@ -185,9 +185,9 @@ def stopped(job: ClaimedJob, *, kind: Kind, why: Stop, random: Random) -> Finish
 
 
 def could_not_stop(job: ClaimedJob, *, kind: Kind, random: Random, gone_in_s: float = 0.0) -> Finish:
-    """A stalled job whose thread or blocked loop could not be stopped: its process ends, and only then may it go on.
+    """Returns the completion of a stalled job that can only be stopped by exiting the process.
 
-    `gone_in_s`: how long the process may still be there; the next try does not start before.
+    `gone_in_s` is how long the process may still be alive. The next try does not start before then.
     """
     error = STALLED.format(lease_s=kind.lease_s) + " by ending the process"
     ended = failed_try(job, kind=kind, error=error, random=random, how=TryEnd.FENCED)
@@ -195,18 +195,20 @@ def could_not_stop(job: ClaimedJob, *, kind: Kind, random: Random, gone_in_s: fl
 
 
 def give_back(job: ClaimedJob, *, wait_s: float | None = None) -> Release:
-    """A job that a stopping server returns; it counts no try and keeps its place in line unless it has to wait."""
+    """Requeues a job without counting a try. Without `wait_s`, it keeps its position in the queue."""
     return Release(job.lease, wait_s=wait_s, keyed=job.dedupe_scope is Scope.QUEUED)
 
 
-def begins_too_late(*, left_s: float, lease_s: float) -> bool:
-    """Whether so little of a lease is left that its job should not begin: it would soon be stopped, as if it had made
-    no progress. Its claim was answered late, or the jobs before it kept the event loop."""
+def starts_too_late(*, left_s: float, lease_s: float) -> bool:
+    """Returns whether too little of a lease is left to start its job, which would soon be stopped as stalled.
+
+    This happens when the reply to the claim was late, or when earlier jobs blocked the event loop.
+    """
     return left_s < START_SHARE * lease_s
 
 
-def give_back_unbegun(job: ClaimedJob, *, kind: Kind) -> Release:
-    """A job that goes back although nobody stopped it: it has not begun, and does not count as started."""
+def give_back_unstarted(job: ClaimedJob, *, kind: Kind) -> Release:
+    """Requeues a job whose handler was never called. It no longer counts against the kind's rate limit."""
     rate = kind.limits.rate
     return structs.replace(give_back(job), unstart_s=None if rate is None else rate.per_s)
 
@@ -214,80 +216,80 @@ def give_back_unbegun(job: ClaimedJob, *, kind: Kind) -> Release:
 def completed(
     write: Finish | Release, *, kind: Kind, progress: Any | None, follow_ups: Sequence[NewJob]
 ) -> Finish | Release:
-    """The same, with all that a run and its kind add to an end.
+    """Adds to a completion the data that comes from the run and from the kind.
 
     Args:
-        write: what became of the job.
-        kind: its settings.
-        progress: its last progress, if that is not stored yet.
-        follow_ups: the jobs that are added with a success.
+        write: The completion.
+        kind: The settings of the job's kind.
+        progress: The job's last progress, if that is not stored yet.
+        follow_ups: The jobs to enqueue if the completion is a success.
     """
     if progress is not None or follow_ups or kind.runs_pass:
-        # Hardly any end is like this.
+        # Rare, so the common case skips these calls.
         write = of_pass(with_follow_ups(with_progress(write, progress), follow_ups), kind)
     return structs.replace(write, alone=True) if kind.ends_alone else write
 
 
 def with_progress(write: Finish | Release, progress: Any | None) -> Finish | Release:
-    """The same, with the job's last progress if that is not stored yet."""
+    """Adds the job's last unstored progress, if any, to a completion."""
     if progress is None:
         return write
     return structs.replace(write, progress=encode(progress, what="progress"))
 
 
 def of_pass(write: Finish | Release, kind: Kind) -> Finish | Release:
-    """The same, with the next run of the pass if it ends a run of one, however it ended."""
+    """Makes a completion schedule the next run if it ends the run of a pass, successfully or not."""
     if not kind.runs_pass or not isinstance(write, Finish) or write.outcome in (Outcome.RETRY, Outcome.AGAIN):
         return write
     return structs.replace(write, follows=kind.name, keyed=True)
 
 
 def with_follow_ups(write: Finish | Release, follow_ups: Sequence[NewJob]) -> Finish | Release:
-    """The same, with the jobs that are added with a success; what is no success has none."""
+    """Adds follow-up jobs to a completion if it is a success."""
     if not follow_ups or not isinstance(write, Finish) or write.outcome not in (Outcome.DONE, Outcome.AGAIN):
         return write
     return structs.replace(write, follow_ups=tuple(follow_ups))
 
 
 def not_committed(job: ClaimedJob, *, kind: Kind, write: Finish | Release | None, random: Random) -> Finish | Release:
-    """A job whose success its handler wrote, in a transaction that was not committed: the try has failed."""
+    """Returns the completion of a job whose `ctx.finish_with` transaction did not commit. It is never a success."""
     if write is not None and not (isinstance(write, Finish) and write.outcome in (Outcome.DONE, Outcome.AGAIN)):
         return write
     return failed_try(job, kind=kind, error=NOT_COMMITTED, random=random)
 
 
 def yielding(waiting: Sequence[int], running: Iterable[ClaimedJob]) -> set[JobId]:
-    """Which jobs make room for more urgent ones of their kind: the least urgent, and of those the ones begun last.
+    """Returns the jobs that should yield to more urgent ones: lowest priority first, then most recently started.
 
     Args:
-        waiting: the priorities of due jobs, the highest first.
-        running: the jobs that fill the kind's slots, in the order in which they began.
+        waiting: The priorities of the kind's due jobs, highest first.
+        running: The jobs that fill the kind's slots, in the order in which they started.
     """
     least_urgent = sorted(reversed(list(running)), key=lambda job: job.priority)
     return {job.id for job, priority in zip(least_urgent, waiting, strict=False) if job.priority < priority}
 
 
 def describe_error(error: BaseException) -> str:
-    """One line for last_error: the type, the message and the place, such as `ValueError: no frame (shop.py:12)`.
+    """Describes an exception in one line for `last_error`, such as `ValueError: no frame (shop.py:12)`.
 
-    It is cut to what a job keeps, and never raises, whatever the error does that a program has made.
+    The text is truncated to the stored length. This function never raises, even if the exception's own methods do.
     """
     try:
         frames = traceback.extract_tb(error.__traceback__)
-        place = f" ({PurePath(frames[-1].filename).name}:{frames[-1].lineno})" if frames else ""
+        location = f" ({PurePath(frames[-1].filename).name}:{frames[-1].lineno})" if frames else ""
     except BaseException:
-        place = ""
+        location = ""
     try:
         message = " ".join(str(error)[:TEXT_BYTES_MAX].split())
-    except BaseException as unsayable:
-        message = f"its message cannot be read, because that raises {type(unsayable).__name__}"
-    return cut_text(f"{type(error).__name__}{': ' if message else ''}{message}{place}")
+    except BaseException as unreadable:
+        message = f"its message cannot be read, because that raises {type(unreadable).__name__}"
+    return cut_text(f"{type(error).__name__}{': ' if message else ''}{message}{location}")
 
 
-def _bounded(wait_s: float) -> float:
-    # In this order NaN becomes 0.
+def _clamp_wait(wait_s: float) -> float:
+    # This argument order turns NaN into 0.
     return min(max(0.0, wait_s), WAIT_S_MAX)
 
 
-def _clean(text: str | None) -> str | None:
+def _cut_optional(text: str | None) -> str | None:
     return None if text is None else cut_text(text)

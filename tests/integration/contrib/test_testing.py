@@ -1,4 +1,4 @@
-"""`rota.testing` against a real database, and its fixtures in a real run of pytest."""
+"""`rota.testing` against a real database, and its fixtures in a real pytest run."""
 
 import asyncio
 import json
@@ -35,7 +35,7 @@ async def app(migrated_dsn: str) -> AsyncIterator[rota.App]:
         yield made
 
 
-async def test_drain_runs_all_that_is_due_and_what_follows(app: rota.App) -> None:
+async def test_drain_runs_all_due_jobs_and_their_follow_ups(app: rota.App) -> None:
     ran: list[str] = []
 
     @app.job
@@ -63,7 +63,7 @@ async def test_drain_runs_all_that_is_due_and_what_follows(app: rota.App) -> Non
         await app.result(later, timeout_s=0)
 
 
-async def test_drain_says_what_does_not_end(app: rota.App) -> None:
+async def test_drain_times_out_and_names_the_unfinished_jobs(app: rota.App) -> None:
     @app.job
     async def endless(ctx: rota.Context) -> None:
         await asyncio.Event().wait()
@@ -74,8 +74,8 @@ async def test_drain_says_what_does_not_end(app: rota.App) -> None:
         await drain(app, timeout_s=0.2)
 
 
-def fate_program(app: rota.App) -> None:
-    """Handlers that end in every way that there is."""
+def declare_handlers(app: rota.App) -> None:
+    """Declares handlers that cover every way for a run to end."""
 
     @app.job(max_tries=2, retry=rota.Fixed(0))
     async def ends(ctx: rota.Context, how: str) -> Any:
@@ -130,8 +130,8 @@ async def add_all(app: rota.App) -> None:
     await app.enqueue_batch([app.new("typed", n) for n in (1, 2, "three")], then=("whole", {}))
 
 
-def fates(rows: Sequence[JobRow]) -> list[tuple[str | None, ...]]:
-    """What became of jobs, without what differs from place to place."""
+def outcomes(rows: Sequence[JobRow]) -> list[tuple[str | None, ...]]:
+    """Returns the outcome of each job, without the values that differ between runs."""
     return sorted(
         (
             row.kind, row.payload if row.kind != "whole" else None, row.state.value, str(row.tries),
@@ -142,17 +142,17 @@ def fates(rows: Sequence[JobRow]) -> list[tuple[str | None, ...]]:
 
 
 async def test_jobs_in_memory_end_as_they_do_on_a_worker(app: rota.App) -> None:
-    fate_program(app)
+    declare_handlers(app)
     with in_memory(app) as queue:
         await add_all(app)
         await queue.drain()
-        wanted = fates(queue.jobs)
+        wanted = outcomes(queue.jobs)
     await add_all(app)
     await drain(app)
     store = await app.store()
     (low, high) = rota.JobId(UUID(int=0)), rota.JobId(UUID(int=2**128 - 1))
-    assert fates(await store.show(low, high, limit=1000)) == wanted
-    assert {fate[2] for fate in wanted} == {"done", "failed", "cancelled"}
+    assert outcomes(await store.show(low, high, limit=1000)) == wanted
+    assert {outcome[2] for outcome in wanted} == {"done", "failed", "cancelled"}
 
 
 @pytest.fixture(params=CALLERS, ids=lambda library: library.__name__)
@@ -162,7 +162,7 @@ def caller(request: pytest.FixtureRequest, migrated_dsn: str) -> Iterator[Caller
     made.close()
 
 
-def test_what_was_added_is_seen_on_the_callers_connection(caller: Caller) -> None:
+def test_assertions_see_uncommitted_jobs_on_the_callers_connection(caller: Caller) -> None:
     caller.begin()
     caller.execute(
         """SELECT id FROM rota.enqueue('greet', '"text"', tenant => 'acme', priority => 3, delay_s => 60,
@@ -170,7 +170,7 @@ def test_what_was_added_is_seen_on_the_callers_connection(caller: Caller) -> Non
     )
     if caller.is_async:
 
-        async def look() -> None:
+        async def check() -> None:
             (found,) = await assert_enqueued_on(
                 caller.conn, "greet", count=1, payload="text", tenant="acme", delay_s=60
             )
@@ -179,7 +179,7 @@ def test_what_was_added_is_seen_on_the_callers_connection(caller: Caller) -> Non
             with pytest.raises(AssertionError, match="Nothing was added"):
                 await assert_enqueued_on(caller.conn, "other")
 
-        caller.run(look())
+        caller.run(check())
     else:
         (found,) = assert_enqueued_on_sync(caller.conn, "greet", count=1, payload="text", tenant="acme", delay_s=60)
         assert (found.priority, found.dedupe_key, found.state) == (3, "ada", rota.State.QUEUED)
@@ -192,9 +192,9 @@ def test_what_was_added_is_seen_on_the_callers_connection(caller: Caller) -> Non
 def run_pytest(folder: Path, *, conftest: str, test: str) -> subprocess.CompletedProcess[str]:
     (folder / "conftest.py").write_text(textwrap.dedent(conftest))
     (folder / "test_it.py").write_text(textwrap.dedent(test))
-    line = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-p", "no:xdist", "--rootdir", str(folder)]
+    argv = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-p", "no:xdist", "--rootdir", str(folder)]
     return subprocess.run(
-        [*line, str(folder)], capture_output=True, text=True, check=False, timeout=60, cwd=folder, env=os.environ
+        [*argv, str(folder)], capture_output=True, text=True, check=False, timeout=60, cwd=folder, env=os.environ
     )
 
 
@@ -211,7 +211,7 @@ TEST = """
 """
 
 
-def test_the_fixtures_of_pytest(tmp_path: Path) -> None:
+def test_the_pytest_fixtures_provide_a_fresh_queue_per_test(tmp_path: Path) -> None:
     conftest = """
         import pytest
         import rota
@@ -240,7 +240,7 @@ def test_the_tests_of_the_guide_pass(tmp_path: Path) -> None:
     assert done.returncode == 0 and "1 passed" in done.stdout, done.stdout
 
 
-def test_the_fixtures_say_what_is_missing(tmp_path: Path) -> None:
+def test_a_missing_rota_app_fixture_is_reported(tmp_path: Path) -> None:
     done = run_pytest(tmp_path, conftest='pytest_plugins = ["rota.testing.fixtures"]', test=TEST)
     assert done.returncode == 1 and "Define a fixture `rota_app`" in done.stdout, done.stdout
 
@@ -284,7 +284,7 @@ DJANGO = """
 """
 
 
-def test_handlers_stand_in_the_transaction_of_a_django_test(tmp_path: Path) -> None:
+def test_handlers_run_inside_the_transaction_of_a_django_test(tmp_path: Path) -> None:
     (tmp_path / "it.py").write_text(textwrap.dedent(DJANGO))
     done = subprocess.run(
         [sys.executable, "it.py"], capture_output=True, text=True, check=False, timeout=60, cwd=tmp_path, env=os.environ

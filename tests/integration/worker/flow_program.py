@@ -1,4 +1,4 @@
-"""Handlers for child processes; a child imports them from here by name."""
+"""Handlers for test_flow.py, at module level so that a child process can import them."""
 
 import os
 import signal
@@ -17,7 +17,7 @@ def follow(ctx: rota.Context) -> str:
     return "done"
 
 
-def make_room(ctx: rota.Context, path: str) -> str:
+def request_yields(ctx: rota.Context, path: str) -> str:
     Path(path).write_text("begun")
     give_up_at = time.monotonic() + 60
     while ctx.job.priority == 0 and ctx.job.lease.epoch == 1 and time.monotonic() < give_up_at:
@@ -34,7 +34,7 @@ def write_own(ctx: rota.Context, dsn: str) -> str:
 
 
 def stubborn(ctx: rota.Context, path: str) -> None:
-    """S28: children of children, deaf to SIGTERM, in sessions of their own."""
+    """Starts a child and a grandchild, in a new session. All three processes ignore SIGTERM."""
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     code = (
         "import os, signal, subprocess, sys, time; signal.signal(signal.SIGTERM, signal.SIG_IGN)\n"

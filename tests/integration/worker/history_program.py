@@ -1,4 +1,4 @@
-"""Handlers for child processes that say something, and that stop or do not."""
+"""A handler for test_history.py that logs from a child process, and obeys or ignores a request to stop."""
 
 import threading
 import time
@@ -10,7 +10,7 @@ from rota.queue.history import LOG_LINES_MAX
 
 @dataclass
 class Order:
-    """What the handler should do."""
+    """Selects the handler's behaviour."""
 
     do: str
 

@@ -1,4 +1,4 @@
-"""Handlers for child processes; a child imports them from here by name."""
+"""Handlers for test_isolation.py, at module level so that a child process can import them."""
 
 import os
 import stat
@@ -16,14 +16,14 @@ import rota
 
 
 class Leaves(Exception):
-    """An error whose message ends the process of whoever asks for it."""
+    """An exception whose `__str__` raises SystemExit."""
 
     def __str__(self) -> str:
         raise SystemExit(3)
 
 
 class Bare(Exception):
-    """An error that nobody can look into."""
+    """An exception whose traceback cannot be read."""
 
     @property
     def __traceback__(self) -> NoReturn:  # type: ignore[override]
@@ -45,7 +45,7 @@ def follow_with_too_much(ctx: rota.Context) -> None:
 
 
 def garble(_ctx: rota.Context) -> None:
-    """Writes to the line of its own process, as who has mistaken one open file for another."""
+    """Writes garbage to the child's socket, as a handler might after mixing up file descriptors."""
     for fd in range(3, 64):
         with suppress(OSError):
             if stat.S_ISSOCK(os.fstat(fd).st_mode):
@@ -64,7 +64,7 @@ ENDS: dict[str, Callable[[rota.Context], object]] = {
 
 @dataclass
 class Order:
-    """What a handler should do."""
+    """Selects the handler's behaviour."""
 
     do: str
     path: str = ""
@@ -91,13 +91,13 @@ def obey(ctx: rota.Context, order: Order) -> object:
                 time.sleep(0.01)
             return {"stopped": True}
         case "progress":
-            # Longer than the lease.
+            # This runs for longer than the lease.
             for step in range(75):
                 time.sleep(0.1)
                 ctx.progress(step / 75)
             return "long"
         case "stubborn":
-            # A grandchild in a session of its own, deaf to SIGTERM, that writes its process id.
+            # A grandchild in a new session that ignores SIGTERM and writes its process ID.
             code = "import os, signal, sys, time; signal.signal(signal.SIGTERM, signal.SIG_IGN)\n"
             code += "open(sys.argv[1], 'w').write(str(os.getpid())); time.sleep(600)"
             subprocess.Popen([sys.executable, "-c", code, order.path], start_new_session=True)
@@ -116,7 +116,7 @@ def calls(ctx: rota.Context, order: Order) -> object:
                 )
             return b"".join(parts).decode()
         case "large":
-            # More than a socket takes at once, both ways.
+            # More than fits in the socket's buffer, in both directions.
             return len(ctx.run_sync("cat", input=b"x" * (3 << 20)).output)
         case "file":
             return ctx.run_sync("cat", input=Path(order.path)).output.decode()

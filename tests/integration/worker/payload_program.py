@@ -48,5 +48,5 @@ def declare(app, isolation):
     app.job("count", isolation=isolation)(count_async if isolation == "async" else count)
 
 
-# A child process knows the app that the module declares when it is imported.
+# A child process only knows the app that the module declares at import time.
 declare(rota.App(), "process")

@@ -1,4 +1,4 @@
-"""A job's success in the caller's own transaction, on a connection of every library that Rota takes."""
+"""`FinishWith` on a connection of every supported database library."""
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
@@ -31,18 +31,18 @@ from tests.integration.queue.callers_libraries import (
 from tests.postgres_servers import Server
 
 HOLDER = Holder("here:1:aa")
-ALCHEMISTS = [one for one in CALLERS if issubclass(one, Sqlalchemy | SqlalchemyAsync)]
+SQLALCHEMY_CALLERS = [one for one in CALLERS if issubclass(one, Sqlalchemy | SqlalchemyAsync)]
 
 
 class Ending:
-    """What runs the job, as this test's own object."""
+    """A fake host that records, for each success written, whether it was known to have committed."""
 
     schema = "rota"
     holder = HOLDER
 
     def __init__(self, *follow_ups: NewJob) -> None:
         self.follow_ups: Sequence[NewJob] = follow_ups
-        self.said: list[bool] = []
+        self.reports: list[bool] = []
 
     def closing(self) -> bool:
         return True
@@ -51,12 +51,12 @@ class Ending:
         return False
 
     def ended(self, *, batch_id: BatchId | None, sure: bool) -> None:
-        self.said.append(sure)
+        self.reports.append(sure)
 
 
 @pytest.fixture(scope="module")
 def shared_dsn(default_server: Server) -> Iterator[str]:
-    """One database for all tests here, with a table of the program's own."""
+    """One database for the whole module, with a table for the application's data."""
     with default_server.database(template=default_server.template()) as address:
         with psycopg.connect(address, autocommit=True) as conn:
             conn.execute("CREATE TABLE data (what text)")
@@ -65,17 +65,17 @@ def shared_dsn(default_server: Server) -> Iterator[str]:
 
 @pytest.fixture(params=CALLERS, ids=lambda library: library.__name__)
 def caller(request: pytest.FixtureRequest, shared_dsn: str) -> Iterator[Caller]:
-    """A caller with each kind of connection in turn, on an empty database."""
+    """A connection of each library in turn, on an empty database."""
     made: Caller = request.param(shared_dsn)
     yield made
     made.close()
     with psycopg.connect(shared_dsn, autocommit=True) as conn:
-        conn.execute("SET lock_timeout = '5s'")  # a caller that was not closed fails one test, and hangs none
+        conn.execute("SET lock_timeout = '5s'")  # A leaked connection then fails one test instead of hanging the rest.
         conn.execute("TRUNCATE data, rota.open_jobs, rota.ended_jobs, rota.batches")
 
 
 def lease_on(dsn: str, **options: Any) -> Lease:
-    """Adds a job and claims it."""
+    """Enqueues and claims a job, and returns its lease."""
 
     async def claim() -> Lease:
         database = Database(Target(dsn), size=1)
@@ -90,47 +90,47 @@ def lease_on(dsn: str, **options: Any) -> Lease:
     return asyncio.run(claim())
 
 
-def seen(dsn: str, text: str) -> list[Any]:
-    """What is committed."""
+def committed(dsn: str, text: str) -> list[Any]:
+    """Runs a query on a new connection, which sees only committed data."""
     with psycopg.connect(dsn, autocommit=True) as conn:
         return [row[0] for row in conn.execute(text).fetchall()]  # type: ignore[call-overload]
 
 
-def block(caller: Caller, end: FinishWith, work: Callable[[], Any]) -> None:
-    """Runs the block form."""
+def block(caller: Caller, finish_with: FinishWith, work: Callable[[], Any]) -> None:
+    """Runs `work` inside `with end` or `async with end`."""
     if not caller.is_async:
-        with end:
+        with finish_with:
             work()
         return
 
     async def enter() -> None:
-        await end.__aenter__()
+        await finish_with.__aenter__()
 
     run: Any = caller.run  # type: ignore[attr-defined]
     run(enter())
     try:
         work()
     except BaseException as error:
-        run(end.__aexit__(type(error), error, error.__traceback__))
+        run(finish_with.__aexit__(type(error), error, error.__traceback__))
         raise
-    run(end.__aexit__(None, None, None))
+    run(finish_with.__aexit__(None, None, None))
 
 
 def insert(caller: Caller, what: str) -> None:
     caller.execute(f"INSERT INTO data VALUES ('{what}')")
 
 
-def test_a_block_without_a_transaction_has_one_of_its_own(caller: Caller) -> None:
+def test_a_block_opens_a_transaction_if_there_is_none(caller: Caller) -> None:
     lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
-    end = FinishWith(caller.conn, lease=lease, ending=ending, result={"n": 1})
-    block(caller, end, lambda: insert(caller, "a"))
-    assert ending.said == [False, True], "written, and then committed"
-    assert seen(caller.dsn, "SELECT what FROM data") == ["a"]
-    assert seen(caller.dsn, "SELECT result FROM rota.ended_jobs WHERE state = 'done'") == [{"n": 1}]
-    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["next"]
+    finish_with = FinishWith(caller.conn, lease=lease, ending=ending, result={"n": 1})
+    block(caller, finish_with, lambda: insert(caller, "a"))
+    assert ending.reports == [False, True], "written, and then committed"
+    assert committed(caller.dsn, "SELECT what FROM data") == ["a"]
+    assert committed(caller.dsn, "SELECT result FROM rota.ended_jobs WHERE state = 'done'") == [{"n": 1}]
+    assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["next"]
 
 
-def test_a_block_that_raises_leaves_nothing(caller: Caller) -> None:
+def test_a_block_that_raises_commits_nothing(caller: Caller) -> None:
     lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
 
     def work() -> None:
@@ -139,48 +139,48 @@ def test_a_block_that_raises_leaves_nothing(caller: Caller) -> None:
 
     with pytest.raises(ValueError, match="no"):
         block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), work)
-    assert ending.said == []
-    assert seen(caller.dsn, "SELECT what FROM data") == []
-    assert seen(caller.dsn, "SELECT state FROM rota.open_jobs") == ["leased"]
+    assert ending.reports == []
+    assert committed(caller.dsn, "SELECT what FROM data") == []
+    assert committed(caller.dsn, "SELECT state FROM rota.open_jobs") == ["leased"]
 
 
-def test_a_refused_success_takes_the_data_with_it(caller: Caller) -> None:
-    """I3: an older epoch ends nothing, and what it wrote beside is not kept."""
+def test_a_rejected_success_rolls_back_the_data(caller: Caller) -> None:
+    """A write with an old epoch is rejected."""
     lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
     stale = Lease(lease.job_id, lease.epoch - 1)
     with pytest.raises(rota.LeaseLost):
         block(caller, FinishWith(caller.conn, lease=stale, ending=ending, result=None), lambda: insert(caller, "a"))
-    assert ending.said == []
-    assert seen(caller.dsn, "SELECT what FROM data") == []
-    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs WHERE state = 'leased'") == ["work"]
+    assert ending.reports == []
+    assert committed(caller.dsn, "SELECT what FROM data") == []
+    assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs WHERE state = 'leased'") == ["work"]
 
 
 def test_a_success_of_a_former_holder_is_refused(caller: Caller) -> None:
-    """After a failover that lost claims, an epoch may be another's."""
+    """After a failover that lost claims, another holder may have the same epoch."""
     lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
     ending.holder = Holder("there:2:bb")
     with pytest.raises(rota.LeaseLost):
         block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), lambda: insert(caller, "a"))
-    assert ending.said == []
-    assert seen(caller.dsn, "SELECT what FROM data") == []
-    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs WHERE state = 'leased'") == ["work"]
+    assert ending.reports == []
+    assert committed(caller.dsn, "SELECT what FROM data") == []
+    assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs WHERE state = 'leased'") == ["work"]
 
 
-def test_the_caller_s_own_transaction_decides(caller: Caller) -> None:
+def test_the_callers_transaction_decides_whether_the_success_commits(caller: Caller) -> None:
     lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
     for commits in (False, True):
         caller.begin()
         insert(caller, "a")
         block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=1), lambda: None)
-        assert seen(caller.dsn, "SELECT what FROM data") == []
+        assert committed(caller.dsn, "SELECT what FROM data") == []
         (caller.commit if commits else caller.rollback)()
-    assert ending.said == [False, False], "whether it was committed is not for the block to know"
-    assert seen(caller.dsn, "SELECT what FROM data") == ["a"]
-    assert seen(caller.dsn, "SELECT state FROM rota.ended_jobs") == ["done"]
+    assert ending.reports == [False, False], "the block cannot know whether the caller commits"
+    assert committed(caller.dsn, "SELECT what FROM data") == ["a"]
+    assert committed(caller.dsn, "SELECT state FROM rota.ended_jobs") == ["done"]
 
 
 def add_batch(caller: Any, *kinds: str, then: str = "{}") -> None:
-    """Adds one job of each kind, and a follow-up with that payload."""
+    """Enqueues a batch with one job of each kind, and a follow-up with the payload `then`."""
     jobs, follow_up = [NewJob(kind) for kind in kinds], NewJob("then", then)
     if caller.is_async:
         caller.run(batches.add_on(caller.conn, jobs, then=follow_up, schema="rota"))
@@ -188,39 +188,39 @@ def add_batch(caller: Any, *kinds: str, then: str = "{}") -> None:
         batches.add_on_sync(caller.conn, jobs, then=follow_up, schema="rota")
 
 
-def write_now(caller: Any, end: FinishWith) -> None:
-    """Runs the form without a block."""
+def write_now(caller: Any, finish_with: FinishWith) -> None:
+    """Writes the success with `await end` or `end.write()`."""
 
     async def awaited() -> None:
-        await end
+        await finish_with
 
     if caller.is_async:
         caller.run(awaited())
     else:
-        end.write()
+        finish_with.write()
 
 
-def test_a_batch_that_comes_first_in_a_transaction_goes_with_it(caller: Caller) -> None:
-    """Most libraries begin with the first statement, and until then look as if they had no transaction."""
-    for kind, end in (("taken back", caller.rollback), ("kept", caller.commit)):
+def test_a_batch_as_the_first_statement_joins_the_callers_transaction(caller: Caller) -> None:
+    """Most libraries send BEGIN with the first statement, and until then appear to have no transaction."""
+    for kind, finish_with in (("taken back", caller.rollback), ("kept", caller.commit)):
         caller.begin()
         add_batch(caller, kind, kind)
-        end()
-    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["kept", "kept"]
-    assert seen(caller.dsn, "SELECT jobs FROM rota.batches") == [2]
+        finish_with()
+    assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["kept", "kept"]
+    assert committed(caller.dsn, "SELECT jobs FROM rota.batches") == [2]
 
 
-def test_a_success_that_comes_first_in_a_transaction_goes_with_it(caller: Caller) -> None:
+def test_a_success_as_the_first_statement_joins_the_callers_transaction(caller: Caller) -> None:
     lease = lease_on(caller.dsn)
     caller.begin()
     write_now(caller, FinishWith(caller.conn, lease=lease, ending=Ending(NewJob("next")), result=None))
     caller.rollback()
-    assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["work"]
+    assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["work"]
 
 
 @pytest.mark.parametrize("caller", [Psycopg2], indirect=True)
 @pytest.mark.parametrize("autocommit", [False, True])
-def test_a_block_of_psycopg2_is_the_caller_s_transaction_before_its_first_statement(caller: Any, autocommit) -> None:
+def test_a_psycopg2_with_block_counts_as_a_transaction_before_its_first_statement(caller: Any, autocommit) -> None:
     lease, ending = lease_on(caller.dsn), Ending()
     caller.conn.autocommit = autocommit
     with caller.conn:
@@ -228,21 +228,21 @@ def test_a_block_of_psycopg2_is_the_caller_s_transaction_before_its_first_statem
         caller.rollback()
     with caller.conn:
         block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), lambda: insert(caller, "a"))
-        assert seen(caller.dsn, "SELECT what FROM data") == []
-    assert ending.said == [False]
-    assert seen(caller.dsn, "SELECT state FROM rota.jobs") == ["done"]
+        assert committed(caller.dsn, "SELECT what FROM data") == []
+    assert ending.reports == [False]
+    assert committed(caller.dsn, "SELECT state FROM rota.jobs") == ["done"]
 
 
-async def test_a_queue_in_memory_asks_nothing_of_the_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_in_memory_queue_does_not_use_the_connection() -> None:
     ending, lease, kept = Ending(), Lease(JobId(uuid4()), 1), []
-    monkeypatch.setattr(ending, "takes", lambda finish: kept.append(finish.result) is None)
+    ending.takes = lambda finish: kept.append(finish.result) is None
     FinishWith(Session(), lease=lease, ending=ending, result=1).write()
     await FinishWith(AsyncSession(), lease=lease, ending=ending, result=2)
     assert kept == ["1", "2"]
 
 
 @pytest.mark.parametrize("caller", [Psycopg, PsycopgAsync], indirect=True)
-def test_psycopgs_rollback_is_no_success(caller: Caller) -> None:
+def test_a_psycopg_rollback_is_not_reported_as_a_success(caller: Caller) -> None:
     lease, ending = lease_on(caller.dsn), Ending()
 
     def work() -> None:
@@ -250,7 +250,7 @@ def test_psycopgs_rollback_is_no_success(caller: Caller) -> None:
 
     with pytest.raises(psycopg.Rollback):
         block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), work)
-    assert ending.said == []
+    assert ending.reports == []
 
 
 @pytest.mark.parametrize("caller", [Django], indirect=True)
@@ -258,44 +258,44 @@ def test_django_without_autocommit_leaves_the_commit_to_the_caller(caller: Any) 
     lease, ending = lease_on(caller.dsn), Ending()
     caller.conn.set_autocommit(False)
     block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), lambda: None)
-    assert (ending.said, seen(caller.dsn, "SELECT state FROM rota.jobs")) == ([False], ["leased"])
+    assert (ending.reports, committed(caller.dsn, "SELECT state FROM rota.jobs")) == ([False], ["leased"])
 
 
-@pytest.mark.parametrize("caller", [one for one in CALLERS if one not in ALCHEMISTS], indirect=True)
-class TestWhereEachStatementCommits:
-    def test_a_batch_comes_whole_or_not_at_all(self, caller: Caller) -> None:
+@pytest.mark.parametrize("caller", [one for one in CALLERS if one not in SQLALCHEMY_CALLERS], indirect=True)
+class TestInAutocommitMode:
+    def test_a_batch_is_atomic(self, caller: Caller) -> None:
         caller.autocommit()
         with pytest.raises(rota.EnqueueError):
             add_batch(caller, "good", "")
         with pytest.raises(Exception, match="json"):
             add_batch(caller, "good", then="{")
         add_batch(caller, "one", "two")
-        assert seen(caller.dsn, "SELECT kind FROM rota.open_jobs ORDER BY id") == ["one", "two"]
-        assert seen(caller.dsn, "SELECT jobs FROM rota.batches") == [2]
+        assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs ORDER BY id") == ["one", "two"]
+        assert committed(caller.dsn, "SELECT jobs FROM rota.batches") == [2]
 
     def test_a_block_is_one_transaction(self, caller: Caller) -> None:
         caller.autocommit()
-        test_a_refused_success_takes_the_data_with_it(caller)
+        test_a_rejected_success_rolls_back_the_data(caller)
 
-    def test_no_success_is_kept_without_its_follow_ups(self, caller: Caller) -> None:
+    def test_a_success_and_its_follow_ups_are_atomic(self, caller: Caller) -> None:
         lease = lease_on(caller.dsn)
         caller.autocommit()
         with pytest.raises(rota.EnqueueError):
             write_now(caller, FinishWith(caller.conn, lease=lease, ending=Ending(NewJob("")), result=None))
-        assert seen(caller.dsn, "SELECT state FROM rota.jobs") == ["leased"]
+        assert committed(caller.dsn, "SELECT state FROM rota.jobs") == ["leased"]
         write_now(caller, FinishWith(caller.conn, lease=lease, ending=Ending(NewJob("next")), result=None))
-        assert seen(caller.dsn, "SELECT state FROM rota.jobs ORDER BY state") == ["done", "queued"]
+        assert committed(caller.dsn, "SELECT state FROM rota.jobs ORDER BY state") == ["done", "queued"]
 
 
-@pytest.mark.parametrize("caller", ALCHEMISTS, indirect=True)
+@pytest.mark.parametrize("caller", SQLALCHEMY_CALLERS, indirect=True)
 def test_sqlalchemy_in_autocommit_is_refused_before_anything_is_written(caller: Caller) -> None:
     caller.autocommit()
-    end = FinishWith(caller.conn, lease=lease_on(caller.dsn), ending=Ending(NewJob("next")), result=None)
+    finish_with = FinishWith(caller.conn, lease=lease_on(caller.dsn), ending=Ending(NewJob("next")), result=None)
     for write in (
-        lambda: block(caller, end, lambda: insert(caller, "a")),
-        lambda: write_now(caller, end),
+        lambda: block(caller, finish_with, lambda: insert(caller, "a")),
+        lambda: write_now(caller, finish_with),
         lambda: add_batch(caller, "one"),
     ):
         with pytest.raises(rota.EnqueueError, match="AUTOCOMMIT"):
             write()
-    assert seen(caller.dsn, "SELECT what FROM data UNION ALL SELECT state FROM rota.jobs") == ["leased"]
+    assert committed(caller.dsn, "SELECT what FROM data UNION ALL SELECT state FROM rota.jobs") == ["leased"]

@@ -1,4 +1,4 @@
-"""Servers, roles, passes and pauses on a real PostgreSQL: what workers say of themselves, and what they heed."""
+"""Worker registration, roles, passes and pauses, against a real PostgreSQL."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -21,31 +21,31 @@ from rota.queue.job import ClaimRequest, NewJob, State
 from rota.queue.periodic import Declared, PassRow, key_of
 from rota.queue.servers import Server
 from rota.version import __version__
-from rota.worker.io import registration as registry_module
+from rota.worker.io import registration as registration_module
 from rota.worker.io.registration import Registration
 from tests.integration.worker.test_worker import Bench, bench, made_bench, until, working
 
 __all__ = ["bench"]
 
 WAIT_S = 60.0
-NOBODY = Server(Holder("gone:1:aa"), "gone", 1, "1", "all", "d", kinds={}, passes={})
+DEAD_SERVER = Server(Holder("gone:1:aa"), "gone", 1, "1", "all", "d", kinds={}, passes={})
 
 
 @asynccontextmanager
-async def beating(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[None]:
-    """Workers that say at every look that they live."""
+async def refreshing_always(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[None]:
+    """Makes workers refresh their registration at every poll."""
     with monkeypatch.context() as patch:
-        patch.setattr(registry_module, "SEEN_EVERY_S", 0.0)
+        patch.setattr(registration_module, "SEEN_EVERY_S", 0.0)
         yield
 
 
-async def note(bench: Bench, name: str) -> None:
-    """Waits until a handler has noted this."""
+async def wait_until_ran(bench: Bench, name: str) -> None:
+    """Waits until a handler has recorded this name."""
     await until(lambda: name in bench.ran, what=name, within_s=WAIT_S)
 
 
-def noting(bench: Bench, *kinds: str, **options: Any) -> None:
-    """Handlers that note that they ran."""
+def declare_recording(bench: Bench, *kinds: str, **options: Any) -> None:
+    """Declares handlers that record their kind when they run."""
 
     def make(kind: str) -> None:
         @bench.app.job(kind, **options)
@@ -59,16 +59,16 @@ def noting(bench: Bench, *kinds: str, **options: Any) -> None:
 # Servers
 
 
-async def test_a_worker_is_there_while_it_works(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_worker_is_registered_while_it_runs(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     go = asyncio.Event()
 
     @bench.app.job(limit=3)
     async def work(ctx: rota.Context) -> None:
         await go.wait()
 
-    noting(bench, "off", limit=0)
+    declare_recording(bench, "off", limit=0)
     bench.app.every(hours=1, name="hourly")(lambda: None)
-    async with beating(monkeypatch), working(bench.app) as worker:
+    async with refreshing_always(monkeypatch), working(bench.app) as worker:
 
         async def mine() -> Any:
             return await bench.store.servers()
@@ -98,24 +98,24 @@ async def test_a_worker_is_there_while_it_works(bench: Bench, monkeypatch: pytes
     assert await bench.store.servers() == []
 
 
-async def test_a_row_that_was_lost_comes_back(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A crash of the database empties what is not logged."""
-    noting(bench, "work")
-    async with beating(monkeypatch), working(bench.app):
+async def test_a_lost_registration_is_restored(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A database crash empties unlogged tables."""
+    declare_recording(bench, "work")
+    async with refreshing_always(monkeypatch), working(bench.app):
         await until(bench.store.servers, what="the row")
         await bench.conn.execute("TRUNCATE rota.servers")
         await until(bench.store.servers, what="the row again")
 
 
-async def test_a_worker_whose_looks_fail_is_not_live_and_works_again_by_itself(
+async def test_a_worker_whose_polls_fail_stops_refreshing_and_recovers(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """S24: every statement is refused for a while; `live` means that it would take a job."""
-    noting(bench, "work")
-    async with beating(monkeypatch), working(bench.app):
+    """Every poll fails for a while. A worker counts as live only if it could take a job."""
+    declare_recording(bench, "work")
+    async with refreshing_always(monkeypatch), working(bench.app):
         await until(bench.store.servers, what="the row")
         await bench.conn.execute("ALTER TABLE rota.open_jobs RENAME TO away")
-        # The look that may be under way ends; from then on none gets through.
+        # A poll in flight may still finish. All later ones fail.
         (before,) = await bench.store.servers()
 
         async def silent() -> bool:
@@ -127,11 +127,11 @@ async def test_a_worker_whose_looks_fail_is_not_live_and_works_again_by_itself(
         await until(silent, what="no more heartbeats", within_s=WAIT_S)
         await bench.conn.execute("ALTER TABLE rota.away RENAME TO open_jobs")
         await bench.app.enqueue("work")
-        await note(bench, "work")
+        await wait_until_ran(bench, "work")
 
 
-async def test_a_busy_server_takes_the_jobs_of_one_that_is_gone(bench: Bench) -> None:
-    """S25: nobody has to be idle or started anew for it, and the table of servers has no say in it."""
+async def test_a_busy_worker_recovers_the_jobs_of_a_dead_one(bench: Bench) -> None:
+    """Recovery needs neither an idle nor a restarted worker, and does not depend on `rota.servers`."""
     go = asyncio.Event()
 
     @bench.app.job(limit=1)
@@ -139,13 +139,13 @@ async def test_a_busy_server_takes_the_jobs_of_one_that_is_gone(bench: Bench) ->
         bench.ran.append("long")
         await go.wait()
 
-    noting(bench, "work")
+    declare_recording(bench, "work")
     job = await bench.app.enqueue("work")
-    (lost,) = await bench.store.claim([ClaimRequest("work", 1, 1.0, 3)], holder=NOBODY.holder)
-    await bench.store.serve(NOBODY, running={"work": 1})
+    (lost,) = await bench.store.claim([ClaimRequest("work", 1, 1.0, 3)], holder=DEAD_SERVER.holder)
+    await bench.store.serve(DEAD_SERVER, running={"work": 1})
     async with working(bench.app):
         await bench.app.enqueue(long)
-        await note(bench, "long")
+        await wait_until_ran(bench, "long")
         assert (await bench.ends(job.id)).tries == 2
         assert "work" in bench.ran
         go.set()
@@ -153,7 +153,7 @@ async def test_a_busy_server_takes_the_jobs_of_one_that_is_gone(bench: Bench) ->
 
 
 class _Ahead(Store):
-    """A database whose clock is ahead until somebody sets it back."""
+    """A store whose database clock appears to be `ahead_s` ahead."""
 
     ahead_s = 0.0
 
@@ -161,10 +161,10 @@ class _Ahead(Store):
         return await super().serve(*args, **options) + timedelta(seconds=self.ahead_s)
 
 
-async def test_leases_of_a_clock_that_was_set_back_are_counted_from_now(bench: Bench) -> None:
-    """At the start of a worker, and when it sees that the clock has gone back."""
+async def test_leases_are_corrected_when_the_database_clock_is_set_back(bench: Bench) -> None:
+    """This happens when a worker starts, and when it sees the clock go back."""
     store = _Ahead(bench.store.database)
-    registry = Registration(store, replace(NOBODY, kinds={"work": 1}), random=Random(1))
+    registration = Registration(store, replace(DEAD_SERVER, kinds={"work": 1}), random=Random(1))
     left = "SELECT extract(epoch FROM lease_until - now())::integer FROM rota.open_jobs"
 
     async def be_claimed_ahead() -> None:
@@ -175,14 +175,14 @@ async def test_leases_of_a_clock_that_was_set_back_are_counted_from_now(bench: B
 
     await store.enqueue(NewJob("work"))
     await be_claimed_ahead()
-    await registry.beat({}, now=True)
+    await registration.refresh({}, now=True)
     assert 50 <= await bench.value(left) <= 60
     await be_claimed_ahead()
     store.ahead_s = 5 * 3600.0
-    await registry.beat({}, now=True)
+    await registration.refresh({}, now=True)
     assert await bench.value(left) > 3600
     store.ahead_s = 0.0
-    await registry.beat({}, now=True)
+    await registration.refresh({}, now=True)
     assert 50 <= await bench.value(left) <= 60
 
 
@@ -191,8 +191,8 @@ async def test_leases_of_a_clock_that_was_set_back_are_counted_from_now(bench: B
 
 async def test_a_worker_takes_the_kinds_of_its_role(migrated_dsn: str) -> None:
     async with made_bench(migrated_dsn, role=("builds", "api"), roles={"api": ("mail",)}) as bench:
-        noting(bench, "build", role="builds")
-        noting(bench, "mail", "other")
+        declare_recording(bench, "build", role="builds")
+        declare_recording(bench, "mail", "other")
         bench.app.every(seconds=1, name="sweep", role="builds", first_after_s=0)(lambda: bench.ran.append("sweep"))
         bench.app.every(seconds=1, name="retention", first_after_s=0)(lambda: bench.ran.append("retention"))
         other = await bench.app.enqueue("other", priority=9)
@@ -200,44 +200,44 @@ async def test_a_worker_takes_the_kinds_of_its_role(migrated_dsn: str) -> None:
             for kind in ("build", "mail"):
                 await bench.app.enqueue(kind)
             for kind in ("build", "mail", "sweep"):
-                await note(bench, kind)
+                await wait_until_ran(bench, kind)
             (row,) = await bench.store.servers()
             assert (row.role, set(row.kinds)) == ("builds, api", {"build", "mail", "sweep"})
-            # Its code has all of them, whatever it takes.
+            # It reports all passes in its code, whatever its role.
             assert set(row.passes) == {"sweep", "retention"}
             assert [orphan.kind for orphan in await bench.store.orphan_kinds()] == ["other", "retention"]
         assert (await bench.row(other.id)).state is State.QUEUED
         assert not {"other", "retention"} & {*bench.ran}
 
 
-async def test_a_role_that_nothing_has_stops_the_start(migrated_dsn: str) -> None:
+async def test_an_unknown_role_prevents_the_start(migrated_dsn: str) -> None:
     async with made_bench(migrated_dsn, role=("builds",)) as bench:
-        noting(bench, "work")
+        declare_recording(bench, "work")
         with pytest.raises(SettingsError, match="'builds'"):
             bench.app.worker()
     with pytest.raises(SettingsError, match="has role='all'"):
-        noting(bench, "more", role="all")
+        declare_recording(bench, "more", role="all")
         bench.app.handlers  # noqa: B018
 
 
-async def test_work_that_nobody_takes_is_told_once(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    registry = Registration(bench.store, replace(NOBODY, kinds={"work": 1}), random=Random(1))
-    monkeypatch.setattr(registry_module, "ORPHANS_EVERY", 1)
-    said: list[tuple[str, str]] = []
+async def test_a_kind_without_a_worker_is_logged_once(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+    registration = Registration(bench.store, replace(DEAD_SERVER, kinds={"work": 1}), random=Random(1))
+    monkeypatch.setattr(registration_module, "ORPHANS_EVERY", 1)
+    events: list[tuple[str, str]] = []
 
-    def say(event: str, *, kind: str, **_: Any) -> None:
-        said.append((event, kind))
+    def record(event: str, *, kind: str, **_: Any) -> None:
+        events.append((event, kind))
 
-    monkeypatch.setattr(registry_module, "log", SimpleNamespace(warning=say, info=say))
+    monkeypatch.setattr(registration_module, "log", SimpleNamespace(warning=record, info=record))
     await bench.app.enqueue("lonely")
     await bench.app.enqueue("work")
     for _ in range(3):
-        await registry.beat({}, now=True)
-    assert said == [("no live server takes this kind", "lonely")]
+        await registration.refresh({}, now=True)
+    assert events == [("no live server takes this kind", "lonely")]
     await bench.app.enqueue("left")
     await bench.conn.execute("DELETE FROM rota.open_jobs WHERE kind = 'lonely'")
-    await registry.beat({}, now=True)
-    assert said[1:] == [
+    await registration.refresh({}, now=True)
+    assert events[1:] == [
         ("no live server takes this kind", "left"),
         ("a live server takes this kind again, or its work is gone", "lonely"),
     ]
@@ -254,8 +254,8 @@ async def open_runs(bench: Bench, name: str) -> int:
     return await bench.value("SELECT count(*) FROM rota.open_jobs WHERE dedupe_key = $1", key_of(name))
 
 
-async def test_a_pass_runs_in_its_raster_and_one_at_a_time(bench: Bench) -> None:
-    """On two workers together, with a try that fails, each run due one interval after the one before."""
+async def test_a_pass_runs_on_schedule_and_one_run_at_a_time(bench: Bench) -> None:
+    """With two workers and failing tries, each run is still due one interval after the previous one."""
     dues: list[datetime] = []
 
     @bench.app.every(seconds=1, retry=rota.Fixed(0.0), max_tries=2)
@@ -276,7 +276,7 @@ async def test_a_pass_runs_in_its_raster_and_one_at_a_time(bench: Bench) -> None
     assert await open_runs(bench, "tick") == 1
 
 
-async def test_a_run_that_fails_for_good_has_a_next_one(bench: Bench) -> None:
+async def test_a_permanently_failed_run_is_followed_by_the_next(bench: Bench) -> None:
     @bench.app.every(seconds=1, first_after_s=0)
     async def tick(ctx: rota.Context) -> rota.Fail:
         bench.ran.append("tick")
@@ -289,7 +289,7 @@ async def test_a_run_that_fails_for_good_has_a_next_one(bench: Bench) -> None:
 
 
 async def test_a_run_that_is_due_when_the_worker_starts_runs_once(bench: Bench) -> None:
-    """Whatever was missed while nobody was there."""
+    """Runs that were missed while no worker was running are not made up."""
 
     @bench.app.every(hours=1)
     async def hourly(ctx: rota.Context) -> None:
@@ -301,7 +301,7 @@ async def test_a_run_that_is_due_when_the_worker_starts_runs_once(bench: Bench) 
     await bench.conn.execute("UPDATE rota.passes SET due_at = due_at - interval '10 hours'")
     await bench.conn.execute("UPDATE rota.open_jobs SET run_after = run_after - interval '10 hours'")
     async with working(bench.app):
-        await note(bench, "hourly")
+        await wait_until_ran(bench, "hourly")
 
         async def next_one() -> PassRow | None:
             row = (await passes(bench.store))["hourly"]
@@ -312,47 +312,47 @@ async def test_a_run_that_is_due_when_the_worker_starts_runs_once(bench: Bench) 
     assert row.due_at - row.now <= timedelta(hours=1)
 
 
-async def test_a_cancelled_run_is_left_out(bench: Bench) -> None:
-    server = replace(NOBODY, passes={"hourly": Declared("every 3600 s")})
-    registry = Registration(bench.store, server, random=Random(1))
-    await registry.beat({}, now=True)
+async def test_a_cancelled_run_is_skipped(bench: Bench) -> None:
+    server = replace(DEAD_SERVER, passes={"hourly": Declared("every 3600 s")})
+    registration = Registration(bench.store, server, random=Random(1))
+    await registration.refresh({}, now=True)
     before = (await passes(bench.store))["hourly"]
     assert before.open_id is not None
     await bench.app.cancel(before.open_id)
-    await registry.beat({}, now=True)
+    await registration.refresh({}, now=True)
     after = (await passes(bench.store))["hourly"]
     assert after.due_at == after.open_run_after == before.due_at + timedelta(hours=1)
 
 
 async def test_passes_follow_the_code_of_live_servers(bench: Bench) -> None:
-    """Added, changed and removed; two versions side by side do not undo each other's work."""
+    """Passes are added, changed and removed. Two versions side by side do not undo each other's changes."""
 
     def server(holder: str, **declared: str) -> Registration:
-        told = {name: Declared(schedule) for name, schedule in declared.items()}
-        facts = replace(NOBODY, holder=Holder(holder), passes=told)
+        schedules_by_name = {name: Declared(schedule) for name, schedule in declared.items()}
+        facts = replace(DEAD_SERVER, holder=Holder(holder), passes=schedules_by_name)
         return Registration(bench.store, facts, random=Random(1), gone_s=0.5)
 
     async def schedules() -> dict[str, str]:
         return {name: row.schedule for name, row in (await passes(bench.store)).items() if row.removed_at is None}
 
     old = server("a:1:old", hourly="every 3600 s", daily="every 86400 s")
-    await old.beat({}, now=True)
+    await old.refresh({}, now=True)
     assert await schedules() == {"hourly": "every 3600 s", "daily": "every 86400 s"}
     new = server("b:1:new", hourly="every 1800 s", nightly="cron 0 3 * * * Europe/Berlin")
     both = {"hourly": "every 1800 s", "daily": "every 86400 s", "nightly": "cron 0 3 * * * Europe/Berlin"}
-    for registry in (new, old, new, old):
-        await registry.beat({}, now=True)
+    for registration in (new, old, new, old):
+        await registration.refresh({}, now=True)
         assert await schedules() == both
     hourly = (await passes(bench.store))["hourly"]
     assert hourly.due_at == hourly.open_run_after and hourly.due_at - hourly.now <= timedelta(minutes=30)
 
     await old.leave()
-    await new.beat({}, now=True)
+    await new.refresh({}, now=True)
     assert (await passes(bench.store))["daily"].missing_since is not None
     assert await schedules() == both, "another program may still come back"
 
     async def removed() -> bool:
-        await new.beat({}, now=True)
+        await new.refresh({}, now=True)
         return "daily" not in await schedules()
 
     await until(removed, what="the end of the pass")
@@ -362,23 +362,25 @@ async def test_passes_follow_the_code_of_live_servers(bench: Bench) -> None:
     assert cancelled == "The pass daily is no longer in the program's code"
 
     due_at = row.due_at
-    await server("c:1:old", daily="every 86400 s").beat({}, now=True)
+    await server("c:1:old", daily="every 86400 s").refresh({}, now=True)
     back = (await passes(bench.store))["daily"]
-    assert (back.removed_at, back.due_at) == (None, due_at + timedelta(days=1)), "its raster goes on"
+    assert (back.removed_at, back.due_at) == (None, due_at + timedelta(days=1)), "its schedule continues"
     assert await open_runs(bench, "daily") == 1
 
 
-async def test_servers_that_tend_the_passes_at_once_add_each_once(bench: Bench) -> None:
-    registries = [
+async def test_concurrent_workers_add_each_pass_once(bench: Bench) -> None:
+    registrations = [
         Registration(
             Store(bench.store.database),
-            replace(NOBODY, holder=Holder(f"h:{number}:a"), passes={f"p{n}": Declared("every 60 s") for n in range(5)}),
+            replace(
+                DEAD_SERVER, holder=Holder(f"h:{number}:a"), passes={f"p{n}": Declared("every 60 s") for n in range(5)}
+            ),
             random=Random(number),
         )
         for number in range(4)
     ]
     for _ in range(3):
-        await asyncio.gather(*(registry.beat({}, now=True) for registry in registries))
+        await asyncio.gather(*(registration.refresh({}, now=True) for registration in registrations))
         assert await bench.value("SELECT count(*) FROM rota.passes") == 5
         assert await bench.value("SELECT count(*) FROM rota.open_jobs") == 5
 
@@ -398,13 +400,13 @@ def test_options_of_passes_are_checked() -> None:
 # Pauses
 
 
-async def test_a_paused_kind_waits_and_others_do_not(bench: Bench) -> None:
-    noting(bench, "held", "free", "later")
-    await bench.app.pause("held", note="Provider is down", for_s=3600)
+async def test_a_paused_kind_waits_while_others_run(bench: Bench) -> None:
+    declare_recording(bench, "held", "free", "later")
+    await bench.app.pause("held", wait_until_ran="Provider is down", for_s=3600)
     waits = await bench.app.enqueue("held", priority=9)
     async with working(bench.app) as worker:
         await bench.ends((await bench.app.enqueue("free")).id)
-        # While it works, within a look.
+        # A running worker notices a pause at its next poll.
         await bench.app.pause("later")
         await until(lambda: worker._slots.paused and worker._slots.paused.holds("later"), what="the second pause")
         also = await bench.app.enqueue("later")
@@ -412,12 +414,12 @@ async def test_a_paused_kind_waits_and_others_do_not(bench: Bench) -> None:
         assert [(await bench.row(job.id)).state for job in (waits, also)] == [State.QUEUED] * 2
         assert [pause.name for pause in await bench.app.pauses()] == ["held", "later"]
         ended = await bench.app.resume("held")
-        assert ended is not None and ended.note == "Provider is down" and "@" in ended.paused_by
+        assert ended is not None and ended.wait_until_ran == "Provider is down" and "@" in ended.paused_by
         await bench.ends(waits.id)
         assert (await bench.row(also.id)).state is State.QUEUED
 
 
-async def test_a_paused_tenant_waits_and_running_jobs_go_on(bench: Bench) -> None:
+async def test_a_paused_tenant_waits_while_its_running_jobs_finish(bench: Bench) -> None:
     go = asyncio.Event()
 
     @bench.app.job()
@@ -427,7 +429,7 @@ async def test_a_paused_tenant_waits_and_running_jobs_go_on(bench: Bench) -> Non
 
     async with working(bench.app):
         runs = await bench.app.enqueue(work, tenant="org")
-        await note(bench, "org")
+        await wait_until_ran(bench, "org")
         await bench.app.pause(tenant="org")
         waits = await bench.app.enqueue(work, tenant="org")
         go.set()
@@ -438,18 +440,18 @@ async def test_a_paused_tenant_waits_and_running_jobs_go_on(bench: Bench) -> Non
         await bench.ends(waits.id)
 
 
-async def test_all_work_is_held_until_its_time_is_over(bench: Bench) -> None:
-    noting(bench, "work")
+async def test_a_global_pause_holds_all_work_until_it_expires(bench: Bench) -> None:
+    declare_recording(bench, "work")
     await bench.app.pause(everything=True, for_s=3600)
     job = await bench.app.enqueue("work")
     async with working(bench.app) as worker:
-        await until(lambda: worker._slots.paused is not None, what="the first look")
+        await until(lambda: worker._slots.paused is not None, what="the first poll")
         assert worker._slots.asks() == []
         await bench.conn.execute("UPDATE rota.pauses SET until = now() + interval '0.5 s'")
         await bench.ends(job.id)
 
 
-async def test_what_to_pause_has_to_be_said(bench: Bench) -> None:
+async def test_a_pause_needs_exactly_one_target(bench: Bench) -> None:
     for wrong in ({}, {"kind": "a", "tenant": "b"}, {"kind": "a", "everything": True}, {"kind": ""}, {"tenant": ""}):
         with pytest.raises(EnqueueError):
             await bench.app.pause(**wrong)  # type: ignore[arg-type]

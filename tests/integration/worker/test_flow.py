@@ -1,4 +1,4 @@
-"""Jobs that lead to others, seen from a program: follow-ups, own transactions, room, families, cancels."""
+"""Follow-up jobs, `ctx.finish_with`, yielding, child jobs and cancellation, with a real worker."""
 
 import asyncio
 import contextlib
@@ -20,7 +20,7 @@ import rota
 from rota.ids import Holder
 from rota.queue.io.completion import Completions
 from rota.queue.job import ClaimRequest, JobRow, State
-from rota.worker.io.execution import executor as crew_module
+from rota.worker.io.execution import executor as executor_module
 from tests.integration.worker import flow_program
 from tests.integration.worker.test_worker import NEVER_S, Bench, made_bench, until, working
 
@@ -29,7 +29,7 @@ WAIT_S = 60.0
 
 @pytest.fixture
 async def bench(migrated_dsn: str) -> AsyncIterator[Bench]:
-    """A program whose worker looks twenty times a second, on a database with a table of the program's own."""
+    """An app that polls twenty times a second, on a database with a table for the application's data."""
     async with made_bench(migrated_dsn, poll_s=0.05, cancel_grace_s=0.5, stop_grace_s=0) as made:
         await made.conn.execute("CREATE TABLE data (what text)")
         yield made
@@ -46,8 +46,8 @@ async def data(bench: Bench) -> list[str]:
 # Follow-ups
 
 
-def handler_of(place: str, does: Callable[[rota.Context], Any]) -> tuple[Callable[..., Any], dict[str, Any]]:
-    if place == "coroutine":
+def handler_of(isolation: str, does: Callable[[rota.Context], Any]) -> tuple[Callable[..., Any], dict[str, Any]]:
+    if isolation == "coroutine":
 
         async def handler(ctx: rota.Context) -> Any:
             return does(ctx)
@@ -56,12 +56,12 @@ def handler_of(place: str, does: Callable[[rota.Context], Any]) -> tuple[Callabl
     return does, {}
 
 
-@pytest.mark.parametrize("place", ["coroutine", "thread", "process"])
-async def test_follow_ups_are_there_with_the_success(bench: Bench, place: str) -> None:
-    if place == "process":
+@pytest.mark.parametrize("isolation", ["coroutine", "thread", "process"])
+async def test_follow_ups_are_enqueued_with_the_success(bench: Bench, isolation: str) -> None:
+    if isolation == "process":
         bench.app.job("work", isolation="process")(flow_program.follow)
     else:
-        handler, options = handler_of(place, flow_program.follow)
+        handler, options = handler_of(isolation, flow_program.follow)
         bench.app.job("work", **options)(handler)
     job = await bench.app.enqueue("work")
     async with working(bench.app):
@@ -76,7 +76,7 @@ async def test_follow_ups_are_there_with_the_success(bench: Bench, place: str) -
     [ValueError("no"), rota.Retry(60), rota.Snooze(60), rota.GiveBack(after_s=60), rota.Fail("no"), rota.Cancelled()],
     ids=lambda value: type(value).__name__,
 )
-async def test_what_is_no_success_has_no_follow_ups(bench: Bench, returned: Any) -> None:
+async def test_follow_ups_are_dropped_unless_the_job_succeeds(bench: Bench, returned: Any) -> None:
     @bench.app.job(retry=rota.Fixed(60))
     async def work(ctx: rota.Context) -> Any:
         await ctx.enqueue("next")
@@ -90,7 +90,7 @@ async def test_what_is_no_success_has_no_follow_ups(bench: Bench, returned: Any)
     assert await kinds(bench) == ["work"]
 
 
-async def test_follow_ups_that_cannot_be_added_fail_their_job_alone(bench: Bench) -> None:
+async def test_follow_ups_that_cannot_be_added_fail_only_their_job(bench: Bench) -> None:
     await bench.conn.execute(
         "CREATE FUNCTION no() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'not today'; END$$;"
         "CREATE TRIGGER no BEFORE INSERT ON rota.open_jobs FOR EACH ROW WHEN (NEW.kind = 'bad') EXECUTE FUNCTION no()"
@@ -109,8 +109,8 @@ async def test_follow_ups_that_cannot_be_added_fail_their_job_alone(bench: Bench
     assert sorted(await kinds(bench)) == ["good", "good", "work", "work", "work"]
 
 
-async def test_what_a_handler_may_not_enqueue(bench: Bench) -> None:
-    said: list[str] = []
+async def test_ctx_enqueue_rejects_invalid_arguments(bench: Bench) -> None:
+    messages: list[str] = []
 
     def stranger() -> None: ...
 
@@ -122,13 +122,13 @@ async def test_what_a_handler_may_not_enqueue(bench: Bench) -> None:
         ):  # fmt: skip
             with pytest.raises((rota.EnqueueError, rota.PayloadError)) as refused:
                 ctx.enqueue(kind, payload, **options)
-            said.append(str(refused.value))
+            messages.append(str(refused.value))
 
     job = await bench.app.enqueue(work)
     async with working(bench.app):
         row = await bench.ends(job.id)
     assert row.state is State.DONE, row.last_error
-    assert [words.split(":")[0] for words in said] == [
+    assert [message.split(":")[0] for message in messages] == [
         "stranger is not a handler. Decorate it with @app.job, or pass the name of a kind.",
         f"Invalid kind {'x' * 50!r}",
         "The payload cannot be stored",
@@ -136,8 +136,8 @@ async def test_what_a_handler_may_not_enqueue(bench: Bench) -> None:
     ]
 
 
-async def test_the_same_row_runs_again(bench: Bench) -> None:
-    """A full page runs again at once, the last one after a while; no row is added, and its tries begin anew."""
+async def test_again_reruns_the_same_row(bench: Bench) -> None:
+    """Three reruns are immediate and the last is delayed. No row is added, and the tries start from zero."""
 
     @bench.app.job
     async def refresh(ctx: rota.Context) -> rota.Again:
@@ -152,7 +152,7 @@ async def test_the_same_row_runs_again(bench: Bench) -> None:
     assert await kinds(bench) == ["refresh"]
 
 
-# The success in a transaction of one's own
+# The success in the handler's own transaction
 
 
 async def by_asyncpg(ctx: rota.Context, dsn: str, what: str, own: bool) -> None:
@@ -269,15 +269,15 @@ async def test_success_and_data_commit_together(bench: Bench, way: Callable[...,
     )
     assert together == 1
     if own:
-        # Raised before their commit: the transaction is undone, and the try has failed.
+        # The handler raised before its commit, so the transaction is rolled back and the try fails.
         assert (failed.state, await data(bench)) == (State.FAILED, ["well"])
         assert (failed.last_error or "").startswith("ValueError: no")
     else:
-        # Raised after the block had committed: the job is done.
+        # The handler raised after the block had committed, so the job is done.
         assert (failed.state, await data(bench)) == (State.DONE, ["raises", "well"])
 
 
-async def test_in_a_child_process(bench: Bench) -> None:
+async def test_finish_with_works_in_a_child_process(bench: Bench) -> None:
     bench.app.job("own", isolation="process")(flow_program.write_own)
     job = await bench.app.enqueue("own", bench.app.settings.require_dsn())
     async with working(bench.app):
@@ -305,15 +305,15 @@ async def test_a_transaction_that_is_never_committed_is_a_failed_try(bench: Benc
 
 
 @pytest.mark.parametrize("why", ["cancelled", "taken"])
-async def test_a_success_that_may_not_be_is_refused_with_its_data(migrated_dsn: str, why: str) -> None:
-    # The worker does not look meanwhile: it would end a handler that is cancelled, before that has come to its end.
+async def test_the_success_of_a_cancelled_or_lost_job_is_rejected_with_its_data(migrated_dsn: str, why: str) -> None:
+    # The worker must not poll meanwhile, because it would stop the cancelled handler before that writes.
     async with made_bench(migrated_dsn, poll_s=NEVER_S, cancel_grace_s=0.5, stop_grace_s=0) as bench:
         await bench.conn.execute("CREATE TABLE data (what text)")
         await a_success_is_refused(bench, why)
 
 
 async def a_success_is_refused(bench: Bench, why: str) -> None:
-    dsn, said = bench.app.settings.require_dsn(), []
+    dsn, messages = bench.app.settings.require_dsn(), []
 
     @bench.app.job
     async def work(ctx: rota.Context) -> None:
@@ -324,23 +324,23 @@ async def a_success_is_refused(bench: Bench, why: str) -> None:
                 column = "cancel_asked_at = now()" if why == "cancelled" else "lease_epoch = lease_epoch + 1"
                 await bench.conn.execute(f"UPDATE rota.open_jobs SET {column}")
         except rota.LeaseLost as error:
-            said.append(str(error))
+            messages.append(str(error))
             raise
         finally:
             await conn.close()
 
     job = await bench.app.enqueue(work)
     async with working(bench.app):
-        await until(lambda: said, what="the handler")
+        await until(lambda: messages, what="the handler")
         if why == "cancelled":
             assert (await bench.ends(job.id)).state is State.CANCELLED
     assert await data(bench) == []
-    assert said[0].startswith(f"Job {job.id} cannot end in this transaction")
+    assert messages[0].startswith(f"Job {job.id} cannot end in this transaction")
     assert "no" not in await data(bench)
 
 
-async def test_an_open_end_does_not_hold_up_the_heartbeats_of_others(bench: Bench) -> None:
-    """The row belongs to the handler's transaction: a renewal of it would wait, and with it all others."""
+async def test_an_uncommitted_success_does_not_block_other_heartbeats(bench: Bench) -> None:
+    """The handler's transaction locks the row. Renewing it would block, and with it the whole batch."""
     dsn, go_on = bench.app.settings.require_dsn(), asyncio.Event()
 
     @bench.app.job(lease_s=30, heartbeat_s=0.2)
@@ -374,14 +374,14 @@ async def test_an_open_end_does_not_hold_up_the_heartbeats_of_others(bench: Benc
     assert first is not None and blocked == 0
 
 
-# Room for the more urgent
+# Yielding to more urgent jobs
 
 
-@pytest.mark.parametrize("place", ["coroutine", "thread", "process"])
-async def test_a_job_makes_room_for_a_more_urgent_one(bench: Bench, place: str, tmp_path: Path) -> None:
-    """Seed: a first build gives its slot to an update that waits. It stops at a good place, and no try counts."""
+@pytest.mark.parametrize("isolation", ["coroutine", "thread", "process"])
+async def test_a_job_yields_to_a_more_urgent_one(bench: Bench, isolation: str, tmp_path: Path) -> None:
+    """The job frees its slot at a point of its choice, and no try is counted."""
     path = tmp_path / "begun"
-    if place == "coroutine":
+    if isolation == "coroutine":
 
         @bench.app.job("build", limit=1)
         async def build(ctx: rota.Context, path: str) -> str:
@@ -392,13 +392,13 @@ async def test_a_job_makes_room_for_a_more_urgent_one(bench: Bench, place: str, 
                     await ctx.yield_if_waiting()
             return "done"
     else:
-        options: dict[str, Any] = {"isolation": "process"} if place == "process" else {}
-        bench.app.job("build", limit=1, **options)(flow_program.make_room)
+        options: dict[str, Any] = {"isolation": "process"} if isolation == "process" else {}
+        bench.app.job("build", limit=1, **options)(flow_program.request_yields)
     first = await bench.app.enqueue("build", str(path))
     async with working(bench.app):
         await until(path.exists, what="the first build", within_s=WAIT_S)
         same = await bench.app.enqueue("build", str(path))
-        await asyncio.sleep(0.2)  # several looks
+        await asyncio.sleep(0.2)  # Several polls.
         assert (await bench.row(first.id)).lease_epoch == 1, "an equal one is no reason"
         await bench.app.cancel(same.id)
         urgent = await bench.app.enqueue("build", str(path), priority=40)
@@ -408,7 +408,7 @@ async def test_a_job_makes_room_for_a_more_urgent_one(bench: Bench, place: str, 
     assert rows[1].finished_at < rows[0].finished_at  # type: ignore[operator]
 
 
-async def test_only_as_many_make_room_as_wait(bench: Bench) -> None:
+async def test_only_as_many_jobs_yield_as_are_waiting(bench: Bench) -> None:
     asked: dict[int, bool] = {}
 
     @bench.app.job(limit=3)
@@ -432,11 +432,11 @@ async def test_only_as_many_make_room_as_wait(bench: Bench) -> None:
         bench.ran.append("go on")
 
 
-# Families and cancels
+# Child jobs and cancellation
 
 
-async def test_cancelling_a_family(bench: Bench) -> None:
-    """Queued descendants end at once, running ones when they are told."""
+async def test_cancelling_with_children_cancels_queued_and_running_descendants(bench: Bench) -> None:
+    """Queued descendants end immediately, and running ones when their worker notices."""
     begun = asyncio.Event()
 
     @bench.app.job(limit=1)
@@ -477,7 +477,7 @@ async def test_a_job_that_cancels_itself_with_its_children_cancels_all_of_them(
     async def late(self: Completions, ids: Any, **options: Any) -> Any:
         states = await cancels(self, ids, **options)
         if job.id in ids:
-            await asyncio.sleep(0.3)  # several looks of the worker, which cancels the handler meanwhile
+            await asyncio.sleep(0.3)  # Several polls, during which the worker cancels the handler.
         return states
 
     monkeypatch.setattr(Completions, "_cancel", late)
@@ -487,16 +487,16 @@ async def test_a_job_that_cancels_itself_with_its_children_cancels_all_of_them(
         assert [(await bench.ends(child["id"])).state for child in children] == [State.CANCELLED] * 3
 
 
-async def test_a_cancelled_job_has_its_grace_and_no_more(bench: Bench) -> None:
-    ends: list[str] = []
+async def test_a_cancelled_job_may_clean_up_only_during_the_grace_period(bench: Bench) -> None:
+    cleanups: list[str] = []
 
     @bench.app.job
     async def tidy(ctx: rota.Context) -> None:
         try:
             await asyncio.sleep(600)
         finally:
-            await asyncio.sleep(0.2)  # several looks of the worker, each of which sees the cancel
-            ends.append("tidied")
+            await asyncio.sleep(0.2)  # Several polls, each of which sees the cancellation.
+            cleanups.append("tidied")
 
     @bench.app.job
     async def deaf(ctx: rota.Context) -> None:
@@ -511,11 +511,11 @@ async def test_a_cancelled_job_has_its_grace_and_no_more(bench: Bench) -> None:
             assert await bench.app.cancel(job.id) is State.LEASED
         rows = [await bench.ends(job.id, within_s=WAIT_S) for job in jobs]
     assert [(row.state, row.last_error) for row in rows] == [(State.CANCELLED, "Cancelled by the program")] * 2
-    assert ends == ["tidied"]
+    assert cleanups == ["tidied"]
 
 
-async def test_a_cancelled_command_is_killed_with_all_that_it_started(bench: Bench, tmp_path: Path) -> None:
-    """S28: children that started children, deaf to SIGTERM, are gone within the grace, and reaped."""
+async def test_a_cancelled_child_process_is_killed_with_its_descendants(bench: Bench, tmp_path: Path) -> None:
+    """Descendants that ignore SIGTERM are killed and reaped within the grace period."""
     path = tmp_path / "pids"
     bench.app.job("stubborn", isolation="process")(flow_program.stubborn)
     job = await bench.app.enqueue("stubborn", str(path))
@@ -525,20 +525,20 @@ async def test_a_cancelled_command_is_killed_with_all_that_it_started(bench: Ben
         await bench.app.cancel(job.id)
         row = await bench.ends(job.id, within_s=WAIT_S)
         assert row.state is State.CANCELLED
-        await until(lambda: not any(map(runs, pids)), what="all of them are gone", within_s=WAIT_S)
+        await until(lambda: not any(map(is_running, pids)), what="all of them are gone", within_s=WAIT_S)
     own = [child.pid for child in psutil.Process().children() if child.pid in pids]
     assert own == [], "no zombie is left under the worker"
 
 
-def runs(pid: int) -> bool:
+def is_running(pid: int) -> bool:
     try:
         return psutil.Process(pid).status() != psutil.STATUS_ZOMBIE
     except psutil.NoSuchProcess:
         return False
 
 
-async def test_a_cancelled_thread_is_told_and_its_lease_runs_out(bench: Bench) -> None:
-    """Nothing stops a thread but the end of its process: that is for the end of its lease, not for the grace."""
+async def test_a_cancelled_thread_is_notified_and_its_lease_is_no_longer_renewed(bench: Bench) -> None:
+    """Only exiting the process can force a thread to stop, so the thread has to notice `should_stop`."""
     go_on = threading.Event()
 
     @bench.app.job(lease_s=60)
@@ -551,17 +551,17 @@ async def test_a_cancelled_thread_is_told_and_its_lease_runs_out(bench: Bench) -
     async with working(bench.app) as worker:
         await until(lambda: bench.ran, what="the thread")
         await bench.app.cancel(job.id)
-        crew = worker._crew
-        await until(lambda: crew._running[job.id].cancel_asked, what="the cancel is heard")
-        assert crew._running[job.id].held.closing, "it is renewed no more"
+        executor = worker._executor
+        await until(lambda: executor._running[job.id].cancel_asked, what="the worker sees the cancellation")
+        assert executor._running[job.id].held.closing, "it is renewed no more"
         go_on.set()
         assert (await bench.ends(job.id)).state is State.CANCELLED
 
 
-async def test_a_cancel_that_nobody_answers_ends_the_job_by_itself(
+async def test_a_cancelled_job_of_an_unresponsive_worker_is_ended_by_the_sweep(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """S30: its worker no longer talks to anyone, another one sweeps. It may start again when its lease is over."""
+    """Another worker sweeps it. If it is retried, it may start only when its old lease has expired."""
     store = bench.store
     job = await bench.app.enqueue("work")
     monkeypatch.setattr("rota.worker.io.poll_loop.CANCEL_MARGIN_S", 0.2)
@@ -581,10 +581,10 @@ async def test_a_cancel_that_nobody_answers_ends_the_job_by_itself(
     assert claimed.id == job.id
 
 
-# Ends alone
+# Completions with their own commit (`ends_alone`)
 
 
-async def test_each_end_is_a_commit_of_its_own(bench: Bench) -> None:
+async def test_ends_alone_commits_each_completion_separately(bench: Bench) -> None:
     @bench.app.job(ends_alone=True, limit=50)
     async def pay(ctx: rota.Context, number: int) -> int:
         if number == 7:
@@ -604,16 +604,18 @@ async def test_each_end_is_a_commit_of_its_own(bench: Bench) -> None:
     assert dict(map(tuple, commits))["plain"] < 60
 
 
-async def test_ends_alone_are_written_when_the_database_is_back(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_ends_alone_completions_are_written_after_an_outage(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
     failures = iter([OSError("away")] * 3)
-    real = crew_module.Store.finish_each
+    real = executor_module.Store.finish_each
 
     async def flaky(self: Any, *args: Any, **options: Any) -> Any:
         for failure in failures:
             raise failure
         return await real(self, *args, **options)
 
-    monkeypatch.setattr(crew_module.Store, "finish_each", flaky)
+    monkeypatch.setattr(executor_module.Store, "finish_each", flaky)
 
     @bench.app.job(ends_alone=True)
     async def pay() -> None: ...

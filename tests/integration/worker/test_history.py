@@ -1,4 +1,4 @@
-"""What a worker leaves of its jobs: how tries ended, when runs really stopped, what handlers said; and results."""
+"""What a worker records about its jobs: tries, overlap reports, log records and results."""
 
 import asyncio
 import contextlib
@@ -23,12 +23,12 @@ from rota.worker.io import pruner
 from tests.integration.worker.history_program import Order, talk
 
 WAIT_S = 60.0
-"""Generous: only a failing test waits that long."""
+"""Generous, because only a failing test waits this long."""
 
 
 @dataclass
 class Bench:
-    """A program under test, and its store."""
+    """An application under test, and its store."""
 
     app: rota.App
     store: Store
@@ -36,7 +36,7 @@ class Bench:
     async def tries(self, job: rota.Enqueued) -> list[Try]:
         return await self.store.tries([job.id])
 
-    async def lines(self, job: rota.Enqueued) -> list[StoredLogEntry]:
+    async def records(self, job: rota.Enqueued) -> list[StoredLogEntry]:
         return await self.store.logs([job.id])
 
     async def row(self, job: rota.Enqueued) -> JobRow:
@@ -63,7 +63,7 @@ async def bench(migrated_dsn: str) -> AsyncIterator[Bench]:
 
 @contextlib.asynccontextmanager
 async def working(app: rota.App) -> AsyncIterator[rota.Worker]:
-    """A worker that has looked for work; it is stopped at the end."""
+    """Runs a worker for the duration of the block, which starts once the worker is ready."""
     worker = app.worker()
     task = asyncio.create_task(worker.run())
     try:
@@ -85,7 +85,7 @@ async def until(check: Callable[[], Any]) -> None:
 # How tries end
 
 
-async def test_a_worker_tells_how_each_try_ended(bench: Bench) -> None:
+async def test_a_worker_records_how_each_try_ended(bench: Bench) -> None:
     calls: list[str] = []
 
     @bench.app.job(retry=rota.Fixed(0.0), max_tries=4)
@@ -116,7 +116,8 @@ async def test_a_worker_tells_how_each_try_ended(bench: Bench) -> None:
 
 
 async def test_a_coroutine_that_stalls_is_stopped(bench: Bench) -> None:
-    # Told to stop well before the end: a heart that finds this process late there would end it, with all its tests.
+    # The long heartbeat interval stops the job well before its lease expires. If this process were late at that point,
+    # the heartbeat thread would exit it, together with the test run.
     @bench.app.job(lease_s=4.0, heartbeat_s=2.0, max_tries=1)
     async def idler() -> None:
         await asyncio.Event().wait()
@@ -129,7 +130,7 @@ async def test_a_coroutine_that_stalls_is_stopped(bench: Bench) -> None:
         assert "made no progress" in (one.error or "")
 
 
-async def test_a_child_that_does_not_listen_is_killed_and_one_that_does_is_stopped(migrated_dsn: str) -> None:
+async def test_a_child_is_recorded_as_killed_or_stopped_depending_on_whether_it_obeys(migrated_dsn: str) -> None:
     app = rota.App(settings=Settings(dsn=migrated_dsn, poll_s=0.05, stop_grace_s=0, cancel_grace_s=3))
     app.job("talk", isolation="process", lease_s=60.0)(talk)
     bench = Bench(app, await app.store())
@@ -137,7 +138,7 @@ async def test_a_child_that_does_not_listen_is_killed_and_one_that_does_is_stopp
         deaf, listening = await app.enqueue("talk", Order("deaf")), await app.enqueue("talk", Order("listen"))
         for job in (deaf, listening):
             async with asyncio.timeout(WAIT_S):
-                while not await bench.lines(job):
+                while not await bench.records(job):
                     await asyncio.sleep(0.01)
             await app.cancel(job.id)
         for job in (deaf, listening):
@@ -148,14 +149,14 @@ async def test_a_child_that_does_not_listen_is_killed_and_one_that_does_is_stopp
     await app.stop()
 
 
-# When runs really stopped
+# Overlap reports
 
 
 @contextlib.asynccontextmanager
 async def taken_over(
     bench: Bench, dsn: str, *, lease_s: float
 ) -> AsyncIterator[tuple[rota.Enqueued, list[rota.Worker]]]:
-    """A job that is taken over by a second worker while the handler of the first has not been told to go."""
+    """Lets a second worker take over a job while the first worker's handler is still running."""
     began, go = asyncio.Event(), asyncio.Event()
     second_app = rota.App(settings=Settings(dsn=dsn, poll_s=0.05, stop_grace_s=0))
     second_began = asyncio.Event()
@@ -185,21 +186,21 @@ async def taken_over(
         await second_app.stop()
 
 
-async def test_overlap_is_seen_when_the_rule_is_broken(
+async def test_an_overlap_is_measured_if_a_holder_ignores_its_deadline(
     bench: Bench, migrated_dsn: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """I2 broken on purpose: a holder that knows no deadline runs on beside the next one, and the figure moves."""
+    """The deadline is disabled on purpose, to show that the overlap metric can detect a violation."""
     grant = LeaseTable.grant
 
-    def without_deadline(book: LeaseTable, lease: Any, **options: Any) -> Any:
-        held = grant(book, lease, **options)
+    def without_deadline(table: LeaseTable, lease: Any, **options: Any) -> Any:
+        held = grant(table, lease, **options)
         held.deadline = float("inf")
         return held
 
     monkeypatch.setattr(LeaseTable, "grant", without_deadline)
     async with taken_over(bench, migrated_dsn, lease_s=1.0) as (job, workers):
         started = (await bench.row(job)).started_at
-        assert await bench.store.overlap_s() == 0, "the first holder has not spoken yet"
+        assert await bench.store.overlap_s() == 0, "the first holder has not reported yet"
     assert workers[0].stops.overlap_seconds_total > 0
     assert workers[1].stops.overlap_seconds_total == 0
     lost, done = await bench.tries(job)
@@ -208,10 +209,10 @@ async def test_overlap_is_seen_when_the_rule_is_broken(
     assert await bench.store.overlap_s() == pytest.approx(workers[0].stops.overlap_seconds_total, abs=0.001)
 
 
-async def test_a_holder_that_keeps_the_rule_says_when_it_stopped(
+async def test_a_holder_that_loses_its_lease_reports_when_it_stopped(
     bench: Bench, migrated_dsn: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The lease is taken away early, so that the holder learns of it while it runs; it stops, and says so."""
+    """The lease is ended early in the database, so the holder learns of the loss while the job runs."""
     app = rota.App(settings=Settings(dsn=migrated_dsn, poll_s=0.05, stop_grace_s=0))
     began = asyncio.Event()
 
@@ -229,7 +230,7 @@ async def test_a_holder_that_keeps_the_rule_says_when_it_stopped(
             await asyncio.wait_for(began.wait(), WAIT_S)
             await conn.execute("UPDATE rota.open_jobs SET lease_until = now() - interval '1 s', max_tries = 1")
             assert (await bench.ends(job)).last_error == "The lease ran out on the last try"
-            await until(lambda: worker.stops.told)
+            await until(lambda: worker.stops.reported)
             (one,) = await bench.tries(job)
             assert one.ended == "lost" and one.stopped_at is not None
             assert worker.stops.overlap_seconds_total == await bench.store.overlap_s() == 0
@@ -238,10 +239,10 @@ async def test_a_holder_that_keeps_the_rule_says_when_it_stopped(
         await app.stop()
 
 
-# What handlers say
+# Log records
 
 
-async def test_lines_of_a_handler_stay_with_its_job(bench: Bench) -> None:
+async def test_log_records_are_stored_with_the_job(bench: Bench) -> None:
     release = threading.Event()
 
     @bench.app.job
@@ -266,28 +267,28 @@ async def test_lines_of_a_handler_stay_with_its_job(bench: Bench) -> None:
     async with working(bench.app):
         await bench.ends(jobs[0])
         async with asyncio.timeout(WAIT_S):
-            while not await bench.lines(jobs[1]):
+            while not await bench.records(jobs[1]):
                 await asyncio.sleep(0.01)
         assert (await bench.row(jobs[1])).state is State.LEASED, "lines are kept while the job runs"
         release.set()
         await bench.ends(jobs[1])
         await bench.ends(jobs[2])
-    lines = await bench.lines(jobs[0])
-    assert [(line.number, line.level, line.event) for line in lines] == [
+    records = await bench.records(jobs[0])
+    assert [(record.number, record.level, record.event) for record in records] == [
         (1, "info", "began"), (2, "warning", "at https://host/path?…"), (3, "error", "it failed")
     ]  # fmt: skip
-    assert json.loads(lines[0].fields or "") == {"file": "a.mp4", "size": 7}
-    failed = json.loads(lines[2].fields or "")
+    assert json.loads(records[0].fields or "") == {"file": "a.mp4", "size": 7}
+    failed = json.loads(records[2].fields or "")
     assert failed["odd"] == "<class 'object'>" and failed["traceback"].endswith("ValueError: no frame\n")
-    (line,) = await bench.lines(jobs[1])
-    assert "rota-job" in json.loads(line.fields or "")["thread"]
-    assert [(line.event, line.fields) for line in await bench.lines(jobs[2])] == [
+    (record,) = await bench.records(jobs[1])
+    assert "rota-job" in json.loads(record.fields or "")["thread"]
+    assert [(record.event, record.fields) for record in await bench.records(jobs[2])] == [
         ("from a child", '{"n": 1}'), ("from its thread", None)
     ]  # fmt: skip
 
 
 @pytest.mark.parametrize("isolation", ["async", "process"])
-async def test_a_log_is_bounded_and_says_what_it_dropped(bench: Bench, isolation: str) -> None:
+async def test_the_stored_log_is_capped_and_counts_the_dropped_records(bench: Bench, isolation: str) -> None:
     @bench.app.job
     async def chatty(ctx: rota.Context) -> None:
         for number in range(LOG_LINES_MAX + 50):
@@ -297,21 +298,21 @@ async def test_a_log_is_bounded_and_says_what_it_dropped(bench: Bench, isolation
     job = await (bench.app.enqueue(chatty) if isolation == "async" else bench.app.enqueue("talk", Order("chat")))
     async with working(bench.app):
         await bench.ends(job)
-    lines = await bench.lines(job)
-    assert len(lines) == LOG_LINES_MAX
-    assert [line.event for line in lines[-3:]] == ["line", FULL, DROPPED]
-    assert json.loads(lines[-1].fields or "") == {"dropped": 52}
+    records = await bench.records(job)
+    assert len(records) == LOG_LINES_MAX
+    assert [record.event for record in records[-3:]] == ["line", FULL, DROPPED]
+    assert json.loads(records[-1].fields or "") == {"dropped": 52}
 
 
-async def test_what_a_handler_left_behind_says_nothing(bench: Bench) -> None:
-    said, go = asyncio.Event(), asyncio.Event()
+async def test_records_from_a_task_that_outlives_its_run_are_not_stored(bench: Bench) -> None:
+    logged, go = asyncio.Event(), asyncio.Event()
 
     @bench.app.job
     async def leaves(ctx: rota.Context) -> None:
         async def late() -> None:
             await go.wait()
             ctx.log.info("late")
-            said.set()
+            logged.set()
 
         ctx.log.info("in time")
         left.append(asyncio.create_task(late()))
@@ -321,15 +322,15 @@ async def test_what_a_handler_left_behind_says_nothing(bench: Bench) -> None:
     async with working(bench.app):
         await bench.ends(job)
         go.set()
-        await asyncio.wait_for(said.wait(), WAIT_S)
-    assert [line.event for line in await bench.lines(job)] == ["in time"]
+        await asyncio.wait_for(logged.wait(), WAIT_S)
+    assert [record.event for record in await bench.records(job)] == ["in time"]
 
 
 # Retention
 
 
-async def test_each_kind_stays_as_long_as_it_says(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Also with a worker of another program, which knows nothing of the kind."""
+async def test_each_kind_is_kept_for_its_own_retention(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A kind's retention overrides the default, separately for failed and for other jobs."""
     monkeypatch.setattr(pruner, "EVERY_S", 0.05)
 
     @bench.app.job(keep_s=0.0, max_tries=1)
@@ -399,7 +400,7 @@ async def test_a_program_waits_for_results(bench: Bench) -> None:
         await bench.app.result(rota.JobId(UUID(int=7)))
 
 
-async def test_waiting_ends_with_the_program(bench: Bench) -> None:
+async def test_waiting_for_a_result_fails_when_the_app_stops(bench: Bench) -> None:
     job = await bench.app.enqueue("nobody")
     waiting = asyncio.create_task(bench.app.result(job))
     await asyncio.sleep(0)
@@ -410,23 +411,23 @@ async def test_waiting_ends_with_the_program(bench: Bench) -> None:
         await waiting
 
 
-async def test_a_thousand_waits_are_one_question(bench: Bench) -> None:
-    asked: list[int] = []
+async def test_concurrent_waits_for_results_share_one_query(bench: Bench) -> None:
+    batch_sizes: list[int] = []
     store = bench.store
 
-    async def ask(ids: Any) -> Any:
+    async def query(ids: Any) -> Any:
         wanted = list(ids)
-        asked.append(len(wanted))
+        batch_sizes.append(len(wanted))
         return await store.results(wanted)
 
-    results = Results(ask)
+    results = Results(query)
     added = await bench.app.enqueue_many([NewJob("nobody")] * 300)
     waits = [asyncio.create_task(results.wait(job.id, timeout_s=WAIT_S)) for job in added]
-    await until(lambda: asked)
+    await until(lambda: batch_sizes)
     await store.cancel([job.id for job in added])
     async with asyncio.timeout(WAIT_S):
         ended = await asyncio.gather(*waits, return_exceptions=True)
     assert {type(one) for one in ended} == {rota.JobCancelled}
-    assert max(asked) == 300
+    assert max(batch_sizes) == 300
     assert results.waiting == 0
     await results.stop()

@@ -1,4 +1,4 @@
-"""Jobs in child processes: what they answer, what they survive, and that nothing of them is left."""
+"""Jobs in child processes: their results, their failures, and that no process is left behind."""
 
 import asyncio
 import contextlib
@@ -21,12 +21,12 @@ from tests.integration.slots.exec_stand_in import StandIn, Streams, cat, fail, h
 from tests.integration.worker.isolation_program import Order, calls, obey
 
 WAIT_S = 60.0
-"""How long what must come is awaited."""
+"""The timeout for events that must happen."""
 
 
 @contextlib.asynccontextmanager
 async def working(dsn: str, **options: object) -> AsyncIterator[tuple[rota.App, Store]]:
-    """An app with the handler `obey` in child processes, and a worker on it."""
+    """Runs a worker for an app that runs `obey` in child processes."""
     app = rota.App(settings=Settings(dsn=dsn, poll_s=0.1, stop_grace_s=0))
     app.job("obey", isolation="process", retry=rota.Fixed(0.1), **options)(obey)  # type: ignore[call-overload]
     worker = app.worker()
@@ -64,8 +64,8 @@ def children() -> list[psutil.Process]:
     return found
 
 
-def is_gone(pid: int) -> bool:
-    """Whether a process has ended; whether its new parent has taken note of that is not the worker's to say."""
+def has_exited(pid: int) -> bool:
+    """Returns whether a process has exited. It may be a zombie, because reaping it is up to its new parent."""
     try:
         return psutil.Process(pid).status() == psutil.STATUS_ZOMBIE
     except psutil.NoSuchProcess:
@@ -80,7 +80,7 @@ async def wait_for_file(path: Path) -> str:
     return path.read_text()
 
 
-async def test_a_child_answers_and_serves_again(migrated_dsn: str) -> None:
+async def test_a_child_returns_a_result_and_is_reused(migrated_dsn: str) -> None:
     async with working(migrated_dsn, limit=1) as (app, store):
         answers = []
         for _ in range(2):
@@ -110,12 +110,14 @@ async def test_a_child_answers_and_serves_again(migrated_dsn: str) -> None:
         ("die", "failed", 2, "The child process ended in the middle of the job (exit status 9)"),
     ],
 )
-async def test_how_a_job_in_a_child_can_fail(migrated_dsn: str, do: str, state: str, tries: int, error: str) -> None:
+async def test_each_failure_in_a_child_is_recorded_and_the_worker_survives(
+    migrated_dsn: str, do: str, state: str, tries: int, error: str
+) -> None:
     async with working(migrated_dsn, max_tries=2) as (app, store):
         row = await until(store, await app.enqueue("obey", Order(*do.split(maxsplit=1))), ended)
         assert (row.state, row.tries) == (state, tries)
         assert error in (row.last_error or "")
-        # The worker lives, and the next job finds a child.
+        # The worker has survived, and the next job gets a child.
         assert (await until(store, await app.enqueue("obey", Order("answer")), ended)).state == "done"
 
 
@@ -126,14 +128,14 @@ async def test_a_payload_that_does_not_fit_fails_at_once(migrated_dsn: str) -> N
         assert "$.do" in (row.last_error or "")
 
 
-async def test_an_outcome_comes_through(migrated_dsn: str) -> None:
+async def test_an_outcome_from_a_child_is_applied(migrated_dsn: str) -> None:
     async with working(migrated_dsn) as (app, store):
         row = await until(store, await app.enqueue("obey", Order("snooze")), lambda row: row.last_error == "later")
         assert (row.state, row.tries) == ("queued", 0)
         assert (row.run_after - row.now).total_seconds() > 500
 
 
-async def test_a_program_may_take_longer_to_load_than_a_lease_lasts(
+async def test_importing_the_handler_may_take_longer_than_the_lease(
     migrated_dsn: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A job whose handler has not been called yet has not stalled."""
@@ -143,7 +145,8 @@ async def test_a_program_may_take_longer_to_load_than_a_lease_lasts(
     monkeypatch.syspath_prepend(tmp_path)
     async with working(migrated_dsn) as (app, store):
         namespace: dict[str, Any] = {"__name__": "slow_to_load"}
-        exec("def handle(ctx): return None", namespace)  # as the worker has loaded it, and its children have not
+        # The worker has the handler already; its children must import it.
+        exec("def handle(ctx): return None", namespace)
         app.job("slow", isolation="process", lease_s=1.5, heartbeat_s=0.2, max_tries=1)(namespace["handle"])
         worker = app.worker()
         run = asyncio.create_task(worker.run())
@@ -153,7 +156,7 @@ async def test_a_program_may_take_longer_to_load_than_a_lease_lasts(
     assert (row.state, row.result, row.last_error) == ("done", "1", None)
 
 
-async def test_progress_of_a_child_moves_the_lease(migrated_dsn: str) -> None:
+async def test_progress_in_a_child_renews_the_lease(migrated_dsn: str) -> None:
     async with working(migrated_dsn, lease_s=6, heartbeat_s=0.3) as (app, store):
         job = await app.enqueue("obey", Order("progress"))
         await until(store, job, lambda row: bool(row.progress) and json.loads(row.progress)["fraction"] > 0.1)
@@ -161,24 +164,24 @@ async def test_progress_of_a_child_moves_the_lease(migrated_dsn: str) -> None:
         assert (row.state, row.tries, row.result) == ("done", 1, '"long"')
 
 
-async def test_cancel_asks_first(migrated_dsn: str, tmp_path: Path) -> None:
+async def test_a_cancelled_child_is_asked_to_stop_before_it_is_killed(migrated_dsn: str, tmp_path: Path) -> None:
     async with working(migrated_dsn) as (app, store):
         job = await app.enqueue("obey", Order("wait-until-stopped", str(tmp_path / "begun")))
         await wait_for_file(tmp_path / "begun")
         assert await app.cancel(job.id) == "leased"
-        row = await until(store, job, ended, seconds=8)  # of ten that it has before its end
+        row = await until(store, job, ended, seconds=8)  # The grace period is ten seconds.
         assert (row.state, row.result) == ("cancelled", None), "what it returned once it knew is no result"
 
 
-async def test_a_stalled_tree_is_killed_whole(migrated_dsn: str, tmp_path: Path) -> None:
-    """The grandchild has left the process group and does not hear SIGTERM."""
+async def test_a_stalled_child_is_killed_with_its_descendants(migrated_dsn: str, tmp_path: Path) -> None:
+    """The grandchild has left the process group and ignores SIGTERM."""
     async with working(migrated_dsn, lease_s=6, heartbeat_s=0.5, max_tries=1) as (app, store):
         job = await app.enqueue("obey", Order("stubborn", str(tmp_path / "pid")))
         grandchild = int(await wait_for_file(tmp_path / "pid"))
         row = await until(store, job, ended)
         assert row.state == "failed"
         assert "made no progress" in (row.last_error or "")
-        assert is_gone(grandchild)
+        assert has_exited(grandchild)
         assert (await until(store, await app.enqueue("obey", Order("answer")), ended)).state == "done"
 
 
@@ -189,7 +192,7 @@ async def test_a_stopping_worker_gives_the_job_back(migrated_dsn: str, tmp_path:
     async with rota.App(settings=Settings(dsn=migrated_dsn)) as app:
         row = (await (await app.store()).show(job.id))[0]
     assert (row.state, row.tries) == ("queued", 0)
-    assert is_gone(grandchild)
+    assert has_exited(grandchild)
     assert children() == []
 
 
@@ -199,13 +202,13 @@ def test_a_handler_that_no_child_can_import_is_refused() -> None:
     @app.job(isolation="process")
     def local(ctx: rota.Context) -> None: ...
 
-    with pytest.raises(rota.SettingsError, match="'local' has isolation='process', but its handler stands inside"):
+    with pytest.raises(rota.SettingsError, match="'local' has isolation='process', but its handler is defined inside"):
         _ = app.handlers
 
 
 @contextlib.asynccontextmanager
 async def calling(dsn: str, server: StandIn, **options: object) -> AsyncIterator[tuple[rota.App, Store]]:
-    """An app with the handler `calls` in child processes, an exec server, and a worker."""
+    """Runs a worker for an app that runs `calls` in child processes and uses this exec server."""
     addresses = f"127.0.0.1:{server.port}"
     app = rota.App(settings=Settings(dsn=dsn, poll_s=0.1, stop_grace_s=0, exec_addresses=addresses))
     app.job("calls", isolation="process", exec="cat", retry=rota.Fixed(0.1), max_tries=1, **options)(calls)  # type: ignore[call-overload]
@@ -246,7 +249,7 @@ async def test_a_child_process_runs_commands_through_its_worker(migrated_dsn: st
 
 async def test_a_child_process_without_a_slot_sends_its_job_back_and_counts_no_try(migrated_dsn: str) -> None:
     async with StandIn({"cat": cat}, slots=0) as server, calling(migrated_dsn, server) as (app, store):
-        # No slot is dealt, but the share has its headroom only where there are slots: two are said to be there.
+        # A worker claims only if the server has slots, so report two but never offer one.
         server.slots, server.offering = 2, False
         await server.crash()
         await server.listen()
@@ -267,16 +270,16 @@ async def test_a_cancelled_job_in_a_child_process_ends_its_command_and_its_wait(
         assert row.state == "cancelled"
         assert (tmp_path / "told").read_text() == "told", "the handler was not killed: its wait ended"
         await server.until(lambda: server.count(Cancel) == 1 and not server.running)
-        # The child goes on with the next job.
+        # The child can run the next job.
         again = await app.enqueue("calls", Order("many"))
         assert (await until(store, again, ended)).state == "done"
 
 
-async def test_a_child_that_dies_takes_its_command_along(migrated_dsn: str, tmp_path: Path) -> None:
+async def test_the_command_of_a_child_that_dies_is_cancelled(migrated_dsn: str, tmp_path: Path) -> None:
     async with StandIn({"cat": cat, "hang": hang}) as server, calling(migrated_dsn, server) as (app, store):
         job = await app.enqueue("calls", Order("hang", str(tmp_path / "told")))
         await server.until(lambda: server.running)
-        _keeper, child = children()
+        _subreaper, child = children()
         child.kill()
         assert (await until(store, job, ended)).state == "failed"
         await server.until(lambda: server.count(Cancel) == 1 and not server.running)

@@ -1,4 +1,4 @@
-"""Limits beyond one server, with several who claim at once, and the worker that obeys them."""
+"""Fleet-wide limits under concurrent claims, and in real workers."""
 
 import asyncio
 from collections import Counter
@@ -34,7 +34,7 @@ async def database(any_migrated_dsn: str) -> AsyncIterator[Database]:
 
 
 class Fleet:
-    """Servers that claim, finish and give back at random, and what runs on all of them."""
+    """Simulated workers that claim, finish and release at random, with a count of the running jobs."""
 
     def __init__(self, store: Store, limits: Limits, *, seed: int) -> None:
         self.store = store
@@ -49,8 +49,8 @@ class Fleet:
         held: list[ClaimedJob] = []
         last: str | None = None
         for _ in range(rounds):
-            ask = ClaimRequest("work", self.random.randint(1, 4), LEASE_S, 100, limits=self.limits, after=last)
-            claimed = await self.store.claim_turns([ask], holder=Holder(f"here:{name}:aa"))
+            request = ClaimRequest("work", self.random.randint(1, 4), LEASE_S, 100, limits=self.limits, after=last)
+            claimed = await self.store.claim_turns([request], holder=Holder(f"here:{name}:aa"))
             last = last_turn((job.tenant for job in claimed), after=last)
             self.live.update(job.tenant for job in claimed)
             self.started += len(claimed)
@@ -68,7 +68,7 @@ class Fleet:
         await self.store.release(Release(job.lease) for job in held)
 
     def check(self) -> None:
-        """What the database knows as running is at least what is counted here: never more than the limits say."""
+        """Asserts the limits. The database counts at least as many jobs as running as this object does."""
         self.most = max(self.most, self.live.total())
         if self.limits.fleet is not None:
             assert self.live.total() <= self.limits.fleet
@@ -79,7 +79,7 @@ class Fleet:
 @pytest.mark.parametrize(
     ("limits", "seed"), [(Limits(fleet=5), 1), (Limits(tenant=2), 2), (Limits(fleet=7, tenant=2, fair=True), 3)]
 )
-async def test_limits_are_never_exceeded_whoever_claims(database: Database, limits: Limits, seed: int) -> None:
+async def test_concurrent_claims_never_exceed_the_limits(database: Database, limits: Limits, seed: int) -> None:
     fleet = Fleet(Store(database), limits, seed=seed)
     await fleet.store.enqueue_many([NewJob("work", tenant=TENANTS[n % 5]) for n in range(400)])
     async with asyncio.timeout(60):
@@ -88,7 +88,7 @@ async def test_limits_are_never_exceeded_whoever_claims(database: Database, limi
     assert fleet.most == limits.fleet or limits.fleet is None
 
 
-async def test_a_rate_is_never_exceeded_whoever_claims(database: Database) -> None:
+async def test_concurrent_claims_never_exceed_a_rate(database: Database) -> None:
     fleet = Fleet(Store(database), Limits(rate=Rate(37, per_s=3600)), seed=4)
     await fleet.store.enqueue_many([NewJob("work") for _ in range(200)])
     async with asyncio.timeout(60):
@@ -96,8 +96,8 @@ async def test_a_rate_is_never_exceeded_whoever_claims(database: Database) -> No
     assert fleet.started == 37
 
 
-async def test_a_tenant_waits_for_its_turn_beside_a_hundred_thousand_jobs_of_another(database: Database) -> None:
-    """peers 41: one tenant's backlog blocks nobody, and a claim does not read it."""
+async def test_a_large_backlog_of_one_tenant_does_not_block_others(database: Database) -> None:
+    """With `fair=True`, small tenants are served next, despite 100,000 more urgent jobs of another."""
     await database.fetch(
         "INSERT INTO rota.open_jobs (id, kind, payload, tenant, priority) "
         "SELECT (rota.uuid_v7_head(now(), n) || rota.uuid_v7_tail())::uuid, 'work', '{}', 'big', 9 "
@@ -105,16 +105,16 @@ async def test_a_tenant_waits_for_its_turn_beside_a_hundred_thousand_jobs_of_ano
     )
     await database.fetch("ANALYZE rota.open_jobs")
     store = Store(database)
-    claims = Claimer(store, holder=Holder("here:1:aa"))
-    ask = ClaimRequest("work", 1, LEASE_S, 3, limits=Limits(fair=True))
-    assert [job.tenant for _ in range(3) for job in await claims.take([ask])] == ["big"] * 3
+    claimer = Claimer(store, holder=Holder("here:1:aa"))
+    request = ClaimRequest("work", 1, LEASE_S, 3, limits=Limits(fair=True))
+    assert [job.tenant for _ in range(3) for job in await claimer.take([request])] == ["big"] * 3
     await store.enqueue_many([NewJob("work", tenant=f"small-{n}") for n in range(3)])
-    turns = [job.tenant for _ in range(5) for job in await claims.take([ask])]
+    turns = [job.tenant for _ in range(5) for job in await claimer.take([request])]
     assert turns == ["small-0", "small-1", "small-2", "big", "big"]
 
 
-async def test_the_statements_within_the_function_walk_their_index(migrated_dsn: str) -> None:
-    """Whatever the statistics say: they are those of an empty table."""
+async def test_the_claim_function_uses_its_indexes(migrated_dsn: str) -> None:
+    """This holds even with the statistics of an empty table."""
     conn = await asyncpg.connect(
         migrated_dsn, server_settings={"enable_seqscan": "off", "plan_cache_mode": "force_generic_plan"}
     )
@@ -141,7 +141,7 @@ async def test_the_statements_within_the_function_walk_their_index(migrated_dsn:
 
 
 async def _scanned(conn: asyncpg.Connection) -> int:
-    """Entries of the table's indexes that this transaction has read."""
+    """Returns how many entries of the table's indexes this transaction has read."""
     return int(
         await conn.fetchval(
             "SELECT sum(pg_stat_get_xact_tuples_returned(i.indexrelid)) FROM pg_index AS i "
@@ -159,7 +159,7 @@ async def bench(migrated_dsn: str) -> AsyncIterator[Bench]:
         yield made
 
 
-async def test_two_workers_keep_to_the_limit_of_the_fleet(bench: Bench) -> None:
+async def test_two_workers_respect_the_fleet_limit(bench: Bench) -> None:
     running, most = 0, 0
 
     @bench.app.job(limit=8, fleet_limit=3)
@@ -180,8 +180,8 @@ async def _all_done(bench: Bench, count: int) -> bool:
     return await bench.value("SELECT count(*) FROM rota.ended_jobs WHERE state = 'done'") == count
 
 
-async def test_a_worker_goes_on_as_soon_as_a_limit_makes_room(migrated_dsn: str) -> None:
-    """Its own jobs' ends make room: it does not wait for its next look."""
+async def test_a_worker_claims_as_soon_as_its_own_job_frees_a_limit(migrated_dsn: str) -> None:
+    """It does not wait for its next poll."""
     async with made_bench(migrated_dsn, poll_s=60.0) as bench:
 
         @bench.app.job(limit=8, fleet_limit=1, tenant_limit=1)
@@ -193,7 +193,7 @@ async def test_a_worker_goes_on_as_soon_as_a_limit_makes_room(migrated_dsn: str)
             await until(lambda: _all_done(bench, 25), what="all are done")
 
 
-async def test_a_worker_goes_on_when_the_window_is_over(migrated_dsn: str) -> None:
+async def test_a_worker_continues_when_the_rate_window_has_passed(migrated_dsn: str) -> None:
     async with made_bench(migrated_dsn) as bench:
 
         @bench.app.job(rate=rota.Rate(3, per_s=1))
@@ -233,7 +233,7 @@ async def test_an_allowance_that_changes_holds_jobs_back(bench: Bench) -> None:
     worker.allow("cut", lambda: allowed)
     task = asyncio.create_task(worker.run())
     try:
-        await until(worker.ready.is_set, what="the worker has looked")
+        await until(worker.ready.is_set, what="the worker has polled")
         assert (await bench.row(added.id)).state is State.QUEUED
         allowed = 1
         worker.look_again()
@@ -243,10 +243,10 @@ async def test_an_allowance_that_changes_holds_jobs_back(bench: Bench) -> None:
         await task
 
 
-async def test_a_job_whose_claim_was_answered_late_is_given_back_unbegun(
+async def test_a_job_whose_claim_returned_late_is_given_back_unstarted(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Little of its lease is left: it would be stopped as if it had stalled. No try counts, and it runs after all."""
+    """With so little lease left, it would be stopped as stalled. No try counts, and it runs later."""
     ran: list[int] = []
 
     @bench.app.job(lease_s=60, heartbeat_s=10)

@@ -1,4 +1,4 @@
-"""Payloads and retry policies with a real worker: in every isolation, and by every way to enqueue."""
+"""Payloads and retry policies with a real worker, in every isolation and through every way to enqueue."""
 
 import json
 from dataclasses import dataclass

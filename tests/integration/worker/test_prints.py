@@ -1,4 +1,4 @@
-"""What handlers print reaches a file or a pipe while they run: who hangs and is killed has said where."""
+"""A handler's `print` output is flushed line by line, so that it is not lost if the handler hangs and is killed."""
 
 from pathlib import Path
 
@@ -22,7 +22,7 @@ def hangs(ctx):
 
 
 @pytest.mark.parametrize("isolation", ["thread", "process"])
-def test_a_printed_line_is_not_kept_back(isolation: str, tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:
+def test_a_printed_line_is_not_buffered(isolation: str, tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:
     (tmp_path / "shop.py").write_text(PROGRAM.format(isolation=isolation))
     psql(migrated_dsn, "SELECT rota.enqueue('hangs', '{}')")
     with running([*ROTA, "worker", "shop:app", "--alone"], folder=tmp_path, environ={"ROTA_DSN": migrated_dsn}) as it:

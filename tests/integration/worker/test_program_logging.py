@@ -1,4 +1,4 @@
-"""Real workers and the logging of their programs: each set-up, with a coroutine, a thread and a child process."""
+"""Real workers under each logging setup of an application, with a coroutine, a thread and a child process."""
 
 import json
 import signal
@@ -59,7 +59,7 @@ raise ValueError("no frame at postgresql://app:" + "hunter" + "2@db/shop")
 
 
 class Shop:
-    """Runs one job of each isolation in a program, and keeps what the worker wrote."""
+    """Runs one job of each isolation in an application, and captures the worker's output."""
 
     def __init__(self, folder, dsn, psql):
         self.folder, self._dsn, self._psql = folder, dsn, psql
@@ -138,7 +138,7 @@ def test_libraries_are_quiet_below_warning_unless_the_program_sets_their_level(s
 
 
 @pytest.mark.parametrize("later", [False, True])
-def test_a_wrong_log_call_is_reported_and_the_job_goes_on(shop, later):
+def test_an_invalid_log_call_is_reported_and_the_job_continues(shop, later):
     body = """
         try:
             raise OSError("postgresql://app:" + "hunter" + "2@db")

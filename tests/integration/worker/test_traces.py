@@ -1,4 +1,4 @@
-"""Traces from an enqueue to its runs: in a coroutine, in a thread and in a child process, over retries, and without."""
+"""Trace propagation from an enqueue to its runs, in every isolation and across retries."""
 
 import json
 import re
@@ -93,8 +93,8 @@ def test_each_try_is_a_span_of_its_enqueues_trace(tmp_path: Path, migrated_dsn: 
         capture_output=True, text=True, timeout=120, check=False,
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
-    said = json.loads(done.stdout)
-    spans: list[dict[str, Any]] = said["spans"]
+    output = json.loads(done.stdout)
+    spans: list[dict[str, Any]] = output["spans"]
     (request,) = [span for span in spans if span["name"] == "request"]
     trace, top = hexed(request["context"]["trace_id"]), request["context"]["span_id"]
 
@@ -108,22 +108,22 @@ def test_each_try_is_a_span_of_its_enqueues_trace(tmp_path: Path, migrated_dsn: 
     assert second["attributes"]["rota.outcome"] == "done" and second["status"]["status_code"] == "UNSET"
     assert second["kind"] == "SpanKind.CONSUMER"
 
-    def place(name: str, tries: int) -> list[str]:
+    def ids_of(name: str, tries: int) -> list[str]:
         context = by_name[name, tries]["context"]
         return [hexed(context["trace_id"]), hexed(context["span_id"])]
 
-    results = said["results"]
-    assert results["coroutine"] == place("coroutine run", 2), "a coroutine stands in its try's span"
-    assert results["follow_up"] == place("follow_up run", 1), "so does a thread"
-    assert results["child"] == place("child run", 1), "so does a child process, where the program traces"
-    assert by_name["follow_up run", 1]["parent_id"] == second["context"]["span_id"], "what it enqueued stands in it"
+    results = output["results"]
+    assert results["coroutine"] == ids_of("coroutine run", 2), "a coroutine runs in its try's span"
+    assert results["follow_up"] == ids_of("follow_up run", 1), "so does a thread"
+    assert results["child"] == ids_of("child run", 1), "so does a child process, where the program traces"
+    assert by_name["follow_up run", 1]["parent_id"] == second["context"]["span_id"], "a follow-up is its child"
 
     (alone,) = [span for span in spans if hexed(span["context"]["trace_id"]) != trace]
     assert alone["name"] == "coroutine run" and alone["parent_id"] is None and "coroutine failed" in results
 
 
 def test_a_program_that_does_not_trace_never_loads_opentelemetry() -> None:
-    look = (
+    script = (
         "import asyncio, sys, rota\n"
         "app = rota.App(dsn='postgresql://127.0.0.1:1/none')\n"
         "app.job('a')(lambda ctx: 1)\n"
@@ -131,7 +131,7 @@ def test_a_program_that_does_not_trace_never_loads_opentelemetry() -> None:
         "assert not [name for name in sys.modules if name.startswith('opentelemetry')]\n"
     )
     done = subprocess.run(
-        [sys.executable, "-c", look], env=clean_environment(), capture_output=True, text=True, timeout=60, check=False
+        [sys.executable, "-c", script], env=clean_environment(), capture_output=True, text=True, timeout=60, check=False
     )
     assert done.returncode == 0, done.stderr
 
@@ -167,8 +167,8 @@ def child(ctx):
 """
 
 
-def test_a_stop_loses_nothing_that_was_kept_back_and_waits_for_no_collector(tmp_path, migrated_dsn, psql) -> None:
-    """Neither a worker nor its children end in a way that runs the hooks with which Python and the SDK flush."""
+def test_shutdown_flushes_output_and_spans_without_waiting_for_the_collector(tmp_path, migrated_dsn, psql) -> None:
+    """Workers and their children exit without running the hooks with which Python and the SDK normally flush."""
     (tmp_path / "shop.py").write_text(DEPLOYED)
     psql(migrated_dsn, "SELECT rota.enqueue('child', '{}') FROM generate_series(1, 3)")
     argv = [sys.executable, "-m", "rota.cli.main", "worker", "shop:app", "--alone"]

@@ -1,4 +1,4 @@
-"""The four warnings of seed 003, each made to happen: by their words, and with the fields that a search needs."""
+"""Provokes the four lease warnings, and checks the event texts and fields that operators search for."""
 
 import asyncio
 import logging
@@ -12,11 +12,11 @@ import rota
 from rota.settings import Settings
 
 WAIT_S = 60.0
-"""Generous: only a failing test waits that long."""
+"""Generous, because only a failing test waits this long."""
 
 
 class Shop:
-    """A worker in this process, and what it warned of."""
+    """A worker in this process, with access to its warnings."""
 
     def __init__(self, app: rota.App, conn: asyncpg.Connection, caplog: pytest.LogCaptureFixture) -> None:
         self.app = app
@@ -25,14 +25,14 @@ class Shop:
         self.go_on = asyncio.Event()
         self._caplog = caplog
 
-    async def warned(self, words: str) -> dict[str, str]:
-        """Waits for a warning, and gives its fields."""
+    async def warned(self, event: str) -> dict[str, str]:
+        """Waits for a warning, and returns its fields."""
         async with asyncio.timeout(WAIT_S):
             while True:
                 for record in self._caplog.records:
-                    said = record.getMessage()
-                    if record.levelno == logging.WARNING and said.startswith(words):
-                        return dict(re.findall(r"(\w+)='?([^' ]+)", said.removeprefix(words)))
+                    message = record.getMessage()
+                    if record.levelno == logging.WARNING and message.startswith(event):
+                        return dict(re.findall(r"(\w+)='?([^' ]+)", message.removeprefix(event)))
                 await asyncio.sleep(0.01)
 
 
@@ -70,13 +70,13 @@ async def shop(migrated_dsn: str, caplog: pytest.LogCaptureFixture) -> AsyncIter
         await conn.close()
 
 
-async def test_a_stall(shop: Shop) -> None:
+async def test_a_stall_is_logged(shop: Shop) -> None:
     added = await shop.app.enqueue("idle")
     fields = await shop.warned("job stalled: the worker stopped a job that made no progress")
     assert fields == {"job_id": str(added.id), "kind": "idle", "epoch": "1"}
 
 
-async def test_a_lease_lost_to_another_server(shop: Shop) -> None:
+async def test_a_lease_lost_to_another_server_is_logged(shop: Shop) -> None:
     added = await shop.app.enqueue("patient")
     await asyncio.wait_for(shop.started.wait(), WAIT_S)
     await shop.conn.execute(
@@ -87,7 +87,7 @@ async def test_a_lease_lost_to_another_server(shop: Shop) -> None:
     assert fields == {"job_id": str(added.id), "kind": "patient", "epoch": "1"}
 
 
-async def test_a_heartbeat_that_could_not_be_written(shop: Shop) -> None:
+async def test_an_unwritten_heartbeat_is_logged(shop: Shop) -> None:
     added = await shop.app.enqueue("busy")
     await asyncio.wait_for(shop.started.wait(), WAIT_S)
     async with shop.conn.transaction():
@@ -96,7 +96,7 @@ async def test_a_heartbeat_that_could_not_be_written(shop: Shop) -> None:
     assert fields == {"job_id": str(added.id), "kind": "busy", "epoch": "1"}
 
 
-async def test_a_lease_that_ran_out_on_the_last_try(shop: Shop) -> None:
+async def test_a_lease_that_expired_on_the_last_try_is_logged(shop: Shop) -> None:
     job_id = await shop.conn.fetchval("SELECT id FROM rota.enqueue('idle', delay_s => 3600)")
     await shop.conn.execute(
         "UPDATE rota.open_jobs SET state = 'leased', leased_by = 'gone:1:a', lease_epoch = 3, tries = 3, "

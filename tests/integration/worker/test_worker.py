@@ -1,6 +1,6 @@
-"""The worker inside the test's own process, on a fresh database: what becomes of jobs, and what wakes it.
+"""A worker inside the test's process, on a fresh database: outcomes, ordering, notifications and shutdown.
 
-Faults that need a process of their own (kill, stop, cut) are in `tests/faults/`.
+Faults that need a separate process (kills, suspensions, network cuts) are tested in `tests/faults/`.
 """
 
 import asyncio
@@ -32,25 +32,25 @@ from rota.worker.io.execution.job_run import FORKED_EXIT
 from tests.postgres_servers import DEFAULT_SERVER
 
 WAIT_S = 60.0
-"""Generous: only a failing test waits that long."""
+"""Generous, because only a failing test waits this long."""
 SOON_S = 10.0
-"""What `at once` may take on a busy machine; far less than the poll interval of the tests that use it."""
+"""What "immediately" may take on a busy machine. It is far less than the poll interval of the tests that use it."""
 NEVER_S = 60.0
 """A poll interval that no test waits for."""
 
 
 @dataclass
 class Bench:
-    """A program under test, and its database as seen from another connection."""
+    """An application under test, with a separate connection to its database."""
 
     app: rota.App
     store: Store
     conn: asyncpg.Connection
     ran: list[str] = field(default_factory=list)
-    """What handlers noted, in order."""
+    """What the handlers have recorded, in order."""
 
     async def row(self, job_id: rota.JobId) -> JobRow:
-        """One job as it stands now."""
+        """Returns a job's current row."""
         (row,) = await self.store.show(job_id)
         return row
 
@@ -69,12 +69,12 @@ class Bench:
         return row
 
     async def value(self, sql: str, *args: Any) -> Any:
-        """One value from the database."""
+        """Runs a query that returns one value."""
         return await self.conn.fetchval(sql, *args)
 
 
 async def until(condition: Callable[[], Awaitable[Any] | Any], *, what: str, within_s: float = WAIT_S) -> Any:
-    """Waits until a condition gives something true."""
+    """Waits until a condition returns a true value, and returns that value."""
     give_up_at = time.monotonic() + within_s
     while True:
         found = condition()
@@ -88,7 +88,7 @@ async def until(condition: Callable[[], Awaitable[Any] | Any], *, what: str, wit
 
 @asynccontextmanager
 async def made_bench(dsn: str, **settings: Any) -> AsyncIterator[Bench]:
-    """A program with these settings."""
+    """Creates an application with these settings."""
     app = rota.App(settings=Settings(dsn=dsn, **{"poll_s": 0.1, "stop_grace_s": 5.0, **settings}))
     conn = await asyncpg.connect(dsn)
     try:
@@ -100,21 +100,21 @@ async def made_bench(dsn: str, **settings: Any) -> AsyncIterator[Bench]:
 
 @pytest.fixture
 async def bench(migrated_dsn: str) -> AsyncIterator[Bench]:
-    """A program whose worker looks ten times a second."""
+    """An application whose worker polls ten times a second."""
     async with made_bench(migrated_dsn) as made:
         yield made
 
 
 @pytest.fixture
 async def sleepy(migrated_dsn: str) -> AsyncIterator[Bench]:
-    """A program whose worker looks once a minute: what happens sooner, a wake-up has done."""
+    """An application whose worker polls once a minute, so that anything faster must be due to a notification."""
     async with made_bench(migrated_dsn, poll_s=NEVER_S) as made:
         yield made
 
 
 @asynccontextmanager
 async def working(app: rota.App) -> AsyncIterator[rota.Worker]:
-    """A worker of the program that has looked for work; it is stopped at the end."""
+    """Runs a worker for the duration of the block, which starts once the worker is ready."""
     worker = app.worker()
     task = asyncio.create_task(worker.run())
     ready = asyncio.create_task(worker.ready.wait())
@@ -129,8 +129,8 @@ async def working(app: rota.App) -> AsyncIterator[rota.Worker]:
             await task
 
 
-async def wants_to_be_woken(bench: Bench) -> bool:
-    """Whether a worker sleeps and listens."""
+async def is_subscribed(bench: Bench) -> bool:
+    """Returns whether a worker has subscribed to notifications and is listening."""
     waiting = await bench.value("SELECT count(*) FROM rota.waiting")
     listening = await bench.value(
         "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND query ~ '^LISTEN'"
@@ -138,12 +138,12 @@ async def wants_to_be_woken(bench: Bench) -> bool:
     return bool(waiting and listening)
 
 
-# What becomes of a job
+# Outcomes
 
 
 @dataclass(frozen=True)
 class Ending:
-    """What a handler does in its first try, and how its job then stands."""
+    """What a handler does in its first try, and the expected state of its job afterwards."""
 
     does: Callable[[], Any]
     state: State
@@ -160,22 +160,22 @@ def raises(error: BaseException) -> Callable[[], Any]:
     return does
 
 
-class Unsayable(Exception):
-    """An error whose own message cannot be had."""
+class Unprintable(Exception):
+    """An exception whose `__str__` raises."""
 
     def __str__(self) -> str:
         raise KeyError("gone")
 
 
 class Leaves(Exception):
-    """An error whose message ends the process of whoever asks for it."""
+    """An exception whose `__str__` raises SystemExit."""
 
     def __str__(self) -> str:
         raise SystemExit(3)
 
 
 class Bare(BaseException):
-    """Neither an Exception nor one that Python knows."""
+    """A custom BaseException that is not an Exception."""
 
 
 ENDINGS = {
@@ -202,11 +202,12 @@ ENDINGS = {
     "bare": Ending(raises(Bare("b")), State.QUEUED, error="Bare: b", waits_s=40),
     "group": Ending(raises(BaseExceptionGroup("g", [Bare(), KeyboardInterrupt()])), State.QUEUED,
                     error="BaseExceptionGroup: g", waits_s=40),
-    "unsayable": Ending(raises(Unsayable()), State.QUEUED,
-                        error="Unsayable: its message cannot be read, because that raises KeyError", waits_s=40),
+    "unprintable": Ending(raises(Unprintable()), State.QUEUED,
+                        error="Unprintable: its message cannot be read, because that raises KeyError", waits_s=40),
     "leaves": Ending(raises(Leaves()), State.QUEUED,
                      error="Leaves: its message cannot be read, because that raises SystemExit", waits_s=40),
-    "a book": Ending(raises(ValueError("word " * 1_000_000)), State.QUEUED, error="ValueError: word word", waits_s=40),
+    "huge message": Ending(raises(ValueError("word " * 1_000_000)), State.QUEUED, error="ValueError: word word",
+                           waits_s=40),
     "error with bad text": Ending(raises(OSError("bad \0 name \udcff")), State.QUEUED,
                                   error="OSError: bad \N{REPLACEMENT CHARACTER} name ?", waits_s=40),
     "no JSON": Ending(lambda: {"when": object()}, State.FAILED, error="The result cannot be stored: $.when "),
@@ -214,11 +215,11 @@ ENDINGS = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("place", ["coroutine", "thread"])
+@pytest.mark.parametrize("isolation", ["coroutine", "thread"])
 @pytest.mark.parametrize("ending", ENDINGS.values(), ids=ENDINGS.keys())
-async def test_what_a_handler_says_becomes_of_its_job(bench: Bench, ending: Ending, place: str) -> None:
+async def test_each_handler_outcome_leads_to_the_right_job_state(bench: Bench, ending: Ending, isolation: str) -> None:
     options: dict[str, Any] = {"max_tries": 3, "retry": rota.Fixed(40)}
-    if place == "coroutine":
+    if isolation == "coroutine":
 
         @bench.app.job("kind", **options)
         async def handler() -> Any:
@@ -240,15 +241,15 @@ async def test_what_a_handler_says_becomes_of_its_job(bench: Bench, ending: Endi
             assert row.last_error is not None and row.last_error.startswith(ending.error)
         if ending.waits_s is not None:
             assert row.started_at is not None
-            # The wait began between the start of the try and now; a backoff has some jitter.
+            # The delay started between the start of the try and now, and a backoff has some jitter.
             assert (row.run_after - row.started_at).total_seconds() > ending.waits_s - 5
             assert (row.run_after - row.now).total_seconds() < ending.waits_s + 5
-        other = await bench.app.enqueue("kind")  # whatever that was, the worker goes on
+        other = await bench.app.enqueue("kind")  # The worker must have survived.
         await bench.reaches(other.id, lambda row: row.lease_epoch == 1 and row.state is not State.LEASED)
     assert worker.ready.is_set()
 
 
-async def test_a_yielded_job_keeps_its_place_and_counts_no_try(bench: Bench) -> None:
+async def test_a_yielded_job_keeps_its_position_and_counts_no_try(bench: Bench) -> None:
     @bench.app.job(limit=1)
     async def kind(ctx: rota.Context) -> rota.Yield | None:
         bench.ran.append(str(ctx.id))
@@ -279,7 +280,7 @@ async def test_a_failing_job_waits_and_fails_after_its_last_try(bench: Bench) ->
         assert later - earlier >= 0.3
 
 
-async def test_max_tries_of_the_job_goes_first(bench: Bench) -> None:
+async def test_max_tries_of_the_job_overrides_that_of_the_kind(bench: Bench) -> None:
     @bench.app.job(max_tries=3, retry=rota.Fixed(0))
     async def broken() -> None:
         raise ValueError("no")
@@ -313,20 +314,20 @@ async def test_a_payload_that_does_not_fit_fails_at_once(bench: Bench) -> None:
 
 
 class Picky(BaseModel):
-    """A payload whose own check raises what no library expects; so does its writing."""
+    """A model whose validator and serializer raise exceptions that pydantic does not expect."""
 
     number: int
 
     @model_validator(mode="after")
     def known(self) -> "Picky":
-        """Looks the number up."""
+        """Raises KeyError for an unknown number."""
         if self.number not in NUMBERS:
             raise KeyError(self.number)
         return self
 
     @field_serializer("number")
     def written(self, number: int) -> str:
-        """By name, which only some have."""
+        """Serializes the number by its name, and raises LookupError if it has none."""
         return NUMBERS[number] or _unnamed()
 
 
@@ -337,8 +338,8 @@ def _unnamed() -> str:
     raise LookupError("no name")
 
 
-async def test_what_a_programs_types_raise_ends_their_job_and_no_other(bench: Bench) -> None:
-    """A worker's line of jobs goes on behind one whose payload or result breaks while it is read or written."""
+async def test_an_exception_from_a_payload_or_result_type_fails_only_its_job(bench: Bench) -> None:
+    """The jobs behind it in the worker's backlog still run."""
 
     @bench.app.job(max_tries=1, limit=10)
     async def pick(ctx: rota.Context, job: Picky) -> Picky:
@@ -353,13 +354,13 @@ async def test_what_a_programs_types_raise_ends_their_job_and_no_other(bench: Be
 
 
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
-@pytest.mark.parametrize("place", ["coroutine", "waiting coroutine", "thread"])
-async def test_a_process_that_a_handler_forks_is_no_second_worker(bench: Bench, place: str) -> None:
+@pytest.mark.parametrize("isolation", ["coroutine", "waiting coroutine", "thread"])
+async def test_a_process_forked_by_a_handler_exits_instead_of_becoming_a_worker(bench: Bench, isolation: str) -> None:
     def fork() -> int | None:
         pid = os.fork()
         return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) if pid else None
 
-    if place == "thread":
+    if isolation == "thread":
 
         @bench.app.job("kind")
         def plain() -> Any:
@@ -369,7 +370,7 @@ async def test_a_process_that_a_handler_forks_is_no_second_worker(bench: Bench, 
         @bench.app.job("kind")
         async def handler() -> Any:
             found = fork()
-            if place == "waiting coroutine":
+            if isolation == "waiting coroutine":
                 await asyncio.sleep(0)
             return found
 
@@ -394,8 +395,8 @@ async def test_an_unknown_kind_stays_queued(bench: Bench) -> None:
     assert (row.state, row.lease_epoch, row.tries) == (State.QUEUED, 0, 0)
 
 
-@pytest.mark.parametrize("place", ["coroutine", "thread"])
-async def test_a_limit_is_never_passed(bench: Bench, place: str) -> None:
+@pytest.mark.parametrize("isolation", ["coroutine", "thread"])
+async def test_the_concurrency_limit_is_never_exceeded(bench: Bench, isolation: str) -> None:
     lock, now, most = threading.Lock(), 0, 0
 
     def step(by: int) -> None:
@@ -404,7 +405,7 @@ async def test_a_limit_is_never_passed(bench: Bench, place: str) -> None:
             now += by
             most = max(most, now)
 
-    if place == "coroutine":
+    if isolation == "coroutine":
 
         @bench.app.job("kind", limit=3)
         async def handler() -> None:
@@ -426,7 +427,7 @@ async def test_a_limit_is_never_passed(bench: Bench, place: str) -> None:
     assert most == 3
 
 
-async def test_limit_0_keeps_a_kind_off(migrated_dsn: str) -> None:
+async def test_a_limit_of_0_disables_a_kind(migrated_dsn: str) -> None:
     async with made_bench(migrated_dsn, limits={"ROTA_LIMIT_OFF": 0}) as bench:
 
         @bench.app.job
@@ -442,7 +443,7 @@ async def test_limit_0_keeps_a_kind_off(migrated_dsn: str) -> None:
             assert (await bench.row(kept.id)).state is State.QUEUED
 
 
-async def test_order_within_a_kind(bench: Bench) -> None:
+async def test_jobs_of_a_kind_run_by_priority_then_due_time_then_age(bench: Bench) -> None:
     @bench.app.job(limit=1)
     async def kind(ctx: rota.Context, name: str) -> None:
         bench.ran.append(name)
@@ -478,7 +479,7 @@ async def test_a_job_with_a_delay_runs_when_it_is_due(bench: Bench) -> None:
     assert row.started_at >= row.run_after
 
 
-# Wake-ups
+# Notifications
 
 
 async def test_a_job_from_another_connection_wakes_a_sleeping_worker(sleepy: Bench) -> None:
@@ -494,14 +495,14 @@ async def test_a_job_from_another_connection_wakes_a_sleeping_worker(sleepy: Ben
             "SELECT id FROM rota.enqueue('!odd')",
             "SELECT id FROM rota.enqueue_many(ARRAY['other', 'kind'], ARRAY['{}', '{}']::jsonb[]) WHERE number = 2",
         ):
-            await until(lambda: wants_to_be_woken(sleepy), what="the worker sleeps")
+            await until(lambda: is_subscribed(sleepy), what="the worker sleeps")
             await sleepy.ends(await sleepy.value(statement), within_s=SOON_S)
         many = await sleepy.app.enqueue_many([sleepy.app.new(kind) for _ in range(200)])
         for job in many:
             await sleepy.ends(job.id, within_s=SOON_S)
 
 
-async def test_a_retry_by_a_person_wakes_a_sleeping_worker(sleepy: Bench) -> None:
+async def test_a_manual_retry_wakes_a_sleeping_worker(sleepy: Bench) -> None:
     @sleepy.app.job
     async def kind(ctx: rota.Context) -> rota.Fail | None:
         return rota.Fail("not now") if ctx.job.lease.epoch == 1 else None
@@ -514,7 +515,7 @@ async def test_a_retry_by_a_person_wakes_a_sleeping_worker(sleepy: Bench) -> Non
 
 
 async def test_no_job_is_missed_while_a_worker_falls_asleep(sleepy: Bench) -> None:
-    """Between its last look and its wish to be woken there is no gap."""
+    """There is no gap between its last claim and its subscription to notifications."""
 
     @sleepy.app.job
     async def kind() -> None: ...
@@ -522,7 +523,7 @@ async def test_no_job_is_missed_while_a_worker_falls_asleep(sleepy: Bench) -> No
     for number in range(12):
         worker = sleepy.app.worker()
         task = asyncio.create_task(worker.run())
-        await asyncio.sleep(number * 0.004)  # the moment to hit is somewhere in here
+        await asyncio.sleep(number * 0.004)  # One of these delays should hit the critical moment.
         job = await sleepy.app.enqueue(kind)
         await sleepy.ends(job.id, within_s=SOON_S)
         worker.stop(now=True)
@@ -530,7 +531,7 @@ async def test_no_job_is_missed_while_a_worker_falls_asleep(sleepy: Bench) -> No
             await task
 
 
-async def test_jobs_that_come_one_by_one_are_all_woken_for(sleepy: Bench) -> None:
+async def test_each_of_many_sequential_jobs_wakes_the_worker(sleepy: Bench) -> None:
     @sleepy.app.job(limit=2)
     async def kind() -> None: ...
 
@@ -540,7 +541,7 @@ async def test_jobs_that_come_one_by_one_are_all_woken_for(sleepy: Bench) -> Non
             await sleepy.ends(job.id, within_s=SOON_S)
 
 
-async def test_a_broken_wake_up_connection_is_made_anew(sleepy: Bench) -> None:
+async def test_a_broken_listener_connection_is_reopened(sleepy: Bench) -> None:
     @sleepy.app.job
     async def kind() -> None: ...
 
@@ -550,13 +551,13 @@ async def test_a_broken_wake_up_connection_is_made_anew(sleepy: Bench) -> None:
     )
     async with working(sleepy.app):
         for _ in range(3):
-            await until(lambda: wants_to_be_woken(sleepy), what="the worker sleeps")
+            await until(lambda: is_subscribed(sleepy), what="the worker sleeps")
             assert await sleepy.value(terminate) == 1
-            job = await sleepy.app.enqueue(kind)  # nobody listens now
+            job = await sleepy.app.enqueue(kind)  # This notification is lost.
             await sleepy.ends(job.id, within_s=SOON_S + 1)
 
 
-async def test_without_wake_ups_a_worker_looks(migrated_dsn: str) -> None:
+async def test_without_notifications_a_worker_finds_jobs_by_polling(migrated_dsn: str) -> None:
     async with made_bench(migrated_dsn, pooler="transaction", poll_s=0.2) as bench:
 
         @bench.app.job
@@ -566,11 +567,11 @@ async def test_without_wake_ups_a_worker_looks(migrated_dsn: str) -> None:
             for _ in range(5):
                 job = await bench.app.enqueue(kind)
                 await bench.ends(job.id, within_s=SOON_S)
-            assert not await wants_to_be_woken(bench)
+            assert not await is_subscribed(bench)
 
 
-async def test_an_idle_worker_says_almost_nothing(migrated_dsn: str, fast_place: Path) -> None:
-    """I8: one cheap query a second at most, and now and then its wish to be woken."""
+async def test_an_idle_worker_sends_about_one_statement_a_second(migrated_dsn: str, fast_place: Path) -> None:
+    """It sends one poll a second at most, and occasionally renews its subscription."""
     log = fast_place / "servers" / DEFAULT_SERVER / "postgres.log"
     async with made_bench(migrated_dsn, poll_s=1.0) as bench:
 
@@ -578,10 +579,10 @@ async def test_an_idle_worker_says_almost_nothing(migrated_dsn: str, fast_place:
         async def kind() -> None: ...
 
         database = await bench.value("SELECT current_database()")
-        await bench.conn.execute(f"ALTER DATABASE {database} SET log_statement = 'all'")  # for sessions from now on
+        await bench.conn.execute(f"ALTER DATABASE {database} SET log_statement = 'all'")  # Applies to new sessions.
         async with working(bench.app):
             await bench.ends((await bench.app.enqueue(kind)).id)
-            await until(lambda: wants_to_be_woken(bench), what="the worker sleeps")
+            await until(lambda: is_subscribed(bench), what="the worker sleeps")
             began_at, begin = time.monotonic(), log.stat().st_size
 
             def statements() -> list[str]:
@@ -594,7 +595,7 @@ async def test_an_idle_worker_says_almost_nothing(migrated_dsn: str, fast_place:
 # Running jobs
 
 
-async def test_a_cancelled_coroutine_stops_within_moments(sleepy: Bench) -> None:
+async def test_a_cancelled_coroutine_stops_promptly(sleepy: Bench) -> None:
     @sleepy.app.job
     async def kind(ctx: rota.Context) -> None:
         sleepy.ran.append("started")
@@ -612,7 +613,7 @@ async def test_a_cancelled_coroutine_stops_within_moments(sleepy: Bench) -> None
     assert sleepy.ran == ["started", "cleaned up"]
 
 
-async def test_a_cancelled_thread_is_told(sleepy: Bench) -> None:
+async def test_a_cancelled_thread_sees_should_stop(sleepy: Bench) -> None:
     @sleepy.app.job
     def kind(ctx: rota.Context) -> str:
         sleepy.ran.append("started")
@@ -646,7 +647,7 @@ async def test_a_queued_job_that_is_cancelled_never_runs(bench: Bench) -> None:
     assert (await bench.row(job.id)).lease_epoch == 0
 
 
-async def test_threads_leave_the_event_loop_alone(bench: Bench) -> None:
+async def test_a_thread_handler_does_not_block_the_event_loop(bench: Bench) -> None:
     done = threading.Event()
 
     @bench.app.job
@@ -668,13 +669,13 @@ async def test_threads_leave_the_event_loop_alone(bench: Bench) -> None:
     assert names[1] == threading.current_thread().name
 
 
-@pytest.mark.parametrize("place", ["coroutine", "thread"])
-async def test_progress_is_stored_and_moves_the_lease(bench: Bench, place: str) -> None:
+@pytest.mark.parametrize("isolation", ["coroutine", "thread"])
+async def test_progress_is_stored_and_renews_the_lease(bench: Bench, isolation: str) -> None:
     go_on = threading.Event()
     text = "🎬" * 2000
     options: dict[str, Any] = {"lease_s": 2.0, "heartbeat_s": 0.2}
 
-    if place == "coroutine":
+    if isolation == "coroutine":
 
         @bench.app.job("kind", **options)
         async def handler(ctx: rota.Context) -> None:
@@ -696,7 +697,7 @@ async def test_progress_is_stored_and_moves_the_lease(bench: Bench, place: str) 
             later = await bench.reaches(job.id, lambda row: row.heartbeat_at > first.heartbeat_at)
             assert later.lease_until is not None and later.heartbeat_at is not None
             assert later.lease_until - later.heartbeat_at == timedelta(seconds=2)
-            # Its first lease would be over by now, but for a heartbeat.
+            # Without a renewal, the first lease would have expired by then.
             row = await bench.reaches(job.id, lambda row: row.now - row.started_at > timedelta(seconds=2.2))
             assert (row.state, row.lease_epoch) == (State.LEASED, 1)
             go_on.set()
@@ -706,11 +707,11 @@ async def test_progress_is_stored_and_moves_the_lease(bench: Bench, place: str) 
     assert (row.state, row.tries) == (State.DONE, 1)
     stored = json.loads(row.progress or "null")
     assert (stored["fraction"], stored["page"]) == (0.25, 3)
-    assert len(stored["text"].encode()) <= 2000, "S10: cut by bytes, at a code-point border"
+    assert len(stored["text"].encode()) <= 2000, "truncated by bytes, at a code-point boundary"
     assert stored["text"].rstrip("…") == "🎬" * (len(stored["text"]) - 1)
 
 
-async def test_the_next_try_sees_how_far_the_last_one_came(bench: Bench) -> None:
+async def test_the_next_try_sees_the_progress_of_the_last(bench: Bench) -> None:
     @bench.app.job(retry=rota.Fixed(0))
     async def kind(ctx: rota.Context) -> Any:
         if ctx.job.tries == 1:
@@ -725,8 +726,8 @@ async def test_the_next_try_sees_how_far_the_last_one_came(bench: Bench) -> None
 
 
 @pytest.mark.parametrize("later", [3, float("nan")], ids=["further", "not to be stored"])
-async def test_progress_is_what_was_said_whatever_becomes_of_its_facts(bench: Bench, later: float) -> None:
-    """It is written later, in one statement with that of all other jobs."""
+async def test_progress_is_copied_when_it_is_reported(bench: Bench, later: float) -> None:
+    """It is written later, in one statement with the progress of all other jobs."""
 
     @bench.app.job(max_tries=1)
     async def kind(ctx: rota.Context) -> None:
@@ -745,13 +746,14 @@ async def test_progress_is_what_was_said_whatever_becomes_of_its_facts(bench: Be
 async def test_a_lease_without_progress_ends_the_try(bench: Bench) -> None:
     stopped_at = []
 
-    # Told to stop well before the end: a heart that finds this process late there would end it, with all its tests.
+    # The long heartbeat interval stops the job well before its lease expires. If this process were late at that point,
+    # the heartbeat thread would exit it, together with the test run.
     @bench.app.job(lease_s=4.0, heartbeat_s=2.0, max_tries=1)
     async def idle(ctx: rota.Context) -> None:
         try:
             await asyncio.sleep(NEVER_S)
         finally:
-            stopped_at.append(time.time())  # no await: a stalled handler is cancelled repeatedly
+            stopped_at.append(time.time())  # No await here: a stalled handler is cancelled repeatedly.
 
     job = await bench.app.enqueue(idle)
     async with working(bench.app):
@@ -761,13 +763,13 @@ async def test_a_lease_without_progress_ends_the_try(bench: Bench) -> None:
     assert stopped_at[0] < row.started_at.timestamp() + 4.0, "the handler was stopped while it still had its lease"
 
 
-# The life of a worker
+# Startup and shutdown
 
 
 async def test_ended_jobs_are_removed_after_their_retention(migrated_dsn: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pruner, "EVERY_S", 0.1)
-    # A job that is made old by hand lies where all was removed before.
-    monkeypatch.setattr(pruner, "AFRESH_S", 0.0)
+    # A backdated job is behind the pruner's position, so only a full scan finds it.
+    monkeypatch.setattr(pruner, "FULL_SCAN_S", 0.0)
     async with made_bench(migrated_dsn, keep_days=1) as bench:
 
         @bench.app.job
@@ -792,7 +794,7 @@ async def _fails(*_args: Any, **_more: Any) -> None:
 
 
 @pytest.mark.parametrize("warm", [_hangs, _fails])
-async def test_a_worker_starts_although_its_connections_stay_cold(
+async def test_a_worker_starts_even_if_warming_its_connections_fails(
     bench: Bench, warm: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(Store, "warm", warm)

@@ -1,4 +1,4 @@
-"""A worker in somebody's own program that is cancelled twice while a thread of a job goes on: its lease holds (I2)."""
+"""An embedded worker is cancelled repeatedly while a handler thread keeps running. The lease is still enforced."""
 
 import asyncio
 import sys
@@ -37,7 +37,7 @@ asyncio.run(main())
 """
 
 
-async def test_the_process_ends_before_the_lease_of_a_thread_that_goes_on(migrated_dsn: str) -> None:
+async def test_the_process_exits_before_the_lease_of_a_running_thread_expires(migrated_dsn: str) -> None:
     database = Database(Target(migrated_dsn), size=1)
     (added,) = await Store(database).enqueue_many([NewJob("deaf", "null")])
     process = await asyncio.create_subprocess_exec(
@@ -46,10 +46,10 @@ async def test_the_process_ends_before_the_lease_of_a_thread_that_goes_on(migrat
     )  # fmt: skip
     try:
         async with asyncio.timeout(60):
-            said, warned = await process.communicate()
-        assert said.split(b"\n") == [b"began", b"cut off", b""]
-        assert b"its heart stays with them" in warned
-        # The thread was ended by the heart or, on a busy machine, by the system's timer.
+            stdout, stderr = await process.communicate()
+        assert stdout.split(b"\n") == [b"began", b"cut off", b""]
+        assert b"its heart stays with them" in stderr
+        # The heartbeat thread ended the process or, on a busy machine, the kill timer did.
         assert process.returncode in (FENCE_EXIT, -9)
         (row,) = await Store(database).show(added.id)
         assert row.lease_epoch == 1, "nobody else has run it meanwhile"

@@ -1,4 +1,4 @@
-"""What an assertion about added jobs takes for equal, and what it says when it fails."""
+"""How assertions about enqueued jobs match, and their failure messages."""
 
 from dataclasses import dataclass
 
@@ -21,7 +21,7 @@ class Film:
 async def thumbnail(ctx: rota.Context, film: Film) -> None: ...
 
 
-async def test_jobs_are_found_by_what_they_are() -> None:
+async def test_jobs_are_matched_by_their_fields() -> None:
     with in_memory(app) as queue:
         await app.enqueue(thumbnail, Film("a.mp4"), tenant="acme", priority=4, dedupe=rota.open_key("a"))
         await app.enqueue(thumbnail, {"path": "b.mp4"}, delay_s=30)
@@ -39,7 +39,7 @@ async def test_jobs_are_found_by_what_they_are() -> None:
         queue.assert_enqueued(thumbnail, count=1, state=rota.State.DONE)
 
 
-async def test_a_failed_assertion_says_what_was_added() -> None:
+async def test_a_failed_assertion_lists_the_enqueued_jobs() -> None:
     with in_memory(app) as queue:
         with pytest.raises(AssertionError, match=r"kind 'thumbnail', but no such job was added\. Nothing was added"):
             queue.assert_enqueued(thumbnail)
@@ -49,9 +49,11 @@ async def test_a_failed_assertion_says_what_was_added() -> None:
         assert "kind 'other' with tenant='acme', but no such job was added" in str(caught.value)
         with pytest.raises(AssertionError) as caught:
             queue.assert_enqueued(thumbnail, count=2)
-        assert "Wanted 2 jobs of kind 'thumbnail', but 1 was added. Jobs of this kind: 1\n  queued" in str(caught.value)
+        assert "Expected 2 jobs of kind 'thumbnail', but 1 was added. Jobs of this kind: 1\n  queued" in str(
+            caught.value
+        )
         assert "{'path': 'a.mp4', 'width': 320}" in str(caught.value)
-        with pytest.raises(AssertionError, match=r"Wanted no job of kind 'thumbnail'\."):
+        with pytest.raises(AssertionError, match=r"Expected no job of kind 'thumbnail'\."):
             queue.assert_not_enqueued(thumbnail)
         for _ in range(20):
             await app.enqueue(thumbnail, Film("b.mp4"))

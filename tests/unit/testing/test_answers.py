@@ -1,4 +1,4 @@
-"""Exec calls that a test answers: what a handler gets, and what the test learns of them."""
+"""Faked exec calls: what the handler receives, and what the test can inspect."""
 
 import io
 from collections.abc import AsyncIterator
@@ -38,7 +38,7 @@ def app(answers: Answers) -> rota.App:
     ],
     ids=["none", "bytes", "file", "list", "async"],
 )  # fmt: skip
-async def test_what_a_command_would_have_read_is_kept(
+async def test_the_input_of_a_call_is_recorded(
     app: rota.App, answers: Answers, stdin: Stdin | None, read: bytes
 ) -> None:
     answers.answer("upper", output=lambda asked: asked.input.upper())
@@ -53,7 +53,7 @@ async def test_what_a_command_would_have_read_is_kept(
     )
 
 
-async def test_an_output_that_nobody_wants_is_not_there(app: rota.App, answers: Answers) -> None:
+async def test_output_false_discards_the_output(app: rota.App, answers: Answers) -> None:
     answers.answer("store", output=b"stored")
     completed = await app.run("store", output=False)
     assert (completed.output, completed.receipt.bytes_out) == (b"", 6)
@@ -62,20 +62,20 @@ async def test_an_output_that_nobody_wants_is_not_there(app: rota.App, answers: 
     assert run.receipt.ok
 
 
-async def test_a_file_by_its_path_is_read(app: rota.App, answers: Answers, tmp_path: Path) -> None:
+async def test_a_path_as_input_is_read(app: rota.App, answers: Answers, tmp_path: Path) -> None:
     (tmp_path / "in").write_bytes(b"from a file")
     answers.answer("store")
     await app.run("store", input=tmp_path / "in")
     assert answers.asked[0].input == b"from a file"
 
 
-async def test_answers_come_in_turn_and_the_last_stays(app: rota.App, answers: Answers) -> None:
+async def test_answers_are_used_in_order_and_the_last_repeats(app: rota.App, answers: Answers) -> None:
     answers.answer("probe", output=b"1")
     answers.answer("probe", output=b"2")
     assert [(await app.run("probe")).output for _ in range(3)] == [b"1", b"2", b"2"]
 
 
-async def test_a_bad_end_is_the_error_that_it_would_be(app: rota.App, answers: Answers) -> None:
+async def test_a_failed_command_raises_the_same_error_as_a_real_one(app: rota.App, answers: Answers) -> None:
     answers.answer("encode", exit=1, stderr_line="no such codec")
     with pytest.raises(rota.ExecFailed, match=r"exited with status 1\. stderr: no such codec") as caught:
         await app.run("encode")
@@ -94,7 +94,7 @@ async def test_a_bad_end_is_the_error_that_it_would_be(app: rota.App, answers: A
     assert completed.receipt.exit == 3
 
 
-async def test_a_stream_is_read_in_the_block(app: rota.App, answers: Answers) -> None:
+async def test_a_streamed_call_has_a_receipt_after_its_output_or_block(app: rota.App, answers: Answers) -> None:
     answers.answer("transcode", output=b"film")
     async with app.exec("transcode") as run:
         await run.started()
@@ -115,7 +115,7 @@ async def test_a_stream_is_read_in_the_block(app: rota.App, answers: Answers) ->
             pass
 
 
-async def test_a_call_without_an_answer_fails_the_test_and_no_job(answers: Answers) -> None:
+async def test_a_call_without_an_answer_fails_the_test(answers: Answers) -> None:
     app = rota.App(settings=Settings())
 
     @app.job(exec=["ocr"])
@@ -131,7 +131,7 @@ async def test_a_call_without_an_answer_fails_the_test_and_no_job(answers: Answe
         assert [asked.service for asked in queue.asked] == ["ocr", "ocr"]
 
 
-async def test_commands_reach_handlers_where_they_would_on_a_worker() -> None:
+async def test_exec_methods_have_the_same_restrictions_as_in_a_worker() -> None:
     app = rota.App(settings=Settings())
     app.job("child", isolation="process", exec="ocr")(child_handler)
     app.job("streams", isolation="process")(child_that_streams)

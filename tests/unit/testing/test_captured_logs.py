@@ -1,4 +1,4 @@
-"""What handlers log in `rota.testing` reaches pytest's caplog as it reaches a program's handlers on a worker."""
+"""In `rota.testing`, job logs reach pytest's caplog as they reach the application's log handlers in a worker."""
 
 import logging
 
@@ -9,7 +9,7 @@ from rota import JobLogFilter
 from rota.testing import Logged, in_memory
 
 
-async def test_a_failure_and_the_handlers_lines_are_captured_with_the_jobs_id(caplog):
+async def test_failures_and_handler_logs_are_captured_with_the_job_id(caplog):
     app, error = rota.App(), ValueError("no frame")
 
     @app.job(max_tries=1)
@@ -37,7 +37,7 @@ async def test_a_failure_and_the_handlers_lines_are_captured_with_the_jobs_id(ca
     assert queue.ran[0].logs == [Logged("info", "stored 7 bytes", {})]
 
 
-async def test_a_wrong_call_of_ctx_log_is_reported_and_its_line_is_kept(capsys):
+async def test_an_invalid_ctx_log_call_is_reported_and_still_recorded(capsys):
     app = rota.App()
 
     @app.job

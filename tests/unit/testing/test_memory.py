@@ -1,4 +1,4 @@
-"""A program's tests over its queue in memory: what is added, what runs, and what becomes of it."""
+"""The in-memory queue of `rota.testing`: enqueueing, draining and running single handlers."""
 
 import asyncio
 from datetime import UTC, datetime, timedelta
@@ -13,12 +13,12 @@ from rota.queue.job import JobRow
 from rota.settings import Settings
 from rota.testing import Answers, FakeClock, Logged, Memory, Ran, in_memory
 
-FOUND_ELSEWHERE = object()
-"""Stands for a connection of the program's: nothing of it is used."""
+UNUSED_CONNECTION = object()
+"""Stands in for the application's connection, which must not be used."""
 
 
 def program() -> rota.App:
-    """An app that has no database and reads no files."""
+    """Returns an app that has no database and reads no settings files."""
     return rota.App(settings=Settings())
 
 
@@ -30,10 +30,10 @@ def last(queue: Memory) -> JobRow:
     return queue.jobs[-1]
 
 
-# The app's words
+# The app's methods
 
 
-async def test_whatever_the_app_adds_is_in_memory() -> None:
+async def test_all_ways_to_enqueue_use_the_in_memory_queue() -> None:
     app = program()
 
     @app.job
@@ -41,9 +41,9 @@ async def test_whatever_the_app_adds_is_in_memory() -> None:
 
     with in_memory(app) as queue:
         first = await app.enqueue(work, 1, dedupe=rota.open_key("one"))
-        again = await app.enqueue(work, 1, conn=FOUND_ELSEWHERE, dedupe=rota.open_key("one"))
+        again = await app.enqueue(work, 1, conn=UNUSED_CONNECTION, dedupe=rota.open_key("one"))
         assert (first.created, again.created, again.id) == (True, False, first.id)
-        app.sync.enqueue("work", 2, conn=FOUND_ELSEWHERE)
+        app.sync.enqueue("work", 2, conn=UNUSED_CONNECTION)
         await app.enqueue_many([app.new(work, 3), app.new("other", 4)])
         app.sync.enqueue_many([app.new(work, 5)], conn=None)
         assert [row.payload for row in queue.jobs] == ["1", "2", "3", "4", "5"]
@@ -58,7 +58,7 @@ async def test_whatever_the_app_adds_is_in_memory() -> None:
         await app.enqueue(work, 1)
 
 
-async def test_nothing_of_an_app_reaches_its_database_meanwhile() -> None:
+async def test_the_database_is_never_used() -> None:
     app = rota.App(settings=Settings(dsn="postgresql://nobody@127.0.0.1:1/none"))
 
     @app.job
@@ -74,7 +74,7 @@ async def test_nothing_of_an_app_reaches_its_database_meanwhile() -> None:
             queue.job(rota.JobId(UUID(int=5)))
 
 
-async def test_results_are_there_once_jobs_have_run() -> None:
+async def test_results_are_available_after_draining() -> None:
     app = program()
 
     @app.job(max_tries=1)
@@ -93,7 +93,7 @@ async def test_results_are_there_once_jobs_have_run() -> None:
             await app.result(rota.JobId(UUID(int=5)))
 
 
-async def test_what_was_used_before_is_used_again() -> None:
+async def test_the_previous_queue_and_exec_client_are_restored() -> None:
     app, answers = program(), Answers()
     app.use_exec_servers(answers)
     with in_memory(app) as outer:
@@ -108,7 +108,7 @@ async def test_what_was_used_before_is_used_again() -> None:
 # Draining
 
 
-async def test_jobs_run_in_the_queues_order_over_all_kinds() -> None:
+async def test_jobs_of_all_kinds_run_in_queue_order() -> None:
     app = program()
     ran: list[str] = []
 
@@ -152,7 +152,7 @@ async def test_jobs_run_in_the_queues_order_over_all_kinds() -> None:
     ],
     ids=lambda value: type(value).__name__,
 )
-async def test_outcomes_become_what_they_become_on_a_worker(
+async def test_outcomes_have_the_same_effect_as_in_a_worker(
     returned: Any, state: str, tries: int, due_s: float | None
 ) -> None:
     app = program()
@@ -171,7 +171,7 @@ async def test_outcomes_become_what_they_become_on_a_worker(
             assert row.run_after == queue.clock.now + timedelta(seconds=due_s)
 
 
-async def test_an_exception_is_a_failed_try_and_time_brings_the_next() -> None:
+async def test_an_exception_is_retried_when_the_clock_advances() -> None:
     app = program()
 
     @app.job(max_tries=2, retry=rota.Fixed(30))
@@ -190,7 +190,7 @@ async def test_an_exception_is_a_failed_try_and_time_brings_the_next() -> None:
         assert len(queue.ran) == 2
 
 
-async def test_follow_ups_come_with_the_success_and_run() -> None:
+async def test_follow_ups_are_enqueued_on_success_and_run() -> None:
     app = program()
 
     @app.job
@@ -234,8 +234,8 @@ async def test_a_batch_has_one_follow_up() -> None:
                 batch.add(part, n)
         assert (await app.batch_status(batch.id)).open == 3
         await queue.drain()
-        (told,) = counts
-        assert (told["jobs"], told["done"], told["failed"]) == (3, 2, 1)
+        (summary,) = counts
+        assert (summary["jobs"], summary["done"], summary["failed"]) == (3, 2, 1)
         empty = await app.enqueue_batch([], then=(whole, {}))
         assert (await app.batch_status(empty.id)).then_id is not None
         app.sync.enqueue_batch([app.new(part, 0)], then=(whole, {}), conn=None)
@@ -266,7 +266,7 @@ async def test_passes_run_by_the_clock() -> None:
         assert sum(state == "queued" for _, state in states(queue)) == 2
 
 
-async def test_pauses_limits_and_turns_hold() -> None:
+async def test_pauses_limits_and_tenant_fairness_apply() -> None:
     app = program()
 
     @app.job(fair=True)
@@ -298,7 +298,7 @@ async def test_pauses_limits_and_turns_hold() -> None:
         assert ("off", "queued") in states(queue)
 
 
-async def test_a_job_that_always_puts_itself_back_fails_the_test() -> None:
+async def test_a_job_that_requeues_itself_forever_fails_the_test() -> None:
     app = program()
 
     @app.job
@@ -313,7 +313,7 @@ async def test_a_job_that_always_puts_itself_back_fails_the_test() -> None:
         assert len(queue.ran) == 5
 
 
-async def test_a_drain_does_not_begin_inside_a_drain() -> None:
+async def test_a_nested_drain_raises() -> None:
     app = program()
 
     @app.job
@@ -350,7 +350,7 @@ async def test_jobs_can_run_as_soon_as_they_are_added() -> None:
 # What a handler can do
 
 
-async def test_progress_lines_and_facts_of_a_run() -> None:
+async def test_progress_and_logs_are_recorded() -> None:
     app = program()
 
     @app.job
@@ -359,7 +359,7 @@ async def test_progress_lines_and_facts_of_a_run() -> None:
         assert queue.job(ctx.id).progress is not None
         ctx.progress(1)
         ctx.log.bind(part=3).info("stored", bytes=7)
-        ctx.log.debug("for whoever looks")
+        ctx.log.debug("not stored")
 
     with in_memory(app) as queue:
         await app.enqueue(work)
@@ -388,11 +388,11 @@ async def test_a_handler_that_makes_no_progress_for_its_lease_is_stopped() -> No
         assert ran.state is rota.State.FAILED and "made no progress for the lease time (10 s)" in str(ran.reason)
 
 
-async def test_a_job_that_is_cancelled_while_it_runs() -> None:
+async def test_a_job_cancelled_while_running_ends_as_cancelled() -> None:
     app = program()
 
     @app.job
-    async def looks(ctx: rota.Context) -> str:
+    async def checks(ctx: rota.Context) -> str:
         await app.cancel(ctx.id, reason="enough")
         return "stopped early" if ctx.should_stop else "went on"
 
@@ -402,7 +402,7 @@ async def test_a_job_that_is_cancelled_while_it_runs() -> None:
         ctx.progress()
 
     with in_memory(app) as queue:
-        await app.enqueue(looks)
+        await app.enqueue(checks)
         await app.enqueue(reports)
         ran = await queue.drain()
         assert [one.state for one in ran] == [rota.State.CANCELLED, rota.State.CANCELLED]
@@ -410,13 +410,13 @@ async def test_a_job_that_is_cancelled_while_it_runs() -> None:
 
 
 @pytest.mark.parametrize("raises", [False, True])
-async def test_a_success_in_the_handlers_own_transaction(raises: bool) -> None:
+async def test_finish_with_succeeds_unless_the_handler_raises(raises: bool) -> None:
     app = program()
 
     @app.job(max_tries=1)
     async def work(ctx: rota.Context) -> str:
         ctx.enqueue("next")
-        async with ctx.finish_with(FOUND_ELSEWHERE) as end:
+        async with ctx.finish_with(UNUSED_CONNECTION) as end:
             end.result = {"kept": 1}
         if raises:
             raise RuntimeError("the commit failed")
@@ -424,7 +424,7 @@ async def test_a_success_in_the_handlers_own_transaction(raises: bool) -> None:
 
     @app.job
     def plain(ctx: rota.Context) -> None:
-        ctx.finish_with(FOUND_ELSEWHERE, result=2).write()
+        ctx.finish_with(UNUSED_CONNECTION, result=2).write()
 
     with in_memory(app) as queue:
         await app.enqueue(work)
@@ -443,7 +443,7 @@ async def test_a_success_in_the_handlers_own_transaction(raises: bool) -> None:
 
 
 def child_handler(ctx: rota.Context, payload: dict[str, int]) -> Any:
-    """Stands at the top of a module, as what runs in child processes has to."""
+    """Defined at module level, as a handler for a child process must be."""
     if ctx.should_stop:
         return rota.Cancelled("stopped")
     if ctx.should_yield:
@@ -452,7 +452,7 @@ def child_handler(ctx: rota.Context, payload: dict[str, int]) -> Any:
     return payload["n"] * 2
 
 
-async def test_one_run() -> None:
+async def test_run_one_runs_a_handler_without_the_queue() -> None:
     app = program()
     handler = app.job("double", isolation="process", max_tries=4)(child_handler)
     with in_memory(app) as queue:
@@ -473,7 +473,7 @@ async def test_one_run() -> None:
             await queue.run_one("double", {}, reraise=True)
 
 
-def test_tests_without_asyncio() -> None:
+def test_the_sync_api_works_without_an_event_loop() -> None:
     app = program()
     loops: list[bool] = []
 
@@ -500,12 +500,12 @@ def test_tests_without_asyncio() -> None:
         assert one.result == "waited"
 
 
-def test_a_clock_only_goes_ahead() -> None:
+def test_the_clock_only_moves_forward() -> None:
     clock = FakeClock()
     start = clock()
     assert clock.advance(1.5) == clock.now == start + timedelta(seconds=1.5)
     assert clock.advance_to(start) == start + timedelta(seconds=1.5)
-    with pytest.raises(ValueError, match="give 0 or more"):
+    with pytest.raises(ValueError, match="pass 0 or more"):
         clock.advance(-1)
     with pytest.raises(ValueError, match="needs a time zone"):
-        FakeClock(datetime(2030, 1, 1))  # noqa: DTZ001 - what is refused
+        FakeClock(datetime(2030, 1, 1))  # noqa: DTZ001 - deliberately without a time zone

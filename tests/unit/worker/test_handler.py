@@ -1,4 +1,4 @@
-"""Handlers: which functions may be one, how they are called, and what their payload is decoded into."""
+"""Which functions can be handlers, how they are called, and how their payloads are decoded."""
 
 import dataclasses
 import functools
@@ -33,28 +33,28 @@ def refusal(function: Any, **options: Any) -> str:
     return str(caught.value)
 
 
-# --- how it is called ---
+# Signatures
 
 
-def test_a_handler_takes_both_one_or_nothing() -> None:
+def test_a_handler_may_take_two_one_or_no_arguments() -> None:
     assert handler_of(lambda ctx, payload: (ctx, payload)).call("ctx", {"a": 1}) == ("ctx", {"a": 1})
     assert handler_of(lambda ctx: ctx).call("ctx", {"a": 1}) == "ctx"
     assert handler_of(lambda: "nothing").call("ctx", {"a": 1}) == "nothing"
 
 
-def test_names_do_not_matter_and_defaults_may_stay() -> None:
+def test_parameter_names_do_not_matter_and_extra_defaults_are_allowed() -> None:
     def by_position(a: Any, b: Any = None, /, c: int = 3, *, d: int = 4, **rest: Any) -> Any:
         return a, b, c, d, rest
 
     assert handler_of(by_position).call("ctx", "payload") == ("ctx", "payload", 3, 4, {})
 
 
-def test_what_takes_any_arguments_is_given_both() -> None:
+def test_star_args_receives_both_arguments() -> None:
     assert handler_of(lambda *args: args).call("ctx", "payload") == ("ctx", "payload")
     assert handler_of(lambda ctx, *args: (ctx, args)).call("ctx", "payload") == ("ctx", ("payload",))
 
 
-def test_a_decorator_without_wraps_hands_both_on() -> None:
+def test_a_decorator_without_wraps_passes_both_arguments() -> None:
     def careless(function: Callable[..., Any]) -> Callable[..., Any]:
         def wrapper(*args: Any, **kwargs: Any) -> Any:
             return function(*args, **kwargs)
@@ -77,7 +77,7 @@ def test_a_decorator_without_wraps_hands_both_on() -> None:
         (lambda ctx=None, *, more: None, "(ctx, more)"),
     ],
 )
-def test_a_function_that_needs_more_is_refused(function: Callable[..., Any], shown: str) -> None:
+def test_a_function_with_more_required_parameters_is_refused(function: Callable[..., Any], shown: str) -> None:
     assert refusal(function) == (
         f"The handler of kind 'resize' takes {shown}; it may take (ctx, payload), (ctx) or nothing."
     )
@@ -97,7 +97,7 @@ class Own:
 
 
 def first(annotation: Any, *, more: bool) -> Callable[..., Any]:
-    """A function whose first parameter has this annotation."""
+    """Returns a function whose first parameter has this annotation."""
 
     def alone(n: Any) -> None: ...
     def both(n: Any, m: Any) -> None: ...
@@ -110,15 +110,15 @@ def first(annotation: Any, *, more: bool) -> Callable[..., Any]:
 @pytest.mark.parametrize(
     "annotation", [int, str | None, list[int], dict[str, Any], Annotated[str, "x"], TypedDict("T", {}), "str"]
 )
-def test_data_in_the_place_of_the_context_is_refused(annotation: Any) -> None:
+def test_a_data_type_on_the_context_parameter_is_refused(annotation: Any) -> None:
     for more in (False, True):
-        said = refusal(first(annotation, more=more))
-        assert "takes n: " in said and ", where it is given its context: write (ctx, n: " in said
+        message = refusal(first(annotation, more=more))
+        assert "takes n: " in message and ", where it is given its context: write (ctx, n: " in message
     assert refusal(first(int, more=False)).endswith("write (ctx, n: int).")
 
 
 @pytest.mark.parametrize("annotation", [Model, Record, Own])
-def test_a_class_of_the_program_may_be_a_context_of_its_own_beside_a_payload(annotation: Any) -> None:
+def test_a_custom_class_is_accepted_as_context_only_before_a_payload(annotation: Any) -> None:
     assert "write (ctx, n: " in refusal(first(annotation, more=False))
     handler_of(first(annotation, more=True))
 
@@ -131,8 +131,8 @@ def test_any_other_annotation_may_mean_the_context(annotation: Any) -> None:
         handler_of(first(annotation, more=more))
 
 
-def test_what_is_no_function_is_refused() -> None:
-    assert refusal(5).startswith("The handler of kind 'resize' is no function: ")
+def test_a_non_callable_is_refused() -> None:
+    assert refusal(5).startswith("The handler of kind 'resize' is not a function: ")
 
 
 def test_generators_are_refused() -> None:
@@ -144,7 +144,7 @@ def test_generators_are_refused() -> None:
 
     for function in (generator, async_generator):
         assert refusal(function) == (
-            "The handler of kind 'resize' is a generator: return one result in place of `yield`."
+            "The handler of kind 'resize' is a generator: return one result instead of using `yield`."
         )
 
 
@@ -167,7 +167,7 @@ def test_methods_partials_and_objects_can_be_handlers() -> None:
     coroutine.close()
 
 
-# --- where it runs ---
+# Isolation
 
 
 async def on_the_loop(ctx: Any) -> None: ...
@@ -176,7 +176,7 @@ async def on_the_loop(ctx: Any) -> None: ...
 def in_a_thread(ctx: Any) -> None: ...
 
 
-def test_where_it_runs_follows_from_the_function() -> None:
+def test_the_default_isolation_follows_from_the_function() -> None:
     assert handler_of(on_the_loop).is_async
     assert handler_of(on_the_loop, isolation="async").is_async
     assert not handler_of(in_a_thread).is_async
@@ -197,10 +197,10 @@ def test_an_isolation_that_does_not_fit_the_function_is_refused() -> None:
 
 def test_a_child_process_needs_a_handler_that_it_can_import() -> None:
     for function in (lambda ctx: None, functools.partial(in_a_thread)):
-        assert "its handler stands inside another function" in refusal(function, isolation="process")
+        assert "its handler is defined inside another function" in refusal(function, isolation="process")
 
 
-# --- what the payload becomes ---
+# Payload types
 
 
 @dataclass
@@ -238,14 +238,14 @@ class SizeModel(pydantic.BaseModel):
         (object, '{"width": 3}', {"width": 3}),
     ],
 )
-def test_the_annotation_is_what_the_payload_becomes(payload_type: Any, text: str, value: Any) -> None:
+def test_the_payload_is_decoded_into_the_annotated_type(payload_type: Any, text: str, value: Any) -> None:
     def resize(ctx: Any, payload: payload_type) -> None: ...
 
     assert handler_of(resize).decode(text) == value
     assert handler_of(lambda ctx, payload: None, payload_type=payload_type).decode(text) == value
 
 
-def test_the_name_of_the_type_is_enough() -> None:
+def test_string_annotations_are_resolved() -> None:
     def resize(ctx: "Nothing that exists", size: "Size") -> "nor this": ...  # noqa: F722
 
     def resize_many(ctx: Any, sizes: "list[Size]", *, more: "OnlyForTheTypeChecker" = None) -> None: ...
@@ -289,13 +289,13 @@ def make(use):
 
 @pytest.fixture(scope="module")
 def future() -> types.SimpleNamespace:
-    """A module whose annotations are all text."""
+    """A module with postponed evaluation of annotations."""
     names: dict[str, Any] = {"__name__": __name__}
     exec(compile(FUTURE, "future.py", "exec", dont_inherit=True), names)
     return types.SimpleNamespace(**names)
 
 
-def test_annotations_that_are_text_are_looked_up_where_the_function_stands(future: Any) -> None:
+def test_postponed_annotations_are_resolved_in_the_functions_module(future: Any) -> None:
     assert handler_of(future.top).kind.payload_type is future.Size
 
     @functools.wraps(future.top)
@@ -304,23 +304,23 @@ def test_annotations_that_are_text_are_looked_up_where_the_function_stands(futur
     assert handler_of(wrapper).kind.payload_type is future.Size
 
 
-def test_a_class_inside_a_function_is_found_where_the_handler_uses_it(future: Any) -> None:
+def test_a_local_class_is_resolved_through_the_handlers_closure(future: Any) -> None:
     handler, local = future.make(use=True)
     assert handler_of(handler).decode('{"width": 3}') == local(3)
 
 
-def test_a_type_that_is_not_there_at_run_time_is_refused_and_not_passed_over(future: Any) -> None:
+def test_a_type_that_cannot_be_resolved_is_refused(future: Any) -> None:
     for function in (future.not_at_run_time, future.make(use=False)[0]):
         assert refusal(function).startswith(
             f"The payload type {inspect.signature(function).parameters['size'].annotation!r}"
         )
         assert refusal(function).endswith(
-            "Define or import it at the top of the module, or give payload=… to @app.job."
+            "Define or import it at the top of the module, or pass payload=… to @app.job."
         )
         assert handler_of(function, payload_type=dict).decode('{"a": 1}') == {"a": 1}
 
 
-def test_a_class_inside_a_function_needs_no_name() -> None:
+def test_a_local_class_works_as_a_direct_annotation() -> None:
     @dataclass
     class Local:
         width: int
@@ -330,7 +330,7 @@ def test_a_class_inside_a_function_needs_no_name() -> None:
     assert handler_of(resize).decode('{"width": 3}') == Local(3)
 
 
-def test_a_handler_may_use_what_is_set_below_it() -> None:
+def test_a_handler_may_close_over_a_variable_assigned_later() -> None:
     def handler(ctx: Any, payload: int) -> int:
         return payload + later
 
@@ -339,20 +339,20 @@ def test_a_handler_may_use_what_is_set_below_it() -> None:
     assert made.call(None, made.decode("2")) == 7
 
 
-def test_without_an_annotation_or_a_payload_any_json_will_do() -> None:
+def test_without_an_annotation_any_json_is_accepted() -> None:
     for function in (lambda ctx, payload: None, lambda ctx: None, lambda: None, lambda *args: None):
         handler = handler_of(function)
         assert handler.kind.payload_type is Any
         assert handler.decode('{"a": [1, 2.5, "x", null]}') == {"a": [1, 2.5, "x", None]}
 
 
-def test_the_type_that_the_kind_gives_goes_first() -> None:
+def test_the_kinds_payload_type_overrides_the_annotation() -> None:
     def resize(ctx: Any, size: Size) -> None: ...
 
     assert handler_of(resize, payload_type=dict).decode('{"width": 3}') == {"width": 3}
 
 
-def test_constraints_in_the_annotation_count() -> None:
+def test_constraints_in_the_annotation_are_enforced() -> None:
     def resize(ctx: Any, width: Annotated[int, msgspec.Meta(ge=1)]) -> None: ...
 
     assert handler_of(resize).decode("3") == 3
@@ -360,7 +360,7 @@ def test_constraints_in_the_annotation_count() -> None:
         handler_of(resize).decode("0")
 
 
-def test_a_payload_that_does_not_fit_names_its_place() -> None:
+def test_a_payload_error_names_the_path_of_the_bad_value() -> None:
     def resize(ctx: Any, sizes: list[Size]) -> None: ...
 
     with pytest.raises(PayloadError) as caught:
@@ -368,17 +368,17 @@ def test_a_payload_that_does_not_fit_names_its_place() -> None:
     assert caught.value.path == "$[1].width"
 
 
-def test_a_type_that_no_json_becomes_is_refused() -> None:
+def test_a_type_that_cannot_be_decoded_from_json_is_refused() -> None:
     def resize(ctx: Any, payload: type[int] | complex | Callable[[], None]) -> None: ...
 
     assert refusal(resize).startswith("The payload type of kind 'resize' cannot be read from JSON: ")
 
 
-# --- its kind ---
+# Kind settings
 
 
 @pytest.mark.parametrize(
-    ("options", "said"),
+    ("options", "message"),
     [
         ({"limit": -1}, "has limit=-1"),
         ({"lease_s": 0.5, "heartbeat_s": 0.1}, "has lease_s=0.5"),
@@ -387,11 +387,11 @@ def test_a_type_that_no_json_becomes_is_refused() -> None:
         ({"retry": 30}, "has a retry without wait_s"),
     ],
 )
-def test_a_kind_that_cannot_work_is_refused(options: dict[str, Any], said: str) -> None:
-    assert refusal(on_the_loop, **options).startswith(f"Kind 'resize' {said}")
+def test_invalid_kind_settings_are_refused(options: dict[str, Any], message: str) -> None:
+    assert refusal(on_the_loop, **options).startswith(f"Kind 'resize' {message}")
 
 
-def test_a_limit_can_be_changed_and_all_else_stays() -> None:
+def test_with_limit_changes_only_the_limit() -> None:
     handler = handler_of(on_the_loop, limit=3, retry=Fixed(1.0))
     changed = handler.with_limit(0)
     assert changed.kind.limit == 0

@@ -1,4 +1,4 @@
-"""What a worker decides: which kinds it asks for, and the exact write at the end of a job."""
+"""A worker's decisions: what it claims, and the completion that it writes for each way a run can end."""
 
 import math
 from collections.abc import Callable
@@ -34,11 +34,11 @@ from rota.worker.transitions import (
     describe_error,
     failed_try,
     give_back,
+    invalid_payload,
     not_committed,
     of_pass,
     settle,
     stopped,
-    unfit,
     with_follow_ups,
     yielding,
 )
@@ -81,10 +81,10 @@ def kinds(**limits: int) -> dict[str, Kind]:
 
 
 def free(slots: Slots) -> dict[str, int]:
-    return {ask.kind: ask.free for ask in slots.asks()}
+    return {request.kind: request.free for request in slots.asks()}
 
 
-def test_a_worker_asks_for_its_free_slots() -> None:
+def test_claim_requests_match_the_free_slots() -> None:
     slots = Slots(kinds(a=2, b=5, off=0))
     assert slots.asks() == [ClaimRequest("a", 2, 60.0, 2), ClaimRequest("b", 5, 60.0, 2)]
     assert slots.free_kinds() == ["a", "b"]
@@ -94,22 +94,22 @@ def test_a_worker_asks_for_its_free_slots() -> None:
     assert (free(slots), slots.count) == ({"a": 1, "b": 4}, 2)
 
 
-def test_paused_kinds_are_not_asked_for() -> None:
+def test_paused_kinds_are_not_claimed() -> None:
     slots = Slots(kinds(a=2, b=5), paused=Paused(kinds=frozenset({"a", "z"})))
     assert (free(slots), slots.free_kinds(), slots.paused_kinds()) == ({"b": 5}, ["b"], ["a"])
-    assert not slots.roomy("a") and slots.roomy("b")
+    assert not slots.has_room_for_batch("a") and slots.has_room_for_batch("b")
     slots.paused = Paused(all=True)
     assert (slots.asks(), slots.paused_kinds()) == ([], ["a", "b"])
     slots.paused = Paused(tenants=frozenset({"a"}))
     assert free(slots) == {"a": 2, "b": 5}
 
 
-def test_nothing_is_asked_for_while_pauses_are_not_known() -> None:
+def test_nothing_is_claimed_while_pauses_are_unknown() -> None:
     slots = Slots(kinds(a=2), paused=None)
     assert (slots.asks(), slots.free_kinds(), slots.paused_kinds()) == ([], [], [])
 
 
-def test_a_closed_worker_asks_for_nothing() -> None:
+def test_a_stopping_worker_claims_nothing() -> None:
     slots = Slots(kinds(a=2))
     slots.open = False
     assert (slots.asks(), slots.free_kinds()) == ([], [])
@@ -119,11 +119,11 @@ def test_a_slot_is_freed_once() -> None:
     slots = Slots(kinds(a=2))
     slots.took([claimed(kind="a")])
     slots.left("a")
-    with pytest.raises(AssertionError, match="a slot of a is freed that was not taken"):
+    with pytest.raises(AssertionError, match="freeing a slot of a that was not taken"):
         slots.left("a")
 
 
-def test_a_kind_with_a_thousand_slots_keeps_no_other_out() -> None:
+def test_a_kind_with_many_slots_does_not_crowd_out_others() -> None:
     asked = free(Slots(kinds(huge=100_000, big=5000, small=10, one=1)))
     assert (asked["one"], asked["small"]) == (1, 10)
     assert asked["huge"] >= 400
@@ -132,7 +132,7 @@ def test_a_kind_with_a_thousand_slots_keeps_no_other_out() -> None:
 
 
 @given(st.lists(st.integers(0, 3000), max_size=40))
-def test_every_kind_with_room_gets_some_and_none_too_much(limits: list[int]) -> None:
+def test_every_kind_with_free_slots_gets_a_fair_share(limits: list[int]) -> None:
     slots = Slots(kinds(**{f"k{number}": limit for number, limit in enumerate(limits)}))
     asked = free(slots)
     assert set(asked) == set(slots.free_kinds()) == {f"k{number}" for number, limit in enumerate(limits) if limit}
@@ -143,11 +143,11 @@ def test_every_kind_with_room_gets_some_and_none_too_much(limits: list[int]) -> 
     assert all(count >= shares[-1] - 1 for count in cut), "one that wants more has less than another"
 
 
-def test_more_kinds_than_one_claim_takes() -> None:
+def test_each_kind_gets_one_job_if_there_are_more_kinds_than_a_claim_holds() -> None:
     assert set(free(Slots(kinds(**{f"k{number}": 5 for number in range(1500)}))).values()) == {1}
 
 
-# The end of a job whose handler returned
+# Handlers that returned
 
 
 @dataclass
@@ -176,7 +176,7 @@ class Report:
         (GiveBack("no GPU", 9.0), Release(LEASE, wait_s=9.0, reason="no GPU")),
     ],
 )
-def test_what_a_handler_returns(returned: Any, write: Finish | Release) -> None:
+def test_each_return_value_maps_to_its_completion(returned: Any, write: Finish | Release) -> None:
     assert settled(returned) == write
 
 
@@ -184,7 +184,9 @@ def test_what_a_handler_returns(returned: Any, write: Finish | Release) -> None:
     ("after_s", "wait_s"), [(-1.0, 0.0), (NAN, 0.0), (INF, WAIT_S_MAX), (1e300, WAIT_S_MAX), (-INF, 0.0)]
 )
 @pytest.mark.parametrize("outcome", [Retry, Snooze, lambda after_s: GiveBack(after_s=after_s)])
-def test_no_wait_is_too_long_for_the_database(outcome: Callable[[float], Any], after_s: float, wait_s: float) -> None:
+def test_delays_are_clamped_to_the_storable_range(
+    outcome: Callable[[float], Any], after_s: float, wait_s: float
+) -> None:
     write = settled(outcome(after_s))
     assert write.wait_s == wait_s
     assert settled(None, kind=Kind("work", retry=Fixed(after_s))) == Finish(LEASE, Outcome.DONE)
@@ -192,14 +194,14 @@ def test_no_wait_is_too_long_for_the_database(outcome: Callable[[float], Any], a
 
 
 @pytest.mark.parametrize("returned", [Retry(), Snooze(1.0), Yield(), GiveBack()])
-def test_a_queued_key_may_meet_a_twin_on_the_way_back(returned: Any) -> None:
+def test_requeueing_a_job_with_a_queued_scope_key_is_a_keyed_write(returned: Any) -> None:
     assert settled(returned, scope=Scope.QUEUED).keyed
     assert not settled(returned, scope=Scope.OPEN).keyed
     assert not settled(returned).keyed
 
 
 @pytest.mark.parametrize("returned", [None, 1, Fail("x"), Cancelled()])
-def test_an_end_needs_no_look_at_twins(returned: Any) -> None:
+def test_a_final_outcome_is_not_a_keyed_write(returned: Any) -> None:
     assert not settled(returned, scope=Scope.QUEUED).keyed
 
 
@@ -209,7 +211,7 @@ def test_the_last_try_fails() -> None:
     assert settled(Snooze(5.0), tries=3) == Release(LEASE, wait_s=5.0, how=TryEnd.SNOOZED)
 
 
-def test_the_wait_follows_the_try() -> None:
+def test_the_retry_delay_grows_with_the_try() -> None:
     kind = Kind("work", max_tries=12, retry=Exponential(jitter=0.0))
     waits = [settled(Retry(), kind=kind, tries=tries, max_tries=12) for tries in (1, 2, 5)]
     assert [write.wait_s for write in waits] == [30.0, 60.0, 480.0]
@@ -233,10 +235,10 @@ def test_reasons_are_made_storable(returned: Any) -> None:
     assert len(error.encode()) <= 8192
 
 
-# Other ends
+# Other ways for a run to end
 
 
-def test_a_failed_try() -> None:
+def test_a_failed_try_is_retried_until_the_last() -> None:
     random = Random(1)
     assert failed_try(claimed(tries=2), kind=KIND, error="why", random=random) == Finish(
         LEASE, Outcome.RETRY, error="why", wait_s=30.0
@@ -247,8 +249,8 @@ def test_a_failed_try() -> None:
     assert failed_try(claimed(scope=Scope.QUEUED), kind=KIND, error="", random=random).keyed
 
 
-def test_a_payload_that_does_not_fit_is_not_tried_again() -> None:
-    assert unfit(claimed(), PayloadError("It does not fit.", path="$.a")) == Finish(
+def test_an_invalid_payload_is_not_retried() -> None:
+    assert invalid_payload(claimed(), PayloadError("It does not fit.", path="$.a")) == Finish(
         LEASE, Outcome.FAILED, error="It does not fit."
     )
 
@@ -280,18 +282,18 @@ def again(error: str, how: TryEnd | None = TryEnd.STOPPED) -> Finish:
         (Stop(), again("The handler was cancelled by its own code", None)),
     ],
 )
-def test_a_job_that_was_stopped(why: Stop, write: Finish | Release | None) -> None:
+def test_each_reason_to_stop_maps_to_its_completion(why: Stop, write: Finish | Release | None) -> None:
     assert stopped(claimed(), kind=KIND, why=why, random=Random(1)) == write
 
 
-def test_the_words_that_operators_look_for() -> None:
-    """Seed 003 searches last_error for 'made no progress'."""
+def test_the_stall_message_is_stable() -> None:
+    """Operators search last_error for 'made no progress'."""
     assert STALLED.format(lease_s=300.0) == (
         "The job made no progress for the lease time (300 s); its worker stopped it"
     )
 
 
-def test_a_job_that_could_not_be_stopped() -> None:
+def test_an_unstoppable_job_counts_as_a_fenced_failed_try() -> None:
     write = could_not_stop(claimed(tries=3), kind=KIND, random=Random(1))
     assert write.outcome is Outcome.FAILED
     assert (write.error or "").endswith("its worker stopped it by ending the process")
@@ -300,18 +302,18 @@ def test_a_job_that_could_not_be_stopped() -> None:
     assert (again.outcome, again.how, again.wait_s) == (Outcome.RETRY, TryEnd.FENCED, 30.0)
 
 
-def test_what_a_process_could_not_stop_does_not_start_again_before_it_is_gone() -> None:
+def test_an_unstoppable_job_is_not_retried_before_its_process_is_gone() -> None:
     at_once = Kind("work", retry=Fixed(0.0))
     write = could_not_stop(claimed(), kind=at_once, random=Random(1), gone_in_s=2.0)
     assert (write.outcome, write.wait_s) == (Outcome.RETRY, 2.0)
 
 
-def test_a_job_that_is_given_back() -> None:
+def test_giving_back_releases_the_job() -> None:
     assert give_back(claimed()) == Release(LEASE)
     assert give_back(claimed(scope=Scope.QUEUED), wait_s=2.0) == Release(LEASE, wait_s=2.0, keyed=True)
 
 
-# Words for an error
+# Describing exceptions
 
 
 def _raised(error: Exception) -> Exception:
@@ -321,7 +323,7 @@ def _raised(error: Exception) -> Exception:
         return caught
 
 
-def test_an_error_in_one_line() -> None:
+def test_an_error_is_described_in_one_line() -> None:
     here = "test_transitions.py:"
     assert describe_error(_raised(ValueError("no frame"))).startswith(f"ValueError: no frame ({here}")
     assert describe_error(_raised(KeyError("a"))).startswith(f"KeyError: 'a' ({here}")
@@ -340,26 +342,26 @@ class _Hidden(Exception):
         raise KeyboardInterrupt
 
 
-def test_whatever_an_error_does_it_is_described() -> None:
+def test_an_exception_whose_methods_raise_is_still_described() -> None:
     assert describe_error(_Leaves()) == "_Leaves: its message cannot be read, because that raises SystemExit"
     assert describe_error(_Hidden("h")) == "_Hidden: h"
 
 
 def test_a_long_message_is_cut() -> None:
-    said = describe_error(ValueError("frame\n" * 2_000_000))
-    assert said.startswith("ValueError: frame frame") and len(said.encode()) <= TEXT_BYTES_MAX
+    description = describe_error(ValueError("frame\n" * 2_000_000))
+    assert description.startswith("ValueError: frame frame") and len(description.encode()) <= TEXT_BYTES_MAX
 
 
-def test_an_error_that_was_never_raised_has_no_place() -> None:
+def test_an_error_that_was_never_raised_has_no_location() -> None:
     assert describe_error(TimeoutError("slow")) == "TimeoutError: slow"
 
 
-def test_a_handler_that_lets_no_slot_through_sends_its_job_back_without_a_try() -> None:
+def test_an_uncaught_no_slot_requeues_the_job_without_a_try() -> None:
     write = settle(claimed(), kind=KIND, error=NoSlot("No slot came.", after_s=60.0), random=Random(1))
     assert write == Release(LEASE, wait_s=60.0, reason="No slot came.", keyed=False)
 
 
-def test_a_command_that_never_fits_fails_its_job_at_once() -> None:
+def test_an_uncaught_exec_refused_fails_the_job() -> None:
     write = settle(claimed(), kind=KIND, error=ExecRefused("no such argument"), random=Random(1))
     assert isinstance(write, Finish)
     assert (write.outcome, write.error) == (Outcome.FAILED, "ExecRefused: no such argument")
@@ -372,10 +374,10 @@ def test_any_other_error_is_a_failed_try() -> None:
     )
 
 
-# --- flow ---
+# Follow-ups, yielding and passes
 
 
-def test_a_run_that_wants_to_run_again() -> None:
+def test_again_reschedules_the_job() -> None:
     job = claimed()
     write = settle(job, kind=KIND, returned=Again(after_s=5), random=Random(1))
     assert write == Finish(job.lease, Outcome.AGAIN, wait_s=5.0)
@@ -391,37 +393,37 @@ def test_follow_ups_go_with_a_success_only() -> None:
     assert with_follow_ups(Release(lease), more) == Release(lease)
 
 
-def test_an_own_transaction_that_was_not_committed_is_a_failed_try() -> None:
+def test_an_uncommitted_finish_with_is_a_failed_try() -> None:
     job, random = claimed(tries=3, max_tries=3), Random(1)
     for write in (None, Finish(job.lease, Outcome.DONE), Finish(job.lease, Outcome.AGAIN)):
-        told = not_committed(job, kind=KIND, write=write, random=random)
-        assert told == Finish(job.lease, Outcome.FAILED, error=NOT_COMMITTED)
+        completion = not_committed(job, kind=KIND, write=write, random=random)
+        assert completion == Finish(job.lease, Outcome.FAILED, error=NOT_COMMITTED)
     kept = Finish(job.lease, Outcome.CANCELLED)
     assert not_committed(job, kind=KIND, write=kept, random=random) is kept
 
 
-def test_who_makes_room() -> None:
+def test_the_least_urgent_and_newest_jobs_yield_first() -> None:
     jobs = [claimed(number=number, priority=priority) for number, priority in enumerate((1, 0, 0, 7), 1)]
     one, old, new, _ = (job.id for job in jobs)
     assert yielding([], jobs) == set()
     assert yielding([0], jobs) == set()
-    assert yielding([1], jobs) == {new}, "of two alike the one begun last"
+    assert yielding([1], jobs) == {new}, "of two with equal priority, the newer yields"
     assert yielding([9, 1], jobs) == {new, old}
     assert yielding([9, 9, 9, 9, 9], jobs) == {new, old, one, jobs[3].id}
     assert yielding([2, 2, 2, 2], jobs) == {new, old, one}
 
 
-def test_each_end_of_a_run_of_a_pass_is_followed_by_the_next() -> None:
+def test_every_final_outcome_of_a_pass_schedules_the_next_run() -> None:
     runs = Kind("nightly", runs_pass=True)
     for outcome in (Outcome.DONE, Outcome.FAILED, Outcome.CANCELLED):
         end = Finish(LEASE, outcome)
         assert of_pass(end, runs) == Finish(LEASE, outcome, keyed=True, follows="nightly")
         assert of_pass(end, KIND) == end
-    for goes_on in (Finish(LEASE, Outcome.RETRY), Finish(LEASE, Outcome.AGAIN), Release(LEASE)):
-        assert of_pass(goes_on, runs) == goes_on
+    for requeued in (Finish(LEASE, Outcome.RETRY), Finish(LEASE, Outcome.AGAIN), Release(LEASE)):
+        assert of_pass(requeued, runs) == requeued
 
 
-def test_an_end_has_all_that_its_run_and_its_kind_add() -> None:
+def test_a_completion_carries_progress_follow_ups_and_kind_settings() -> None:
     end, more = Finish(LEASE, Outcome.DONE), (NewJob("next"),)
     assert completed(end, kind=KIND, progress=None, follow_ups=()) is end
     assert completed(end, kind=KIND, progress=0.5, follow_ups=()) == Finish(LEASE, Outcome.DONE, progress="0.5")

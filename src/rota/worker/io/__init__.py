@@ -1,0 +1,1 @@
+"""The effects of a worker: its claim, poll and completion loops. Start reading at `worker`."""

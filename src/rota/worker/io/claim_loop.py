@@ -1,9 +1,7 @@
-"""The loop of a worker that claims jobs for free slots, and says when the worker wants to be woken. Effects only.
+"""The loop that claims jobs for a worker's free slots, and subscribes the worker to notifications when it is idle.
 
-What to ask for is decided in `rota.worker.transitions`. A claim begins when somebody kicks: a job may be due, or a slot
-is free where more is due.
-
-Spec: job queue, "How a server takes a job".
+`rota.worker.capacity` decides what to claim. The loop sleeps until it is woken, either because a job may be due or
+because a slot became free for a kind with more due jobs.
 """
 
 import asyncio
@@ -24,31 +22,31 @@ from rota.worker.io.execution.executor import Executor
 from rota.worker.io.leases.table import LockedLeaseTable
 from rota.worker.io.tasks import BackgroundTasks
 
-WAITING_S: Final = 30.0
-"""How long a sleeping worker's wish to be woken stands; it is said again in good time."""
+SUBSCRIPTION_S: Final = 30.0
+"""How long a subscription to notifications lasts. It is renewed halfway."""
 BUSY_S: Final = 0.25
-"""A worker that finds full batches for so long does not want to be woken: it looks anyway."""
-ROOM_S: Final = 0.002
-"""How long a freed slot waits for others before a claim, where more is due: about as long as a claim takes."""
+"""A worker whose claims come back full for this long unsubscribes, because it keeps claiming anyway."""
+COALESCE_S: Final = 0.002
+"""How long a freed slot waits for more to free up before the next claim: about the duration of a claim."""
 
 
 class ClaimLoop:
-    """What one worker claims, and when.
+    """The claim loop of one worker.
 
     Args:
-        kinds: those that this worker takes.
-        holder: who claims.
-        store: the queue.
-        claims: its memory of the queue's answers.
-        slots: what has room here.
-        crew: runs what was claimed.
-        completer: where ends wait to be written; while too many do, nothing is claimed.
-        leases: the leases of this worker.
-        stopping: set when it takes no new work.
-        ready: set once an answer has come.
-        wakes: whether a connection listens for wake-ups.
-        asides: does what need not succeed.
-        metering: counts, if anybody does.
+        kinds: The kinds that this worker runs.
+        holder: The worker's holder name.
+        store: The queue.
+        claimer: Runs the claim statements.
+        slots: The worker's free slots.
+        executor: Runs the claimed jobs.
+        completer: Nothing is claimed while it is too far behind.
+        leases: The worker's lease table.
+        stopping: Set when the worker is shutting down.
+        ready: Set by this loop after the first reply.
+        listens: Whether the worker has a connection that listens for notifications.
+        background: Runs best-effort statements.
+        metering: Records metrics, if given.
     """
 
     def __init__(
@@ -57,174 +55,177 @@ class ClaimLoop:
         *,
         holder: Holder,
         store: Store,
-        claims: Claimer,
+        claimer: Claimer,
         slots: Slots,
-        crew: Executor,
+        executor: Executor,
         completer: Completer,
         leases: LockedLeaseTable,
         stopping: asyncio.Event,
         ready: asyncio.Event,
-        wakes: bool,
-        asides: BackgroundTasks,
+        listens: bool,
+        background: BackgroundTasks,
         metering: StatsRecorder | None,
     ) -> None:
         self._kinds = kinds
         self._holder = holder
         self._store = store
-        self._claims = claims
+        self._claimer = claimer
         self._slots = slots
-        self._crew = crew
+        self._executor = executor
         self._completer = completer
         self._leases = leases
         self._stopping = stopping
         self._ready = ready
-        self._wakes = wakes
-        self._asides = asides
+        self._listens = listens
+        self._background = background
         self._metering = metering
-        self._kick = asyncio.Event()
-        self._more = set(kinds)
-        """Kinds of which more may be due than the last claim took."""
+        self._woken = asyncio.Event()
+        self._maybe_due = set(kinds)
+        """The kinds that may have more due jobs than the last claim took."""
         self._soon: asyncio.TimerHandle | None = None
         self._failed = False
-        self._said_waiting_at: float | None = None
+        self._subscribed_at: float | None = None
         self._busy_since: float | None = None
 
     async def run(self, backoff: Backoff) -> None:
-        """Claims whenever somebody has kicked, until the worker stops."""
+        """Claims each time the loop is woken, until the worker stops."""
         while not self._stopping.is_set():
-            await self._kick.wait()
-            self._kick.clear()
-            while await self._once():
+            await self._woken.wait()
+            self._woken.clear()
+            while await self._claim_once():
                 backoff.reset()
             backoff.reset()
 
-    def kick(self) -> None:
-        """Asks for a look at what there is to claim, if anything is known to be due."""
-        self._kick.set()
+    def wake(self) -> None:
+        """Wakes the loop, which claims if any kind may have due jobs."""
+        self._woken.set()
 
-    def want(self, kind: str) -> None:
-        """Notes that jobs of a kind may be due, and claims."""
-        self._more.add(kind)
-        self._slots.heard([kind])
-        self._kick.set()
+    def notify_due(self, kind: str) -> None:
+        """Records that jobs of a kind may be due, and wakes the loop."""
+        self._maybe_due.add(kind)
+        self._slots.mark_due([kind])
+        self._woken.set()
 
-    def want_all(self) -> None:
-        """The same for all kinds."""
-        self._more.update(self._kinds)
-        self._slots.heard(self._kinds)
-        self._kick.set()
+    def notify_all_due(self) -> None:
+        """Records that jobs of any kind may be due, and wakes the loop."""
+        self._maybe_due.update(self._kinds)
+        self._slots.mark_due(self._kinds)
+        self._woken.set()
 
     def freed(self, kind: str, *, cpu: bool) -> None:
-        """Notes that a slot of a kind is free; with `cpu` one that others may use as well."""
-        if not self._kick.is_set() and (cpu or kind in self._more):
-            if self._slots.roomy(kind):
-                self._kick.set()
+        """Records that a slot of a kind became free. With `cpu`, other CPU-bound kinds can use it too."""
+        if not self._woken.is_set() and (cpu or kind in self._maybe_due):
+            if self._slots.has_room_for_batch(kind):
+                self._woken.set()
             else:
-                self._kick_soon()
+                self._wake_soon()
 
     def written(self, kinds: Iterable[str]) -> None:
-        """Notes that ends have been written: of these kinds others may start now."""
-        self._more.update(kinds)
+        """Records that completions were written, which may let jobs of these kinds start."""
+        self._maybe_due.update(kinds)
         if self._claims_again():
-            self._kick.set()
+            self._woken.set()
 
-    async def wish_again(self) -> None:
-        """Says once more that this worker wants to be woken, where it has said so and it is time."""
-        if self._said_waiting_at is not None and lease_clock() - self._said_waiting_at > WAITING_S / 2:
-            await self._say_waiting()
+    async def renew_subscription(self) -> None:
+        """Renews the subscription to notifications, if there is one and it is half over."""
+        if self._subscribed_at is not None and lease_clock() - self._subscribed_at > SUBSCRIPTION_S / 2:
+            await self._subscribe()
 
-    async def _once(self) -> bool:
-        """One claim. Returns: whether to claim again at once."""
+    async def _claim_once(self) -> bool:
+        """Claims once. Returns whether to claim again immediately."""
         if self._completer.waiting >= PENDING_MAX or self._completer.late:
             return False
-        asks = self._slots.asks(self._more)
+        asks = self._slots.asks(self._maybe_due)
         if not asks:
             return False
         if self._failed:
-            # Its statement may have been taken although its answer was lost: those jobs are nobody's otherwise.
+            # The failed claim may have committed although its reply was lost. Release those jobs, which no run owns.
             before = await self._store.clock()
             with self._leases.lock:
-                known = [lease.job_id for lease in self._leases.book]
+                known = [lease.job_id for lease in self._leases.table]
             await self._store.disown(self._holder, known=known, before=before)
             self._failed = False
         got = 0
-        for group in ([ask for ask in asks if not ask.limits], [ask for ask in asks if ask.limits]):
+        for group in (
+            [request for request in asks if not request.limits],
+            [request for request in asks if request.limits],
+        ):
             if group:
                 got += len(await self._take(group))
-        full = got >= sum(ask.free for ask in asks)
-        self._note_business(full=full)
-        if not full and await self._say_waiting():
-            # Somebody may have added a job before the wish to be woken stood: look once more.
-            self._more.update(ask.kind for ask in asks)
+        full = got >= sum(request.free for request in asks)
+        self._track_load(full=full)
+        if not full and await self._subscribe():
+            # A job may have been enqueued just before the subscription took effect, so claim once more.
+            self._maybe_due.update(request.kind for request in asks)
         return self._claims_again()
 
     async def _take(self, asks: list[ClaimRequest]) -> list[ClaimedJob]:
-        """Claims, and starts what it got."""
-        self._more.difference_update(ask.kind for ask in asks)
+        """Claims jobs and starts them."""
+        self._maybe_due.difference_update(request.kind for request in asks)
         sent_at = lease_clock()
         try:
-            claimed = await self._claims.take(asks)
+            claimed = await self._claimer.take(asks)
         except BaseException:
             self._failed = True
-            self._more.update(ask.kind for ask in asks)
+            self._maybe_due.update(request.kind for request in asks)
             raise
         self._ready.set()
         if self._metering is not None:
             self._metering.claimed(claimed, took_s=lease_clock() - sent_at)
         if claimed:
             self._slots.took(claimed)
-            again = self._crew.start(claimed, sent_at=sent_at)
-            for job in again:
+            duplicates = self._executor.start(claimed, sent_at=sent_at)
+            for job in duplicates:
                 self._slots.left(job.kind)
             if self._stopping.is_set():
-                # What ran before may still come to its own end.
-                self._crew.give_back(job for job in claimed if job not in again)
+                # Give back only the new jobs. Those that were already running may still finish.
+                self._executor.give_back(job for job in claimed if job not in duplicates)
         got = Counter([job.kind for job in claimed])
-        for ask in asks:
-            self._slots.answered(ask, got[ask.kind])
-            # Where only urgent jobs were asked for, others may be due.
-            if got[ask.kind] >= ask.free or ask.lowest is not None:
-                self._more.add(ask.kind)
-            elif got[ask.kind] and ask.limits.rate is not None:
-                asyncio.get_running_loop().call_later(ask.limits.rate.slice_s, self.want, ask.kind)
+        for request in asks:
+            self._slots.record_reply(request, got[request.kind])
+            # If only urgent jobs were requested, others may be due.
+            if got[request.kind] >= request.free or request.lowest is not None:
+                self._maybe_due.add(request.kind)
+            elif got[request.kind] and request.limits.rate is not None:
+                asyncio.get_running_loop().call_later(request.limits.rate.slice_s, self.notify_due, request.kind)
         return claimed
 
-    def _note_business(self, *, full: bool) -> None:
-        """While batches come back full there is no need to be woken, and enqueueing need not pay for it."""
+    def _track_load(self, *, full: bool) -> None:
+        """Unsubscribes while claims come back full, which saves producers the cost of notifying."""
         now = lease_clock()
         if not full:
             self._busy_since = None
             return
         if self._busy_since is None:
             self._busy_since = now
-        elif now - self._busy_since > BUSY_S and self._said_waiting_at is not None:
-            self._said_waiting_at = None
-            self._asides.begin(self._store.awake(self._holder))
+        elif now - self._busy_since > BUSY_S and self._subscribed_at is not None:
+            self._subscribed_at = None
+            self._background.start(self._store.awake(self._holder))
 
-    async def _say_waiting(self) -> bool:
-        """Says, at most now and then, that this worker wants to be woken. Returns: whether it had to."""
+    async def _subscribe(self) -> bool:
+        """Subscribes to notifications, or renews the subscription if due. Returns True if there was none before."""
         now = lease_clock()
-        if not self._wakes:
+        if not self._listens:
             return False
-        if self._said_waiting_at is not None and now - self._said_waiting_at < WAITING_S / 2:
+        if self._subscribed_at is not None and now - self._subscribed_at < SUBSCRIPTION_S / 2:
             return False
-        fresh = self._said_waiting_at is None or now - self._said_waiting_at > WAITING_S
-        await self._store.wait(self._holder, kinds=list(self._kinds), seconds=WAITING_S)
-        self._said_waiting_at = now
+        fresh = self._subscribed_at is None or now - self._subscribed_at > SUBSCRIPTION_S
+        await self._store.wait(self._holder, kinds=list(self._kinds), seconds=SUBSCRIPTION_S)
+        self._subscribed_at = now
         return fresh
 
     def _claims_again(self) -> bool:
-        """Whether to claim at once what more is due; with little room it waits a moment for more slots to be free."""
-        if any(self._slots.roomy(kind) for kind in self._more):
+        """Returns whether to claim again immediately. With few free slots, schedules a claim shortly instead."""
+        if any(self._slots.has_room_for_batch(kind) for kind in self._maybe_due):
             return True
-        if self._more:
-            self._kick_soon()
+        if self._maybe_due:
+            self._wake_soon()
         return False
 
-    def _kick_soon(self) -> None:
+    def _wake_soon(self) -> None:
         if self._soon is None:
-            self._soon = asyncio.get_running_loop().call_later(ROOM_S, self._kick_now)
+            self._soon = asyncio.get_running_loop().call_later(COALESCE_S, self._wake_now)
 
-    def _kick_now(self) -> None:
+    def _wake_now(self) -> None:
         self._soon = None
-        self._kick.set()
+        self._woken.set()

@@ -1,7 +1,8 @@
-"""The ends of jobs that are on their way to the database: what follows when one begins its way, and when it arrived.
+"""Tracks each completion from the end of its run until the database has confirmed it.
 
-Effects only: what becomes of a job is decided in `rota.worker.transitions`, and the completer writes it. An end stands
-here until its answer has come, so that the heart can write it once more should the event loop stand still.
+The executor calls `add`, which frees the job's slot and passes the completion to the completer. The completer calls
+`confirm`, which drops the lease. In between, the completion is kept here so that the heartbeat thread can write it if
+the event loop is blocked and the process has to exit.
 """
 
 import asyncio
@@ -31,20 +32,20 @@ log = get_logger("rota.worker")
 
 
 class PendingCompletions:
-    """The ends of one worker's jobs that are not known to be written.
+    """The completions of one worker that are not yet confirmed.
 
     Args:
-        handlers: by kind.
-        slots: told of slots that are free.
-        claims: told of jobs that go back.
-        claiming: told where others may start.
-        completer: writes the ends.
-        leases: where the leases of written ends are dropped.
-        stops: told when runs really stopped whose ends the database refused.
-        metering: counts, if anybody does.
+        handlers: The handlers, by kind.
+        slots: Updated when a run ends.
+        claimer: Notified of jobs that return to their old position in the queue.
+        claim_loop: Notified when other jobs may start.
+        completer: Writes the completions.
+        leases: The lease table. A lease is dropped when its completion is confirmed.
+        overlaps: Receives the end time of each run whose completion the database rejected.
+        metering: Records metrics, if given.
 
     Attributes:
-        counts: how many tries ended how that did not end by themselves.
+        counts: The number of tries that were stopped, killed, snoozed or yielded, by how they ended.
     """
 
     def __init__(
@@ -52,72 +53,74 @@ class PendingCompletions:
         handlers: Mapping[str, Handler],
         *,
         slots: Slots,
-        claims: Claimer,
-        claiming: ClaimLoop,
+        claimer: Claimer,
+        claim_loop: ClaimLoop,
         completer: Completer,
         leases: LockedLeaseTable,
-        stops: OverlapReporter,
+        overlaps: OverlapReporter,
         metering: StatsRecorder | None,
     ) -> None:
         self._handlers = handlers
         self._slots = slots
-        self._claims = claims
-        self._claiming = claiming
+        self._claimer = claimer
+        self._claim_loop = claim_loop
         self._completer = completer
         self._leases = leases
-        self._stops = stops
+        self._overlaps = overlaps
         self._metering = metering
         self.counts: Counter[TryEnd] = Counter()
-        self._ending: dict[Lease, tuple[str, Write]] = {}
-        """With the kind of the job. By lease: a job that went back may end once more before the first answer is here.
-        The heart reads it."""
-        self._fresh: list[tuple[str, Write | None]] = []
-        """What has ended in this turn of the event loop. The heart reads it too."""
-        self._after_ends: set[str] = set()
-        """Kinds with limits beyond one server of which jobs have ended that may not be written yet."""
+        self._in_flight: dict[Lease, tuple[str, Write]] = {}
+        """The kind and completion of each run that was passed to the completer. Also read by the heartbeat thread.
 
-    def begins(self, kind: str, write: Write | None) -> None:
-        """Takes a job that has ended: its kind, and what to write; None where its lease is gone."""
-        if not self._fresh:
-            asyncio.get_running_loop().call_soon(self.hand_over)
-        self._fresh.append((kind, write))
+        The key is the lease, because a requeued job can run and end again before its first completion is confirmed.
+        """
+        self._new: list[tuple[str, Write | None]] = []
+        """The runs that ended in this iteration of the event loop. Also read by the heartbeat thread."""
+        self._limited_kinds: set[str] = set()
+        """Kinds with fleet-wide limits that may still have unwritten completions."""
 
-    def hand_over(self) -> None:
-        """Does once for all ends of a turn what follows from each; nothing could be claimed or written sooner."""
-        fresh = self._fresh
-        ending = {write.lease: (kind, write) for kind, write in fresh if write is not None}
-        # In this order: the heart finds an end in one place or the other.
-        self._ending.update(ending)
-        self._fresh = []
-        self._completer.add([write for _, write in ending.values()])
-        self._claims.returned({kind for kind, write in fresh if type(write) is Release and write.wait_s is None})
-        for kind, count in Counter([kind for kind, _ in fresh]).items():
+    def add(self, kind: str, write: Write | None) -> None:
+        """Records that a run has ended. `write` is None if there is nothing to write, as when the lease is lost."""
+        if not self._new:
+            asyncio.get_running_loop().call_soon(self.flush)
+        self._new.append((kind, write))
+
+    def flush(self) -> None:
+        """Processes all runs that ended in this loop iteration together. No claim or write could start any sooner."""
+        new = self._new
+        batch = {write.lease: (kind, write) for kind, write in new if write is not None}
+        # In this order, the heartbeat thread always finds a completion in at least one of the two.
+        self._in_flight.update(batch)
+        self._new = []
+        self._completer.add([write for _, write in batch.values()])
+        self._claimer.returned({kind for kind, write in new if type(write) is Release and write.wait_s is None})
+        for kind, count in Counter([kind for kind, _ in new]).items():
             self._slots.left(kind, count)
             settings = self._handlers[kind].kind
             if settings.limits.ends_make_room:
-                self._after_ends.add(kind)
-            self._claiming.freed(kind, cpu=settings.cpu_bound)
+                self._limited_kinds.add(kind)
+            self._claim_loop.freed(kind, cpu=settings.cpu_bound)
 
-    def arrived(self, written: list[tuple[Write, State | None]]) -> None:
-        """Takes the new states of ends; None where the database refused one: the lease was lost."""
+    def confirm(self, written: list[tuple[Write, State | None]]) -> None:
+        """Processes written completions. A state of None means that the lease was lost and the write rejected."""
         failed = State.FAILED
         for write, state in written:
             if write.how is not None:
                 self.counts[write.how] += 1
-            kind, _ = self._ending.pop(write.lease, UNKNOWN)
+            kind, _ = self._in_flight.pop(write.lease, UNKNOWN)
             if state is failed and isinstance(write, Finish):
                 if self._metering is not None:
                     self._metering.meters.failed(kind)
                 log.warning("job failed", job_id=str(write.lease.job_id), kind=kind, error=write.error)
             if state is None:
-                self._refused(write.lease, kind)
+                self._on_rejected(write.lease, kind)
         self._leases.drop([write.lease for write, _ in written])
-        # A lease counts until its end is written: only now may another job of such a kind start.
-        self._claiming.written(self._after_ends)
+        # A job counts against fleet-wide limits until its completion is written, so only now can another start.
+        self._claim_loop.written(self._limited_kinds)
         if not self._completer.waiting:
-            self._after_ends.clear()
+            self._limited_kinds.clear()
 
-    def _refused(self, lease: Lease, kind: str) -> None:
+    def _on_rejected(self, lease: Lease, kind: str) -> None:
         if self._metering is not None:
             self._metering.meters.lost(Loss.TAKEN)
         log.warning(
@@ -126,31 +129,34 @@ class PendingCompletions:
         )  # fmt: skip
         ended_at = self._leases.ended_at(lease)
         if ended_at is not None:
-            self._stops.add(lease, stopped_at=ended_at)
+            self._overlaps.add(lease, stopped_at=ended_at)
 
-    # For the heart, when the process ends
+    # Called from the heartbeat thread before the process exits
 
-    def with_these(self, last: FinalWrites) -> FinalWrites:
-        """The last words of a process with the ends that are under way. A statement that has taken one of these up may
-        not have been sent, where the event loop is blocked; if it was, another write changes nothing."""
-        ends = [write for _, write in self._all().values()]
-        ended = {write.lease for write in ends}
+    def add_to_final_writes(self, final: FinalWrites) -> FinalWrites:
+        """Adds the pending completions to the final writes of the process.
+
+        If the event loop is blocked, the completer may have taken a completion without sending it. If it was sent,
+        writing it again changes nothing.
+        """
+        pending = [write for _, write in self._all().values()]
+        ended = {write.lease for write in pending}
         return FinalWrites(
             [
-                *(one for one in last.finishes if one.lease not in ended),
-                *(one for one in ends if isinstance(one, Finish)),
+                *(write for write in final.finishes if write.lease not in ended),
+                *(write for write in pending if isinstance(write, Finish)),
             ],
             [
-                *(one for one in last.releases if one.lease not in ended),
-                *(one for one in ends if isinstance(one, Release)),
+                *(write for write in final.releases if write.lease not in ended),
+                *(write for write in pending if isinstance(write, Release)),
             ],
-            last.killing,
+            final.killing,
         )
 
     def kind_of(self, job_id: JobId) -> str:
-        """The kind of a job whose end is under way; empty if there is none."""
+        """Returns the kind of a job with a pending completion, or an empty string if there is none."""
         return next((kind for lease, (kind, _) in self._all().items() if lease.job_id == job_id), "")
 
     def _all(self) -> dict[Lease, tuple[str, Write]]:
-        fresh = {write.lease: (kind, write) for kind, write in list(self._fresh) if write is not None}
-        return fresh | dict(list(self._ending.items()))
+        new = {write.lease: (kind, write) for kind, write in list(self._new) if write is not None}
+        return new | dict(list(self._in_flight.items()))

@@ -1,9 +1,7 @@
-"""The loop of a worker that asks, once a second, what it cannot know by itself, and does what follows. Effects only.
+"""The loop that polls the database about once a second, and acts on the result.
 
-Whose leases ran out, which jobs somebody cancelled, what is paused, when the next job is due: one query (I8). Beside it
-the worker sees to batches that nobody has closed.
-
-Spec: job queue, "Leases, heartbeats and the stall kill".
+One query returns the expired leases, the cancelled jobs, the pauses and the next due time. A second loop closes the
+batches that a crashed worker left open.
 """
 
 import asyncio
@@ -28,34 +26,36 @@ from rota.worker.io.execution.executor import Executor
 from rota.worker.io.registration import Registration
 
 BATCHES_EVERY_S: Final = 15.0
-"""How often each worker looks for batches that nobody has closed."""
+"""How often each worker checks for finished batches that are still open."""
 CANCEL_MARGIN_S: Final = 5.0
-"""A holder has this long after the grace to kill what was cancelled and to say so, before others end the job."""
+"""The time after the cancellation grace period in which a holder must kill the job and write its completion. After
+that, any worker's sweep ends the job.
+"""
 
 log = get_logger("rota.worker")
 
 
 class PollLoop:
-    """What one worker looks after.
+    """The poll loop of one worker.
 
     Args:
-        kinds: those that this worker takes.
-        store: the queue.
-        claims: its memory of the queue's answers.
-        slots: what has room here.
-        crew: the running jobs.
-        registry: the row of this worker.
-        claiming: told what is due.
-        facts: asked what to say of this worker with its row.
-        poll_s: seconds between two looks.
-        cancel_grace_s: how long a job that somebody cancelled may take to stop.
-        stopping: set when the worker takes no new work.
-        ready: set once an answer has come.
-        random: for jitter.
-        metering: counts, if anybody does.
+        kinds: The kinds that this worker runs.
+        store: The queue.
+        claimer: Runs the poll query, using its claim cursors.
+        slots: The worker's free slots.
+        executor: The running jobs.
+        registration: Maintains the worker's row in `rota.servers`.
+        claim_loop: Notified when jobs are due.
+        facts: Returns the capacity report for that row.
+        poll_s: The seconds between polls.
+        cancel_grace_s: How long a cancelled job may take to stop.
+        stopping: Set when the worker is shutting down.
+        ready: Set by this loop after the first reply.
+        random: The source of jitter.
+        metering: Records metrics, if given.
 
     Attributes:
-        looked_at: when it looked last, by the lease clock. The heart reads it.
+        polled_at: When the last poll started, on the lease clock. The heartbeat thread reads it.
     """
 
     def __init__(
@@ -63,11 +63,11 @@ class PollLoop:
         kinds: Collection[str],
         *,
         store: Store,
-        claims: Claimer,
+        claimer: Claimer,
         slots: Slots,
-        crew: Executor,
-        registry: Registration,
-        claiming: ClaimLoop,
+        executor: Executor,
+        registration: Registration,
+        claim_loop: ClaimLoop,
         facts: Callable[[], ServerFacts],
         poll_s: float,
         cancel_grace_s: float,
@@ -78,11 +78,11 @@ class PollLoop:
     ) -> None:
         self._kinds = kinds
         self._store = store
-        self._claims = claims
+        self._claimer = claimer
         self._slots = slots
-        self._crew = crew
-        self._registry = registry
-        self._claiming = claiming
+        self._executor = executor
+        self._registration = registration
+        self._claim_loop = claim_loop
         self._facts = facts
         self._poll_s = poll_s
         self._cancel_grace_s = cancel_grace_s
@@ -90,55 +90,55 @@ class PollLoop:
         self._ready = ready
         self._random = random
         self._metering = metering
-        self.looked_at = lease_clock()
+        self.polled_at = lease_clock()
 
     async def run(self, backoff: Backoff) -> None:
-        """Looks, and says that this worker is there, until the worker stops."""
+        """Polls and refreshes the worker's registration until the worker stops."""
         while not self._stopping.is_set():
-            await self.look()
-            await self._registry.beat(self._slots.running, facts=self._facts())
+            await self.poll()
+            await self._registration.refresh(self._slots.running, facts=self._facts())
             backoff.reset()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(self._poll_s * (0.9 + 0.2 * self._random.random())):
                     await self._stopping.wait()
 
-    async def look(self) -> None:
-        """The one query of an idle server (I8), and what follows from its answer."""
-        self.looked_at = lease_clock()
-        await self._claiming.wish_again()
-        self._slots.heard(self._kinds)
+    async def poll(self) -> None:
+        """Runs the poll, which is the only frequent query of an idle worker, and acts on the result."""
+        self.polled_at = lease_clock()
+        await self._claim_loop.renew_subscription()
+        self._slots.mark_due(self._kinds)
         free = self._slots.free_kinds()
-        # A job makes no room for one that nobody may claim.
-        full = self._crew.full([*free, *self._slots.paused_kinds()])
-        seen = await self._claims.look(free, full=full, grace_s=self._unanswered_s, takes=self._kinds)
+        # Skip paused kinds: a job should not yield to one that cannot be claimed.
+        full = self._executor.full([*free, *self._slots.paused_kinds()])
+        poll = await self._claimer.look(free, full=full, grace_s=self._cancel_timeout_s, takes=self._kinds)
         self._ready.set()
-        self._crew.make_room(seen.urgent)
-        for job_id in seen.cancels:
-            self._crew.cancel(job_id)
-        paused = paused_of(seen.paused)
+        self._executor.request_yields(poll.urgent)
+        for job_id in poll.cancels:
+            self._executor.cancel(job_id)
+        paused = paused_of(poll.paused)
         if paused != self._slots.paused:
-            # At the start it is the first that is known of pauses, and nothing was claimed before.
+            # At startup the pauses are unknown, and nothing is claimed until this first assignment.
             self._slots.paused = paused
-            # Jobs of a tenant that is not paused any more stand where claims have passed.
-            self._claims.returned(self._kinds)
-            self._claiming.want_all()
-        if seen.expired:
+            # The jobs of a resumed tenant are behind the claim cursors.
+            self._claimer.returned(self._kinds)
+            self._claim_loop.notify_all_due()
+        if poll.expired:
             await self._sweep()
-        if seen.next_due_s is None:
+        if poll.next_due_s is None:
             return
-        if seen.next_due_s <= 0:
-            self._claiming.want_all()
-        elif seen.next_due_s < self._poll_s:
-            asyncio.get_running_loop().call_later(seen.next_due_s, self._claiming.want_all)
+        if poll.next_due_s <= 0:
+            self._claim_loop.notify_all_due()
+        elif poll.next_due_s < self._poll_s:
+            asyncio.get_running_loop().call_later(poll.next_due_s, self._claim_loop.notify_all_due)
 
     @property
-    def _unanswered_s(self) -> float:
-        """How long after a cancel a job ends without its holder, which should have killed it by then."""
+    def _cancel_timeout_s(self) -> float:
+        """How long after a cancellation the sweep ends a job. Its holder should have killed it by then."""
         return self._cancel_grace_s + CANCEL_MARGIN_S
 
     async def _sweep(self) -> None:
-        ended = await self._store.sweep(grace_s=self._unanswered_s, takes=self._kinds)
-        self._claims.returned(swept.kind for swept in ended)
+        ended = await self._store.sweep(grace_s=self._cancel_timeout_s, takes=self._kinds)
+        self._claimer.returned(swept.kind for swept in ended)
         for swept in ended:
             facts = {
                 "job_id": str(swept.lease.job_id), "kind": swept.kind, "epoch": swept.lease.epoch,
@@ -150,10 +150,10 @@ class PollLoop:
                 log.warning("job failed: its lease ran out on its last try", **facts)
             else:
                 log.warning("lease ran out", state=swept.state.value, **facts)
-        self._claiming.want_all()
+        self._claim_loop.notify_all_due()
 
     async def close_batches(self, backoff: Backoff) -> None:
-        """Closes, for ever, batches whose last job ended with the process that ran it."""
+        """Periodically closes batches whose worker died between completing the last job and closing the batch."""
         while True:
             await asyncio.sleep(BATCHES_EVERY_S * (0.5 + self._random.random()))
             while len(await self._store.close_batches()) >= BATCHES_MAX:

@@ -1,7 +1,7 @@
-"""Removes ended jobs after their retention, with their tries and lines: the prune loop of a worker.
+"""The loop that deletes ended jobs, with their tries and log records, when their retention has passed.
 
-Every worker prunes for all kinds. It works each rule off from where it came to before, so that neither what stays for
-long nor the whole history is read each minute; after a start, and now and then, it looks at everything once.
+Every worker prunes all kinds. Each retention rule resumes where it last stopped, so that neither long-retained jobs nor
+the whole history are scanned every minute. A full scan runs after startup and about once an hour.
 """
 
 import asyncio
@@ -17,24 +17,24 @@ from rota.queue.kind import Kind
 from rota.queue.retention import Keep, Rule, rules
 
 EVERY_S: Final = 60.0
-"""Between two looks, about; each server has its own moment."""
+"""The average interval between two rounds. Jitter spreads the workers out."""
 BATCH: Final = 5000
-"""Jobs that one statement removes: some tens of milliseconds."""
+"""The most jobs that one statement deletes, which takes some tens of milliseconds."""
 LATE_S: Final = 120.0
-"""How much later than it says a job's end may become visible: a statement takes 30 seconds at most."""
-AFRESH_S: Final = 3600.0
-"""How often to look at everything: for rows that another server had locked and did not remove after all."""
+"""How long after its timestamp a completion may become visible. A statement takes 30 seconds at most."""
+FULL_SCAN_S: Final = 3600.0
+"""The interval between full scans. They find rows that another worker had locked but did not delete."""
 
 
 class Pruner:
-    """One background task.
+    """The pruning task of one worker.
 
     Args:
-        store: the queue.
-        kinds: those of the program, with what they say about retention.
-        keep_s: how long ended jobs stay of kinds that say nothing.
-        keep_failed_s: the same for failed ones.
-        random: for jitter.
+        store: The queue.
+        kinds: The application's kinds, with their retention settings.
+        keep_s: The default retention of ended jobs.
+        keep_failed_s: The default retention of failed jobs.
+        random: The source of jitter.
     """
 
     def __init__(
@@ -45,8 +45,8 @@ class Pruner:
         self._keep_s = keep_s
         self._keep_failed_s = keep_failed_s
         self._random = random
-        self._gone_before: dict[Rule, datetime] = {}
-        self._afresh_at = 0.0
+        self._pruned_before: dict[Rule, datetime] = {}
+        self._full_scan_at = 0.0
 
     async def run(self, backoff: Backoff) -> None:
         """Prunes about once a minute, until cancelled."""
@@ -56,24 +56,24 @@ class Pruner:
             backoff.reset()
 
     async def prune(self) -> int:
-        """Removes what is to be removed now, and says how many jobs that were."""
-        if lease_clock() >= self._afresh_at:
-            self._afresh_at = lease_clock() + AFRESH_S * (0.5 + self._random.random())
-            self._gone_before.clear()
+        """Deletes the jobs whose retention has passed, and returns their number."""
+        if lease_clock() >= self._full_scan_at:
+            self._full_scan_at = lease_clock() + FULL_SCAN_S * (0.5 + self._random.random())
+            self._pruned_before.clear()
         keeps = await self._store.keep(self._keeps)
         all_removed = 0
         for rule in rules(keeps, keep_s=self._keep_s, keep_failed_s=self._keep_failed_s):
-            all_removed += await self._work_off(rule)
+            all_removed += await self._apply_rule(rule)
         while await self._store.prune_batches(keep_s=self._keep_s, limit=BATCH) >= BATCH:
             pass
         return all_removed
 
-    async def _work_off(self, rule: Rule) -> int:
-        removed, since, more = 0, self._gone_before.get(rule), True
+    async def _apply_rule(self, rule: Rule) -> int:
+        removed, since, more = 0, self._pruned_before.get(rule), True
         while more:
             pruned = await self._store.prune(rule, since=since, limit=BATCH)
             removed += pruned.removed
             if pruned.removed < BATCH:
                 since, more = pruned.before, pruned.more
-                self._gone_before[rule] = since - timedelta(seconds=LATE_S)
+                self._pruned_before[rule] = since - timedelta(seconds=LATE_S)
         return removed

@@ -1,8 +1,9 @@
-"""What a worker process says of itself, and what it sees to for all: that live code's passes are in the table, and that
-somebody hears of work that nobody takes. Effects only; what becomes of passes is decided in `rota.queue.periodic`.
+"""Maintains a worker's row in `rota.servers`, and does the housekeeping that all workers share.
 
-It has no loop of its own: the worker's look calls it, so a process whose looks do not get through is soon not counted
-as live. A few short statements every 15 seconds.
+The housekeeping keeps the table of passes in line with the code of the live workers (`rota.queue.periodic` makes those
+decisions), and warns about kinds that no worker runs. It takes a few short statements every 15 seconds.
+
+The poll loop calls this module, so a worker whose polls fail soon stops counting as live.
 """
 
 from collections.abc import Mapping
@@ -17,21 +18,23 @@ from rota.queue.periodic import GONE_S, MarkPass, PutPass, latest, reconcile
 from rota.queue.servers import SEEN_EVERY_S, Glance, Server, set_back_between
 
 ORPHANS_EVERY: Final = 4
-"""Beats between two looks for kinds that nobody takes: about once a minute."""
+"""The number of refreshes between two checks for kinds that no worker runs: about once a minute."""
 NEWS_EVERY_S: Final = 3.0
-"""How soon news are said again: people wait for them in another process, and a line that moves is news all the time."""
+"""The shortest interval between reports of changed capacity. Operators are waiting for these reports, but a moving
+queue changes them constantly.
+"""
 
 log = get_logger("rota.worker")
 
 
 class Registration:
-    """The row of one worker process.
+    """The registration of one worker process.
 
     Args:
-        store: where it stands.
-        server: what to say.
-        random: for jitter, so that servers that started together do not look together.
-        gone_s: how long a pass may be in no live server's code before it is removed.
+        store: The queue.
+        server: The contents of the worker's row.
+        random: The source of jitter, so that workers that start together do not refresh together.
+        gone_s: How long a pass may be missing from the code of all live workers before it is removed.
     """
 
     def __init__(self, store: Store, server: Server, *, random: Random, gone_s: float = GONE_S) -> None:
@@ -40,13 +43,13 @@ class Registration:
         self._random = random
         self._gone_s = gone_s
         self._due_at = 0.0
-        self._said_at = 0.0
-        self._news: object = None
-        self._beats = 0
+        self._written_at = 0.0
+        self._last_report: object = None
+        self._refreshes = 0
         self._clock: Glance | None = None
         self._orphans: frozenset[str] = frozenset()
 
-    async def beat(
+    async def refresh(
         self,
         running: Mapping[str, int],
         *,
@@ -54,31 +57,33 @@ class Registration:
         draining: bool = False,
         now: bool = False,
     ) -> None:
-        """Says that the process is there, if it is time to (or `now`), or if its facts are news to people.
+        """Updates the row if a refresh is due, if `now` is set, or if the capacity report has changed.
 
-        Raises: DatabaseAway and its kin; the next call tries again.
+        Database errors propagate, and the next call tries again.
         """
         clock, running = lease_clock(), {kind: count for kind, count in running.items() if count}
         if clock < self._due_at and not now:
-            if news(facts) != self._news and clock >= self._said_at + NEWS_EVERY_S:
-                await self._say(running, facts, draining, clock)
+            if news(facts) != self._last_report and clock >= self._written_at + NEWS_EVERY_S:
+                await self._write_row(running, facts, draining, clock)
             return
-        await self._say(running, facts, draining, clock)
+        await self._write_row(running, facts, draining, clock)
         if not draining:
-            await self.tend_passes()
-            if self._beats % ORPHANS_EVERY == ORPHANS_EVERY - 1:
-                await self._tell_of_orphans()
-        self._beats += 1
+            await self.sync_passes()
+            if self._refreshes % ORPHANS_EVERY == ORPHANS_EVERY - 1:
+                await self._log_orphans()
+        self._refreshes += 1
         self._due_at = clock + SEEN_EVERY_S * (0.9 + 0.2 * self._random.random())
 
-    async def _say(self, running: Mapping[str, int], facts: ServerFacts, draining: bool, clock: float) -> None:
-        said = await self._store.serve(self._server, running=running, draining=draining, facts=facts)
-        self._news, self._said_at = news(facts), clock
-        await self._watch_clock(Glance(clock, said, lease_clock()))
+    async def _write_row(self, running: Mapping[str, int], facts: ServerFacts, draining: bool, clock: float) -> None:
+        database_time = await self._store.serve(self._server, running=running, draining=draining, facts=facts)
+        self._last_report, self._written_at = news(facts), clock
+        await self._check_clock(Glance(clock, database_time, lease_clock()))
 
-    async def _watch_clock(self, seen: Glance) -> None:
-        """Sees to it that nobody waits until the database's clock has caught up, where it was set back: also before
-        this process was there."""
+    async def _check_clock(self, seen: Glance) -> None:
+        """Corrects leases and due times if the database's clock was set back, so that no job waits for it to catch up.
+
+        The first call always checks, because that may have happened before this process started.
+        """
         if self._clock is None or set_back_between(self._clock, seen):
             leases, due = await self._store.set_back()
             if leases or due:
@@ -86,11 +91,11 @@ class Registration:
         self._clock = seen
 
     async def leave(self) -> None:
-        """Takes the row away."""
+        """Deletes the worker's row."""
         await self._store.leave(self._server.holder)
 
-    async def tend_passes(self) -> None:
-        """Brings the table of passes to what live code says."""
+    async def sync_passes(self) -> None:
+        """Updates the table of passes to match the code of the live workers."""
         rows = await self._store.passes()
         live = [server for server in await self._store.servers() if server.live]
         declared = latest((server.started_at, server.holder, server.passes) for server in live)
@@ -120,7 +125,7 @@ class Registration:
         if mark.cancels is not None:
             await self._store.cancel([mark.cancels], reason=f"The pass {mark.name} is no longer in the program's code")
 
-    async def _tell_of_orphans(self) -> None:
+    async def _log_orphans(self) -> None:
         orphans = {orphan.kind: orphan for orphan in await self._store.orphan_kinds()}
         for kind in sorted(orphans.keys() - self._orphans):
             log.warning(

@@ -1,4 +1,4 @@
-"""How the loops of a worker run: on and on whatever they meet. How they end is in `rota.io.cancellation`."""
+"""Helpers for a worker's asyncio tasks: loops that restart after errors, and best-effort background work."""
 
 import asyncio
 import contextlib
@@ -10,8 +10,8 @@ from rota.errors import DatabaseAway, RotaError
 from rota.io.backoff import Backoff
 from rota.io.logs.log import get_logger
 
-AWAY_LOG_EVERY: Final = 10
-"""Of so many failures in a row one is told."""
+FAILURES_LOG_EVERY: Final = 10
+"""Only one in this many consecutive connection failures is logged."""
 
 log = get_logger("rota.worker")
 
@@ -24,15 +24,17 @@ async def supervised(
     random: Random,
     failed: Callable[[], None],
 ) -> None:
-    """Runs a loop until `stopping`, whatever it meets. The loop resets the waits when it got through: a network that
-    fails now and then is no reason to wait for as long as for one that is down.
+    """Runs a loop, and restarts it with backoff after any error until `stopping` is set.
+
+    The loop resets the backoff after each success, so that occasional network errors do not build up the long delays of
+    an outage.
 
     Args:
-        name: of the loop, for the log.
-        loop: it, with the waits between its failures.
-        stopping: set when it shall not start again.
-        random: for the jitter of waits.
-        failed: called before it starts again.
+        name: The loop's name in the log.
+        loop: The loop. It receives the backoff.
+        stopping: Set when the loop must not be restarted.
+        random: The source of backoff jitter.
+        failed: Called before each restart.
     """
     backoff = Backoff(random)
     while not stopping.is_set():
@@ -40,7 +42,7 @@ async def supervised(
             await loop(backoff)
             return
         except (DatabaseAway, OSError) as error:
-            if backoff.failures % AWAY_LOG_EVERY == 0:
+            if backoff.failures % FAILURES_LOG_EVERY == 0:
                 log.warning("the database is away; trying again", loop=name, error=str(error))
         except Exception:
             log.exception("a loop of the worker failed; it starts again", loop=name)
@@ -51,19 +53,19 @@ async def supervised(
 
 
 class BackgroundTasks:
-    """Short work beside the loops that need not succeed: the loops say if the database is away."""
+    """Runs short best-effort tasks. Their database errors are ignored, because the loops log an outage."""
 
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[None]] = set()
 
     @property
     def tasks(self) -> frozenset[asyncio.Task[None]]:
-        """What is under way."""
+        """The tasks that are still running."""
         return frozenset(self._tasks)
 
-    def begin(self, work: Awaitable[object]) -> None:
-        """Begins to do it; returns at once."""
-        # An event loop keeps no task by itself.
+    def start(self, work: Awaitable[object]) -> None:
+        """Starts a task, and returns immediately."""
+        # The event loop holds only weak references to tasks.
         task = asyncio.create_task(_quietly(work))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)

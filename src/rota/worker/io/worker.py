@@ -1,12 +1,12 @@
-"""The worker: what one server process runs of the queue, from its start to a stop in good order. Effects only.
+"""The `Worker`: builds the parts of a worker process, runs them, and shuts them down in order.
 
-What to claim and what becomes of a job is decided in `rota.worker.transitions`; when a lease ends, in `rota.lease`.
-Here the parts are put together, and stopped in their order: one loop claims (`claim_loop`), one looks once a second
-(`look_loop`), one removes what is old (`pruner`); beside them the crew runs the jobs (`crew`), the completer writes how
-they ended (`completer`, `ends_under_way`), a connection listens for wake-ups (`wakeup`), and a thread, the heart,
-renews leases (`heart`).
+Three loops claim jobs (`claim_loop`), poll the database once a second (`poll_loop`) and delete old jobs (`pruner`). The
+executor runs the claimed jobs (`execution.executor`), and their completions go through `pending_completions` to the
+`completer`, which writes them. One connection listens for notifications, and a thread renews leases
+(`leases.heartbeat`).
 
-Spec: job queue, "How a server takes a job" and "Leases, heartbeats and the stall kill".
+This module makes no decisions. `rota.worker.capacity` decides what to claim, `rota.worker.transitions` what happens to
+a job after its run, and `rota.lease` when a lease ends. See docs/ARCHITECTURE.md.
 """
 
 import asyncio
@@ -53,7 +53,7 @@ from rota.worker.io.completer import Completer
 from rota.worker.io.execution.exec_position import ExecPositions
 from rota.worker.io.execution.executor import Executor
 from rota.worker.io.execution.log_writer import LogWriter
-from rota.worker.io.leases.heartbeat import FENCE_EXIT, FENCE_WAIT_S, LAST_WORDS, FinalWrites, HeartbeatThread
+from rota.worker.io.leases.heartbeat import FENCE_EXIT, FENCE_WAIT_S, FINAL_WRITES_SHARE, FinalWrites, HeartbeatThread
 from rota.worker.io.leases.overlap import OverlapReporter
 from rota.worker.io.leases.renewals import Answers
 from rota.worker.io.leases.table import LockedLeaseTable
@@ -64,28 +64,28 @@ from rota.worker.io.registration import Registration
 from rota.worker.io.tasks import BackgroundTasks, supervised
 
 BUSY_CONNECTIONS: Final = 2
-"""Of the pool, those that a busy worker uses all the time: one claims while the other writes ends."""
+"""Pool connections that a busy worker uses continuously: one claims while the other writes completions."""
 WARM_S: Final = 2.0
-"""How long a worker waits for these at its start."""
-LATE_LOOK_S: Final = 2.0
-"""A look that is so late, beside twice its usual time, shows an event loop that may be blocked."""
-CLAIM_PATIENCE_S: Final = 5.0
-"""How long a stopping worker waits for the answer to a claim; without it, these jobs' leases run out."""
-CANCEL_PATIENCE_S: Final = 5.0
-"""How long a stopping worker waits for coroutines that it has cancelled."""
+"""How long a starting worker waits for those connections to open."""
+POLL_LATE_S: Final = 2.0
+"""The event loop may be blocked if no poll has started for this long plus twice the poll interval."""
+CLAIM_WAIT_S: Final = 5.0
+"""How long a stopping worker waits for a claim in flight. If no reply comes, the claimed jobs' leases expire."""
+CANCEL_WAIT_S: Final = 5.0
+"""How long a stopping worker waits for the coroutines that it has cancelled."""
 FLUSH_S: Final = 10.0
-"""And how long for the ends of its jobs to be written, should the database be away."""
-FAREWELL_S: Final = 2.0
-"""How long a worker that has stopped may take to write what its jobs logged, and to take its row away."""
-GONE_S: Final = 0.2
-"""How long the process may take beyond that to end itself; one that cannot is ended by its warden."""
+"""How long a stopping worker tries to write its completions while the database is unavailable."""
+SHUTDOWN_WRITES_S: Final = 2.0
+"""How long a stopped worker may spend writing job logs and deleting its row from `rota.servers`."""
+EXIT_MARGIN_S: Final = 0.2
+"""Extra time for the process to exit after its final writes, before the watchdog kills it."""
 
 log = get_logger("rota.worker")
 
 
 @dataclass(frozen=True, slots=True)
 class WorkerOptions:
-    """What a worker can be told; see `rota.settings.Settings` for each."""
+    """The options of a worker. Most are documented in `rota.settings.Settings`."""
 
     poll_s: float = 1.0
     stop_grace_s: float = 25.0
@@ -94,34 +94,35 @@ class WorkerOptions:
     job_pool_size: int = 6
     cancel_grace_s: float = 10.0
     ends_process: bool = False
-    """The process is the worker's own and ends right after `run`: threads that do not stop end with it."""
+    """Whether the process exits right after `run`, which also ends any handler threads that did not stop."""
     metering: StatsRecorder | None = None
-    """What counts; nothing is counted without it."""
+    """Records metrics. Without it, nothing is recorded."""
     role: str = ALL_ROLES
     settings_digest: str = ""
     passes: Mapping[str, Declared] = field(default_factory=dict)
-    """All passes of the program, also those whose runs this server leaves to others."""
+    """All of the application's passes (periodic tasks), including those that only other workers run."""
 
 
 class Worker:
-    """Runs the handlers' kinds on this server.
+    """Claims and runs jobs in this process.
 
-    `run` works until `stop`; both may be called twice and in any order.
+    `rota worker` runs workers for you. To run one inside your own program, create it with `App.worker()`, await
+    `run()`, and call `stop()` for a graceful shutdown. `stop()` may be called before `run()`, and more than once.
 
     Args:
-        handlers: by kind.
-        target: the database.
-        options: limits and waits.
-        random: for jitter.
-        commands: gives whoever runs commands for the handlers; None where nobody does.
-        sessions: gives whoever opens sessions on runners for them; None where nobody does.
+        handlers: The handlers to run, by kind (job type).
+        target: The database to connect to.
+        options: Intervals, timeouts and the pool size.
+        random: The source of jitter.
+        commands: Returns the exec client behind `ctx.exec`. Without it, handlers cannot use exec servers.
+        sessions: Returns the client behind `ctx.session`. Without it, handlers cannot use runners.
 
     Attributes:
-        holder: the name under which this worker leases jobs.
-        ready: set once the worker has looked for work.
-        loop: the event loop that it runs on; None before it does.
-        ends: how many tries ended how that did not end by themselves: stopped, killed, snoozed, yielded.
-        stops: says when lost runs really stopped; `overlap_seconds_total` has to stay 0.
+        holder: The name under which this worker holds leases.
+        ready: An `asyncio.Event` that is set once the worker has queried the database for work.
+        loop: The event loop that the worker runs on, or None before `run`.
+        ends: Counts the tries (attempts) that were stopped, killed, snoozed or yielded, by how they ended.
+        stops: Reports when runs that lost their lease really stopped. Its `overlap_seconds_total` must stay 0.
     """
 
     def __init__(
@@ -143,7 +144,7 @@ class Worker:
         self._database = Database(target, size=self._options.job_pool_size)
         self._store = Store(self._database, holder=self.holder)
         self._leases = LockedLeaseTable()
-        self._claims = Claimer(self._store, holder=self.holder, holds_expired=self._leases.has_expired)
+        self._claimer = Claimer(self._store, holder=self.holder, holds_expired=self._leases.has_expired)
         self._slots = Slots({name: handler.kind for name, handler in handlers.items()}, cpus=cpu_count(), paused=None)
         server = Server(
             self.holder, host, os.getpid(), __version__, self._options.role, self._options.settings_digest,
@@ -151,258 +152,323 @@ class Worker:
             passes=self._options.passes,
             limits={name: handler.kind.limits.said() for name, handler in handlers.items() if handler.kind.limits},
         )  # fmt: skip
-        self._registry = Registration(self._store, server, random=self._random)
-        self._lines = LogWriter(self._store, random=self._random)
-        self.stops = OverlapReporter(self._store, holder=self.holder, overlapped=self._on_overlap)
+        self._registration = Registration(self._store, server, random=self._random)
+        self._log_writer = LogWriter(self._store, random=self._random)
+        self.stops = OverlapReporter(self._store, holder=self.holder, overlapped=self._count_overlap)
         self._metering = self._options.metering
-        self._crew = Executor(
-            handlers, leases=self._leases, lines=self._lines, random=self._random, store=self._store,
-            cancel_grace_s=self._options.cancel_grace_s, metering=self._metering,
+        self._executor = Executor(
+            handlers,
+            leases=self._leases,
+            log_writer=self._log_writer,
+            random=self._random,
+            store=self._store,
+            cancel_grace_s=self._options.cancel_grace_s,
+            metering=self._metering,
             commands=None if commands is None else lambda: ExecPositions(commands(), self._unclaimed),
-            sessions=sessions, lost=lambda lease, at: self.stops.add(lease, stopped_at=at),
-        )  # fmt: skip
+            sessions=sessions,
+            lost=lambda lease, at: self.stops.add(lease, stopped_at=at),
+        )
         self._completer = Completer(
             self._store, random=self._random,
-            # The others of the pool are for claims, and for looks and ends that share a commit.
+            # Two connections are kept for claims, polls and batched completions.
             singles_writers=max(1, self._options.job_pool_size - 2),
         )  # fmt: skip
         self._disconnected = False
-        self._standing: Callable[[], ExecCapacity] | None = None
+        self._exec_capacity: Callable[[], ExecCapacity] | None = None
         self.loop: asyncio.AbstractEventLoop | None = None
         self._stopping = asyncio.Event()
-        self._hurry = asyncio.Event()
+        self._force = asyncio.Event()
         self.ready = asyncio.Event()
-        self._asides = BackgroundTasks()
-        self._claiming = ClaimLoop(
-            handlers, holder=self.holder, store=self._store, claims=self._claims, slots=self._slots, crew=self._crew,
-            completer=self._completer, leases=self._leases, stopping=self._stopping, ready=self.ready,
-            wakes=target.pooler == "none", asides=self._asides, metering=self._metering,
-        )  # fmt: skip
-        self._looking = PollLoop(
-            handlers, store=self._store, claims=self._claims, slots=self._slots, crew=self._crew,
-            registry=self._registry, claiming=self._claiming, facts=self._facts, poll_s=self._options.poll_s,
-            cancel_grace_s=self._options.cancel_grace_s, stopping=self._stopping, ready=self.ready,
-            random=self._random, metering=self._metering,
-        )  # fmt: skip
-        self._ending = PendingCompletions(
-            handlers, slots=self._slots, claims=self._claims, claiming=self._claiming, completer=self._completer,
-            leases=self._leases, stops=self.stops, metering=self._metering,
-        )  # fmt: skip
+        self._background = BackgroundTasks()
+        self._claim_loop = ClaimLoop(
+            handlers,
+            holder=self.holder,
+            store=self._store,
+            claimer=self._claimer,
+            slots=self._slots,
+            executor=self._executor,
+            completer=self._completer,
+            leases=self._leases,
+            stopping=self._stopping,
+            ready=self.ready,
+            listens=target.pooler == "none",
+            background=self._background,
+            metering=self._metering,
+        )
+        self._poll_loop = PollLoop(
+            handlers,
+            store=self._store,
+            claimer=self._claimer,
+            slots=self._slots,
+            executor=self._executor,
+            registration=self._registration,
+            claim_loop=self._claim_loop,
+            facts=self._facts,
+            poll_s=self._options.poll_s,
+            cancel_grace_s=self._options.cancel_grace_s,
+            stopping=self._stopping,
+            ready=self.ready,
+            random=self._random,
+            metering=self._metering,
+        )
+        self._pending = PendingCompletions(
+            handlers,
+            slots=self._slots,
+            claimer=self._claimer,
+            claim_loop=self._claim_loop,
+            completer=self._completer,
+            leases=self._leases,
+            overlaps=self.stops,
+            metering=self._metering,
+        )
         # A completion goes from the executor through the pending completions to the completer, whose confirmation
         # comes back. These are connected last because they form a cycle with the claim loop.
-        self._crew.on_ended = self._ending.begins
-        self._completer.on_written = self._ending.arrived
-        self.ends: Counter[TryEnd] = self._ending.counts
+        self._executor.on_ended = self._pending.add
+        self._completer.on_written = self._pending.confirm
+        self.ends: Counter[TryEnd] = self._pending.counts
 
     def stop(self, *, now: bool = False) -> None:
-        """Asks the worker to stop: it claims nothing new, waits for what runs, and gives back what does not end in
-        time. Call it from the loop's thread; a second call, or `now`, skips the wait."""
+        """Starts a graceful shutdown, and returns immediately. Call it from the event loop's thread.
+
+        The worker stops claiming and waits up to `stop_grace_s` for its running jobs. Jobs that are still running then
+        are stopped and given back (requeued) without counting a try.
+
+        Args:
+            now: Skips the wait. A second call has the same effect.
+        """
         if now or self._stopping.is_set():
-            self._hurry.set()
+            self._force.set()
         self._stopping.set()
         self._slots.open = False
-        self._claiming.kick()
+        self._claim_loop.wake()
 
     async def run(self) -> None:
-        """Works until `stop`.
+        """Runs jobs until `stop` is called, and returns when the shutdown is complete.
 
-        Raises: DatabaseError, SettingsError if it cannot start.
+        Cancelling the task that awaits this method has the effect of `stop(now=True)`.
+
+        Raises:
+            DatabaseError: The worker could not connect to the database at startup.
+            SettingsError: The settings are invalid.
         """
         self.loop = asyncio.get_running_loop()
-        self._looking.looked_at = lease_clock()
+        self._poll_loop.polled_at = lease_clock()
         await self._database.start()
-        heart = self._heart()
+        heartbeat = self._make_heartbeat()
         try:
-            # First, so that the warden's process starts while the database is waited for, not beside the first jobs.
-            heart.start()
-            # Before the pool grows: the connections that the database allows must include the one for renewals.
-            await heart.connected()
+            # Start this first, so that the watchdog process starts up while we wait for the database and does not
+            # compete with the first jobs.
+            heartbeat.start()
+            # The renewal connection opens before the pool grows, in case the database has few connections left.
+            await heartbeat.connected()
             await self._warm()
             if self._options.ends_process:
-                # A process of its own may do without looking through the program's modules at every collection.
+                # In a dedicated process, garbage collections can skip the objects created at import time.
                 gc_tuning.settle()
             await self._work()
         finally:
             try:
-                await self._say_farewell(heart)
+                await self._sign_off(heartbeat)
             finally:
                 self._disconnected = True
                 await self._database.stop()
-                await self._crew.shut()
+                await self._executor.close()
                 log.info("worker stopped", holder=self.holder)
 
-    def _heart(self) -> HeartbeatThread:
+    def _make_heartbeat(self) -> HeartbeatThread:
         return HeartbeatThread(
             self._leases,
             target=self._target,
             holder=self.holder,
-            through_pool=self._renew_from_heart,
-            stop=lambda lease, loss: self._from_heart(self._crew.lose, lease, loss),
-            cancelled=self._cancelled,
-            loop_late=lambda: lease_clock() - self._looking.looked_at > LATE_LOOK_S + 2 * self._options.poll_s,
-            stuck=lambda lease, since: self._crew.is_stuck(lease, since=since),
-            last=self._last_words,
-            wrote_last=self._wrote_last,
+            through_pool=self._renew_through_pool,
+            stop=lambda lease, loss: self._call_on_loop(self._executor.lose, lease, loss),
+            cancelled=self._on_cancelled,
+            loop_late=lambda: lease_clock() - self._poll_loop.polled_at > POLL_LATE_S + 2 * self._options.poll_s,
+            stuck=lambda lease, since: self._executor.is_stuck(lease, since=since),
+            final_writes=self._final_writes,
+            on_final_writes=self._on_final_writes,
             random=self._random,
         )
 
     async def _work(self) -> None:
-        completing = asyncio.create_task(self._completer.run())
+        completer_task = asyncio.create_task(self._completer.run())
         pruner = Pruner(
             self._store, [handler.kind for handler in self._handlers.values()],
             keep_s=self._options.keep_s, keep_failed_s=self._options.keep_failed_s, random=self._random,
         )  # fmt: skip
-        claiming = asyncio.create_task(self._supervised("claim", self._claiming.run))
+        claim_task = asyncio.create_task(self._supervised("claim", self._claim_loop.run))
         loops = [
-            claiming,
-            asyncio.create_task(self._supervised("look", self._looking.run)),
+            claim_task,
+            asyncio.create_task(self._supervised("look", self._poll_loop.run)),
             asyncio.create_task(self._supervised("prune", pruner.run)),
-            asyncio.create_task(self._supervised("batches", self._looking.close_batches)),
-            asyncio.create_task(self._lines.run()),
+            asyncio.create_task(self._supervised("batches", self._poll_loop.close_batches)),
+            asyncio.create_task(self._log_writer.run()),
             asyncio.create_task(self.stops.run()),
         ]
         if self._target.pooler == "none":
-            wakeup = Listener(
-                self._target, heard=self._on_heard, connected=self._claiming.want_all, random=self._random
+            listener = Listener(
+                self._target,
+                heard=self._on_notification,
+                connected=self._claim_loop.notify_all_due,
+                random=self._random,
             )
-            loops.append(asyncio.create_task(wakeup.run()))
+            loops.append(asyncio.create_task(listener.run()))
         if self._metering is not None:
             loops.append(asyncio.create_task(self._metering.run(MonitorQueries(self._database).clock_ahead_s)))
         log.info("worker started", holder=self.holder, kinds=len(self._handlers), database=self._target.shown)
         try:
             await self._stopping.wait()
-            self._asides.begin(self._registry.beat(self._slots.running, facts=self._facts(), draining=True, now=True))
-            await self._drain(claiming)
+            self._background.start(
+                self._registration.refresh(self._slots.running, facts=self._facts(), draining=True, now=True)
+            )
+            await self._drain(claim_task)
         except asyncio.CancelledError:
             self.stop(now=True)
-            await self._drain(claiming)
+            await self._drain(claim_task)
             raise
         finally:
-            await cancel_and_wait({*loops, completing, *self._asides.tasks})
+            await cancel_and_wait({*loops, completer_task, *self._background.tasks})
 
-    async def _say_farewell(self, heart: HeartbeatThread) -> None:
-        if len(self._crew) and not self._options.ends_process:
-            # Whoever cancelled this had no patience with threads that go on. They may not outlive their leases (I2).
-            log.warning("the worker was cut off while jobs run; its heart stays with them", jobs=len(self._crew))
+    async def _sign_off(self, heartbeat: HeartbeatThread) -> None:
+        if len(self._executor) and not self._options.ends_process:
+            # `run` was cancelled while handler threads are still running. The heartbeat thread stays, so that they
+            # cannot outlive their leases.
+            log.warning("the worker was cut off while jobs run; its heart stays with them", jobs=len(self._executor))
         else:
-            await heart.stop_beating()
+            await heartbeat.stop()
         with contextlib.suppress(RotaError, OSError):
-            async with asyncio.timeout(FAREWELL_S):
-                await self._lines.write()
-                await self.stops.say()
+            async with asyncio.timeout(SHUTDOWN_WRITES_S):
+                await self._log_writer.write()
+                await self.stops.send()
                 await self._store.awake(self.holder)
-                await self._registry.leave()
+                await self._registration.leave()
 
     async def _warm(self) -> None:
-        # Ends that are commits of their own keep the whole pool busy.
+        # Completions that each need their own commit keep the whole pool busy.
         alone = any(handler.kind.ends_alone and handler.kind.limit for handler in self._handlers.values())
         connections = self._options.job_pool_size if alone else BUSY_CONNECTIONS
         try:
             async with asyncio.timeout(WARM_S):
                 await self._store.warm(self.holder, connections=connections)
         except Exception as error:
-            # The loops meet the same trouble; they say so, and try again.
+            # The loops will hit the same error, log it and retry.
             log.info("the worker starts with cold connections", error=str(error) or type(error).__name__)
 
     @property
     def running(self) -> Mapping[str, int]:
-        """How many jobs of each kind run here now."""
+        """The number of jobs that are running in this worker, by kind."""
         return self._slots.running
 
     def allow(self, kind: str, allowance: Callable[[], int]) -> None:
-        """Bounds how many jobs of a kind may run here by more than its slots; asked before each claim, so the answer
-        may change at any time. Call `look_again` when it grows."""
+        """Adds a dynamic concurrency limit for a kind, on top of its `limit`.
+
+        Args:
+            kind: The name of the kind.
+            allowance: Returns how many jobs of the kind may run in this worker. It is called before each claim, so its
+                value may change at any time. Call `look_again` when it grows.
+        """
         self._slots.allowances[kind] = allowance
 
     def stands(self, standing: Callable[[], ExecCapacity]) -> None:
-        """Tells this worker how it stands with exec servers; asked once a second, and said to people with its row."""
-        self._standing = standing
+        """Sets the source of the exec-server capacity that this worker reports. `App.worker()` calls this.
+
+        Args:
+            standing: Returns the current capacity. It is called about once a second, and the value is stored in the
+                worker's row of `rota.servers`, where operators can see it.
+        """
+        self._exec_capacity = standing
 
     def _facts(self) -> ServerFacts:
-        bound = {name: one.kind.urgent_priority for name, one in self._handlers.items() if one.kind.cpu_bound}
+        cpu_bound_kinds = {
+            name: handler.kind.urgent_priority for name, handler in self._handlers.items() if handler.kind.cpu_bound
+        }
         return ServerFacts(
-            self._slots.cpus if bound else 0, self._slots.cpus_kept, bound,
-            None if self._standing is None else self._standing(),
+            self._slots.cpus if cpu_bound_kinds else 0, self._slots.cpus_reserved, cpu_bound_kinds,
+            None if self._exec_capacity is None else self._exec_capacity(),
         )  # fmt: skip
 
     async def _unclaimed(self, call: Call) -> int:
-        """How many jobs that no worker has claimed go before a call of a job of this worker."""
-        kinds = [] if self._standing is None else kinds_of(call.service, self._standing())
+        """Returns how many unclaimed jobs are ahead of an exec call made by one of this worker's jobs."""
+        kinds = [] if self._exec_capacity is None else kinds_of(call.service, self._exec_capacity())
         if not kinds or call.name is None:
             return 0
         try:
             return sum((await self._store.unclaimed(JobId(UUID(call.name)), kinds=kinds)).values())
         except (RotaError, OSError):
-            # The place in the want-books alone is better than none.
+            # The position in the exec server's queue alone is better than no position.
             return 0
 
     def look_again(self) -> None:
-        """Asks the queue again what is due, because something here has changed. From the loop's thread."""
-        self._claiming.want_all()
+        """Makes the worker check for due jobs immediately. Call it from the event loop's thread."""
+        self._claim_loop.notify_all_due()
 
     def _supervised(self, name: str, loop: Callable[[Backoff], Awaitable[None]]) -> Coroutine[None, None, None]:
-        return supervised(name, loop, stopping=self._stopping, random=self._random, failed=self._claiming.kick)
+        return supervised(name, loop, stopping=self._stopping, random=self._random, failed=self._claim_loop.wake)
 
-    def _on_heard(self, said: str) -> None:
-        if said == f"!{self.holder}":
-            self._asides.begin(self._looking.look())
-        elif said in self._handlers:
-            self._claiming.want(said)
+    def _on_notification(self, message: str) -> None:
+        if message == f"!{self.holder}":
+            self._background.start(self._poll_loop.poll())
+        elif message in self._handlers:
+            self._claim_loop.notify_due(message)
 
-    def _on_overlap(self, overlap_s: float) -> None:
+    def _count_overlap(self, overlap_s: float) -> None:
         if self._metering is not None:
             self._metering.meters.overlap_s += overlap_s
 
-    # Stopping
+    # Callbacks for the heartbeat thread, and shutdown
 
-    def _from_heart(self, call: Callable[..., None], *args: object) -> None:
-        with contextlib.suppress(RuntimeError):  # the loop has closed
+    def _call_on_loop(self, call: Callable[..., None], *args: object) -> None:
+        with contextlib.suppress(RuntimeError):  # The loop has closed.
             if self.loop is not None:
                 self.loop.call_soon_threadsafe(call, *args)
 
-    async def _renew_from_heart(self, renewals: Sequence[Renewal]) -> Answers:
+    async def _renew_through_pool(self, renewals: Sequence[Renewal]) -> Answers:
         if self.loop is None or not self.loop.is_running() or self._disconnected:
             raise DatabaseAway("The worker has stopped.")
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(self._store.renew(renewals), self.loop))
 
-    def _cancelled(self, job_id: JobId) -> None:
-        self._crew.note_cancel(job_id)
-        self._from_heart(self._crew.cancel, job_id)
+    def _on_cancelled(self, job_id: JobId) -> None:
+        self._executor.record_cancel(job_id)
+        self._call_on_loop(self._executor.cancel, job_id)
 
-    def _last_words(self, stuck: Lease) -> FinalWrites:
+    def _final_writes(self, stuck: Lease) -> FinalWrites:
         self._slots.open = False
-        return self._ending.with_these(self._crew.last_words(stuck))
+        return self._pending.add_to_final_writes(self._executor.final_writes(stuck))
 
-    def _wrote_last(self, states: Mapping[JobId, State]) -> None:
+    def _on_final_writes(self, states: Mapping[JobId, State]) -> None:
         if self._metering is not None:
             failed = [job_id for job_id, state in states.items() if state is State.FAILED]
-            self._metering.failed_last(self._crew.kind_of(job_id) or self._ending.kind_of(job_id) for job_id in failed)
+            self._metering.failed_last(
+                self._executor.kind_of(job_id) or self._pending.kind_of(job_id) for job_id in failed
+            )
 
-    async def _drain(self, claiming: asyncio.Task[None]) -> None:
-        """Three phases: nothing new is claimed; what runs may end; what does not is given back without a try."""
-        # A claim that is under way brings jobs, and they want to be given back; on a dead line it may never end.
-        await asyncio.wait({claiming}, timeout=CLAIM_PATIENCE_S)
-        if len(self._crew):
-            log.info("worker stops: waiting for its jobs", jobs=len(self._crew), at_most_s=self._options.stop_grace_s)
-        hurry = asyncio.create_task(self._hurry.wait())
-        idle = asyncio.create_task(self._crew.wait_idle())
-        await asyncio.wait({hurry, idle}, timeout=self._options.stop_grace_s, return_when=asyncio.FIRST_COMPLETED)
-        hurry.cancel()
-        self._crew.give_back_all()
-        await asyncio.wait({idle}, timeout=CANCEL_PATIENCE_S)
+    async def _drain(self, claim_task: asyncio.Task[None]) -> None:
+        """Shuts down in three phases: stop claiming, wait for running jobs, then give back the rest without a try."""
+        # A claim in flight may return jobs that must be given back. On a dead connection it may never return.
+        await asyncio.wait({claim_task}, timeout=CLAIM_WAIT_S)
+        if len(self._executor):
+            log.info(
+                "worker stops: waiting for its jobs", jobs=len(self._executor), at_most_s=self._options.stop_grace_s
+            )
+        force = asyncio.create_task(self._force.wait())
+        idle = asyncio.create_task(self._executor.wait_idle())
+        await asyncio.wait({force, idle}, timeout=self._options.stop_grace_s, return_when=asyncio.FIRST_COMPLETED)
+        force.cancel()
+        self._executor.give_back_all()
+        await asyncio.wait({idle}, timeout=CANCEL_WAIT_S)
         if not self._options.ends_process:
-            # A program that goes on keeps its leases until the threads have ended; the heart sees to it.
+            # The process lives on, so it keeps its leases until the threads end. The heartbeat thread enforces them.
             await idle
         idle.cancel()
-        self._ending.hand_over()
+        self._pending.flush()
         await self._completer.flush(timeout_s=FLUSH_S)
-        left = self._crew.unstoppable()
-        if left:
-            # Threads that go on. Their jobs may start elsewhere a moment after this process has ended, and it ends
-            # before that however long the rest of the stop takes.
-            end = threading.Timer(FENCE_WAIT_S * LAST_WORDS, os._exit, (FENCE_EXIT,))
-            end.daemon = True
-            end.start()
-            self._leases.gone_by(lease_clock() + FENCE_WAIT_S * LAST_WORDS + GONE_S)
-            self._completer.add([transitions.give_back(job, wait_s=FENCE_WAIT_S) for job in left])
+        stuck_jobs = self._executor.running_jobs()
+        if stuck_jobs:
+            # These threads did not stop. Their jobs may start elsewhere after FENCE_WAIT_S, so the process must exit
+            # before then, however long the rest of the shutdown takes.
+            exit_timer = threading.Timer(FENCE_WAIT_S * FINAL_WRITES_SHARE, os._exit, (FENCE_EXIT,))
+            exit_timer.daemon = True
+            exit_timer.start()
+            self._leases.exit_by(lease_clock() + FENCE_WAIT_S * FINAL_WRITES_SHARE + EXIT_MARGIN_S)
+            self._completer.add([transitions.give_back(job, wait_s=FENCE_WAIT_S) for job in stuck_jobs])
             await self._completer.flush(timeout_s=FENCE_WAIT_S)

@@ -1,4 +1,4 @@
-"""The loops of a worker: what is done aside is not lost."""
+"""A worker's best-effort background tasks."""
 
 import asyncio
 
@@ -6,17 +6,17 @@ from rota.errors import DatabaseAway
 from rota.worker.io import tasks
 
 
-async def test_what_is_done_aside_is_kept_until_it_is_done_and_may_find_the_database_away() -> None:
-    asides, go_on, done = tasks.BackgroundTasks(), asyncio.Event(), []
+async def test_a_background_task_is_kept_until_done_and_its_database_error_is_ignored() -> None:
+    background, go_on, done = tasks.BackgroundTasks(), asyncio.Event(), []
 
     async def work() -> None:
         await go_on.wait()
         done.append(True)
         raise DatabaseAway("It restarts.")
 
-    asides.begin(work())
-    assert len(asides.tasks) == 1
+    background.start(work())
+    assert len(background.tasks) == 1
     go_on.set()
     async with asyncio.timeout(30):
-        await asyncio.gather(*asides.tasks)
-    assert done and not asides.tasks
+        await asyncio.gather(*background.tasks)
+    assert done and not background.tasks

@@ -1,10 +1,12 @@
-"""A child process that runs jobs of `isolation="process"`, one at a time: `python -m rota.worker.io.execution.child FD
-PARENT`.
+"""The child process that runs jobs with `isolation="process"`, one at a time.
 
-It speaks to its worker over a socket, imports handlers by name, and ends when the worker does. It decides nothing: the
-worker does, and kills it when it must. One thing it sees to alone, because its worker may stand still (SIGSTOP, a
-machine that swaps): when the job's lease is over it kills itself with all that it started (I2). Where the handler keeps
-it from doing so, the system does, by a timer, and its keeper sees to the rest (`child_keeper`).
+The worker starts it as `python -m rota.worker.io.execution.child FD PARENT` and talks to it over a socket. The child
+imports handlers by name, and exits when the worker does. The worker makes all decisions, and kills the child when it
+must.
+
+There is one exception, because the worker may be suspended (SIGSTOP, a swapping machine): when the job's lease expires,
+the child kills itself and its descendants. If the handler prevents that, a kernel timer kills the child, and its
+subreaper (`child_subreaper`) kills the rest.
 """
 
 import importlib
@@ -63,24 +65,24 @@ from rota.worker.io.execution.job_logger import log_failure
 
 READ_BYTES = 1 << 20
 GUARD_STEP_S = 0.25
-TREE_S = 0.1
-"""How long before the end of a lease a child begins to kill what it has started, and then itself."""
+KILL_LEAD_S = 0.1
+"""How long before its lease expires a child starts to kill its descendants, and then itself."""
 _handlers: dict[tuple[HandlerPath, str], Handler] = {}
 
 
 class ChildHost(Host):
     """The host of a handler's context in a child process. It forwards the handler's calls to the worker."""
 
-    def __init__(self, wire: socket.socket, stopping: threading.Event, guard: "_Guard") -> None:
-        self._wire = wire
+    def __init__(self, sock: socket.socket, stopping: threading.Event, guard: "_DeadlineGuard") -> None:
+        self._sock = sock
         self._stopping = stopping
         self._guard = guard
         self._lock = threading.Lock()
-        self._counting = threading.Lock()
+        self._log_lock = threading.Lock()
         self._log: JobLog | None = None
-        self._answers = threading.Condition()
-        self._open: set[int] = set()
-        self._told: dict[int, Answered] = {}
+        self._reply_arrived = threading.Condition()
+        self._pending_calls: set[int] = set()
+        self._replies: dict[int, Answered] = {}
         self._calls = 0
         self.logs = ChildLogs(self.send)
         self._schema = "rota"
@@ -97,21 +99,21 @@ class ChildHost(Host):
         """The holder of the job's lease."""
         return self._holder
 
-    def begin(self, order: Run) -> None:
+    def begin(self, request: Run) -> None:
         """Prepares for the next job."""
         self.reset()
-        self._schema, self._holder = order.schema, order.holder
-        self._log = JobLog(order.job().lease)
+        self._schema, self._holder = request.schema, request.holder
+        self._log = JobLog(request.job().lease)
 
     def end(self) -> None:
-        """Says how many lines were dropped, if any were."""
-        with self._counting:
+        """Closes the job's log, and reports how many records were dropped, if any."""
+        with self._log_lock:
             if self._log is not None:
-                self._say(self._log.close(now=lease_clock()))
+                self._send_log(self._log.close(now=lease_clock()))
             self._log = None
 
     def closing(self) -> bool:
-        """Tells the worker that the handler writes the job's end itself; False if it has to stop."""
+        """Notifies the worker that the handler is about to write its success. Returns False if the job must stop."""
         if self.should_stop():
             return False
         self.send(Closing())
@@ -131,124 +133,124 @@ class ChildHost(Host):
         If the lease has expired, this kills the process. After a suspension, the handler may get here before the guard
         thread wakes up.
         """
-        self._guard.look()
+        self._guard.check()
         return self._stopping.is_set()
 
     @property
     def stopping(self) -> bool:
-        """Whether the worker has asked the job to end."""
+        """Whether the worker has asked the job to stop."""
         return self._stopping.is_set()
 
     def progressed(self, progress: Any | None) -> bool:
-        """Tells the worker that the job moved."""
+        """Reports progress to the worker."""
         self.send(ProgressReported(progress))
         return True
 
     def commands(self) -> Commands:
-        """Nobody with an event loop: a child process speaks to its worker alone."""
+        """Raises SettingsError: a child process has no event loop for `ctx.exec`."""
         raise SettingsError(NOT_IN_A_CHILD)
 
     def sessions(self) -> Sessions:
-        """Nobody: a child process speaks to its worker alone."""
+        """Raises SettingsError: a child process cannot open sessions."""
         raise SettingsError(NO_SESSIONS_IN_A_CHILD)
 
     def run_call(self, call: Call) -> Completed:
-        """Has the worker run a command, and waits for its answer."""
-        with self._answers:
+        """Asks the worker to run a command, and waits for the reply."""
+        with self._reply_arrived:
             self._calls += 1
             number = self._calls
-            self._open.add(number)
+            self._pending_calls.add(number)
         try:
             try:
                 self.send(asks(number, call))
             except (TypeError, ValueError, OverflowError) as error:
                 raise ExecRefused(f"{call.service!r} was not run: its arguments cannot be sent ({error}).") from None
-            with self._answers:
-                self._answers.wait_for(lambda: number in self._told or self.should_stop())
-                answer = self._told.get(number)
+            with self._reply_arrived:
+                self._reply_arrived.wait_for(lambda: number in self._replies or self.should_stop())
+                answer = self._replies.get(number)
         finally:
-            with self._answers:
-                self._open.discard(number)
-                self._told.pop(number, None)
+            with self._reply_arrived:
+                self._pending_calls.discard(number)
+                self._replies.pop(number, None)
         if answer is None:
-            raise LeaseLost(f"Job {call.name} must stop: its lease is over, or somebody cancelled it.")
+            raise LeaseLost(f"Job {call.name} must stop: it has lost its lease or was cancelled.")
         return completed(answer)
 
     def answer(self, answer: Answered | None = None) -> None:
-        """Hands an answer to the thread that waits for it; None: all who wait should look whether to stop."""
-        with self._answers:
-            if answer is not None and answer.number in self._open:
-                self._told[answer.number] = answer
-            self._answers.notify_all()
+        """Delivers a reply to the thread that waits for it. None only wakes all waiters to check for a stop."""
+        with self._reply_arrived:
+            if answer is not None and answer.number in self._pending_calls:
+                self._replies[answer.number] = answer
+            self._reply_arrived.notify_all()
 
     def store_log(self, level: str, event: str, fields: dict[str, Any]) -> None:
-        """Tells the worker a line that the handler logged."""
-        with self._counting:
-            # A thread that a job left behind speaks for nobody.
+        """Sends a `ctx.log` record to the worker."""
+        with self._log_lock:
+            # Ignore records from threads that outlive their job.
             if self._log is not None:
-                self._say(self._log.say(level, event, fields, now=lease_clock()))
+                self._send_log(self._log.say(level, event, fields, now=lease_clock()))
 
-    def _say(self, line: LogEntry | None) -> None:
-        if line is not None:
-            self.send(LogWritten(line.number, line.said_at, line.level, line.event, line.fields))
+    def _send_log(self, entry: LogEntry | None) -> None:
+        if entry is not None:
+            self.send(LogWritten(entry.number, entry.said_at, entry.level, entry.event, entry.fields))
 
     def send(self, message: ProgressReported | LogWritten | Logged | Closing | Ready | Asks) -> None:
-        """Sends a message; the handler's threads may do so at once."""
+        """Sends a message to the worker. Thread-safe."""
         self._send(frame(message))
 
-    def send_last(self, ended: RunEnded) -> None:
-        """Sends how the job ended."""
-        self._send(last_frame(ended))
+    def send_last(self, report: RunEnded) -> None:
+        """Sends the job's final message."""
+        self._send(last_frame(report))
 
     def _send(self, data: bytes) -> None:
         with self._lock:
-            self._wire.sendall(data)
+            self._sock.sendall(data)
 
 
 def main(fd: int, parent: int) -> None:
-    """Serves until the worker closes the socket."""
+    """Runs jobs until the worker closes the socket."""
     if sys.platform == "linux":
         child_subreaper.fork(worker=parent, wire=fd)
-    # The worker alone decides when this process stops, whoever signals its group.
+    # Only the worker decides when this process stops, so signals sent to its group are ignored.
     signals.take_no_notice()
     flush.by_lines()
-    wire = socket.socket(fileno=fd)
-    stopping, orders, guard = threading.Event(), _Orders(), _Guard()
-    host = ChildHost(wire, stopping, guard)
-    threading.Thread(target=_read, args=(wire, stopping, host, orders, guard), name="rota-orders", daemon=True).start()
+    sock = socket.socket(fileno=fd)
+    stopping, mailbox, guard = threading.Event(), _JobMailbox(), _DeadlineGuard()
+    host = ChildHost(sock, stopping, guard)
+    threading.Thread(target=_read, args=(sock, stopping, host, mailbox, guard), name="rota-orders", daemon=True).start()
     threading.Thread(target=guard.run, name="rota-guard", daemon=True).start()
     host.send(Ready(os.getpid()))
-    while (order := orders.next()) is not None:
-        ended = host.with_run_state(_run(order, host))
-        # Once its worker knows of the end, this process may be killed at any time.
+    while (request := mailbox.next()) is not None:
+        report = host.with_run_state(_run(request, host))
+        # Flush first: once the worker has the final message, this process may be killed at any time.
         flush.flush()
         guard.set(None)
         host.end()
-        host.send_last(ended)
+        host.send_last(report)
 
 
-class _Orders:
-    """The order that the reading thread hands to the main thread."""
+class _JobMailbox:
+    """Passes the next job from the reader thread to the main thread."""
 
     def __init__(self) -> None:
         self._condition = threading.Condition()
-        self._order: Run | None = None
+        self._request: Run | None = None
         self._closed = False
 
-    def put(self, order: Run | None) -> None:
+    def put(self, request: Run | None) -> None:
         with self._condition:
-            self._order, self._closed = order, order is None
+            self._request, self._closed = request, request is None
             self._condition.notify()
 
     def next(self) -> Run | None:
         with self._condition:
-            self._condition.wait_for(lambda: self._order is not None or self._closed)
-            order, self._order = self._order, None
-            return order
+            self._condition.wait_for(lambda: self._request is not None or self._closed)
+            request, self._request = self._request, None
+            return request
 
 
-class _Guard:
-    """Ends this process when the lease of its job is over, whatever its worker does."""
+class _DeadlineGuard:
+    """Kills this process when its job's lease expires, even if the worker is unresponsive."""
 
     def __init__(self) -> None:
         self._condition = threading.Condition()
@@ -256,21 +258,21 @@ class _Guard:
         self._timer = KillTimer()
 
     def set(self, deadline: float | None) -> None:
-        """A job begins, or ends (None)."""
+        """Sets the deadline when a job starts, or clears it with None when the job ends."""
         with self._condition:
             self._deadline = deadline
             self._timer.set(inf if deadline is None else deadline)
             self._condition.notify()
 
     def move(self, deadline: float) -> None:
-        """The lease of the job that runs was extended."""
+        """Updates the deadline after the running job's lease was renewed."""
         with self._condition:
             if self._deadline is not None:
                 self._deadline = deadline
                 self._timer.set(deadline)
 
-    def look(self) -> None:
-        """Ends this process if the lease of the job that runs is over."""
+    def check(self) -> None:
+        """Kills this process if the running job's lease has expired."""
         deadline = self._deadline
         if deadline is not None and lease_clock() >= deadline:
             kill_own_tree()
@@ -280,27 +282,29 @@ class _Guard:
             while True:
                 self._condition.wait_for(lambda: self._deadline is not None)
                 while self._deadline is not None:
-                    left = self._deadline - TREE_S - lease_clock()
+                    left = self._deadline - KILL_LEAD_S - lease_clock()
                     if left <= 0:
                         kill_own_tree()
-                    # In short steps: a wait does not count while the machine sleeps, and the lease does.
+                    # Wait in short steps: the lease clock runs while the machine sleeps, but a timeout does not.
                     self._condition.wait(min(left, GUARD_STEP_S))
 
 
-def _read(wire: socket.socket, stopping: threading.Event, host: ChildHost, orders: _Orders, guard: _Guard) -> None:
+def _read(
+    sock: socket.socket, stopping: threading.Event, host: ChildHost, mailbox: _JobMailbox, guard: _DeadlineGuard
+) -> None:
     frames = Frames()
-    while data := wire.recv(READ_BYTES):
+    while data := sock.recv(READ_BYTES):
         for message in frames.feed(data):
             match message:
                 case Begin():
                     sys.path[:] = message.sys_path
                     host.logs.worker = message.logs
                 case Run():
-                    # Here, for what is said of this job may come right behind it.
+                    # Reset in this thread, because further messages about this job may follow immediately.
                     stopping.clear()
                     host.begin(message)
                     guard.set(message.deadline)
-                    orders.put(message)
+                    mailbox.put(message)
                 case Until():
                     guard.move(message.deadline)
                 case Stop():
@@ -312,30 +316,32 @@ def _read(wire: socket.socket, stopping: threading.Event, host: ChildHost, order
                     host.yield_asked = message.asked
                 case _:
                     pass
-    # The worker is gone. What runs here has no lease any more.
+    # The worker is gone, so the running job has no lease any more.
     os._exit(0)
 
 
-def _run(order: Run, host: ChildHost) -> RunEnded:
+def _run(request: Run, host: ChildHost) -> RunEnded:
     try:
-        handler = host.handler = _loaded(order, host)
+        handler = host.handler = _get_handler(request, host)
     except BaseException as error:
-        return _failed(order, host, error, f"The handler of kind {order.kind!r} cannot be loaded in a child process: ")
+        return _failed(
+            request, host, error, f"The handler of kind {request.kind!r} cannot be loaded in a child process: "
+        )
     try:
-        payload = handler.decode(order.payload)
+        payload = handler.decode(request.payload)
     except PayloadError as error:
         return RunEnded(error=str(error), final=True)
     try:
-        job, variables = order.job(), copy_context()
+        job, variables = request.job(), copy_context()
         variables.run(enter_job, job)
-        tracing.stand_in(order.trace, variables)
+        tracing.stand_in(request.trace, variables)
         returned = variables.run(handler.call, Context(job, payload, host=host), payload)
     except Yielded:
         returned = Yield()
     except BaseException as error:
         outcome = transitions.handler_outcome(None, error)
         if not isinstance(error, NotNow):
-            return structs.replace(_failed(order, host, error), final=isinstance(outcome, Fail))
+            return structs.replace(_failed(request, host, error), final=isinstance(outcome, Fail))
         returned = outcome
     outcome = transitions.handler_outcome(returned, None)
     if isinstance(outcome, Fail) and outcome is not returned:  # The result cannot be stored.
@@ -343,40 +349,40 @@ def _run(order: Run, host: ChildHost) -> RunEnded:
     return outcome_message(outcome) if isinstance(outcome, HandlerOutcome) else RunEnded(result=outcome)
 
 
-def _failed(order: Run, host: ChildHost, error: BaseException, head: str = "") -> RunEnded:
-    """Logs the exception here, where its traceback is, unless it only ends a job that has to stop."""
-    text = head + transitions.describe_error(error)
+def _failed(request: Run, host: ChildHost, error: BaseException, prefix: str = "") -> RunEnded:
+    """Logs an exception here, where its traceback is, unless the job is being stopped. Returns the final message."""
+    text = prefix + transitions.describe_error(error)
     if not host.stopping:
         variables = copy_context()
-        tracing.stand_in(order.trace, variables)
-        variables.run(log_failure, order.job(), error, text=text)
+        tracing.stand_in(request.trace, variables)
+        variables.run(log_failure, request.job(), error, text=text)
     return RunEnded(error=text, error_type=tracing.error_type(error))
 
 
-def _loaded(order: Run, host: ChildHost) -> Handler:
-    """The handler; while its program is loaded, which may take long, the job counts as one that moves."""
-    key = order.target, order.kind
+def _get_handler(request: Run, host: ChildHost) -> Handler:
+    """Returns the job's handler. The first import may be slow, so progress is reported while it runs."""
+    key = request.target, request.kind
     if key not in _handlers:
-        there = threading.Event()
-        threading.Thread(target=_move_until, args=(there, host), name="rota-loading", daemon=True).start()
+        loaded = threading.Event()
+        threading.Thread(target=_report_progress_until, args=(loaded, host), name="rota-loading", daemon=True).start()
         try:
-            _handlers[key] = _handler(*key)
+            _handlers[key] = _import_handler(*key)
         finally:
             host.logs.program_imported()
-            there.set()
+            loaded.set()
     return _handlers[key]
 
 
-def _move_until(there: threading.Event, host: ChildHost) -> None:
+def _report_progress_until(loaded: threading.Event, host: ChildHost) -> None:
     for _ in range(round(START_S_MAX / MOVES_S)):
         host.progressed(None)
-        if there.wait(MOVES_S):
+        if loaded.wait(MOVES_S):
             return
 
 
-def _handler(target: HandlerPath, kind: str) -> Handler:
+def _import_handler(target: HandlerPath, kind: str) -> Handler:
     if target.main_path is not None:
-        # As multiprocessing does it: the main file under another name, so that its `if __name__` part does not run.
+        # Like multiprocessing, run the main file under another name, so that its `if __name__` block is skipped.
         found: Any = runpy.run_path(target.main_path, run_name="__rota_child__")[target.name]
     else:
         found = importlib.import_module(target.module)

@@ -1,8 +1,9 @@
-"""Makes a child process log as its worker does.
+"""Makes a child process log the way its worker does.
 
-A child imports the handler's module, which repeats any set-up that the program makes at that import. The worker
-describes its own set-up, and the child compares. If the child has all of it, the child writes its lines itself. If
-not, as when the program configures logging in `main()`, the child sends them to the worker, which logs them.
+A child imports the handler's module, which repeats any logging setup that the application does at import time. The
+worker describes its own setup, and the child compares. If the child has all of it, the child writes its records itself.
+If not, for example when the application configures logging in `main()`, the child sends its records to the worker,
+which logs them.
 """
 
 import contextlib
@@ -38,14 +39,14 @@ _STRUCTLOG: Final = "structlog"
 
 
 def describe() -> LogSetup:
-    """Describes the logging set-up of this process."""
+    """Describes the logging setup of this process."""
     state = log.state
     levels = {logger.name: logger.level for logger in all_loggers() if logger.level != logging.NOTSET}
     return LogSetup(state.log_format, state.log_level, state.packages, levels, logging.root.manager.disable, _parts())
 
 
 def _parts() -> frozenset[str]:
-    """Names each part of the program's set-up in a way that is equal across processes."""
+    """Names each part of the application's logging setup, in a way that is comparable across processes."""
     parts = set()
     for logger in all_loggers():
         parts |= {f"{logger.name} filter {_name(one)}" for one in logger.filters if not _name(one).startswith("rota.")}
@@ -82,10 +83,10 @@ class ChildLogs:
     """The logging of a child process.
 
     Args:
-        send: sends a message to the worker, from any thread.
+        send: Sends a message to the worker. It must be thread-safe.
 
     Attributes:
-        worker: the worker's set-up.
+        worker: The worker's logging setup.
     """
 
     def __init__(self, send: Callable[[Logged], None]) -> None:
@@ -96,7 +97,7 @@ class ChildLogs:
         self._forwarder: logging.Handler | None = None
 
     def program_imported(self) -> None:
-        """Follows the worker's set-up. Call it after each import of a handler."""
+        """Applies the worker's setup. Call it after each import of a handler."""
         worker = self.worker
         if self._forwarder is not None or not worker.parts <= _parts():
             self._forward_everything()
@@ -119,7 +120,7 @@ class ChildLogs:
         logging.root.addHandler(self._forwarder)
         log.state.sink = self._event
         if _STRUCTLOG in self.worker.parts or self.worker.packages is not None:
-            import structlog  # noqa: PLC0415 - only where the worker has loaded it
+            import structlog  # noqa: PLC0415 - only if the worker has loaded it
 
             structlog.configure(
                 processors=[structlog.contextvars.merge_contextvars, self._structlog_event],
@@ -138,7 +139,7 @@ class ChildLogs:
         exc_info = exc_info_of(record.exc_info) if record.exc_info and record.exc_info[1] is not None else None
         if exc_info is not None:
             attributes["exc_text"] = (record.exc_text or traceback_text(exc_info))[-MESSAGE_CHARS_MAX:]
-        # Handlers that a job has added here.
+        # The handlers that a job has added in this process have already written the record.
         done = {_handler_name(one) for one in handlers_of(logging.getLogger(record.name)) if is_programs(one)}
         self._forward("record", (attributes, _is_hooked(), done), exc_info)
 
@@ -174,7 +175,7 @@ class _Forwarder(FallbackHandler):
 
 
 class _NamedLogger:
-    """What structlog wraps in a child that forwards: it keeps the name given to `get_logger`."""
+    """The logger that structlog wraps in a forwarding child. It keeps the name passed to `get_logger`."""
 
     def __init__(self, name: Any = None, *_args: Any) -> None:
         self.name = name if isinstance(name, str) else None
@@ -186,7 +187,7 @@ def _portable(value: Any) -> Any:
 
 
 def replay(logged: Logged, job: ClaimedJob) -> None:
-    """Logs in the worker what its child process has sent. A failing handler or processor does not fail the job."""
+    """Logs a record from a child process in the worker. A failing log handler or processor does not fail the job."""
     try:
         parts, error = pickle.loads(logged.data)  # noqa: S301 - from the worker's own child
         exc_info = None if error is None else exc_info_of(error.rebuilt())
@@ -204,7 +205,7 @@ def replay(logged: Logged, job: ClaimedJob) -> None:
 
 
 def _replay_record(attributes: dict[str, Any], hooked: bool, done: set[str], *, exc_info: ExcInfo | None) -> None:
-    """`hooked`: a hook has seen the record in the child. `done`: the handlers that have written it there."""
+    """Logs a standard record. `hooked` means that a hook saw it in the child; `done` lists handlers that wrote it."""
     record = logging.makeLogRecord({**attributes, "exc_info": exc_info})
     logger = logging.getLogger(record.name)
     if not logger.isEnabledFor(record.levelno):

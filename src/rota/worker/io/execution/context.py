@@ -1,8 +1,4 @@
-"""What a handler gets as `ctx`: its job, and the ways to speak to the worker that runs it.
-
-It may be used from the handler's coroutine or from its thread. It holds no rules: the lease book and the dispatcher
-do.
-"""
+"""The `ctx` argument of a handler. It validates the handler's calls and forwards them to a `host.Host`."""
 
 from collections.abc import Callable, Generator
 from contextlib import AbstractAsyncContextManager
@@ -22,26 +18,26 @@ from rota.queue.new_job import describe, kind_of, payload_type_for
 from rota.queue.payloads.codec import cut_text, encode
 from rota.worker.io.execution.finish_with import FinishWith
 from rota.worker.io.execution.host import Host
-from rota.worker.io.execution.job_logger import JobLogger, job_events
+from rota.worker.io.execution.job_logger import JobLogger, job_logger
 
 NOT_IN_A_CHILD: Final = (
     "ctx.exec and ctx.run need an event loop, and a child process has none: use ctx.run_sync, or isolation='thread'."
 )
-NO_SESSIONS_IN_A_CHILD: Final = "ctx.session does not reach a child process: give sessions to an async handler."
-ONLY_IN_A_THREAD: Final = "ctx.run_sync is for plain functions: `await ctx.run(…)` in an async one."
+NO_SESSIONS_IN_A_CHILD: Final = "ctx.session is not available in a child process: use an async handler."
+ONLY_IN_A_THREAD: Final = "ctx.run_sync is for plain functions. In an async handler, use `await ctx.run(…)`."
 
 FOLLOW_UPS_MAX: Final = 10_000
-"""Jobs that may follow one: they are added in the transaction of its end, which should be short."""
+"""The most follow-up jobs of one job. They are enqueued in its completion's transaction, which should be short."""
 FACTS_BYTES_MAX: Final = 64 * 1024
-"""Of JSON in one progress: each heartbeat writes it anew."""
+"""The most JSON in one progress report. Each heartbeat writes all of it again."""
 
 
 class Yielded(BaseException):
-    """Raised by `ctx.yield_if_waiting`; no `except Exception` of a handler catches it."""
+    """Raised by `ctx.yield_if_waiting`. `except Exception` does not catch it."""
 
 
-class Noted:
-    """What `ctx.progress` and its like return: it is done, and may be awaited or not: one word for both worlds."""
+class OptionalAwait:
+    """Returned by `ctx.progress` and similar methods. Their work is already done, so awaiting this is optional."""
 
     __slots__ = ()
 
@@ -50,53 +46,56 @@ class Noted:
         yield
 
 
-_NOTED = Noted()
+_DONE = OptionalAwait()
 
 
 class Context:
-    """A handler's `ctx`.
+    """The first argument of a handler, usually named `ctx`.
+
+    It describes the running job, and lets the handler report progress, log, enqueue follow-up jobs and run commands.
+    The worker creates one for each try (attempt). It can be used from async and from synchronous handlers.
 
     Attributes:
-        job: the claimed job: id, kind, tenant, tries and so on.
-        payload: the decoded payload, as the handler's second argument.
+        job: The claimed job, with `id`, `kind`, `tenant`, `priority`, `tries`, `max_tries` and more.
+        payload: The decoded payload, which is also the handler's second argument.
     """
 
     __slots__ = ("_host", "job", "payload")
 
     def __init__(self, job: ClaimedJob, payload: Any, host: Host) -> None:
-        # No keyword: to call a class with one takes a dictionary, and this is made for every job.
+        # `host` is not keyword-only: calling a class with a keyword builds a dict, and this runs for every job.
         self.job = job
         self.payload = payload
         self._host = host
 
     @property
     def id(self) -> JobId:
-        """The job's id."""
+        """The job's ID."""
         return self.job.id
 
     @property
     def should_stop(self) -> bool:
-        """True once the worker wants this job to end: its lease is over, or somebody cancelled it.
+        """Whether the job must stop, because it has lost its lease, was cancelled, or its worker is shutting down.
 
-        A coroutine is stopped anyway; a thread or a child process has to look here now and then, and should return
-        soon: whatever it returns then, but for an outcome, is not taken for the job's result.
+        An async handler is cancelled automatically. A handler in a thread or child process should check this regularly
+        and return soon after it becomes true. From then on, a plain return value is not stored as the job's result.
         """
         return self._host.should_stop()
 
     @property
     def should_yield(self) -> bool:
-        """True while a job of this kind with a higher priority waits, and this one is the one to make room.
+        """Whether this job should free its slot for a waiting job of the same kind with a higher priority.
 
-        The worker looks about once a second. Return `rota.Yield()` at a good place: no try counts, and the job goes
-        back to its old place in the line.
+        The worker updates this about once a second. Return `rota.Yield()` at a convenient point: the job returns to its
+        old position in the queue, and no try is counted.
         """
         return self._host.yield_asked
 
-    def yield_if_waiting(self) -> Noted:
-        """Ends the handler here with `rota.Yield()` if `should_yield`; may be awaited and need not be."""
+    def yield_if_waiting(self) -> OptionalAwait:
+        """Ends the handler with `rota.Yield()` if `should_yield` is true. Awaiting the return value is optional."""
         if self._host.yield_asked:
             raise Yielded
-        return _NOTED
+        return _DONE
 
     def enqueue(
         self,
@@ -110,20 +109,29 @@ class Context:
         run_after: datetime | None = None,
         delay_s: float | None = None,
         max_tries: int | None = None,
-    ) -> Noted:
-        """Adds a job in the transaction that writes this job's success: both are there, or neither.
+    ) -> OptionalAwait:
+        """Enqueues a follow-up job in the same transaction as this job's success.
 
-        Nothing is added if the job fails, goes back to the queue, or has lost its lease. To add a job at once, whatever
-        becomes of this one, use `app.enqueue`.
+        Nothing is enqueued if this job fails, returns to the queue or loses its lease. To enqueue a job immediately,
+        whatever happens to this one, use `app.enqueue`.
 
         Args:
-            kind: a handler, or a kind by name.
-            payload: as for `app.enqueue`, and so are the others.
-            child: the new job is this one's child, which `app.cancel(…, children=True)` cancels with it.
+            kind: A handler, or the name of a kind (job type).
+            payload: The new job's input. It must be serializable as JSON.
+            child: Makes the new job a child of this one, so that `app.cancel(…, children=True)` cancels it too.
+            priority: Within a kind, jobs with a higher priority run first.
+            tenant: The tenant that the new job belongs to.
+            dedupe: A deduplication (uniqueness) key, as for `app.enqueue`.
+            run_after: The earliest time at which the new job may start.
+            delay_s: How many seconds the new job waits before it may start.
+            max_tries: Overrides the kind's maximum number of tries (attempts).
 
-        Returns: something that may be awaited and need not be. The new job has no id yet.
+        Returns:
+            An object that may be awaited but need not be. The new job has no ID yet.
 
-        Raises: PayloadError, EnqueueError.
+        Raises:
+            PayloadError: The payload cannot be stored.
+            EnqueueError: An argument is invalid, or this job already has 10,000 follow-up jobs.
         """
         name = kind_of(kind)
         job = describe(
@@ -133,99 +141,140 @@ class Context:
         )  # fmt: skip
         if len(self._host.follow_ups) >= FOLLOW_UPS_MAX:
             raise EnqueueError(
-                f"Job {self.job.id} is followed by {FOLLOW_UPS_MAX:,} jobs, and may not have more. "
-                "Add many with app.enqueue_many, or let one job add the next piece."
+                f"Job {self.job.id} is followed by {FOLLOW_UPS_MAX:,} jobs, which is the limit. "
+                "Use app.enqueue_many, or let a follow-up job enqueue the rest."
             )
         self._host.add_follow_up(job)
-        return _NOTED
+        return _DONE
 
     def finish_with(self, conn: Any, *, result: Any = None) -> FinishWith:
-        """Writes this job's success in a transaction of yours, together with your own data.
+        """Writes this job's success in your own transaction, so that it commits together with your data.
 
-        `async with ctx.finish_with(conn): …` writes it at the end of the block; `await ctx.finish_with(conn)` writes it
-        now, and your commit decides. In a plain handler it is `with ctx.finish_with(conn): …` or `.write()`. What
-        `ctx.enqueue` was told goes with it. The worker then writes nothing more, and what the handler returns is not
-        used. Commit soon: the lease is not renewed any more.
+        `async with ctx.finish_with(conn): …` writes the success at the end of the block. `await ctx.finish_with(conn)`
+        writes it immediately, and you commit. In a synchronous handler, use `with ctx.finish_with(conn): …` or
+        `ctx.finish_with(conn).write()`.
+
+        Jobs from `ctx.enqueue` are added in the same transaction. After the commit the worker writes nothing more, and
+        ignores the handler's return value. Commit soon, because the lease is not renewed after the write.
 
         Args:
-            conn: a connection as for `app.enqueue`, in a database that has Rota's schema.
-            result: the job's result.
+            conn: A connection of a type that `app.enqueue` accepts, to the database that has Rota's schema.
+            result: The job's result.
 
-        Raises (where it is written): LeaseLost if the lease is over or somebody cancelled the job; PayloadError;
-            EnqueueError for a connection that can have no transaction.
+        Returns:
+            An object to use with `async with`, `with`, `await` or `.write()`. Its `result` can be set inside the block.
+            The errors below are raised when it writes.
+
+        Raises:
+            LeaseLost: The lease is lost or the job was cancelled.
+            PayloadError: The result cannot be stored.
+            EnqueueError: The connection does not support transactions.
         """
         return FinishWith(conn, lease=self.job.lease, ending=self._host, result=result)
 
     @property
     def log(self) -> JobLogger:
-        """A logger whose lines carry the job's id, kind and epoch: `ctx.log.info("stored", bytes=7)`.
+        """A structured logger that adds the job's ID, kind and lease epoch: `ctx.log.info("stored", bytes=7)`.
 
-        They go where the program's logs go. From `info` up, the first thousand of a run also stay with the job, for
-        `rota jobs show ID --logs`.
+        Records go to the application's logs. The first thousand records of a run at level `info` or above are also
+        stored with the job, and `rota jobs show ID --logs` displays them.
         """
-        return job_events(self.job, keep=self._host.store_log)
+        return job_logger(self.job, keep=self._host.store_log)
 
-    def progress(self, fraction: float | None = None, text: str | None = None, **facts: Any) -> Noted:
-        """Says that the job moved: its lease follows (I4). Call it after each piece of work; it costs almost nothing.
+    def progress(self, fraction: float | None = None, text: str | None = None, **facts: Any) -> OptionalAwait:
+        """Reports progress, which keeps the job's lease alive (a heartbeat).
+
+        Call it after each piece of work; it is very cheap. A job that reports no progress for its kind's `lease_s` is
+        stopped as stalled.
 
         Args:
-            fraction: how much is done, 0 to 1.
-            text: what was done, in a few words; long texts are cut.
-            facts: anything else to keep with the job, such as a position to go on from after a crash.
+            fraction: How much of the work is done, from 0 to 1.
+            text: A short description of the current state. Long text is truncated.
+            **facts: Any other JSON values to store with the job, such as a position to resume from after a crash.
 
-        Returns: something that may be awaited and need not be.
+        Returns:
+            An object that may be awaited but need not be.
 
-        Raises: LeaseLost if the job must not go on; PayloadError if a fact cannot be stored.
+        Raises:
+            LeaseLost: The job must stop.
+            PayloadError: The facts cannot be stored as JSON, or exceed 64 KiB.
         """
         progress: dict[str, Any] | None = None
         if fraction is not None or text is not None or facts:
-            # A copy: it is written later, with that of other jobs, and the handler goes on with its lists and objects.
+            # Copy the values: they are written later, and the handler may change its objects in the meantime.
             progress = msgspec.json.decode(encode(facts, what="progress", bytes_max=FACTS_BYTES_MAX)) if facts else {}
             if fraction is not None:
                 progress["fraction"] = min(1.0, max(0.0, float(fraction)))
             if text is not None:
                 progress["text"] = cut_text(text, bytes_max=2000)
         if self._host.should_stop() or not self._host.progressed(progress):
-            raise LeaseLost(f"Job {self.job.id} must stop: its lease is over, or somebody cancelled it.")
-        return _NOTED
+            raise LeaseLost(f"Job {self.job.id} must stop: it has lost its lease or was cancelled.")
+        return _DONE
 
     # Commands on exec servers
 
     def exec(
         self, service: str, args: Args = (), *, stdin: Stdin | None = None, **options: Unpack[Options]
     ) -> AbstractAsyncContextManager[Run]:
-        """Runs a declared command in a slot of an exec server, with its output as it comes.
+        """Runs a declared command on an exec server, and streams its output. For async handlers.
 
-        Output and progress move the job's lease, and so does the limited wait for a slot. When the job is stopped, so
-        is the command. Where no slot comes within `wait_s`, NoSlot is raised; if the handler lets it through, the job
-        goes back for a minute and no try counts.
+        The command's output and progress keep the job's lease alive, and so does the bounded wait for a slot. If the
+        job is stopped, so is the command. The errors below are raised inside the `async with` block.
 
         Args:
-            service: what an exec server declares.
-            args: for the template of the service, by name or as a list.
-            stdin: bytes, a Path, an open binary file, or chunks.
-            options: see `rota.interfaces.commands.Options`; priority and tenant are the job's unless given.
+            service: The name of a service (command) that the exec server declares.
+            args: The values for the service's command template, by name or as a list.
+            stdin: The command's input: bytes, a `Path`, an open binary file, or an iterable of chunks.
+            **options: `env`, `priority`, `tenant`, `timeout_s`, `wait_s`, `check` and `output`. The priority and the
+                tenant default to the job's.
 
-        Returns: `async with ctx.exec(…) as run`, with `run.stdout`, `run.position()`, `run.cancel()`, `run.receipt`.
+        Returns:
+            A context manager. `async with ctx.exec(…) as run` provides `run.stdout`, `run.position()`, `run.cancel()`
+            and `run.receipt`.
 
-        Raises, in the block: ExecFailed, ExecLost, ExecRefused, ExecStopped, NoSlot; SettingsError.
+        Raises:
+            NoSlot: No slot became free within `wait_s`. If the handler does not catch this, the job is requeued for a
+                minute and no try is counted.
+            ExecFailed: The command failed.
+            ExecLost: The connection to the exec server was lost.
+            ExecRefused: The call is invalid. If the handler does not catch this, the job fails without a retry.
+            ExecStopped: The exec server is shutting down or full. Like `NoSlot`, this requeues the job.
+            SettingsError: No exec server is configured, or the handler runs in a child process.
         """
         return self._host.commands().exec(self._call(service, args, stdin, options))
 
     async def run(
         self, service: str, args: Args = (), *, input: Stdin | None = None, **options: Unpack[Options]
     ) -> Completed:
-        """Runs a command whole, for small work: `(await ctx.run("ocr", input=page)).output`. As `exec` otherwise."""
+        """Runs a command on an exec server and collects its output: `(await ctx.run("ocr", input=page)).output`.
+
+        Use it when the output is small. It raises the same errors as `exec`.
+
+        Args:
+            service: The name of a service that the exec server declares.
+            args: The values for the service's command template, by name or as a list.
+            input: The command's input, like `stdin` of `exec`.
+            **options: As for `exec`.
+
+        Returns:
+            The command's `output` and `receipt`.
+        """
         return await run_whole(self._host.commands(), self._call(service, args, input, options))
 
     def run_sync(
         self, service: str, args: Args = (), *, input: Stdin | None = None, **options: Unpack[Options]
     ) -> Completed:
-        """The same for handlers in threads and child processes: `ctx.run_sync("ocr", input=page).output`.
+        """The blocking form of `run`, for handlers in threads and child processes.
 
-        A child process has its worker make the call: an input that is no Path is handed over whole, at most 32 MiB.
+        It takes the same arguments and raises the same errors. In a child process, the worker makes the call on the
+        handler's behalf, so an input other than a `Path` is copied to the worker and is limited to 32 MiB.
 
-        Raises: as `exec`; LeaseLost once the job must stop.
+        Returns:
+            The command's `output` and `receipt`.
+
+        Raises:
+            LeaseLost: The job must stop.
+            SettingsError: The handler is async.
         """
         return self._host.run_call(self._call(service, args, input, options))
 
@@ -239,37 +288,45 @@ class Context:
         tenant: str | None = None,
         **options: Unpack[SessionOptions],
     ) -> AbstractAsyncContextManager[Session]:
-        """Opens a session on a runner: `async with ctx.session("video.compile") as s`, then `await s.stage(…)` and
-        its like. For async handlers.
+        """Opens a session on a runner: `async with ctx.session("video.compile") as s`. For async handlers.
 
-        This job is the session's execution: when its try ends, in whatever way, so do its sessions. One is open at a
-        time; another waits until it has ended. Waiting, ops and progress move the job's lease. Where no runner comes
-        within `wait_s`, NoRunner is raised; if the handler lets it through, the job goes back for a minute and no try
-        counts.
+        The session belongs to this try, and ends when the try ends for any reason. A job has one open session at a
+        time; a second one waits for the first to end. Waiting, ops (the steps of a session) and their progress keep the
+        job's lease alive. The errors below are raised on entering the block.
 
         Args:
-            job_type: such as `video.compile` or `video.analyze.extract`.
-            target: `CloudPool`, or `OrgRunner` for a machine of the tenant's own.
-            tenant: whose work it is; else the job's, or for the pool `default`.
-            options: see `rota.interfaces.sessions.SessionOptions`; priority is the job's unless given.
+            job_type: The type of work, such as `video.compile` or `video.analyze.extract`.
+            target: `CloudPool` for the shared runners, or `OrgRunner` for the tenant's own machines.
+            tenant: The tenant that the work is for. It defaults to the job's tenant, and on the pool then to `default`.
+            **options: `priority` (by default the job's), `wait_s`, `timeout_s`, `idle_s`, `name`, `spec`, `fontset` and
+                `output_bytes_max`.
 
-        Raises, at the start of the block: NoRunner, GatewayAbsent, GatewayAway, SessionLost; SettingsError.
+        Returns:
+            A context manager that provides the session, with methods such as `stage`.
+
+        Raises:
+            NoRunner: No runner took the session within `wait_s`. If the handler does not catch this, the job is
+                requeued for a minute and no try is counted.
+            GatewayAbsent: No gateway is configured, or its internal API is disabled.
+            GatewayAway: The gateway is unavailable.
+            SessionLost: The session ended before it could be used.
+            SettingsError: The handler runs in a child process, or a setting is invalid.
         """
         host, job = self._host, self.job
-        told: SessionOptions = {"priority": job.priority, **options}
-        ask = SessionRequest(
+        merged: SessionOptions = {"priority": job.priority, **options}
+        request = SessionRequest(
             job_type, target, tenant or job.tenant or org_of(target), execution_id=str(job.id),
-            iteration=str(job.lease.epoch), moved=lambda: _ignore(host.progressed(None)), **told,
+            iteration=str(job.lease.epoch), moved=lambda: _ignore(host.progressed(None)), **merged,
         )  # fmt: skip
-        return host.sessions().session(ask)
+        return host.sessions().session(request)
 
     def _call(self, service: str, args: Args, stdin: Stdin | None, options: Options) -> Call:
         host = self._host
-        told: Options = {"priority": self.job.priority, "tenant": self.job.tenant, **options}
+        merged: Options = {"priority": self.job.priority, "tenant": self.job.tenant, **options}
         return Call(
-            service, args, stdin, name=str(self.job.id), moved=lambda: _ignore(host.progressed(None)), **told
+            service, args, stdin, name=str(self.job.id), moved=lambda: _ignore(host.progressed(None)), **merged
         )  # fmt: skip
 
 
 def _ignore(_kept: bool) -> None:
-    """Who lost its lease is stopped in other ways."""
+    """Discards the result of `progressed`. A job that has lost its lease is stopped by other means."""

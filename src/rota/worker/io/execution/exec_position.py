@@ -1,6 +1,6 @@
-"""Calls of exec servers whose place in line is whole.
+"""Makes the queue position of an exec call include the jobs that no worker has claimed yet.
 
-The want-books hold what was claimed, the database what was not.
+An exec server only knows the calls of claimed jobs. The unclaimed jobs ahead of a call are counted in the database.
 """
 
 from collections.abc import Awaitable, Callable
@@ -11,11 +11,11 @@ from rota.interfaces.commands import Call, Commands, Run
 
 
 class ExecPositions:
-    """Implements `rota.interfaces.commands.Commands` over somebody who does the work.
+    """Wraps an implementation of `rota.interfaces.commands.Commands`.
 
     Args:
-        commands: runs the calls.
-        unclaimed: asked, for a call's place in line, how many jobs that nobody has claimed go before it.
+        commands: Runs the calls.
+        unclaimed: Returns how many unclaimed jobs are ahead of a call.
     """
 
     def __init__(self, commands: Commands, unclaimed: Callable[[Call], Awaitable[int]]) -> None:
@@ -23,5 +23,5 @@ class ExecPositions:
         self._unclaimed = unclaimed
 
     def exec(self, call: Call) -> AbstractAsyncContextManager[Run]:
-        """Hands the call on."""
+        """Runs the call, with a way to count the unclaimed jobs ahead of it."""
         return self._commands.exec(replace(call, unclaimed=lambda: self._unclaimed(call)))

@@ -1,9 +1,9 @@
-"""The jobs that run in this process: who runs which, how each is stopped, and what is said of it at its end.
+"""Runs a worker's claimed jobs, stops them when asked, and reports their completions.
 
-Every job's handler is called by a task of the line. A task takes the next job when one ends; only a job that waits for
-something brings another task into being, so a thousand jobs that never wait share one task.
+Claimed jobs wait in a backlog. One asyncio task takes them in order and calls their handlers. Another task is created
+only when a handler first suspends, so a thousand jobs that never suspend share one task.
 
-All methods are called from the event loop's thread, but for those that the heart calls.
+All methods run on the event loop's thread, except those marked as called from the heartbeat thread.
 """
 
 import asyncio
@@ -43,19 +43,20 @@ from rota.worker.io.leases.heartbeat import FENCE_WAIT_S, FinalWrites
 from rota.worker.io.leases.table import LockedLeaseTable
 from rota.worker.transitions import Write
 
-TURN_S: Final = 0.005
-"""How long jobs that never wait may keep the event loop before others get a turn."""
-ROUNDS_BETWEEN_TURNS: Final = 3
-"""Rounds of the event loop from an answer of the database, or an end, to the next statement. With one round between two
-turns, the database would have nothing to do for three of these."""
+TIME_SLICE_S: Final = 0.005
+"""How long jobs that never suspend may occupy the event loop before other tasks get to run."""
+ROUNDS_BETWEEN_SLICES: Final = 3
+"""Event-loop iterations between two time slices. It takes this many to get from a database reply, or the end of a run,
+to the next statement. With one iteration, the database would be idle for three slices.
+"""
 LOOP_BLOCKED_S: Final = 0.2
-"""An event loop that has not answered for so long, when a lease is about to end, is taken for blocked."""
+"""When a lease is about to expire, an event loop that has not responded for this long counts as blocked."""
 THREADS_MAX: Final = 1000
-"""Threads of one process, whatever its limits add up to; each is made when it is needed first."""
-CHILDREN_IDLE_MAX: Final = 16
-"""Warm child processes that are kept; each takes the memory of one Python with the program's imports."""
+"""The most handler threads in one process, whatever the limits add up to. They are created on demand."""
+IDLE_CHILDREN_MAX: Final = 16
+"""The most idle child processes to keep. Each uses the memory of an interpreter with the application imported."""
 
-LOSS_WORDS: Final = {
+LOSS_EVENTS: Final = {
     Loss.STALLED: "job stalled: the worker stopped a job that made no progress",
     Loss.UNWRITTEN: "job heartbeat not written for the lease time; stopped here",
     Loss.TAKEN: "job lost its lease to another server; stopped here",
@@ -92,7 +93,7 @@ class Executor:
         handlers: Mapping[str, Handler],
         *,
         leases: LockedLeaseTable,
-        lines: LogWriter,
+        log_writer: LogWriter,
         random: Random,
         store: Store,
         cancel_grace_s: float,
@@ -104,122 +105,124 @@ class Executor:
         self._handlers = handlers
         self._leases = leases
         self._random = random
-        self._lines = lines
-        self._lost = lost
+        self._log_writer = log_writer
+        self._on_lost = lost
         self._metering = metering
         self._tracer = tracing.tracer()
-        self._surroundings = WorkerServices(
-            leases, lines, store.database.target.schema, store.holder, commands, sessions
+        self._services = WorkerServices(
+            leases, log_writer, store.database.target.schema, store.holder, commands, sessions
         )
         self._store = store
         self._cancel_grace_s = cancel_grace_s
         self._running: dict[JobId, JobRun] = {}
         self._asked_to_yield: set[str] = set()
-        """Kinds of which some job was asked to yield."""
-        self._line: deque[JobRun] = deque()
-        """Jobs whose handlers have not been called yet."""
+        """The kinds of which some job was asked to yield."""
+        self._backlog: deque[JobRun] = deque()
+        """Claimed jobs whose handlers have not been called yet."""
         self._tasks: set[asyncio.Task[None]] = set()
         self._idle = asyncio.Event()
         self._idle.set()
         threads = sum(h.kind.limit for h in handlers.values() if not h.is_async and h.kind.isolation != "process")
         in_children = sum(h.kind.limit for h in handlers.values() if h.kind.isolation == "process")
-        self._children = ProcessPool(idle_max=min(in_children, CHILDREN_IDLE_MAX))
+        self._pool = ProcessPool(idle_max=min(in_children, IDLE_CHILDREN_MAX))
         self._threads = ThreadPoolExecutor(min(max(threads, 1), THREADS_MAX), thread_name_prefix="rota-job")
 
     def __len__(self) -> int:
         return len(self._running)
 
     def start(self, claimed: Iterable[ClaimedJob], *, sent_at: float) -> list[ClaimedJob]:
-        """Runs claimed jobs, in their order.
+        """Starts claimed jobs in order.
 
         Args:
-            claimed: what the queue gave.
-            sent_at: the clock before the claim was sent.
+            claimed: The result of a claim.
+            sent_at: The lease clock just before the claim was sent.
 
-        Returns: those that are not begun, because a run of theirs is under way here under the very same lease.
+        Returns:
+            The jobs that were skipped because this worker already has a run under the same lease.
         """
-        book, handlers, running, line = self._leases.book, self._handlers, self._running, self._line
-        first_s, seen, again, late = inf, None, [], []
+        table, handlers, runs, backlog = self._leases.table, self._handlers, self._running, self._backlog
+        first_s, seen, duplicates, late = inf, None, [], []
         with self._leases.lock:
             waited_s = lease_clock() - sent_at
             for job in claimed:
                 handler = handlers[job.kind]
                 kind = handler.kind
-                held = book.grant(job.lease, lease_s=kind.lease_s, heartbeat_s=kind.heartbeat_s, sent_at=sent_at)
+                held = table.grant(job.lease, lease_s=kind.lease_s, heartbeat_s=kind.heartbeat_s, sent_at=sent_at)
                 if held is None:
-                    again.append(job)
+                    duplicates.append(job)
                     continue
-                known = running.get(job.lease.job_id)
-                if known is not None and known.job.lease == job.lease:  # it has lost this lease, and is about to stop
-                    book.drop(job.lease)
-                    again.append(job)
+                known = runs.get(job.lease.job_id)
+                # That run has lost this lease and is about to stop.
+                if known is not None and known.job.lease == job.lease:
+                    table.drop(job.lease)
+                    duplicates.append(job)
                     continue
-                if transitions.begins_too_late(left_s=kind.lease_s - waited_s, lease_s=kind.lease_s):
-                    # The warden must not learn this deadline: it may have passed, and the warden would kill at once.
-                    held.unbegun = True
+                if transitions.starts_too_late(left_s=kind.lease_s - waited_s, lease_s=kind.lease_s):
+                    # Hide this deadline from the watchdog. It may have passed, which would get the worker killed.
+                    held.unstarted = True
                     late.append(job)
                     continue
-                started = running[job.lease.job_id] = JobRun(job, handler, held, self._surroundings)
-                line.append(started)
+                started = runs[job.lease.job_id] = JobRun(job, handler, held, self._services)
+                backlog.append(started)
                 if kind is not seen:
-                    first_s, seen = min(first_s, book.first_look_s(kind.lease_s, kind.heartbeat_s)), kind
-            self._leases.granted(look_by=sent_at + first_s)
+                    first_s, seen = min(first_s, table.first_check_s(kind.lease_s, kind.heartbeat_s)), kind
+            self._leases.granted(check_by=sent_at + first_s)
         for job in late:
-            self.on_ended(job.kind, self._too_late(job, left_s=handlers[job.kind].kind.lease_s - waited_s))
-        if line:
+            self.on_ended(job.kind, self._give_back_late(job, left_s=handlers[job.kind].kind.lease_s - waited_s))
+        if backlog:
             self._idle.clear()
             self._add_task()
-        return again
+        return duplicates
 
     async def wait_idle(self) -> None:
-        """Returns when no job runs."""
+        """Waits until no job is running."""
         await self._idle.wait()
 
     def give_back(self, jobs: Iterable[ClaimedJob]) -> None:
-        """Stops these jobs; those that have not ended by themselves go back to the queue without a try."""
+        """Stops these jobs. Those that do not complete anyway are requeued without counting a try."""
         for job in jobs:
-            running = self._running.get(job.id)
-            if running is not None:
-                running.given_back = True
-                running.stop()
+            run = self._running.get(job.id)
+            if run is not None:
+                run.given_back = True
+                run.stop()
 
     def give_back_all(self) -> None:
-        """The same with every job."""
-        self.give_back(self.unstoppable())
+        """Stops and requeues all running jobs, like `give_back`."""
+        self.give_back(self.running_jobs())
 
-    def unstoppable(self) -> list[ClaimedJob]:
-        """The jobs that still run, because their threads do not end."""
-        return [running.job for running in self._running.values()]
+    def running_jobs(self) -> list[ClaimedJob]:
+        """Returns the running jobs. After `give_back_all`, these are the ones whose threads did not stop."""
+        return [run.job for run in self._running.values()]
 
     def lose(self, lease: Lease, loss: Loss) -> None:
-        """Stops a job that may not go on; safe to repeat."""
-        running = self._running.get(lease.job_id)
-        if running is None or running.job.lease != lease:
+        """Stops a job whose lease is lost or about to expire. Idempotent."""
+        run = self._running.get(lease.job_id)
+        if run is None or run.job.lease != lease:
             return
-        if running.loss is None:
-            running.loss = loss
-            log.warning(LOSS_WORDS[loss], job_id=str(lease.job_id), kind=running.job.kind, epoch=lease.epoch)
+        if run.loss is None:
+            run.loss = loss
+            log.warning(LOSS_EVENTS[loss], job_id=str(lease.job_id), kind=run.job.kind, epoch=lease.epoch)
             if self._metering is not None and loss is not Loss.STALLED:
                 self._metering.meters.lost(loss)
-        running.stop()
+        run.stop()
 
     def cancel(self, job_id: JobId) -> None:
-        """Stops a job that somebody cancelled: told once, it has the grace to end by itself. Safe to repeat."""
-        self.note_cancel(job_id)
-        running = self._running.get(job_id)
-        if running is not None and running.stop_seen_at is None:
-            running.stop()
+        """Asks a cancelled job to stop, once; it then has the grace period to end. Idempotent."""
+        self.record_cancel(job_id)
+        run = self._running.get(job_id)
+        if run is not None and run.stop_handled_at is None:
+            run.stop()
 
     def full(self, free: Collection[str]) -> list[FullKind]:
-        """The kinds that run and are not among those with a free slot, with the least urgent job of each."""
-        running: dict[str, list[int]] = {}
+        """Returns the running kinds that are not in `free`, each with its job count and lowest priority."""
+        by_kind: dict[str, list[int]] = {}
         for one in self._running.values():
             if one.job.kind not in free:
-                running.setdefault(one.job.kind, []).append(one.job.priority)
-        return [FullKind(kind, len(priorities), min(priorities)) for kind, priorities in running.items()]
+                by_kind.setdefault(one.job.kind, []).append(one.job.priority)
+        return [FullKind(kind, len(priorities), min(priorities)) for kind, priorities in by_kind.items()]
 
-    def make_room(self, urgent: Mapping[str, Sequence[int]]) -> None:
-        """Asks jobs to yield to more urgent ones that wait, by kind, and takes back what was asked of others."""
+    def request_yields(self, urgent: Mapping[str, Sequence[int]]) -> None:
+        """Asks jobs to yield to the waiting priorities given by kind, and withdraws requests that are obsolete."""
         for kind in urgent.keys() | self._asked_to_yield:
             jobs = [one for one in self._running.values() if one.job.kind == kind]
             asked = transitions.yielding(urgent.get(kind, ()), [one.job for one in jobs])
@@ -227,274 +230,278 @@ class Executor:
                 one.ask_to_yield(one.job.id in asked)
         self._asked_to_yield = set(urgent)
 
-    async def shut(self) -> None:
-        """Ends the child processes, and lets go of the threads; those that are busy end with the process."""
-        await self._children.close()
+    async def close(self) -> None:
+        """Ends the child processes and shuts down the thread pool. Busy threads end only with the process."""
+        await self._pool.close()
         self._threads.shutdown(wait=False, cancel_futures=True)
 
-    # For the heart
+    # Called from the heartbeat thread
 
-    def note_cancel(self, job_id: JobId) -> None:
-        """Notes that somebody cancelled a job, so that its time runs also while the event loop is blocked. Nothing
-        stops a thread but the end of its process, and it has the same grace. Safe to repeat."""
-        running = self._running.get(job_id)
-        if running is None or running.cancel_asked:
+    def record_cancel(self, job_id: JobId) -> None:
+        """Starts the grace period of a cancelled job, even while the event loop is blocked. Idempotent.
+
+        A job in a thread gets the same grace period, although only exiting the process can force it to stop.
+        """
+        run = self._running.get(job_id)
+        if run is None or run.cancel_asked:
             return
-        running.kill_after_s = self._cancel_grace_s
-        running.cancel_asked = True
+        run.kill_after_s = self._cancel_grace_s
+        run.cancel_asked = True
         self._leases.cancelled(job_id, ends_at=lease_clock() + self._cancel_grace_s + KILL_GRACE_S)
 
     def is_stuck(self, lease: Lease, *, since: float) -> bool:
-        """Whether a job that was told to stop, first at `since`, runs in a way that only ending the process ends."""
-        running = self._running.get(lease.job_id)
-        if running is None or running.job.lease != lease:
+        """Returns whether only exiting the process can stop a job that was first asked to stop at `since`."""
+        run = self._running.get(lease.job_id)
+        if run is None or run.job.lease != lease:
             return False
-        if running.in_thread:
+        if run.in_thread:
             return True
-        # A process that stood still finds its leases over, and its event loop wants a moment to take up the order.
-        seen = since if running.stop_seen_at is None else running.stop_seen_at
+        # A process that resumes after a suspension finds its leases expired. Its event loop needs a moment to handle
+        # the request to stop.
+        seen = since if run.stop_handled_at is None else run.stop_handled_at
         return lease_clock() - seen > LOOP_BLOCKED_S
 
-    def last_words(self, stuck: Lease) -> FinalWrites:
-        """What to write before this process ends because of that job. No job takes another step after this, in child
-        processes neither: they would go on under jobs that are given back."""
-        # First who runs: whoever finds its lease abandoned ends without a word.
-        everybody = list(self._running.values())
+    def final_writes(self, stuck: Lease) -> FinalWrites:
+        """Freezes all jobs, and returns what to write before the process exits because of the stuck one.
+
+        No job takes another step after this call. That includes jobs in child processes, which would otherwise keep
+        running after they were given back.
+        """
+        # List the runs first: a run that finds its lease abandoned ends without a completion.
+        runs = list(self._running.values())
         self._leases.abandon()
-        children = [child for running in everybody if (child := running.child) is not None]
+        children = [child for run in runs if (child := run.child) is not None]
         for child in children:
-            child.hold()
-        # A tree takes a while to be killed, and what it started would outlive this process.
+            child.suspend()
+        # Killing a process tree takes a while, and what a child started would otherwise outlive this process.
         killing = threading.Thread(target=kill_all, args=(children,), name="rota-kill", daemon=True)
         killing.start()
-        last = FinalWrites([], [], killing)
+        final = FinalWrites([], [], killing)
         named = self._running.get(stuck.job_id)
-        stepping = self._leases.slate.stepping
+        stepping = self._leases.watchdog_state.stepping
         if named is not None and not named.in_thread and stepping is not None:
-            # The event loop is blocked, and not by the job whose lease happens to end first.
-            stuck = next((one.job.lease for one in everybody if one.job.id.bytes == stepping), stuck)
-        for running in everybody:
-            job = running.job
-            if job.lease == stuck and running.cancel_asked:
-                last.finishes.append(Finish(job.lease, Outcome.CANCELLED, how=TryEnd.FENCED))
+            # Blame the job that is blocking the event loop, not the one whose lease happens to expire first.
+            stuck = next((one.job.lease for one in runs if one.job.id.bytes == stepping), stuck)
+        for run in runs:
+            job = run.job
+            if job.lease == stuck and run.cancel_asked:
+                final.finishes.append(Finish(job.lease, Outcome.CANCELLED, how=TryEnd.FENCED))
             elif job.lease == stuck:
-                kind = running.handler.kind
-                last.finishes.append(
+                kind = run.handler.kind
+                final.finishes.append(
                     transitions.could_not_stop(job, kind=kind, random=self._random, gone_in_s=FENCE_WAIT_S)
                 )
             else:
-                last.releases.append(transitions.give_back(job, wait_s=FENCE_WAIT_S))
+                final.releases.append(transitions.give_back(job, wait_s=FENCE_WAIT_S))
             if job.lease == stuck and self._metering is not None:
                 self._metering.fenced(job.kind)
-        return last
+        return final
 
     def kind_of(self, job_id: JobId) -> str | None:
-        """The kind of a job that runs here."""
-        running = self._running.get(job_id)
-        return None if running is None else running.job.kind
+        """Returns the kind of a running job, or None if it is not running here."""
+        run = self._running.get(job_id)
+        return None if run is None else run.job.kind
 
-    # Running
+    # Running jobs
 
     def _add_task(self) -> None:
-        """One more task for the line, if it has jobs."""
-        if self._line:
-            task = asyncio.get_running_loop().create_task(self._work_off())
+        """Creates another task to work through the backlog, unless that is empty."""
+        if self._backlog:
+            task = asyncio.get_running_loop().create_task(self._run_backlog())
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
-    async def _work_off(self) -> None:
-        task, line, began = asyncio.current_task(), self._line, lease_clock()
+    async def _run_backlog(self) -> None:
+        task, backlog, began = asyncio.current_task(), self._backlog, lease_clock()
         assert task is not None, "this is a task"
-        turn_ends = began + TURN_S
-        while line:
-            running = line.popleft()
-            running.task = task
-            ended = await self._run(running, now=began)
+        slice_ends = began + TIME_SLICE_S
+        while backlog:
+            run = backlog.popleft()
+            run.task = task
+            ended = await self._run(run, now=began)
             if self._metering is not None:
-                self._metering.ran(running.job.kind, ended - began)
+                self._metering.ran(run.job.kind, ended - began)
             began = ended
             while task.cancelling():
-                # The order was for that job; the task goes on with the next.
+                # The cancellation was meant for that job. The task continues with the next one.
                 task.uncancel()
-            if ended > turn_ends:
-                for _ in range(ROUNDS_BETWEEN_TURNS):
+            if ended > slice_ends:
+                for _ in range(ROUNDS_BETWEEN_SLICES):
                     await asyncio.sleep(0)
                 began = lease_clock()
-                turn_ends = began + TURN_S
+                slice_ends = began + TIME_SLICE_S
 
-    async def _run(self, running: JobRun, *, now: float) -> float:
-        """Runs one job. Returns: the clock at its end."""
+    async def _run(self, run: JobRun, *, now: float) -> float:
+        """Runs one job and reports its completion. Returns the lease clock at the end of the run."""
         write: Write | None = None
         try:
             try:
-                write = await self._outcome(running, now=now)
+                write = await self._outcome(run, now=now)
             except Exception as error:
-                # The program's own types may raise while a payload is read or a result is written: the jobs behind in
-                # the line have no part in it.
-                job = running.job
+                # The application's own types may raise while a payload is decoded or a result is encoded. That must not
+                # affect the other jobs in the backlog.
+                job = run.job
                 log.exception("try failed around its handler", job_id=str(job.id), kind=job.kind, tries=job.tries)
-                if running.span is not None:
-                    running.span.error_type = tracing.error_type(error)
-                write = transitions.settle(job, kind=running.handler.kind, error=error, random=self._random)
-            self._surroundings.end_if_forked()
-            if running.written is not None:
-                write = await self._unless_ended(running, running.written, write)
+                if run.span is not None:
+                    run.span.error_type = tracing.error_type(error)
+                write = transitions.settle(job, kind=run.handler.kind, error=error, random=self._random)
+            self._services.end_if_forked()
+            if run.written is not None:
+                write = await self._after_finish_with(run, run.written, write)
             if write is not None:
-                kind = running.handler.kind
-                write = transitions.completed(
-                    write, kind=kind, progress=running.held.progress, follow_ups=running.follow_ups
-                )
+                kind = run.handler.kind
+                write = transitions.completed(write, kind=kind, progress=run.held.progress, follow_ups=run.follow_ups)
         finally:
-            running.task = None
-            lease = running.job.lease
-            if self._running.get(lease.job_id) is running:
-                # Else its lease was lost, and this worker has claimed the job anew before the handler came to its end.
+            run.task = None
+            lease = run.job.lease
+            if self._running.get(lease.job_id) is run:
+                # Otherwise the lease was lost, and this worker claimed the job again before the handler ended.
                 del self._running[lease.job_id]
-            # The run is over now, whenever that is written.
+            # The run ends now, no matter when its completion is written.
             now = lease_clock()
-            if running.started:
-                ended_at = running.held.ends(now=now)
-                self._lines.close(lease)
-                if running.held.deadline == 0.0:
-                    self._lost(lease, ended_at)
+            if run.started:
+                ended_at = run.held.mark_ended(now=now)
+                self._log_writer.close(lease)
+                if run.held.deadline == 0.0:
+                    self._on_lost(lease, ended_at)
             else:
-                running.held.unbegun = True
-            if running.span is not None:
-                self._end_span(running.span, write)
+                run.held.unstarted = True
+            if run.span is not None:
+                self._end_span(run.span, write)
             if write is None:
                 self._leases.drop([lease])
-            self.on_ended(running.job.kind, write)
+            self.on_ended(run.job.kind, write)
             if not self._running:
                 self._idle.set()
         return now
 
     def _begin_span(self, tracer: tracing.Tracer, job: ClaimedJob) -> tracing.RunSpan:
-        facts: dict[str, str | int] = {"messaging.message.id": str(job.id), "rota.epoch": job.lease.epoch}
-        return tracer.begin(job.kind, trace=job.trace, tries=job.tries, facts=facts)
+        attributes: dict[str, str | int] = {"messaging.message.id": str(job.id), "rota.epoch": job.lease.epoch}
+        return tracer.begin(job.kind, trace=job.trace, tries=job.tries, facts=attributes)
 
     def _end_span(self, span: tracing.RunSpan, write: Write | None) -> None:
         if isinstance(write, Finish):
-            went_wrong = write.outcome in (Outcome.FAILED, Outcome.RETRY)
-            span.end(write.outcome, error=(write.error or "") if went_wrong else None)
+            failed = write.outcome in (Outcome.FAILED, Outcome.RETRY)
+            span.end(write.outcome, error=(write.error or "") if failed else None)
         else:
             span.end("lost" if write is None else "returned", error="The lease was lost" if write is None else None)
 
-    def _too_late(self, job: ClaimedJob, *, left_s: float) -> Write:
+    def _give_back_late(self, job: ClaimedJob, *, left_s: float) -> Write:
         log.warning(
             "job given back unbegun: little of its lease was left", job_id=str(job.id), kind=job.kind, left_s=left_s
         )
-        return transitions.give_back_unbegun(job, kind=self._handlers[job.kind].kind)
+        return transitions.give_back_unstarted(job, kind=self._handlers[job.kind].kind)
 
-    async def _outcome(self, running: JobRun, *, now: float) -> Write | None:
-        job, handler = running.job, running.handler
-        left_s = running.held.deadline - now
-        if left_s <= 0 or running.ordered_to_stop:
-            return self._stopped(running)
-        if transitions.begins_too_late(left_s=left_s, lease_s=handler.kind.lease_s):
-            return self._too_late(job, left_s=left_s)
+    async def _outcome(self, run: JobRun, *, now: float) -> Write | None:
+        job, handler = run.job, run.handler
+        left_s = run.held.deadline - now
+        if left_s <= 0 or run.stop_requested:
+            return self._on_stopped(run)
+        if transitions.starts_too_late(left_s=left_s, lease_s=handler.kind.lease_s):
+            return self._give_back_late(job, left_s=left_s)
         if left_s < transitions.RENEW_SHARE * handler.kind.lease_s:
-            running.progressed(None)
-        running.started = True
-        running.span = None if self._tracer is None else self._begin_span(self._tracer, job)
+            run.progressed(None)
+        run.started = True
+        run.span = None if self._tracer is None else self._begin_span(self._tracer, job)
         if handler.kind.isolation == "process":
-            return await self._child_outcome(running)
+            return await self._child_outcome(run)
         try:
             payload = handler.decode(job.payload)
         except PayloadError as error:
-            if running.span is not None:
-                running.span.error_type = tracing.error_type(error)
-            return transitions.unfit(job, error)
+            if run.span is not None:
+                run.span.error_type = tracing.error_type(error)
+            return transitions.invalid_payload(job, error)
         variables = copy_context()
         variables.run(enter_job, job)
-        if running.span is not None:
-            running.span.around(variables)
+        if run.span is not None:
+            run.span.around(variables)
         try:
-            returned = await running.call(payload, variables=variables, threads=self._threads, waits=self._add_task)
+            returned = await run.call(payload, variables=variables, threads=self._threads, on_suspend=self._add_task)
         except (asyncio.CancelledError, Stopped):
-            return self._stopped(running)
+            return self._on_stopped(run)
         except Yielded:
             returned = Yield()
         except GeneratorExit:
-            # The event loop closes, and this with it.
+            # The event loop is closing, and this coroutine with it.
             raise
         except BaseException as error:
-            return self._raised(running, error)
-        if running.stop_seen and not isinstance(returned, HandlerOutcome):
-            return self._stopped(running)
+            return self._on_error(run, error)
+        if run.stop_seen and not isinstance(returned, HandlerOutcome):
+            return self._on_stopped(run)
         return transitions.settle(job, kind=handler.kind, returned=returned, random=self._random)
 
-    def _raised(self, running: JobRun, error: BaseException) -> Write | None:
-        job = running.job
-        if running.must_stop():
-            return self._stopped(running)
+    def _on_error(self, run: JobRun, error: BaseException) -> Write | None:
+        job = run.job
+        if run.must_stop():
+            return self._on_stopped(run)
         if isinstance(error, NotNow):
             log.info("job goes back: it cannot run now", job_id=str(job.id), kind=job.kind, reason=str(error))
         else:
-            self._failed(running, error)
-        return transitions.settle(job, kind=running.handler.kind, error=error, random=self._random)
+            self._log_failure(run, error)
+        return transitions.settle(job, kind=run.handler.kind, error=error, random=self._random)
 
-    def _failed(self, running: JobRun, error: BaseException, *, text: str | None = None) -> None:
-        """Logs the exception that has ended a try, within the try's span."""
+    def _log_failure(self, run: JobRun, error: BaseException, *, text: str | None = None) -> None:
+        """Logs the exception that ended a try, inside the try's span."""
         variables = copy_context()
-        if running.span is not None:
-            running.span.around(variables)
-            running.span.error_type = tracing.error_type(error)
-        variables.run(log_failure, running.job, error, text=text)
+        if run.span is not None:
+            run.span.around(variables)
+            run.span.error_type = tracing.error_type(error)
+        variables.run(log_failure, run.job, error, text=text)
 
-    async def _unless_ended(self, running: JobRun, written: Written, write: Write | None) -> Write | None:
-        """What is left to write of a job whose success its handler wrote: nothing, if that was committed."""
-        lease = running.job.lease
+    async def _after_finish_with(self, run: JobRun, written: Written, write: Write | None) -> Write | None:
+        """Returns what is left to write after `ctx.finish_with`: nothing, if the handler's transaction committed."""
+        lease = run.job.lease
         try:
             if not written.sure:
                 (row,) = await self._store.show(lease.job_id)
                 if row.state is State.LEASED and row.lease_epoch == lease.epoch:
-                    kind = running.handler.kind
-                    return transitions.not_committed(running.job, kind=kind, write=write, random=self._random)
+                    kind = run.handler.kind
+                    return transitions.not_committed(run.job, kind=kind, write=write, random=self._random)
             if written.batch_id is not None:
                 await self._store.close_batches([written.batch_id])
         except (RotaError, OSError, ValueError, asyncio.CancelledError) as error:
-            # If it was not committed, its lease runs out.
+            # If the transaction did not commit, the lease expires and the job is retried.
             log.warning("the end of a job could not be looked at", job_id=str(lease.job_id), error=str(error))
         return None
 
-    async def _child_outcome(self, running: JobRun) -> Write | None:
-        job, kind = running.job, running.handler.kind
+    async def _child_outcome(self, run: JobRun) -> Write | None:
+        job, kind = run.job, run.handler.kind
         self._add_task()
-        noted = self._leases.slate.begins_apart(job.id)
+        entry = self._leases.watchdog_state.add(job.id)
         try:
-            ended = await run_in_child(running, self._children)
+            report = await run_in_child(run, self._pool)
         except (asyncio.CancelledError, ChildDied) as error:
-            if running.must_stop():
-                return self._stopped(running)
-            ended = RunEnded(error=str(error) or "The job was cancelled by its worker")
-            self._failed(running, error, text=ended.error)
+            if run.must_stop():
+                return self._on_stopped(run)
+            report = RunEnded(error=str(error) or "The job was cancelled by its worker")
+            self._log_failure(run, error, text=report.error)
         finally:
-            self._leases.slate.ended_apart(noted)
-        running.follow_ups = ended.follow_ups
-        if ended.written:
-            running.written = Written(None if ended.batch_id is None else BatchId(ended.batch_id), ended.sure)
-        if running.must_stop() and (ended.error is not None or ended.told):
-            return self._stopped(running)
-        if running.span is not None and ended.error_type is not None:
-            running.span.error_type = ended.error_type
-        return transitions.settle_child(job, kind=kind, ended=ended, random=self._random)
+            self._leases.watchdog_state.remove(entry)
+        run.follow_ups = report.follow_ups
+        if report.written:
+            run.written = Written(None if report.batch_id is None else BatchId(report.batch_id), report.sure)
+        if run.must_stop() and (report.error is not None or report.told):
+            return self._on_stopped(run)
+        if run.span is not None and report.error_type is not None:
+            run.span.error_type = report.error_type
+        return transitions.settle_child(job, kind=kind, ended=report, random=self._random)
 
-    def _stopped(self, running: JobRun) -> Write | None:
-        if self._leases.book.abandoned:
-            # The heart has given it back, and writes alone.
+    def _on_stopped(self, run: JobRun) -> Write | None:
+        if self._leases.table.abandoned:
+            # The heartbeat thread is giving the job back, and must be the only writer.
             return None
-        if self._metering is not None and running.loss is Loss.STALLED:
-            self._metering.meters.stalled(running.job.kind, how="killed" if running.killed else "stopped")
+        if self._metering is not None and run.loss is Loss.STALLED:
+            self._metering.meters.stalled(run.job.kind, how="killed" if run.killed else "stopped")
         return transitions.stopped(
-            running.job,
-            kind=running.handler.kind,
+            run.job,
+            kind=run.handler.kind,
             why=transitions.Stop(
-                loss=running.loss,
-                cancel_asked=running.cancel_asked,
-                given_back=running.given_back,
-                over=lease_clock() >= running.held.deadline - running.held.rest_s,
-                started=running.started,
-                killed=running.killed,
+                loss=run.loss,
+                cancel_asked=run.cancel_asked,
+                given_back=run.given_back,
+                over=lease_clock() >= run.held.deadline - run.held.rest_s,
+                started=run.started,
+                killed=run.killed,
             ),
             random=self._random,
         )

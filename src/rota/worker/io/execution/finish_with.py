@@ -1,8 +1,10 @@
-"""`ctx.finish_with(conn)`: the job's success, written in the handler's own transaction on its own data.
+"""Implements `ctx.finish_with(conn)`, which writes a job's success in the handler's own transaction.
 
-Both commit together or neither does. It is fenced by epoch as every end is (I3), and refused where somebody asked to
-cancel the job: LeaseLost then ends the block, and with it the handler's transaction. From the moment it is written the
-lease is not renewed, because the row belongs to the handler's transaction until that ends.
+The success and the handler's data commit together or not at all. Like every completion, the write is fenced by the
+lease epoch. It is also rejected if the job was cancelled. In both cases LeaseLost is raised, which rolls back the
+handler's transaction.
+
+The lease is not renewed after the write, because the handler's transaction then holds the lock on the job's row.
 """
 
 from collections.abc import AsyncIterator, Generator, Iterator, Sequence
@@ -23,57 +25,58 @@ from rota.queue.key_order import has_keys, split_follow_ups
 from rota.queue.payloads.codec import encode
 
 
-class Ending(Protocol):
-    """What runs the job, as its end by the handler's own hand needs it."""
+class FinishHost(Protocol):
+    """The part of `host.Host` that `FinishWith` uses."""
 
     @property
     def schema(self) -> str:
-        """Rota's schema in the handler's database."""
+        """The PostgreSQL schema of Rota's tables."""
         ...
 
     @property
     def holder(self) -> Holder | None:
-        """Whose lease it is; None: anybody's."""
+        """The holder of the job's lease, or None if it is not checked."""
         ...
 
     @property
     def follow_ups(self) -> Sequence[NewJob]:
-        """The jobs that are added with the success."""
+        """The jobs to enqueue together with the success."""
         ...
 
     def closing(self) -> bool:
-        """Renews the lease no more; False if it is not held, or if the job has to stop."""
+        """Stops renewing the lease. Returns False if the lease is lost or the job must stop."""
         ...
 
     def takes(self, finish: Finish) -> bool:
-        """Whether it keeps this success itself, because its queue is in no database; False: write it with SQL."""
+        """Returns True if the host stores this success itself, so that no SQL must be run."""
         ...
 
     def ended(self, *, batch_id: BatchId | None, sure: bool) -> None:
-        """Notes that the success was written; `sure`: and committed."""
+        """Records that the success was written, and whether it is known to have committed."""
         ...
 
 
 class FinishWith:
-    """What `ctx.finish_with` returns.
+    """The object that `ctx.finish_with` returns.
 
-    `async with` (in a plain handler `with`) writes the success at the end of the block, and opens a transaction for the
-    block where the connection has none. `await` writes it now; in a plain handler `write()` does.
+    With `async with` (or `with`, in a synchronous handler), the success is written at the end of the block. A
+    transaction is opened around the block if the connection is not in one. With `await` (or `write()`), the success is
+    written immediately.
 
     Attributes:
-        result: the job's result; it may be set within the block.
+        result: The job's result. It may be set inside the block.
     """
 
-    __slots__ = ("_block", "_conn", "_ending", "_lease", "result")
+    __slots__ = ("_block", "_conn", "_host", "_lease", "result")
 
-    def __init__(self, conn: Any, *, lease: Lease, ending: Ending, result: Any) -> None:
+    def __init__(self, conn: Any, *, lease: Lease, ending: FinishHost, result: Any) -> None:
         self.result = result
         self._conn = conn
         self._lease = lease
-        self._ending = ending
+        self._host = ending
         self._block: Any = None
 
-    # In a coroutine
+    # Async handlers
 
     def __await__(self) -> Generator[Any, Any, None]:
         return self._write().__await__()
@@ -91,59 +94,62 @@ class FinishWith:
     @asynccontextmanager
     async def _written_after(self) -> AsyncIterator[None]:
         committed = False
-        async with together(self._conn, block=True) as own:
+        async with together(self._conn, block=True) as owns_transaction:
             yield
             await self._write()
-            # Only here: psycopg's transaction swallows its Rollback.
-            committed = own
+            # Set this inside the block, because psycopg's transaction swallows its Rollback exception.
+            committed = owns_transaction
         if committed:
-            self._ending.ended(batch_id=None, sure=True)
+            self._host.ended(batch_id=None, sure=True)
 
     async def _write(self) -> None:
         schema, finish = self._begin(), self._finish()
-        if self._ending.takes(finish):
+        if self._host.takes(finish):
             return
-        end = one_end(finish, unless_cancelled=True, holder=self._ending.holder)
+        args_of_finish = one_end(finish, unless_cancelled=True, holder=self._host.holder)
 
         async def run(name: str, args: Sequence[Any]) -> list[Row]:
             return await fetch_on(self._conn, _sql(name, schema), args, schema=schema)
 
         async with together(self._conn) as committed:
-            after = self._ending.follow_ups
+            after = self._host.follow_ups
             if has_keys(after):
-                before, after = self._split(await run("hold_one.sql", self._hold()))
+                before, after = self._split(await run("hold_one.sql", self._lock_args()))
                 if before:
                     await run("enqueue_many.sql", many_jobs(before))
-            batch_id = self._taken(await run("finish_one.sql", end))
+            batch_id = self._batch_of(await run("finish_one.sql", args_of_finish))
             if after:
                 await run("enqueue_many.sql", many_jobs(after))
-        self._ending.ended(batch_id=batch_id, sure=committed)
+        self._host.ended(batch_id=batch_id, sure=committed)
 
-    # In a thread or a child process
+    # Synchronous handlers
 
     def write(self) -> None:
-        """Writes the success now, on a synchronous connection.
+        """Writes the success immediately, on a synchronous connection. The driver's own errors propagate.
 
-        Raises: LeaseLost if the job may not end so; EnqueueError, SchemaError or the library's own errors.
+        Raises:
+            LeaseLost: The lease is lost or the job was cancelled.
+            EnqueueError: The connection is not supported.
+            SchemaError: The database does not have Rota's schema.
         """
         schema, finish = self._begin(), self._finish()
-        if self._ending.takes(finish):
+        if self._host.takes(finish):
             return
-        end = one_end(finish, unless_cancelled=True, holder=self._ending.holder)
+        args_of_finish = one_end(finish, unless_cancelled=True, holder=self._host.holder)
 
         def run(name: str, args: Sequence[Any]) -> list[Row]:
             return fetch_on_sync(self._conn, _sql(name, schema), args, schema=schema)
 
         with together_sync(self._conn) as committed:
-            after = self._ending.follow_ups
+            after = self._host.follow_ups
             if has_keys(after):
-                before, after = self._split(run("hold_one.sql", self._hold()))
+                before, after = self._split(run("hold_one.sql", self._lock_args()))
                 if before:
                     run("enqueue_many.sql", many_jobs(before))
-            batch_id = self._taken(run("finish_one.sql", end))
+            batch_id = self._batch_of(run("finish_one.sql", args_of_finish))
             if after:
                 run("enqueue_many.sql", many_jobs(after))
-        self._ending.ended(batch_id=batch_id, sure=committed)
+        self._host.ended(batch_id=batch_id, sure=committed)
 
     def __enter__(self) -> Self:
         self._block = self._written_after_sync()
@@ -158,44 +164,44 @@ class FinishWith:
     @contextmanager
     def _written_after_sync(self) -> Iterator[None]:
         committed = False
-        with together_sync(self._conn, block=True) as own:
+        with together_sync(self._conn, block=True) as owns_transaction:
             yield
             self.write()
-            committed = own
+            committed = owns_transaction
         if committed:
-            self._ending.ended(batch_id=None, sure=True)
+            self._host.ended(batch_id=None, sure=True)
 
-    # Parts
+    # Shared helpers
 
     def _begin(self) -> str:
-        if not self._ending.closing():
-            raise self._lost()
-        return self._ending.schema
+        if not self._host.closing():
+            raise self._lease_lost()
+        return self._host.schema
 
     def _finish(self) -> Finish:
         result = None if self.result is None else encode(self.result, what="result")
         return Finish(self._lease, Outcome.DONE, result=result)
 
-    def _hold(self) -> tuple[str, int, Holder | None]:
-        return str(self._lease.job_id), self._lease.epoch, self._ending.holder
+    def _lock_args(self) -> tuple[str, int, Holder | None]:
+        return str(self._lease.job_id), self._lease.epoch, self._host.holder
 
     def _split(self, held: list[Row]) -> tuple[Sequence[NewJob], Sequence[NewJob]]:
-        """The follow-ups to add before and after the success, so that all keys are taken in the lock order."""
+        """Splits the follow-ups into those to add before and after the success, so that keys are locked in order."""
         if not held:
-            raise self._lost()
+            raise self._lease_lost()
         key, scope = held[0]["dedupe_key"], held[0]["dedupe_scope"]
-        return split_follow_ups(self._ending.follow_ups, key=key, scope=scope, requeued=False)
+        return split_follow_ups(self._host.follow_ups, key=key, scope=scope, requeued=False)
 
-    def _taken(self, rows: list[Row]) -> BatchId | None:
+    def _batch_of(self, rows: list[Row]) -> BatchId | None:
         if not rows:
-            raise self._lost()
+            raise self._lease_lost()
         batch_id = rows[0]["batch_id"]
         return None if batch_id is None else BatchId(UUID(str(batch_id)))
 
-    def _lost(self) -> LeaseLost:
+    def _lease_lost(self) -> LeaseLost:
         return LeaseLost(
-            f"Job {self._lease.job_id} cannot end in this transaction: its lease is over, or somebody cancelled it. "
-            "Nothing of the transaction should be committed."
+            f"Job {self._lease.job_id} cannot end in this transaction: it has lost its lease or was cancelled. "
+            "Roll the transaction back."
         )
 
 

@@ -1,4 +1,4 @@
-"""`ctx.log`: a logger whose lines go where the program's logs go and, from `info` up, also stay with the job."""
+"""Implements `ctx.log`. Records go to the application's logs, and from `info` up are also stored with the job."""
 
 import logging
 from collections.abc import Callable, Mapping
@@ -12,12 +12,12 @@ from rota.queue.payloads.codec import cut_text
 from rota.worker.transitions import describe_error
 
 TRACEBACK_BYTES_MAX: Final = 6000
-"""Of a traceback, the end: it leaves room for the other fields of its line."""
+"""How much of the end of a traceback is stored. This leaves room for the record's other fields."""
 _CALLERS: Final = ("rota.worker", "rota.queue", "rota.testing", "rota.contrib", "concurrent.futures", "asyncio")
-"""The packages whose frames stand above a handler's."""
+"""The packages whose frames can be above a handler's in a traceback."""
 
 Keep = Callable[[str, str, dict[str, Any]], None]
-"""Takes level, event and fields of a line."""
+"""Stores a record, given its level, event and fields."""
 
 log = get_logger("rota.worker")
 
@@ -31,39 +31,39 @@ class JobLogger(Events):
     """A logger bound to one run of a job.
 
     Attributes:
-        own: the fields that its user bound.
-        keep: where lines go that stay with the job.
+        own: The fields that the handler added with `bind`.
+        keep: Stores a record with the job.
     """
 
     own: Mapping[str, Any] = field(default_factory=dict)
     keep: Keep = _keep_nothing
 
     def bind(self, **fields: Any) -> "JobLogger":
-        """The same logger with more fields."""
+        """Returns a logger that adds these fields to every record."""
         return JobLogger(self.name, {**self.fields, **fields}, {**self.own, **fields}, self.keep)
 
     def _emit(self, level: int, event: str, fields: Mapping[str, Any]) -> None:
         if level >= logging.INFO:
-            said = {**self.own, **fields}
-            if exc_info := exc_info_of(said.pop("exc_info", None)):
-                # The end of a traceback names the error.
+            record = {**self.own, **fields}
+            if exc_info := exc_info_of(record.pop("exc_info", None)):
+                # Keep the end of the traceback, which names the error.
                 text = str(redacted(traceback_text(exc_info)))
-                said["traceback"] = cut_text(f"{text}\n"[-TRACEBACK_BYTES_MAX:])
-            # Without secrets, as every line (I10).
-            kept = {key: redacted(value) for key, value in said.items()}
+                record["traceback"] = cut_text(f"{text}\n"[-TRACEBACK_BYTES_MAX:])
+            # Secrets are redacted, as in every log record.
+            kept = {key: redacted(value) for key, value in record.items()}
             self.keep(logging.getLevelName(level).lower(), event, kept)
         Events._emit(self, level, event, fields)
 
 
-def job_events(job: ClaimedJob, *, keep: Keep) -> JobLogger:
-    """The logger of a job."""
+def job_logger(job: ClaimedJob, *, keep: Keep) -> JobLogger:
+    """Returns the logger for one run of a job."""
     bound = {"job_id": str(job.id), "kind": job.kind, "epoch": job.lease.epoch}
     return JobLogger("rota.job", bound, {}, keep)
 
 
 def log_failure(job: ClaimedJob, error: BaseException, *, text: str | None = None) -> None:
-    """Logs the exception that has ended a try; `text` replaces its one-line description."""
-    # Error trackers send the local variables of each frame, and those above the handler hold the raw payload.
+    """Logs the exception that ended a try. `text` replaces its one-line description."""
+    # Error trackers upload each frame's local variables, and the frames above the handler hold the raw payload.
     entry = traceback_of(error)
     while entry is not None and str(entry.tb_frame.f_globals.get("__package__")).startswith(_CALLERS):
         entry = entry.tb_next

@@ -1,9 +1,11 @@
-"""One job while it runs: in a coroutine, in a thread or in a child process, with a way to stop it.
+"""Runs one job's handler as a coroutine, in a thread or in a child process, and stops it when required.
 
-A coroutine is stepped by hand, so that its lease is looked at before every step but the first: a process that was
-stopped for longer than the lease (SIGSTOP, a sleeping machine) does not take one more step of a job that another
-server may run by now (I2). A child process is asked to stop, and soon after killed with all that it started. A thread
-cannot be stopped from outside: it is told, and if it does not end in time its process is ended by the heart.
+- A coroutine is stepped manually, and its lease is checked before every step but the first. A process that was
+  suspended for longer than the lease (SIGSTOP, a sleeping machine) therefore never continues a job that another worker
+  may be running.
+- A child process is asked to stop, and soon afterwards killed together with its descendants.
+- A thread cannot be stopped from outside. It is asked to stop, and if it does not end in time, the heartbeat thread
+  exits the process.
 """
 
 import asyncio
@@ -51,25 +53,25 @@ from rota.worker.io.execution.process_pool import ChildDied, ChildProcess, Proce
 from rota.worker.io.leases.table import LockedLeaseTable
 from rota.worker.io.leases.watchdog_process import ID_BYTES
 
-LOOK_S: Final = 0.2
-"""How often a thread that waits for a command looks whether its job must stop."""
+STOP_CHECK_S: Final = 0.2
+"""How often a thread that is waiting for a command checks whether its job must stop."""
 KILL_GRACE_S: Final = 3.0
-"""How long a child process that was asked to stop its job may take before it is killed."""
+"""How long a child process may take to stop its job before it is killed."""
 FORKED_EXIT: Final = 70
-"""EX_SOFTWARE: the exit status of a process that a handler forked and let run on into its worker's code."""
+"""The exit status (EX_SOFTWARE) of a process that a handler forked and that returned into the worker's code."""
 
 
 T = TypeVar("T")
 
 
 class _Process:
-    """Which process this is, without asking the system for every job."""
+    """Caches the process ID, to avoid a system call for every job."""
 
     pid = os.getpid()
 
     @classmethod
     def forked(cls) -> None:
-        """Notes that this is a new one."""
+        """Updates the ID in a forked child."""
         cls.pid = os.getpid()
 
 
@@ -77,25 +79,25 @@ os.register_at_fork(after_in_child=_Process.forked)
 
 
 class Stopped(BaseException):
-    """Thrown into a handler whose lease is over. No `except Exception` of a handler catches it."""
+    """Thrown into a handler whose lease has expired. `except Exception` does not catch it."""
 
 
 @dataclass(frozen=True, slots=True)
 class WorkerServices:
-    """What all running jobs of a worker share.
+    """The parts of a worker that all of its runs share.
 
     Attributes:
-        leases: the worker's leases.
-        lines: keeps what handlers log.
-        schema: where Rota's tables live.
-        holder: whose leases they are.
-        commands: gives whoever runs commands for handlers; None where nobody does.
-        sessions: gives whoever opens sessions on runners for them; None where nobody does.
-        pid: the worker's process.
+        leases: The worker's lease table.
+        log_writer: Stores what handlers log.
+        schema: The PostgreSQL schema of Rota's tables.
+        holder: The holder of the leases.
+        commands: Returns the exec client for handlers, if the worker has one.
+        sessions: Returns the client that opens sessions on runners, if the worker has one.
+        pid: The worker's process ID.
     """
 
     leases: LockedLeaseTable
-    lines: LogWriter
+    log_writer: LogWriter
     schema: str
     holder: Holder | None
     commands: Callable[[], Commands] | None = None
@@ -103,8 +105,10 @@ class WorkerServices:
     pid: int = field(default_factory=os.getpid)
 
     def end_if_forked(self) -> None:
-        """Ends this process if a handler made it by os.fork and then came back from its code: it would go on as a
-        second worker on the same connections."""
+        """Exits if this process was forked by a handler and has returned from the handler's code.
+
+        It would otherwise continue as a second worker on the same connections.
+        """
         if _Process.pid != self.pid:
             os._exit(FORKED_EXIT)
 
@@ -124,22 +128,22 @@ class JobRun(Host):
         killed: Whether the child process was killed.
         started: Whether the handler has been called.
         kill_after_s: How long the child process may take to stop before it is killed.
-        stop_seen_at: When the event loop last handled a request to stop the job. The heartbeat thread reads this to
+        stop_handled_at: When the event loop last handled a request to stop the job. The heartbeat thread reads this to
             detect a blocked loop.
         task: The task that is running the job.
         span: The tracing span of the try, if tracing is on.
     """
 
     __slots__ = (
-        "_loop", "_worker", "calls", "cancel_asked", "child", "given_back", "held", "in_thread", "job",
-        "kill_after_s", "killed", "loss", "span", "started", "stop_seen_at", "task",
+        "_loop", "_services", "calls", "cancel_asked", "child", "given_back", "held", "in_thread", "job",
+        "kill_after_s", "killed", "loss", "span", "started", "stop_handled_at", "task",
     )  # fmt: skip
 
-    def __init__(self, job: ClaimedJob, handler: Handler, held: HeldLease, worker: WorkerServices) -> None:
+    def __init__(self, job: ClaimedJob, handler: Handler, held: HeldLease, services: WorkerServices) -> None:
         self.job = job
         self.handler = handler
         self.held = held
-        self._worker = worker
+        self._services = services
         self.loss: Loss | None = None
         self.cancel_asked = False
         self.given_back = False
@@ -149,7 +153,7 @@ class JobRun(Host):
         self.started = False
         self.kill_after_s = KILL_GRACE_S
         self.calls: set[asyncio.Task[None]] | None = None
-        self.stop_seen_at: float | None = None
+        self.stop_handled_at: float | None = None
         self.task: asyncio.Task[None] | None = None
         self.span: RunSpan | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -161,37 +165,37 @@ class JobRun(Host):
 
     @property
     def schema(self) -> str:
-        """Where Rota's tables live."""
-        return self._worker.schema
+        """The PostgreSQL schema of Rota's tables."""
+        return self._services.schema
 
     @property
     def holder(self) -> Holder | None:
-        """Whose lease it is."""
-        return self._worker.holder
+        """The holder of the job's lease."""
+        return self._services.holder
 
     @property
-    def ordered_to_stop(self) -> bool:
-        """Whether somebody has said that it has to stop."""
+    def stop_requested(self) -> bool:
+        """Whether the worker has asked the job to stop."""
         return self.loss is not None or self.cancel_asked or self.given_back
 
     def must_stop(self) -> bool:
-        """Whether the handler may take no further step of its own accord.
+        """Returns whether the job was asked to stop or its lease has expired.
 
-        Its lease may be over before anybody has told it so: a thread goes on at once when its process does.
+        The lease can expire before the worker asks: when a suspended process resumes, its threads continue at once.
         """
-        return self.ordered_to_stop or lease_clock() >= self.held.deadline
+        return self.stop_requested or lease_clock() >= self.held.deadline
 
     def progressed(self, progress: Any | None) -> bool:
-        """Notes that the job moved; False if its lease is gone."""
-        return self._worker.leases.progressed(self.job.lease, progress)
+        """Records that the job made progress. Returns False if its lease is lost."""
+        return self._services.leases.progressed(self.job.lease, progress)
 
     def store_log(self, level: str, event: str, fields: dict[str, Any]) -> None:
-        """Keeps a line that the handler logged; what it has left behind when its run ended speaks for nobody."""
+        """Stores a `ctx.log` record, unless it comes from a task or thread that has outlived the run."""
         if self.held.ended_at is None:
-            self._worker.lines.say(self.job.lease, level, event, fields)
+            self._services.log_writer.add(self.job.lease, level, event, fields)
 
-    def heard_from(self, child: ChildProcess, message: Message) -> None:
-        """Does what the handler in a child process asks for on its way."""
+    def handle_message(self, child: ChildProcess, message: Message) -> None:
+        """Handles a message that the child process sends while the handler runs."""
         match message:
             case ProgressReported(progress):
                 self.progressed(progress)
@@ -207,55 +211,55 @@ class JobRun(Host):
                 pass
 
     def _store_child_log(self, record: LogWritten) -> None:
-        self._worker.lines.keep(
+        self._services.log_writer.add_entry(
             LogEntry(self.job.lease, record.number, record.said_at, record.level, record.event, record.fields)
         )
 
     def commands(self) -> Commands:
-        """Who runs commands for the handler."""
-        if self._worker.commands is None:
-            raise SettingsError("This worker has no exec servers: it was not made by an app.")
-        return self._worker.commands()
+        """Returns the worker's exec client."""
+        if self._services.commands is None:
+            raise SettingsError("This worker has no exec servers. Create it with app.worker().")
+        return self._services.commands()
 
     def sessions(self) -> Sessions:
-        """Who opens sessions on runners for the handler."""
-        if self._worker.sessions is None:
-            raise SettingsError("This worker has no gateway: it was not made by an app.")
-        return self._worker.sessions()
+        """Returns the worker's client for sessions on runners."""
+        if self._services.sessions is None:
+            raise SettingsError("This worker has no gateway. Create it with app.worker().")
+        return self._services.sessions()
 
     def run_call(self, call: Call) -> Completed:
-        """Runs a command whole in the worker's loop, from the handler's thread."""
+        """Runs a command on the worker's event loop, and blocks the handler's thread until it has ended."""
         if not self.in_thread or self._loop is None:
             raise SettingsError(ONLY_IN_A_THREAD)
         future = asyncio.run_coroutine_threadsafe(self._run_whole(call), self._loop)
         while True:
             try:
-                return future.result(timeout=LOOK_S)
+                return future.result(timeout=STOP_CHECK_S)
             except TimeoutError:
                 if future.done():
                     raise
             if self.should_stop():
                 future.cancel()
-                raise LeaseLost(f"Job {self.job.id} must stop: its lease is over, or somebody cancelled it.")
+                raise LeaseLost(f"Job {self.job.id} must stop: it has lost its lease or was cancelled.")
 
     async def _run_whole(self, call: Call) -> Completed:
-        # Asked for in the loop: each has exec servers of its own.
+        # Get the client inside the event loop, because each loop has its own.
         return await run_whole(self.commands(), call)
 
     def closing(self) -> bool:
-        """Renews the lease no more, because the handler writes the job's end; False if it may not."""
-        return not self.must_stop() and self._worker.leases.close(self.job.lease)
+        """Stops renewing the lease, because the handler is about to write its success. Returns False if it may not."""
+        return not self.must_stop() and self._services.leases.close(self.job.lease)
 
-    def ask_to_yield(self, asked: bool) -> None:
-        """Tells the handler whether somebody more urgent waits; call from the loop's thread."""
-        if asked is not self.yield_asked and self.child is not None:
-            self.child.say(Waiting(asked))
-        self.yield_asked = asked
+    def ask_to_yield(self, request: bool) -> None:
+        """Sets `ctx.should_yield`. Call it from the event loop's thread."""
+        if request is not self.yield_asked and self.child is not None:
+            self.child.send(Waiting(request))
+        self.yield_asked = request
 
-    def _call_in_task(self, asked: Asks, child: ChildProcess) -> None:
-        task = asyncio.get_running_loop().create_task(self._call_for_child(asked, child))
+    def _call_in_task(self, request: Asks, child: ChildProcess) -> None:
+        task = asyncio.get_running_loop().create_task(self._call_for_child(request, child))
         if self.calls is None:
-            # Most jobs make no calls, and have no set.
+            # Most jobs make no calls, so the set is created on first use.
             self.calls = set()
         self.calls.add(task)
         task.add_done_callback(self.calls.discard)
@@ -263,29 +267,32 @@ class JobRun(Host):
             task.cancel()
 
     def drop_calls(self) -> None:
-        """Ends the commands that run for the child process; safe to repeat."""
+        """Cancels the exec calls made for the child process. Idempotent."""
         for task in list(self.calls or ()):
             task.cancel()
 
-    async def _call_for_child(self, asked: Asks, child: ChildProcess) -> None:
-        call = call_of(asked, name=str(self.job.id), moved=lambda: _ignore(self.progressed(None)))
+    async def _call_for_child(self, request: Asks, child: ChildProcess) -> None:
+        call = call_of(request, name=str(self.job.id), moved=lambda: _ignore(self.progressed(None)))
         try:
-            answer = answered(asked.number, await self._run_whole(call))
+            answer = answered(request.number, await self._run_whole(call))
         except Exception as error:
-            answer = failed(asked.number, error)
+            answer = failed(request.number, error)
         if self.child is child:
-            child.say(answer)
+            child.send(answer)
 
     def stop(self) -> None:
-        """Stops the coroutine, or the child, or leaves a thread to notice; call from the loop's thread, repeatedly."""
-        first, self.stop_seen_at = self.stop_seen_at is None, lease_clock()
+        """Cancels the coroutine or stops the child process. A thread has to notice `should_stop` itself.
+
+        Call it from the event loop's thread. It may be called repeatedly.
+        """
+        first, self.stop_handled_at = self.stop_handled_at is None, lease_clock()
         if self.child is not None:
             if first:
                 self.child.ask_to_stop()
                 self.drop_calls()
-                # What then is left of the lease is for the kill itself, and it is over before the heart looks whether
-                # the job is stuck, which it does in the last half.
-                left_s = max(0.0, self.held.deadline - self.stop_seen_at)
+                # Leave the rest of the lease for the kill itself. The kill must be over before the heartbeat thread
+                # checks whether the job is stuck, which it does in the last half.
+                left_s = max(0.0, self.held.deadline - self.stop_handled_at)
                 grace_s = min(self.kill_after_s, max(left_s / 4, left_s - KILL_GRACE_S))
                 asyncio.get_running_loop().call_later(grace_s, self._kill, self.child)
             return
@@ -297,109 +304,112 @@ class JobRun(Host):
         child.kill()
 
     def call(
-        self, payload: Any, *, variables: Variables, threads: Executor, waits: Callable[[], None]
+        self, payload: Any, *, variables: Variables, threads: Executor, on_suspend: Callable[[], None]
     ) -> Awaitable[Any]:
-        """Runs the handler; await it for what it returned.
+        """Calls the handler, and returns an awaitable for its return value.
 
         Args:
-            payload: what it is called with.
-            variables: the context variables that are its own.
-            threads: where plain functions run.
-            waits: called when it first waits for something.
+            payload: The decoded payload.
+            variables: The job's own context variables.
+            threads: The pool that runs synchronous handlers.
+            on_suspend: Called when the job first suspends.
 
-        Raises: whatever the handler raises; Stopped if its lease ended before it did.
+        Raises:
+            Stopped: The lease expired before the handler ended. The handler's own exceptions also propagate.
         """
         context = Context(self.job, payload, self)
         if self.handler.is_async:
             coroutine = variables.run(self.handler.call, context, payload)
-            return _stepped(coroutine, self.held, variables, waits, self._worker)
-        return self._call_outside(context, variables, threads, waits)
+            return _stepped(coroutine, self.held, variables, on_suspend, self._services)
+        return self._call_in_pool(context, variables, threads, on_suspend)
 
-    async def _call_outside(
-        self, context: Context, variables: Variables, threads: Executor, waits: Callable[[], None]
+    async def _call_in_pool(
+        self, context: Context, variables: Variables, threads: Executor, on_suspend: Callable[[], None]
     ) -> Any:
         self.in_thread = True
-        self._worker.leases.begins_in_thread(self.held)
+        self._services.leases.mark_in_thread(self.held)
         self._loop = asyncio.get_running_loop()
-        waits()
+        on_suspend()
         call = asyncio.get_running_loop().run_in_executor(threads, variables.run, self._call_in_thread, context)
-        # A thread goes on whatever is cancelled here, so its end is awaited.
+        # Cancellation does not stop a thread, so the result is shielded.
         return await asyncio.shield(call)
 
     def _call_in_thread(self, context: Context) -> Any:
         if self.must_stop():
             raise Stopped
-        slate = self._worker.leases.slate
-        noted = slate.begins_apart(self.job.id, thread=threading.get_native_id())
+        state = self._services.leases.watchdog_state
+        entry = state.add(self.job.id, thread=threading.get_native_id())
         try:
             return self.handler.call(context, context.payload)
         except (StopIteration, GeneratorExit) as error:
-            # asyncio lets no future hold the one, and would wait for ever; the other means that a coroutine is closed.
+            # A future cannot hold StopIteration, so asyncio would wait forever. GeneratorExit would look as if the
+            # awaiting coroutine were being closed.
             raise RuntimeError(f"The handler raised {type(error).__name__}") from error
         finally:
-            self._worker.end_if_forked()
-            slate.ended_apart(noted)
+            self._services.end_if_forked()
+            state.remove(entry)
 
 
 def _ignore(_kept: bool) -> None:
-    """Who lost its lease is stopped in other ways."""
+    """Discards the result of `progressed`. A job that has lost its lease is stopped by other means."""
 
 
-async def run_in_child(running: JobRun, children: ProcessPool) -> RunEnded:
-    """Runs a job in a child process, and returns what the child says at its end.
+async def run_in_child(run: JobRun, pool: ProcessPool) -> RunEnded:
+    """Runs a job in a child process, and returns the child's final message.
 
-    Raises: ChildDied.
+    Raises:
+        ChildDied: The child process could not be started, or ended during the job.
     """
-    child = await children.take(starting=lambda: _ignore(running.progressed(None)))
-    running.child = child
-    telling: asyncio.Task[None] | None = None
+    child = await pool.take(starting=lambda: _ignore(run.progressed(None)))
+    run.child = child
+    deadline_task: asyncio.Task[None] | None = None
     try:
-        if running.must_stop():
+        if run.must_stop():
             raise ChildDied("The job had to stop while its child process was started")
-        target = target_of(running.handler.function)
-        job = running.job if running.span is None else structs.replace(running.job, trace=running.span.trace)
-        order = run_message(job, target, deadline=running.held.deadline, schema=running.schema, holder=running.holder)
-        child.say(order)
-        telling = asyncio.create_task(_tell_deadlines(running.held, child))
+        target = handler_path(run.handler.function)
+        job = run.job if run.span is None else structs.replace(run.job, trace=run.span.trace)
+        request = run_message(job, target, deadline=run.held.deadline, schema=run.schema, holder=run.holder)
+        child.send(request)
+        deadline_task = asyncio.create_task(_send_deadlines(run.held, child))
         while True:
             for message in await child.messages():
                 if isinstance(message, RunEnded):
                     return message
-                running.heard_from(child, message)
+                run.handle_message(child, message)
     except ChildDied:
-        # If nobody killed it, and its lease is over, it has kept that lease itself.
-        running.held.guarded = not running.killed and lease_clock() >= running.held.deadline - running.held.rest_s
-        running.killed = running.killed or running.held.guarded
+        # If the worker did not kill the child and the lease has expired, the child enforced the deadline itself.
+        run.held.guarded = not run.killed and lease_clock() >= run.held.deadline - run.held.rest_s
+        run.killed = run.killed or run.held.guarded
         raise
     except asyncio.CancelledError:
-        # Its task ends, so nobody would see to the child any more.
-        running.killed = True
+        # This task is ending, so nothing would supervise the child any more.
+        run.killed = True
         child.kill()
         raise
     finally:
-        if telling is not None:
-            telling.cancel()
-        running.child = None
-        running.drop_calls()
-        if running.stop_seen_at is not None:
-            # A kill may be on its way, and must not meet the next job.
+        if deadline_task is not None:
+            deadline_task.cancel()
+        run.child = None
+        run.drop_calls()
+        if run.stop_handled_at is not None:
+            # A kill may already be scheduled, and it must not hit the child's next job.
             child.kill()
-        await children.give_back(child)
+        await pool.give_back(child)
 
 
-async def _tell_deadlines(held: HeldLease, child: ChildProcess) -> None:
-    """Tells a child of each extension of its lease, soon after it was written."""
-    told = held.deadline
+async def _send_deadlines(held: HeldLease, child: ChildProcess) -> None:
+    """Sends the child each new deadline soon after the lease is renewed."""
+    sent = held.deadline
     while True:
         await asyncio.sleep(min(1.0, held.lease_s / 20))
-        # A lease that was lost is over, and the child is being stopped.
-        if held.deadline > told:
-            told = held.deadline
-            child.say(Until(told))
+        # A lost lease has a deadline of 0, which is not sent: the child is already being stopped.
+        if held.deadline > sent:
+            sent = held.deadline
+            child.send(Until(sent))
 
 
-def target_of(function: Callable[..., Any]) -> HandlerPath:
-    """How a child process finds a handler's function."""
+def handler_path(function: Callable[..., Any]) -> HandlerPath:
+    """Returns the path by which a child process imports a handler's function."""
     if function.__module__ != "__main__":
         return HandlerPath(function.__module__, function.__qualname__)
     main = sys.modules["__main__"]
@@ -413,17 +423,17 @@ def _stepped(
     coroutine: Coroutine[Any, Any, Any],
     held: HeldLease,
     variables: Variables,
-    waits: Callable[[], None],
-    worker: WorkerServices,
+    on_suspend: Callable[[], None],
+    services: WorkerServices,
 ) -> Generator[Any, Any, Any]:
-    """Steps a handler's coroutine, and looks at its lease before each step but the first."""
-    run, slate = variables.run, worker.leases.slate
-    # A method for each of the two would cost every job as much again.
-    memory, begin, its_id = slate.memory, slate.begin, held.lease.job_id.bytes
-    step, value, told, first = coroutine.send, None, False, True
+    """Steps a handler's coroutine, and checks its lease before every step but the first."""
+    run, state = variables.run, services.leases.watchdog_state
+    # The shared memory is written directly. Two method calls per step would double this cost for every job.
+    memory, words, id_bytes = state.memory, state.words, held.lease.job_id.bytes
+    step, value, stop_thrown, first = coroutine.send, None, False, True
     while True:
-        # If this step never ends, the heart or the warden reads there whose it is.
-        memory[:ID_BYTES] = its_id
+        # If this step never returns, the heartbeat thread or the watchdog reads here which job is to blame.
+        memory[:ID_BYTES] = id_bytes
         try:
             awaited = run(step, value)
         except StopIteration as end:
@@ -433,14 +443,14 @@ def _stepped(
                 raise RuntimeError("The handler raised GeneratorExit") from error
             raise
         finally:
-            begin[0] = 0
-        worker.end_if_forked()
-        if told:
-            # It was told to stop and wants to go on: it never gets another step.
+            words[0] = 0
+        services.end_if_forked()
+        if stop_thrown:
+            # The handler caught `Stopped` and suspended again. It never gets another step.
             raise Stopped
         if first:
             first = False
-            waits()
+            on_suspend()
         try:
             value = yield awaited
             step = coroutine.send
@@ -448,4 +458,4 @@ def _stepped(
             step, value = coroutine.throw, thrown
         if lease_clock() >= held.deadline - held.rest_s:
             held.guarded = True
-            step, value, told = coroutine.throw, Stopped(), True
+            step, value, stop_thrown = coroutine.throw, Stopped(), True

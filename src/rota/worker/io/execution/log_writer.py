@@ -1,7 +1,7 @@
-"""The lines that handlers log, on their way to the database: many in one statement, a moment after they were said.
+"""Stores the `ctx.log` records of a worker's jobs in the database, in batches and after a short delay.
 
-Handlers say them from the event loop, from threads and, through their workers, from child processes. Nothing waits for
-them and nothing fails with them: where the database is away for long, the oldest are dropped.
+Records come from the event loop, from threads and from child processes. Logging never blocks or fails a job. If the
+database is unavailable for long, the oldest records are dropped.
 """
 
 import asyncio
@@ -20,22 +20,22 @@ from rota.lease import Lease
 from rota.queue.history import JobLog, LogEntry
 from rota.queue.io.store import Store
 
-GATHER_S: Final = 0.25
-"""How long lines are gathered for a statement."""
+COLLECT_S: Final = 0.25
+"""How long records are collected for one statement."""
 BATCH_MAX: Final = 1000
-"""Lines in one statement."""
+"""The most records in one statement."""
 PENDING_MAX: Final = 20_000
-"""Lines that wait while the database is away: some ten megabytes at most."""
+"""The most records that are buffered while the database is unavailable: about ten megabytes at most."""
 
 log = get_logger("rota.worker")
 
 
 class LogWriter:
-    """The lines of one worker's jobs. `say`, `keep` and `close` may be called from any thread.
+    """Buffers and writes the log records of one worker's jobs. `add`, `add_entry` and `close` are thread-safe.
 
     Args:
-        store: where they are kept.
-        random: for the jitter of waits.
+        store: The queue.
+        random: The source of backoff jitter.
     """
 
     def __init__(self, store: Store, *, random: Random) -> None:
@@ -45,59 +45,59 @@ class LogWriter:
         self._logs: dict[Lease, JobLog] = {}
         self._pending: deque[LogEntry] = deque(maxlen=PENDING_MAX)
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._news = asyncio.Event()
+        self._has_work = asyncio.Event()
 
-    def say(self, lease: Lease, level: str, event: str, fields: dict[str, Any]) -> None:
-        """Takes a line of a handler that runs in this process."""
+    def add(self, lease: Lease, level: str, event: str, fields: dict[str, Any]) -> None:
+        """Buffers a record from a handler that runs in this process."""
         with self._lock:
             job_log = self._logs.get(lease)
             if job_log is None:
                 job_log = self._logs[lease] = JobLog(lease)
-            line = job_log.say(level, event, fields, now=lease_clock())
-        if line is not None:
-            self.keep(line)
+            entry = job_log.say(level, event, fields, now=lease_clock())
+        if entry is not None:
+            self.add_entry(entry)
 
-    def keep(self, line: LogEntry) -> None:
-        """Takes a line as it is to be kept."""
+    def add_entry(self, entry: LogEntry) -> None:
+        """Buffers a record that is already numbered and encoded."""
         with self._lock:
             first = not self._pending
-            self._pending.append(line)
+            self._pending.append(entry)
         if first and self._loop is not None:
-            # The loop may have closed: a thread that nobody waits for.
+            # A thread that outlives the worker may find the loop closed.
             try:
-                self._loop.call_soon_threadsafe(self._news.set)
+                self._loop.call_soon_threadsafe(self._has_work.set)
             except RuntimeError:
                 self._loop = None
 
     def close(self, lease: Lease) -> None:
-        """Notes that a job's run has ended; almost all of them have said nothing."""
+        """Closes the log of a run that has ended. Most runs have logged nothing."""
         if self._logs and lease in self._logs:
             with self._lock:
-                line = self._logs.pop(lease).close(now=lease_clock())
-            if line is not None:
-                self.keep(line)
+                entry = self._logs.pop(lease).close(now=lease_clock())
+            if entry is not None:
+                self.add_entry(entry)
 
     async def run(self) -> None:
-        """Writes until cancelled."""
+        """Writes records until cancelled."""
         self._loop = asyncio.get_running_loop()
         backoff = Backoff(self._random)
         while True:
             if not self._pending:
-                await self._news.wait()
-                self._news.clear()
-                await asyncio.sleep(GATHER_S)
+                await self._has_work.wait()
+                self._has_work.clear()
+                await asyncio.sleep(COLLECT_S)
             if await self.write():
                 backoff.reset()
             else:
                 await asyncio.sleep(backoff.next_s())
 
     async def write(self) -> bool:
-        """Writes what there is. Returns: False if the database did not take it now."""
+        """Writes all buffered records. Returns False if the database is unavailable."""
         while batch := self._next():
             try:
                 await self._store.log(batch, clock=lease_clock())
             except asyncio.CancelledError:
-                # The worker stops, and writes once more; what is there already stays as it is.
+                # A stopping worker writes once more. Records that were already stored are not duplicated.
                 self._put_back(batch)
                 raise
             except (RotaError, OSError) as error:

@@ -1,6 +1,7 @@
-"""Warm child processes for jobs of `isolation="process"`: one job each at a time, killed as a whole tree and replaced.
+"""The pool of child processes that run jobs with `isolation="process"`.
 
-A child is a process group of its own, below a keeper (`child_keeper`).
+A child runs one job at a time and is reused. It has its own process group and runs below a subreaper
+(`child_subreaper`). To stop a job by force, the child is killed with all its descendants and later replaced.
 """
 
 import asyncio
@@ -19,26 +20,26 @@ from rota.worker.child_messages import MOVES_S, START_S_MAX, Begin, Frames, Mess
 from rota.worker.io.execution import child_logs
 
 READ_BYTES: Final = 1 << 20
-KEEPER_S: Final = 5.0
-"""How long a keeper may take to end after its child: it waits for ever for a program that cannot be killed."""
+SUBREAPER_EXIT_S: Final = 5.0
+"""How long a subreaper may take to exit after its child. It would wait forever for an unkillable process."""
 
 log = get_logger("rota.worker")
 
 
 class ChildDied(Exception):
-    """The child ended in the middle of a job, by itself or because it was killed."""
+    """The child process exited or was killed in the middle of a job."""
 
 
 class ChildProcess:
-    """One child process.
+    """The worker's handle on one child process.
 
     Attributes:
-        pid: its process id; until it is ready, that of its keeper.
+        pid: The child's process ID. Until the child is ready, this is the ID of its subreaper.
     """
 
-    def __init__(self, process: asyncio.subprocess.Process, wire: socket.socket) -> None:
+    def __init__(self, process: asyncio.subprocess.Process, sock: socket.socket) -> None:
         self._process = process
-        self._wire = wire
+        self._sock = sock
         self._frames = Frames()
         self._unsent: deque[bytes] = deque()
         self._writing: asyncio.Task[None] | None = None
@@ -47,42 +48,39 @@ class ChildProcess:
 
     @property
     def alive(self) -> bool:
-        """Whether it can take a job: one that was killed cannot, also while the system has not told of its end."""
-        if self._killed or self._process.returncode is not None or self._wire.fileno() < 0:
+        """Whether the child can take a job. False after `kill`, even before the exit has been reported."""
+        if self._killed or self._process.returncode is not None or self._sock.fileno() < 0:
             return False
         try:
-            return self._wire.recv(1, socket.MSG_PEEK) != b""
+            return self._sock.recv(1, socket.MSG_PEEK) != b""
         except BlockingIOError:
             return True
         except OSError:
             return False
 
     async def messages(self) -> list[Message]:
-        """The next messages.
-
-        Raises: ChildDied.
-        """
+        """Waits for the next messages. Raises ChildDied if the child has exited or sent invalid data."""
         loop = asyncio.get_running_loop()
         while True:
             try:
-                data = await loop.sock_recv(self._wire, READ_BYTES)
+                data = await loop.sock_recv(self._sock, READ_BYTES)
             except OSError:
                 data = b""
             if not data:
-                status = await self._gone()
+                status = await self._wait_for_exit()
                 how = f"signal {-status}" if status < 0 else f"exit status {status}"
                 raise ChildDied(f"The child process ended in the middle of the job ({how})")
             try:
                 found = list(self._frames.feed(data))
             except ValueError as error:
-                # No later message of it can be read, and no other job may find it.
+                # The stream cannot be resynchronized, so the child must not be reused.
                 self.kill()
                 raise ChildDied(f"The child process could not be understood and was killed: {error}") from None
             if found:
                 return found
 
     async def ready(self) -> None:
-        """Waits until it has started. Raises: ChildDied."""
+        """Waits until the child has started. Raises ChildDied if it exits first."""
         while True:
             for message in await self.messages():
                 if isinstance(message, Ready):
@@ -90,64 +88,65 @@ class ChildProcess:
                     return
 
     def ask_to_stop(self) -> None:
-        """Tells the job to end."""
-        self.say(Stop())
+        """Asks the child to stop its job."""
+        self.send(Stop())
 
-    def say(self, message: Message) -> None:
-        """Sends a message whole and after those before it; does not wait. A child that is gone shows at `messages`."""
+    def send(self, message: Message) -> None:
+        """Sends a message, in order and without blocking. If the child is gone, `messages` reports that."""
         data = frame(message)
         if self._writing is None:
             try:
-                data = data[self._wire.send(data) :]
+                data = data[self._sock.send(data) :]
             except BlockingIOError:
                 pass
             except OSError:
                 return
             if not data:
                 return
-            # What the socket does not take at once: whoever stops waiting for it must not leave half a frame.
+            # A separate task sends the rest, so that a cancelled caller cannot leave half a frame in the socket.
             self._writing = asyncio.get_running_loop().create_task(self._write())
         self._unsent.append(data)
 
     async def _write(self) -> None:
         with contextlib.suppress(OSError):
             while self._unsent:
-                await asyncio.get_running_loop().sock_sendall(self._wire, self._unsent.popleft())
+                await asyncio.get_running_loop().sock_sendall(self._sock, self._unsent.popleft())
         self._unsent.clear()
         self._writing = None
 
-    def hold(self) -> None:
-        """Makes the child stand still, until it is killed; from any thread."""
+    def suspend(self) -> None:
+        """Suspends the child until it is killed. Thread-safe."""
         if self._process.returncode is None:
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.killpg(self.pid, signal.SIGSTOP)
 
     def kill(self) -> None:
-        """Kills the child and everything that it started; safe to repeat."""
+        """Kills the child and all its descendants. Idempotent."""
         self._killed = True
         if self._process.returncode is not None:
             return
         if self.pid == self._process.pid:
             kill_tree(self.pid)
             return
-        # Its keeper does the rest, also if it stood still: to read a tree would keep a busy event loop for too long.
+        # The subreaper kills the descendants, so wake it in case it is suspended. Walking the process tree here would
+        # block a busy event loop for too long.
         for pid, number in ((self.pid, signal.SIGKILL), (self._process.pid, signal.SIGCONT)):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)
 
     async def close(self) -> None:
-        """Ends the child and waits for it."""
+        """Kills the child and waits for it to exit."""
         self.kill()
         if self._writing is not None:
             self._writing.cancel()
             await asyncio.wait([self._writing])
         with contextlib.suppress(OSError):
-            self._wire.close()
-        await self._gone()
+            self._sock.close()
+        await self._wait_for_exit()
 
-    async def _gone(self) -> int:
+    async def _wait_for_exit(self) -> int:
         try:
-            async with asyncio.timeout(KEEPER_S):
+            async with asyncio.timeout(SUBREAPER_EXIT_S):
                 return await self._process.wait()
         except TimeoutError:
             kill_tree(self._process.pid)
@@ -155,7 +154,7 @@ class ChildProcess:
 
 
 class ProcessPool:
-    """The idle children of one worker, and the way to new ones."""
+    """Keeps a worker's idle child processes, and starts new ones on demand."""
 
     def __init__(self, *, idle_max: int) -> None:
         self._idle_max = idle_max
@@ -163,12 +162,13 @@ class ProcessPool:
         self._all: set[ChildProcess] = set()
 
     async def take(self, *, starting: Callable[[], None]) -> ChildProcess:
-        """A child that is ready for a job.
+        """Returns a child that is ready for a job.
 
         Args:
-            starting: called again and again while a new one starts: its job cannot move meanwhile.
+            starting: Called repeatedly while a new child starts, because the job cannot report progress yet.
 
-        Raises: ChildDied if none can be started.
+        Raises:
+            ChildDied: A new child could not be started.
         """
         while self._idle:
             child = self._idle.pop()
@@ -178,14 +178,14 @@ class ProcessPool:
         return await self._start(starting)
 
     async def give_back(self, child: ChildProcess) -> None:
-        """Returns a child whose job has ended; one that died or was killed is replaced when it is needed."""
+        """Returns a child to the pool after its job. A dead child is discarded, and replaced on demand."""
         if child.alive and len(self._idle) < self._idle_max:
             self._idle.append(child)
         else:
             await self._discard(child)
 
     async def close(self) -> None:
-        """Ends all children."""
+        """Kills all children."""
         self._idle.clear()
         await asyncio.gather(*(child.close() for child in list(self._all)))
         self._all.clear()
@@ -199,15 +199,15 @@ class ProcessPool:
         ours.setblocking(False)
         with theirs:
             process = await asyncio.create_subprocess_exec(
-                # -P: a file of the working folder must not stand in for a module that Rota needs.
+                # -P keeps files in the working directory from shadowing modules that Rota imports.
                 sys.executable, "-P", "-m", "rota.worker.io.execution.child", str(theirs.fileno()), str(os.getpid()),
                 pass_fds=(theirs.fileno(),), start_new_session=True, stdin=asyncio.subprocess.DEVNULL,
             )  # fmt: skip
         child = ChildProcess(process, ours)
         self._all.add(child)
-        telling = asyncio.create_task(_tell(starting))
+        progress_task = asyncio.create_task(_report_progress(starting))
         try:
-            child.say(_begin())
+            child.send(_begin())
             async with asyncio.timeout(START_S_MAX):
                 await child.ready()
         except TimeoutError:
@@ -217,23 +217,23 @@ class ProcessPool:
             await self._discard(child)
             raise
         finally:
-            telling.cancel()
+            progress_task.cancel()
         starting()
         return child
 
 
-async def _tell(starting: Callable[[], None]) -> None:
+async def _report_progress(starting: Callable[[], None]) -> None:
     while True:
         starting()
         await asyncio.sleep(MOVES_S)
 
 
 def kill_all(children: Iterable[ChildProcess]) -> None:
-    """Kills children, and everything that they started."""
+    """Kills children and all their descendants."""
     for child in children:
         child.kill()
 
 
 def _begin() -> Begin:
-    """What the program could import, and how it logs, its children can and do."""
+    """Returns a child's first message, with the worker's import path and logging setup."""
     return Begin([path or os.getcwd() for path in sys.path], child_logs.describe())

@@ -1,12 +1,13 @@
-"""The heart of a worker: a thread of its own that renews leases and sees that no job outlives its lease.
+"""The heartbeat thread, which renews a worker's leases and ensures that no job outlives its lease.
 
-It shares nothing with the handlers but a lock and the interpreter, so neither a blocked event loop nor a busy thread
-can starve it (I4). Where one holds the interpreter itself, the warden, a process of its own, ends this one (`warden`).
-Whom it cannot stop in any other way it stops by ending the process (I2): first no job of the process takes another
-step, then it gives back what else the process runs, to be taken up a moment after the process is gone. It also asks
-which jobs somebody cancelled where the event loop, which usually does, has not asked for long.
+It shares only a lock and the GIL with the handlers, so neither a blocked event loop nor a busy thread can starve it. If
+a handler holds the GIL, the `watchdog` process kills the worker instead.
 
-The rules are those of `rota.lease.LeaseTable`; this file only watches the clock, speaks to the database and shouts.
+If a job cannot be stopped in any other way, this thread exits the process. It first freezes all jobs, and then gives
+back the others with a delay, so that they restart after the process is gone. It also polls for cancelled jobs when the
+event loop, which normally does that, has not polled for a while.
+
+The timing rules are in `rota.lease.LeaseTable`.
 """
 
 import asyncio
@@ -35,39 +36,44 @@ from rota.worker.io.leases.table import LockedLeaseTable
 from rota.worker.io.leases.watchdog import Watchdog
 
 FENCE_EXIT: Final = 70
-"""The exit status of a process that ended itself to keep I2 (EX_SOFTWARE of sysexits.h)."""
+"""The exit status of a process that exits so that a job cannot outlive its lease (EX_SOFTWARE in sysexits.h)."""
 FENCE_WAIT_S: Final = 2.0
-"""Jobs given back by a process that is about to end may start again after this: it must be gone by then."""
+"""Jobs that an exiting process gives back may restart after this delay. The process must be gone by then."""
 LOG_EVERY: Final = 10
-"""Of renewals that fail in a row, one in so many is logged."""
-LAST_WORDS: Final = 0.8
-"""The part of what is left of a lease in which a process that is about to end may still write."""
+"""Only one in this many consecutive renewal failures is logged."""
+FINAL_WRITES_SHARE: Final = 0.8
+"""The fraction of the remaining lease time that an exiting process may spend on its final writes."""
 TAKEN_GRACE_S: Final = 3.0
-"""How long a job may take to stop whose lease is another's already."""
+"""How long a job may take to stop after the database has refused its renewal."""
 TAKEN_LEFT_S: Final = 1.0
-"""What counts as left of such a lease, for the sake of the other jobs."""
-LAST_LEFT_S: Final = 0.5
-"""And what counts as left of one that was over when its process went on."""
-ASK_EVERY_S: Final = 1.0
-"""How often it asks for cancelled jobs in place of an event loop that does not."""
+"""The lease time assumed to remain for such a job, so that the other jobs can still be given back."""
+EXPIRED_LEFT_S: Final = 0.5
+"""The lease time assumed to remain if the lease expired while the process was suspended."""
+CANCEL_POLL_S: Final = 1.0
+"""How often this thread polls for cancelled jobs while the event loop does not."""
 STOP_MAX_S: Final = 10.0
-"""How long its thread may take to end; a statement that is under way is given up with its connection."""
-STOP_LOOK_S: Final = 0.01
-"""Between two looks whether it has."""
-LOOK_MAX_S: Final = 0.5
-"""Between two looks at the book: the shortest lease is a second."""
+"""How long the thread may take to stop. A statement in flight is abandoned with its connection."""
+STOP_CHECK_S: Final = 0.01
+"""How often to check whether the thread has stopped."""
+PAUSE_MAX_S: Final = 0.5
+"""The longest pause between two checks of the lease table. The shortest lease is one second."""
 WAKE_MARGIN_S: Final = 0.3
-"""How much later than planned a pause may end on a busy machine."""
-LOOK_MIN_S: Final = 0.01
-"""The shortest pause before a look that is due: it leaves the interpreter to others."""
+"""How much longer than planned a pause may last on a busy machine."""
+PAUSE_MIN_S: Final = 0.01
+"""The shortest pause between two checks, which lets other threads take the GIL."""
 
 log = get_logger("rota.worker")
 
 
 @dataclass(frozen=True, slots=True)
 class FinalWrites:
-    """What a process writes before it ends itself: how jobs ended, among them the stuck one, and what it gives back.
-    `killing`: a thread that kills child processes meanwhile."""
+    """What a process writes before it exits because of a stuck job.
+
+    Attributes:
+        finishes: The completions of ended tries, including the stuck job's.
+        releases: The jobs to give back.
+        killing: The thread that kills the child processes in the meantime.
+    """
 
     finishes: list[Finish]
     releases: list[Release]
@@ -75,21 +81,21 @@ class FinalWrites:
 
 
 class HeartbeatThread:
-    """The thread. Its callbacks are called from it.
+    """The heartbeat thread of one worker. All callbacks are called from this thread.
 
     Args:
-        leases: the book that the worker fills.
-        target: the database; the heart has a connection of its own.
-        holder: who holds the leases.
-        through_pool: sends renewals through the worker's pool, when that connection fails.
-        stop: told which job has to be stopped, and why; may be told again.
-        cancelled: told which job somebody wants cancelled; may be told again.
-        loop_late: whether the event loop has not asked for cancelled jobs for long.
-        stuck: asked, at the end of a lease, whether its job, first told to stop at this time, still runs in a way that
-            only ending the process stops.
-        last: asked what to write before the process ends; no job takes a step after it, should the process stand still.
-        wrote_last: told which states the jobs have that such words ended.
-        random: for the jitter of waits.
+        leases: The worker's lease table.
+        target: The database, to which the thread opens its own connection.
+        holder: The holder of the leases.
+        through_pool: Sends renewals through the worker's pool when the thread's own connection fails.
+        stop: Called with a job that must stop and the reason, possibly more than once.
+        cancelled: Called with a job that was cancelled, possibly more than once.
+        loop_late: Returns whether the event loop is overdue in polling for cancelled jobs.
+        stuck: Called when a lease is about to expire, with the time at which its job was first asked to stop. Returns
+            whether only exiting the process can stop the job.
+        final_writes: Freezes all jobs, even against a later suspension, and returns what to write before exiting.
+        on_final_writes: Called with the job states that resulted from the final writes.
+        random: The source of backoff jitter.
     """
 
     def __init__(
@@ -103,8 +109,8 @@ class HeartbeatThread:
         cancelled: Callable[[JobId], None],
         loop_late: Callable[[], bool],
         stuck: Callable[[Lease, float], bool],
-        last: Callable[[Lease], FinalWrites],
-        wrote_last: Callable[[Mapping[JobId, State]], None],
+        final_writes: Callable[[Lease], FinalWrites],
+        on_final_writes: Callable[[Mapping[JobId, State]], None],
         random: Random,
     ) -> None:
         self._leases = leases
@@ -112,7 +118,7 @@ class HeartbeatThread:
             replace(target, application="rota heart"), holder=holder, through_pool=through_pool, random=random
         )
         self._connected: Future[Exception | None] = Future()
-        """Set when the first attempt to connect has ended; to its error, if it failed."""
+        """Resolved when the first connection attempt has ended: with its error, or None on success."""
         self._connected.set_running_or_notify_cancel()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._woken = asyncio.Event()
@@ -121,95 +127,101 @@ class HeartbeatThread:
         self._cancelled = cancelled
         self._loop_late = loop_late
         self._stuck = stuck
-        self._last = last
-        self._wrote_last = wrote_last
+        self._final_writes = final_writes
+        self._on_final_writes = on_final_writes
         self._thread: threading.Thread | None = None
-        self._warden = Watchdog(leases.slate, target=replace(target, application="rota warden"), holder=holder)
+        self._watchdog = Watchdog(
+            leases.watchdog_state, target=replace(target, application="rota warden"), holder=holder
+        )
         self._timer = KillTimer()
-        self._ending = threading.Event()
+        self._stopping = threading.Event()
         self._renewing: asyncio.Task[None] | None = None
-        self._asking: asyncio.Task[None] | None = None
-        self._asked_at = 0.0
+        self._polling: asyncio.Task[None] | None = None
+        self._polled_at = 0.0
         self._taken: dict[Lease, float] = {}
-        """Leases that are another's, which the book has forgotten, and since when: their jobs may go on."""
+        """When each lease was reported lost. The table has dropped these leases, but their jobs may still run."""
         self._failures = 0
 
     def start(self) -> None:
-        """Starts the warden and the thread."""
+        """Starts the watchdog and the thread."""
         if self._thread is None:
-            self._warden.start()
-            self._leases.warned = self._warden.tell
-            self._leases.hurried = self._wake_before
-            self._leases.timed = self._timer.set
+            self._watchdog.start()
+            self._leases.notify_watchdog = self._watchdog.announce
+            self._leases.wake_heartbeat = self._wake_before
+            self._leases.set_kill_timer = self._timer.set
             self._thread = threading.Thread(target=self._run, name="rota-heart", daemon=True)
             self._thread.start()
 
     async def connected(self) -> None:
-        """Waits until renewals have their connection; call it after `start`.
+        """Waits until the renewal connection is open. Call it after `start`.
 
-        Raises: DatabaseError, SettingsError if it could not be opened.
+        Raises:
+            DatabaseError: The connection could not be opened.
+            SettingsError: The connection settings are invalid.
         """
         error = await asyncio.wrap_future(self._connected)
         if error is not None:
             raise error
 
-    async def stop_beating(self) -> None:
-        """Ends the thread, and the warden unless this process has to be gone soon; safe before start and twice."""
-        self._ending.set()
+    async def stop(self) -> None:
+        """Stops the thread, and the watchdog unless the process is about to exit. Idempotent, and safe before
+        `start`.
+        """
+        self._stopping.set()
         self._wake()
         thread, self._thread = self._thread, None
-        # Not in a thread that waits for this one: handlers may keep all of those that an event loop has.
+        # Poll instead of joining in the default executor, whose threads may all be occupied by handlers.
         gives_up_at = lease_clock() + STOP_MAX_S
         try:
             while thread is not None and thread.is_alive() and lease_clock() < gives_up_at:  # noqa: ASYNC110 - a thread
-                await asyncio.sleep(STOP_LOOK_S)
+                await asyncio.sleep(STOP_CHECK_S)
         finally:
-            # Nobody tells them any more by when somebody looks: both would end this process. So they shall, where it
-            # has given back jobs that go on in it: one of those may take the interpreter before its end (I2).
-            if self._leases.book.gone_by == inf:
-                self._warden.close()
+            # Without the thread's updates, the watchdog and the timer would kill this process. That is intended if it
+            # has given back jobs that still run in it, because one of them could take the GIL and prevent the exit.
+            if self._leases.table.exit_by == inf:
+                self._watchdog.close()
                 self._timer.close()
 
     def _run(self) -> None:
         try:
-            asyncio.run(self._beat())
+            asyncio.run(self._run_checks())
         except Exception:
             log.critical("the heart failed; this process ends", exc_info=True)
-            # Nobody would end jobs before their leases do.
+            # Without this thread, nothing would stop jobs before their leases expire.
             os._exit(FENCE_EXIT)
 
-    async def _beat(self) -> None:
+    async def _run_checks(self) -> None:
         self._loop = asyncio.get_running_loop()
         connecting = asyncio.create_task(self._stay_connected())
-        told: dict[Lease, float] = {}
+        asked_since: dict[Lease, float] = {}
         try:
-            while not self._ending.is_set():
+            while not self._stopping.is_set():
                 self._woken.clear()
                 now, store = lease_clock(), self._connection.store
                 with self._leases.lock:
-                    overdue = self._leases.book.overdue(now=now)
-                    ending = self._leases.book.ending(now=now) if overdue else []
-                    due = self._leases.book.due(now=now) if self._renewing is None else []
-                    self._leases.looked()
-                if self._warden.gone:
-                    self._start_warden()
+                    overdue = self._leases.table.overdue(now=now)
+                    ending = self._leases.table.ending(now=now) if overdue else []
+                    due = self._leases.table.due(now=now) if self._renewing is None else []
+                    self._leases.checked()
+                if self._watchdog.gone:
+                    self._start_watchdog()
                 if due:
                     self._renewing = asyncio.create_task(self._renew(due))
-                if self._asking is None and now - self._asked_at >= ASK_EVERY_S and self._loop_late():
-                    self._asked_at = now
-                    self._asking = asyncio.create_task(self._ask(store))
-                told = {lease: told.get(lease, now) for lease, _ in overdue}
+                if self._polling is None and now - self._polled_at >= CANCEL_POLL_S and self._loop_late():
+                    self._polled_at = now
+                    self._polling = asyncio.create_task(self._poll_cancels(store))
+                asked_since = {lease: asked_since.get(lease, now) for lease, _ in overdue}
                 for lease, loss in overdue:
                     self._stop(lease, loss)
                 for lease in ending:
-                    if self._stuck(lease, told.get(lease, now)):
-                        await self._end_process(store, lease)
-                await self._end_if_taken(store, now)
+                    if self._stuck(lease, asked_since.get(lease, now)):
+                        await self._exit_process(store, lease)
+                await self._exit_if_taken(store, now)
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(self._pause()):
+                    async with asyncio.timeout(self._pause_s()):
                         await self._woken.wait()
         finally:
-            for task in (connecting, self._renewing, self._asking):
+            for task in (connecting, self._renewing, self._polling):
                 if task is not None:
                     task.cancel()
             await self._connection.close()
@@ -223,59 +235,61 @@ class HeartbeatThread:
             self._connected.set_result(None)
             await self._connection.keep_open()
 
-    def _wake_before(self, look_by: float) -> None:
-        """Cuts the pause short if it could last until nearly this time, at which the warden would act."""
-        if look_by - lease_clock() < LOOK_MAX_S + WAKE_MARGIN_S:
+    def _wake_before(self, check_by: float) -> None:
+        """Wakes the thread if its pause could last until nearly `check_by`, when the watchdog would kill the
+        process.
+        """
+        if check_by - lease_clock() < PAUSE_MAX_S + WAKE_MARGIN_S:
             self._wake()
 
     def _wake(self) -> None:
-        with contextlib.suppress(RuntimeError):  # its loop has closed
+        with contextlib.suppress(RuntimeError):  # The thread's loop has closed.
             if self._loop is not None:
                 self._loop.call_soon_threadsafe(self._woken.set)
 
-    def _start_warden(self) -> None:
-        self._warden.start()
+    def _start_watchdog(self) -> None:
+        self._watchdog.start()
         with self._leases.lock:
-            self._leases.tell(self._leases.look_by)
+            self._leases.announce(self._leases.check_by)
 
-    async def _end_if_taken(self, store: Store, now: float) -> None:
+    async def _exit_if_taken(self, store: Store, now: float) -> None:
         for lease in [lease for lease, since in self._taken.items() if now - since >= TAKEN_GRACE_S]:
             if self._stuck(lease, self._taken.pop(lease)):
-                await self._end_process(store, lease)
+                await self._exit_process(store, lease)
 
-    def _pause(self) -> float:
+    def _pause_s(self) -> float:
         with self._leases.lock:
-            look, pace_s = self._leases.book.next_look(), self._leases.book.pace_s()
-        if look is None or pace_s is None:
-            return LOOK_MAX_S / 2
-        return min(LOOK_MAX_S, pace_s, max(LOOK_MIN_S, look - lease_clock()))
+            check_at, pace_s = self._leases.table.next_look(), self._leases.table.pace_s()
+        if check_at is None or pace_s is None:
+            return PAUSE_MAX_S / 2
+        return min(PAUSE_MAX_S, pace_s, max(PAUSE_MIN_S, check_at - lease_clock()))
 
     async def _renew(self, renewals: list[Renewal]) -> None:
         try:
-            answers = await self._connection.renew(renewals)
+            replies = await self._connection.renew(renewals)
         except (RotaError, OSError) as error:
             if self._failures % LOG_EVERY == 0:
                 log.warning("heartbeats could not be written", jobs=len(renewals), error=str(error))
             self._failures += 1
             with self._leases.lock:
-                self._leases.book.unanswered(renewals, now=lease_clock())
+                self._leases.table.unanswered(renewals, now=lease_clock())
         except Exception:
-            # Whatever it is: the heart goes on, and the leases end on time.
+            # Survive any error, so that the deadlines are still enforced.
             log.exception("heartbeats failed", jobs=len(renewals))
             with self._leases.lock:
-                self._leases.book.unanswered(renewals, now=lease_clock())
+                self._leases.table.unanswered(renewals, now=lease_clock())
         else:
             self._failures = 0
-            kept = {job_id: asked for job_id, asked in answers.items() if asked is not None}
-            # The others of the answer are no refusals: somebody's transaction holds their rows.
-            passed = answers.keys() - kept.keys()
-            answered = [one for one in renewals if one.lease.job_id not in passed]
+            kept = {job_id: asked for job_id, asked in replies.items() if asked is not None}
+            # A None is not a refusal: another transaction has locked that job's row.
+            locked = replies.keys() - kept.keys()
+            answered = [renewal for renewal in renewals if renewal.lease.job_id not in locked]
             with self._leases.lock:
-                unanswered = [one for one in renewals if one.lease.job_id in passed]
-                self._leases.book.unanswered(unanswered, now=lease_clock())
-                lost = self._leases.book.renewed(answered, kept=kept, now=lease_clock())
-                # The next look may come after the old end, if the answer was late.
-                self._leases.looked()
+                unanswered = [renewal for renewal in renewals if renewal.lease.job_id in locked]
+                self._leases.table.unanswered(unanswered, now=lease_clock())
+                lost = self._leases.table.renewed(answered, kept=kept, now=lease_clock())
+                # Publish the new deadlines now. If the reply was late, the next check may come after the old ones.
+                self._leases.checked()
             for lease in lost:
                 self._taken[lease] = lease_clock()
                 self._stop(lease, Loss.TAKEN)
@@ -285,47 +299,47 @@ class HeartbeatThread:
         finally:
             self._renewing = None
 
-    async def _ask(self, store: Store) -> None:
-        """The part of the worker's look that cannot wait for a blocked event loop."""
+    async def _poll_cancels(self, store: Store) -> None:
+        """Polls for cancelled jobs, the one part of the worker's poll that cannot wait for a blocked event loop."""
         try:
             with self._leases.lock:
-                held = len(self._leases.book)
+                held = len(self._leases.table)
             if held:
-                seen = await store.poll([], holder=self._holder, none_expired_s=0.0)
-                for job_id in seen.cancels:
+                poll = await store.poll([], holder=self._holder, none_expired_s=0.0)
+                for job_id in poll.cancels:
                     self._cancelled(job_id)
         except (RotaError, OSError):
-            # The event loop says that the database is away, if it can; the leases end on time.
+            # The event loop logs the outage if it can, and the deadlines are enforced either way.
             pass
         except Exception:
             log.exception("cancelled jobs could not be asked for")
         finally:
-            self._asking = None
+            self._polling = None
 
-    async def _end_process(self, store: Store, lease: Lease) -> None:
+    async def _exit_process(self, store: Store, lease: Lease) -> None:
         with self._leases.lock:
-            now, known = lease_clock(), [held.job_id for held in self._leases.book]
-            ends_at = self._leases.book.deadline(lease) or now + TAKEN_LEFT_S
-        last = self._last(lease)
-        # No lease counts any more, but the moment by which none of their jobs may run here.
-        self._leases.gone_by(ends_at if ends_at > now else now + LAST_LEFT_S)
+            now, known = lease_clock(), [held.job_id for held in self._leases.table]
+            ends_at = self._leases.table.deadline(lease) or now + TAKEN_LEFT_S
+        final = self._final_writes(lease)
+        # All leases are abandoned. The only deadline left is the time by which the process must be gone.
+        self._leases.exit_by(ends_at if ends_at > now else now + EXPIRED_LEFT_S)
         left = ends_at - lease_clock()
         log.critical(
             "a job could not be stopped before its lease ends; this process ends",
-            job_id=str(lease.job_id), given_back=len(last.releases),
+            job_id=str(lease.job_id), given_back=len(final.releases),
         )  # fmt: skip
         try:
-            async with asyncio.timeout(max(0.0, left * LAST_WORDS)):
-                # First what is innocent: the try of the stuck job is counted anyway.
-                await store.release(last.releases)
-                self._wrote_last(await store.finish(last.finishes))
-                # And what a claim has brought since, or brings now: nothing of it will start here.
+            async with asyncio.timeout(max(0.0, left * FINAL_WRITES_SHARE)):
+                # Give back the other jobs first. The stuck job's try counts even if nothing is written for it.
+                await store.release(final.releases)
+                self._on_final_writes(await store.finish(final.finishes))
+                # Also give back what a claim has returned since, or is returning now. None of it will start here.
                 await store.disown(self._holder, known=known, before=await store.clock())
         except (RotaError, OSError) as error:
-            # The leases run out by themselves; what may not happen is that this process lives on.
+            # The leases will expire. What matters is that this process exits.
             log.error("jobs could not be given back before the end", error=str(error) or "no time was left")
         finally:
             with contextlib.suppress(AttributeError, OSError, ValueError):
                 sys.stderr.flush()
-            last.killing.join(max(0.0, ends_at - lease_clock()))
+            final.killing.join(max(0.0, ends_at - lease_clock()))
             os._exit(FENCE_EXIT)

@@ -1,7 +1,8 @@
-"""Says when runs really stopped whose leases this holder had lost, and counts how long they ran beside others (I2).
+"""Reports when runs that lost their lease really stopped, and measures how long they overlapped with another run.
 
-A run that ends under its lease needs no word: the end that is written says it. What is told here is the proof that a
-holder stops in time, so the figure has to stay 0. A word that cannot be said for long is dropped: it changes no job.
+A run that ends within its lease needs no report, because its completion records the time. The reports are evidence that
+workers stop in time, so the overlap must stay 0. They change no job, and are dropped if they cannot be written for a
+long time.
 """
 
 import asyncio
@@ -18,26 +19,26 @@ from rota.queue.history import OverlapReport
 from rota.queue.io.store import Store
 
 PENDING_MAX: Final = 1000
-"""Words that wait to be said; of more, the oldest are dropped."""
-AGAIN_S: Final = 0.5
-"""How soon a word is said again, to a database that was away or has not yet swept the lease."""
+"""The most unwritten reports. Beyond that, the oldest are dropped."""
+RETRY_S: Final = 0.5
+"""The delay before a report is sent again, if the database was unavailable or has not swept the lease yet."""
 GIVE_UP_S: Final = 120.0
-"""How long a word is tried: until every sweep has come by, and a database is back from a restart."""
+"""How long a report is retried: long enough for a sweep, or for the database to restart."""
 
 log = get_logger("rota.worker")
 
 
 class OverlapReporter:
-    """One background task of a worker.
+    """The background task that writes one worker's overlap reports.
 
     Args:
-        store: where to say it.
-        holder: who says it.
-        overlapped: told of seconds of overlap, for metrics.
+        store: The queue.
+        holder: The worker's holder name.
+        overlapped: Called with the seconds of each overlap, for metrics.
 
     Attributes:
-        overlap_seconds_total: how long runs of this process went on beside runs of the same job by other holders.
-        told: how many runs the database has noted.
+        overlap_seconds_total: How long runs in this process overlapped with runs of the same jobs by other holders.
+        reported: How many reports the database has accepted.
     """
 
     def __init__(self, store: Store, *, holder: Holder, overlapped: Callable[[float], None] | None = None) -> None:
@@ -45,47 +46,47 @@ class OverlapReporter:
         self._overlapped = overlapped
         self._holder = holder
         self._pending: dict[Lease, float] = {}
-        self._news = asyncio.Event()
+        self._has_work = asyncio.Event()
         self.overlap_seconds_total = 0.0
-        self.told = 0
+        self.reported = 0
 
     @property
     def waiting(self) -> int:
-        """Words that are not said yet."""
+        """The number of unwritten reports."""
         return len(self._pending)
 
     def add(self, lease: Lease, *, stopped_at: float) -> None:
-        """Takes a run that stopped at this time of the lease clock; returns at once."""
+        """Queues a report for a run that stopped at `stopped_at` on the lease clock, and returns immediately."""
         while len(self._pending) >= PENDING_MAX:
             del self._pending[next(iter(self._pending))]
         self._pending[lease] = stopped_at
-        self._news.set()
+        self._has_work.set()
 
     async def run(self) -> None:
-        """Says what there is to say, until cancelled."""
+        """Writes reports until cancelled."""
         while True:
-            await self._news.wait()
-            self._news.clear()
+            await self._has_work.wait()
+            self._has_work.clear()
             while self._pending:
-                await self.say()
+                await self.send()
                 if self._pending:
-                    await asyncio.sleep(AGAIN_S)
+                    await asyncio.sleep(RETRY_S)
 
-    async def say(self) -> None:
-        """Says all once; what the database does not take stays for a while."""
+    async def send(self) -> None:
+        """Sends all reports once. Those that the database does not accept are kept for a retry."""
         if not self._pending:
             return
         with contextlib.suppress(RotaError, OSError):
             async with self._store.database.acquire() as conn:
-                # Read only now: the time that it took to get a connection is no time that the run went on.
+                # Read the clock only now, so that the wait for a connection does not count as run time.
                 now = lease_clock()
-                stops = [
+                reports = [
                     OverlapReport(lease, max(0.0, now - stopped_at)) for lease, stopped_at in self._pending.items()
                 ]
-                noted = await self._store.stopped(stops, holder=self._holder, conn=conn)
-            for lease, overlap_s in noted.items():
+                accepted = await self._store.stopped(reports, holder=self._holder, conn=conn)
+            for lease, overlap_s in accepted.items():
                 self._pending.pop(lease, None)
-                self.told += 1
+                self.reported += 1
                 if overlap_s > 0:
                     self.overlap_seconds_total += overlap_s
                     if self._overlapped is not None:

@@ -1,8 +1,8 @@
 """The connection on which a worker renews its leases.
 
 It is opened before the first claim and kept open, because the database may have no connection to spare when the first
-renewal is due. If it does not answer, the renewal is also sent on a new connection and through the worker's pool. To
-send one twice is safe: a lease counts from before the first attempt.
+renewal is due. If it does not respond, the renewal is also sent on a new connection and through the worker's pool.
+Sending a renewal twice is safe, because the holder counts the lease from before the first attempt.
 """
 
 import asyncio
@@ -21,15 +21,15 @@ from rota.lease import Renewal
 from rota.queue.io.store import Store
 
 CHECK_EVERY_S: Final = 0.5
-"""How often the connection is checked for having been closed; that sends nothing."""
+"""How often to check whether the connection has been closed. The check sends nothing."""
 PING_EVERY_S: Final = 20.0
 """How often an idle connection is used, so that no firewall drops it."""
-PATIENCE_SHARE: Final = 0.1
-PATIENCE_MIN_S: Final = 0.25
-PATIENCE_MAX_S: Final = 2.0
-"""How long an answer may take before another connection is tried: a share of the shortest lease, within bounds."""
+REPLY_WAIT_SHARE: Final = 0.1
+REPLY_WAIT_MIN_S: Final = 0.25
+REPLY_WAIT_MAX_S: Final = 2.0
+"""How long a reply may take before another connection is tried: a fraction of the shortest lease, within bounds."""
 POOL_WAIT_S: Final = 5.0
-"""How long the worker's pool may take; a handler may be blocking its event loop."""
+"""How long to wait for the worker's pool. A handler may be blocking its event loop."""
 
 Answers = dict[JobId, bool | None]
 """What `Store.renew` returns."""
@@ -41,10 +41,10 @@ class RenewalConnection:
     """Renews the leases of one worker. Use it from one event loop.
 
     Args:
-        target: the database.
-        holder: who holds the leases.
-        through_pool: sends renewals on a connection of the worker's pool.
-        random: for the jitter of waits.
+        target: The database.
+        holder: The holder of the leases.
+        through_pool: Sends renewals on a connection of the worker's pool.
+        random: The source of backoff jitter.
     """
 
     def __init__(
@@ -62,14 +62,11 @@ class RenewalConnection:
         self._closing: set[asyncio.Task[None]] = set()
         self._used_at = lease_clock()
         self.store = self._new_store()
-        """The queue on the current connection."""
+        """A store that uses the current connection."""
 
     async def open(self) -> None:
-        """Opens the connection, unless it is open.
-
-        Raises: DatabaseError, SettingsError.
-        """
-        # One that has been lent stays open; the pool would close it after five idle minutes.
+        """Opens the connection unless it is open. Raises DatabaseError or SettingsError if that fails."""
+        # A connection stays open once it has been acquired. Otherwise the pool closes it after five idle minutes.
         async with self.store.database.acquire():
             pass
 
@@ -79,7 +76,7 @@ class RenewalConnection:
             await asyncio.sleep(self._backoff.next_s() if self._backoff.failures else CHECK_EVERY_S)
             try:
                 if lease_clock() - self._used_at >= PING_EVERY_S:
-                    await self._send([], patience_s=PATIENCE_MAX_S)
+                    await self._send([], wait_s=REPLY_WAIT_MAX_S)
                 else:
                     await self.open()
             except Exception as error:
@@ -90,12 +87,12 @@ class RenewalConnection:
                 self._backoff.reset()
 
     async def renew(self, renewals: Sequence[Renewal]) -> Answers:
-        """See `Store.renew`; there has to be at least one renewal."""
+        """Renews one or more leases. See `Store.renew`."""
         lease_s = min(renewal.lease_s for renewal in renewals)
-        patience_s = min(PATIENCE_MAX_S, max(PATIENCE_MIN_S, PATIENCE_SHARE * lease_s))
-        own = asyncio.create_task(self._send(renewals, patience_s=patience_s))
+        wait_s = min(REPLY_WAIT_MAX_S, max(REPLY_WAIT_MIN_S, REPLY_WAIT_SHARE * lease_s))
+        own = asyncio.create_task(self._send(renewals, wait_s=wait_s))
         try:
-            await asyncio.wait({own}, timeout=2 * patience_s)
+            await asyncio.wait({own}, timeout=2 * wait_s)
             if own.done() and own.exception() is None:
                 return own.result()
             pooled = asyncio.create_task(self._send_through_pool(renewals))
@@ -111,13 +108,13 @@ class RenewalConnection:
             _abandon(own)
 
     async def close(self) -> None:
-        """Closes the connection, and those that it has replaced."""
+        """Closes the connection, and any that it has replaced."""
         await asyncio.gather(self.store.database.stop(), *self._closing)
 
-    async def _send(self, renewals: Sequence[Renewal], *, patience_s: float) -> Answers:
-        """Sends on the current connection, and moves to a new one if that answers first."""
+    async def _send(self, renewals: Sequence[Renewal], *, wait_s: float) -> Answers:
+        """Sends on the current connection, and switches to a new connection if that replies first."""
         current = asyncio.create_task(self.store.renew(renewals))
-        new = asyncio.create_task(self._send_on_new_connection(renewals, after_s=patience_s))
+        new = asyncio.create_task(self._send_on_new_connection(renewals, after_s=wait_s))
         try:
             await asyncio.wait({current, new}, return_when=asyncio.FIRST_COMPLETED)
             answers = (new if new.done() else current).result()
@@ -141,7 +138,7 @@ class RenewalConnection:
                 closing = asyncio.create_task(unused.database.stop())
                 self._closing.add(closing)
                 closing.add_done_callback(self._closing.discard)
-            # A database that is slow, not unreachable, is not helped by one new connection after the other.
+            # Back off, because a stream of new connections would only hurt a database that is slow but reachable.
             after_s *= 2
 
     async def _send_through_pool(self, renewals: Sequence[Renewal]) -> Answers | None:
@@ -157,11 +154,11 @@ class RenewalConnection:
 
 
 def _all_locked(answers: Answers) -> bool:
-    """Whether every row was locked, most likely by the first attempt while it commits: then only its answer counts."""
+    """Returns whether every row was locked, probably by the first attempt. Only that attempt's reply counts then."""
     return set(answers.values()) == {None}
 
 
 def _abandon(task: asyncio.Task[Answers] | asyncio.Task[Answers | None]) -> None:
-    """Cancels an attempt without waiting for it, which on a dead connection takes long, and drops its error."""
+    """Cancels an attempt and discards its error. It does not wait, which would take long on a dead connection."""
     task.cancel()
     task.add_done_callback(lambda done: done.cancelled() or done.exception())

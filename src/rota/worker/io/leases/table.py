@@ -1,4 +1,4 @@
-"""The lease book of a worker, shared by its event loop and its heart: the book is pure, the lock is here."""
+"""Shares a `LeaseTable` between the event loop and the heartbeat thread, and publishes its deadlines."""
 
 import threading
 from collections.abc import Callable, Iterable
@@ -14,93 +14,95 @@ from rota.worker.io.leases.watchdog_state import WatchdogState
 
 @dataclass(slots=True)
 class LockedLeaseTable:
-    """A lease book and the lock that its two threads share."""
+    """A lease table with a lock, and the callbacks that enforce its deadlines."""
 
-    book: LeaseTable = field(default_factory=LeaseTable)
+    table: LeaseTable = field(default_factory=LeaseTable)
     lock: threading.Lock = field(default_factory=threading.Lock)
-    slate: WatchdogState = field(default_factory=WatchdogState)
-    """Whose coroutine the event loop steps at this moment, and what runs apart from it."""
-    warned: Callable[[float], None] = lambda _look_by: None
-    """Told by when somebody has to look at the book again, or the process has to end; the warden."""
-    look_by: float = inf
-    """What it was told last."""
-    hurried: Callable[[float], None] = lambda _look_by: None
-    """Told the same when a new lease has brought that time forward; the heart, which may be asleep."""
-    timed: Callable[[float], None] = lambda _end_by: None
-    """Told by when this process has to end, even if it stands still; the system's timer."""
-    end_by: float = inf
-    """What that was told last."""
+    watchdog_state: WatchdogState = field(default_factory=WatchdogState)
+    """Records which jobs are executing, for the watchdog."""
+    notify_watchdog: Callable[[float], None] = lambda _check_by: None
+    """Sends the watchdog the time by which the table must be checked again."""
+    check_by: float = inf
+    """The time that was last sent to the watchdog."""
+    wake_heartbeat: Callable[[float], None] = lambda _check_by: None
+    """Called when a new lease brings that time forward, because the heartbeat thread may be asleep."""
+    set_kill_timer: Callable[[float], None] = lambda _kill_by: None
+    """Sets the kernel timer that kills this process, even while it is suspended."""
+    kill_by: float = inf
+    """The time to which that timer was last set."""
 
-    def granted(self, *, look_by: float) -> None:
-        """Notes that leases were granted, and by when somebody has to look for the first of them, before any of their
-        jobs begins: one that holds the interpreter lets nobody look. Call it with the lock held."""
-        if look_by < self.look_by:
-            self.tell(look_by)
-            self.hurried(look_by)
+    def granted(self, *, check_by: float) -> None:
+        """Publishes the first check time of newly granted leases. Call it with the lock held.
 
-    def begins_in_thread(self, held: HeldLease) -> None:
-        """Notes that a run begins in a thread."""
+        This must happen before any of their jobs starts, because a job that holds the GIL prevents every check.
+        """
+        if check_by < self.check_by:
+            self.announce(check_by)
+            self.wake_heartbeat(check_by)
+
+    def mark_in_thread(self, held: HeldLease) -> None:
+        """Records that a run starts in a thread, and sets the kill timer for its deadline."""
         with self.lock:
             held.in_thread = True
-            if held.deadline < self.end_by:
+            if held.deadline < self.kill_by:
                 self._set_timer(held.deadline)
 
-    def looked(self) -> None:
-        """Notes that somebody has looked at the book. Call it with the lock held."""
+    def checked(self) -> None:
+        """Publishes the new deadlines after the table was checked. Call it with the lock held."""
         now = lease_clock()
-        look_by, end_by = self.book.look_by(now=now), self.book.end_by(now=now)
-        if look_by != self.look_by:
-            self.tell(look_by)
-        if end_by != self.end_by:
-            self._set_timer(end_by)
+        check_by, kill_by = self.table.check_by(now=now), self.table.kill_by(now=now)
+        if check_by != self.check_by:
+            self.announce(check_by)
+        if kill_by != self.kill_by:
+            self._set_timer(kill_by)
 
-    def gone_by(self, at: float) -> None:
-        """Notes that this process gives back jobs that go on in it, and has to be gone at this time."""
+    def exit_by(self, at: float) -> None:
+        """Sets when this process must have exited, because it is giving back jobs that are still running in it."""
         with self.lock:
-            self.book.gone_by = at
-            self.looked()
+            self.table.exit_by = at
+            self.checked()
 
-    def _set_timer(self, end_by: float) -> None:
-        self.end_by = end_by
-        self.timed(end_by)
+    def _set_timer(self, kill_by: float) -> None:
+        self.kill_by = kill_by
+        self.set_kill_timer(kill_by)
 
-    def tell(self, look_by: float) -> None:
-        """Tells the warden. Call it with the lock held."""
-        self.look_by = look_by
-        self.warned(look_by)
+    def announce(self, check_by: float) -> None:
+        """Sends the time of the next check to the watchdog. Call it with the lock held."""
+        self.check_by = check_by
+        self.notify_watchdog(check_by)
 
     def progressed(self, lease: Lease, progress: Any | None) -> bool:
-        """See LeaseBook.progressed."""
+        """See `LeaseTable.progressed`."""
         with self.lock:
-            return self.book.progressed(lease, progress=progress)
+            return self.table.progressed(lease, progress=progress)
 
     def has_expired(self) -> bool:
-        """See LeaseBook.has_expired."""
+        """See `LeaseTable.has_expired`."""
         with self.lock:
-            return self.book.has_expired(now=lease_clock())
+            return self.table.has_expired(now=lease_clock())
 
     def ended_at(self, lease: Lease) -> float | None:
-        """See LeaseBook.ended_at."""
+        """See `LeaseTable.ended_at`."""
         with self.lock:
-            return self.book.ended_at(lease)
+            return self.table.ended_at(lease)
 
     def close(self, lease: Lease) -> bool:
-        """See LeaseBook.close."""
+        """See `LeaseTable.close`."""
         with self.lock:
-            return self.book.close(lease)
+            return self.table.close(lease)
 
     def cancelled(self, job_id: JobId, *, ends_at: float) -> None:
-        """See LeaseBook.cancelled."""
+        """See `LeaseTable.cancelled`."""
         with self.lock:
-            self.book.cancelled(job_id, ends_at=ends_at)
+            self.table.cancelled(job_id, ends_at=ends_at)
 
     def abandon(self) -> None:
-        """See LeaseBook.abandon."""
+        """See `LeaseTable.abandon`."""
         with self.lock:
-            self.book.abandon(now=lease_clock())
+            self.table.abandon(now=lease_clock())
 
     def drop(self, leases: Iterable[Lease]) -> None:
-        """See LeaseBook.drop."""
+        """See `LeaseTable.drop`."""
         with self.lock:
             for lease in leases:
-                self.book.drop(lease)
+                self.table.drop(lease)

@@ -1,13 +1,12 @@
-"""The warden of a worker: a small process that ends the worker's when its heart cannot.
+"""The worker's handle on its watchdog, a small process that kills the worker if its heartbeat thread is stuck.
 
-The heart is a thread, and a handler can keep it from running: C code that holds the interpreter lock, such as a regular
-expression that never ends. Nothing in that process runs then but the handler, beyond the end of its lease. So the heart
-says at each look by when it looks again, and if it has not, the warden kills the process (I2).
+A handler can keep the heartbeat thread from running by holding the GIL in C code, for example in a regular expression
+that never finishes. The handler would then run beyond its lease. So at each check the heartbeat thread announces the
+time of its next check, and the watchdog kills the process if that time is missed.
 
-A process that stands still (SIGSTOP) is left alone: nothing runs in it, and its heart is the first to know when it goes
-on.
+A suspended process (SIGSTOP) is left alone. Nothing runs in it, and its heartbeat thread reacts as soon as it resumes.
 
-This is the worker's end. The other is `warden_process`, which imports nothing of Rota, so that it stays small.
+The watchdog's own code is in `watchdog_process`, which imports nothing from Rota so that it stays small.
 """
 
 import json
@@ -30,84 +29,88 @@ log = get_logger("rota.worker")
 
 
 class Watchdog:
-    """Starts the process, and starts it again should it end; without one a worker works, and says so in its log.
+    """Starts and restarts the watchdog process. If that fails, the worker logs a warning and runs without it.
 
     Args:
-        slate: where the worker notes whose step runs.
-        target: the database, in which it has jobs given back after it has killed the worker.
-        holder: who holds them.
+        state: The shared memory in which the worker records the executing jobs.
+        target: The database, for giving back jobs after a kill.
+        holder: The holder of those jobs.
     """
 
-    def __init__(self, slate: WatchdogState, *, target: Target, holder: Holder) -> None:
-        self._slate = slate
-        self._told = {"target": asdict(target), "holder": holder}
+    def __init__(self, state: WatchdogState, *, target: Target, holder: Holder) -> None:
+        self._state = state
+        self._config = {"target": asdict(target), "holder": holder}
         self._process: subprocess.Popen[bytes] | None = None
         self._pipe = -1
         self._failed = False
         self.gone = True
-        """Whether there is none. Whoever finds that calls `start`."""
+        """Whether no watchdog is running. The heartbeat thread then calls `start`."""
 
     @property
     def pid(self) -> int | None:
-        """Its process, if it has one."""
+        """The watchdog's process ID, or None."""
         return None if self._process is None else self._process.pid
 
     def start(self) -> None:
-        """Starts it, if there is none."""
+        """Starts the watchdog unless it is running."""
         if not self.gone:
             return
         self.close()
         try:
-            theirs, self._pipe = os.pipe()
+            read_end, self._pipe = os.pipe()
         except OSError as error:
-            self._tell_of_failure(error)
+            self._log_failure(error)
             return
         os.set_blocking(self._pipe, False)
-        slate = self._slate.descriptor
-        argv = [sys.executable, "-I", "-S", str(PROGRAM), str(theirs), str(slate), str(os.getpid()), _format()]
+        state = self._state.descriptor
+        argv = [sys.executable, "-I", "-S", str(PROGRAM), str(read_end), str(state), str(os.getpid()), _format()]
         try:
-            self._process = subprocess.Popen(  # noqa: S603 - this very Python
-                argv, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, pass_fds=(theirs, slate), start_new_session=True
+            self._process = subprocess.Popen(  # noqa: S603 - our own interpreter
+                argv,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.DEVNULL,
+                pass_fds=(read_end, state),
+                start_new_session=True,
             )
-            self._tell_at_start(self._process)
+            self._send_config(self._process)
         except OSError as error:
             self.close()
-            self._tell_of_failure(error)
+            self._log_failure(error)
         else:
             self.gone = self._failed = False
         finally:
-            os.close(theirs)
+            os.close(read_end)
 
-    def _tell_of_failure(self, error: OSError) -> None:
+    def _log_failure(self, error: OSError) -> None:
         if not self._failed:
             log.warning("there is no warden: a handler may hold the interpreter beyond its lease", error=str(error))
         self._failed = True
 
-    def _tell_at_start(self, process: "subprocess.Popen[bytes]") -> None:
-        """Where the jobs are given back. Not by its arguments, which everybody may read: there is a password in it."""
+    def _send_config(self, process: "subprocess.Popen[bytes]") -> None:
+        """Sends the configuration on stdin. It includes a password, and arguments are visible to other users."""
         log_format, log_level = log_settings()
-        told: dict[str, Any] = {
-            **self._told,
+        config: dict[str, Any] = {
+            **self._config,
             "path": list(map(str, sys.path)),
             "log_format": log_format,
             "log_level": log_level,
         }
         assert process.stdin is not None, "it is a pipe"
-        with process.stdin as its:
-            its.write(json.dumps(told).encode())
+        with process.stdin as stdin:
+            stdin.write(json.dumps(config).encode())
 
-    def tell(self, look_by: float) -> None:
-        """Says by when the heart looks again; inf: nothing runs. Never waits."""
+    def announce(self, check_by: float) -> None:
+        """Announces when the heartbeat thread will next check; inf if no job is running. Never blocks."""
         if self.gone:
             return
         try:
-            os.write(self._pipe, watchdog_process.FORM.pack(look_by))
+            os.write(self._pipe, watchdog_process.UPDATE.pack(check_by))
         except OSError:
-            # It has ended; or it stands still and the pipe is full, and would act on old words when it goes on.
+            # The watchdog has exited, or it is suspended with a full pipe and would act on stale times later.
             self.gone = True
 
     def close(self) -> None:
-        """Ends it; safe to repeat, and before `start`."""
+        """Kills the watchdog. Idempotent, and safe before `start`."""
         if self._pipe >= 0:
             os.close(self._pipe)
             self._pipe = -1

@@ -1,7 +1,7 @@
-"""Gives back the jobs of a worker that its warden has killed, but for those one of which was to blame.
+"""Gives back the jobs of a worker that the watchdog has killed, except for the suspects.
 
-It runs in a process of its own, which the warden starts when the worker is gone: none of its jobs goes on by then, but
-for those in child processes, whose leases run out like those of the suspects.
+The watchdog runs this in a separate process once the worker is gone, so none of the jobs is still running. Jobs in
+child processes may be, so their leases are left to expire, like those of the suspects.
 """
 
 import asyncio
@@ -22,14 +22,15 @@ log = get_logger("rota.warden")
 
 
 async def give_back(target: Target, holder: Holder, *, left: list[JobId]) -> int:
-    """Ends the leases of a holder that is gone, and takes back the tries that they counted.
+    """Releases the leases of a dead holder without counting their tries.
 
     Args:
-        target: the database.
-        holder: whose process is no more.
-        left: the jobs whose leases run out by themselves, and whose tries count.
+        target: The database.
+        holder: The killed worker.
+        left: The jobs to leave alone. Their leases expire, and their tries count.
 
-    Returns: how many jobs went back.
+    Returns:
+        The number of jobs given back.
     """
     database = Database(target, size=1)
     store = Store(database)
@@ -40,15 +41,15 @@ async def give_back(target: Target, holder: Holder, *, left: list[JobId]) -> int
         await database.stop()
 
 
-def main(told: dict[str, Any]) -> None:
-    """Does what the warden was told for this case."""
-    if told["log_format"] is not None:
-        setup_as(told["log_format"], told["log_level"])
-    left = [JobId(UUID(one)) for one in (*told["suspects"], *told["apart"])]
+def main(config: dict[str, Any]) -> None:
+    """Gives back the jobs, using the configuration and the suspects that the watchdog sent."""
+    if config["log_format"] is not None:
+        setup_as(config["log_format"], config["log_level"])
+    left = [JobId(UUID(one)) for one in (*config["suspects"], *config["apart"])]
     try:
-        count = asyncio.run(give_back(Target(**told["target"]), Holder(told["holder"]), left=left))
+        count = asyncio.run(give_back(Target(**config["target"]), Holder(config["holder"]), left=left))
     except (RotaError, OSError, TimeoutError, asyncpg.exceptions.PostgresError) as error:
-        # They run out by themselves; each has lost a try.
+        # The leases will expire, which costs each job a try.
         log.error("the other jobs of a killed worker could not be given back", error=str(error) or "no answer")
     else:
-        log.warning("the other jobs of a killed worker were given back", given_back=count, suspects=told["suspects"])
+        log.warning("the other jobs of a killed worker were given back", given_back=count, suspects=config["suspects"])

@@ -1,11 +1,11 @@
-"""What a worker lets its warden read: memory that outlives its process.
+"""Shared memory in which a worker records its executing jobs, for the watchdog to read after a kill.
 
-A handler that holds the interpreter has its process killed by the warden, and then nobody could say whose fault it was.
-So the event loop notes here whose step it runs, and each job in a thread is noted with that thread. The warden sees
-which thread computes: who else is noted, or is not noted at all, was waiting, and had no part in it. Jobs in child
-processes are noted because they may outlive their worker for a moment.
+When a handler holds the GIL, the watchdog kills the worker and must work out which job was to blame. So the event loop
+records the job that it is stepping, and each job in a thread is recorded with its thread ID. The watchdog sees which
+thread uses the CPU; all other jobs were only waiting. Jobs in child processes are recorded because they may outlive the
+worker briefly.
 
-The layout is that of `warden_process`, which reads it.
+`watchdog_process` defines the layout.
 """
 
 import mmap
@@ -16,19 +16,19 @@ import weakref
 from typing import Final
 
 from rota.ids import JobId
-from rota.worker.io.leases.watchdog_process import APART_MAX, ID_BYTES, PLACE, SLATE_BYTES, UNNOTED, UNNOTED_AT
+from rota.worker.io.leases.watchdog_process import ENTRIES_MAX, ENTRY, ID_BYTES, OVERFLOW, OVERFLOW_AT, STATE_BYTES
 
 FREE: Final = bytes(ID_BYTES)
-NO_PLACE: Final = -1
+NO_ENTRY: Final = -1
 
 
 class WatchdogState:
-    """The memory. A step is noted by the event loop's thread alone; the rest may be called from any thread.
+    """The shared memory. Only the event loop's thread records steps; the methods are thread-safe.
 
     Attributes:
-        descriptor: its file, which the warden is given.
-        memory: begins with the id of the job whose step runs; written before each step.
-        begin: the same; its first number is set to 0 after each step, and no id begins so.
+        descriptor: The file descriptor that is passed to the watchdog.
+        memory: The mapping. Before each step, the job's ID is written to its start.
+        words: The same memory as 64-bit integers. The first is set to 0 after each step; no ID starts with that.
     """
 
     def __init__(self) -> None:
@@ -38,45 +38,46 @@ class WatchdogState:
             with tempfile.TemporaryFile() as file:
                 self.descriptor = os.dup(file.fileno())
         weakref.finalize(self, os.close, self.descriptor)
-        os.truncate(self.descriptor, SLATE_BYTES)
-        self.memory = mmap.mmap(self.descriptor, SLATE_BYTES)
-        self.begin = memoryview(self.memory).cast("q")
+        os.truncate(self.descriptor, STATE_BYTES)
+        self.memory = mmap.mmap(self.descriptor, STATE_BYTES)
+        self.words = memoryview(self.memory).cast("q")
         self._lock = threading.Lock()
-        self._free = list(reversed(range(APART_MAX)))
-        self._unnoted = 0
+        self._free = list(reversed(range(ENTRIES_MAX)))
+        self._overflow = 0
 
     @property
     def stepping(self) -> bytes | None:
-        """The id of the job whose step runs now."""
+        """The ID of the job that the event loop is stepping, if any."""
         found = bytes(self.memory[:ID_BYTES])
         return found if any(found[:8]) else None
 
-    def begins_apart(self, job_id: JobId, *, thread: int = 0) -> int:
-        """Notes that a job begins in a thread or, with no thread of this process, in a child process.
+    def add(self, job_id: JobId, *, thread: int = 0) -> int:
+        """Records that a job starts in a thread or a child process.
 
         Args:
-            job_id: the job.
-            thread: the system's number of its thread (`threading.get_native_id`).
+            job_id: The job.
+            thread: The result of `threading.get_native_id`, or 0 for a child process.
 
-        Returns: what `ended_apart` takes.
+        Returns:
+            The index to pass to `remove`.
         """
         with self._lock:
             if not self._free:
-                self._count_unnoted(1)
-                return NO_PLACE
-            place = self._free.pop()
-            PLACE.pack_into(self.memory, ID_BYTES + place * PLACE.size, job_id.bytes, thread)
-            return place
+                self._count_overflow(1)
+                return NO_ENTRY
+            index = self._free.pop()
+            ENTRY.pack_into(self.memory, ID_BYTES + index * ENTRY.size, job_id.bytes, thread)
+            return index
 
-    def ended_apart(self, place: int) -> None:
-        """Notes that it has ended, and all that it did."""
+    def remove(self, index: int) -> None:
+        """Removes the entry of a job whose work has completely ended."""
         with self._lock:
-            if place == NO_PLACE:
-                self._count_unnoted(-1)
+            if index == NO_ENTRY:
+                self._count_overflow(-1)
                 return
-            PLACE.pack_into(self.memory, ID_BYTES + place * PLACE.size, FREE, 0)
-            self._free.append(place)
+            ENTRY.pack_into(self.memory, ID_BYTES + index * ENTRY.size, FREE, 0)
+            self._free.append(index)
 
-    def _count_unnoted(self, more: int) -> None:
-        self._unnoted += more
-        UNNOTED.pack_into(self.memory, UNNOTED_AT, self._unnoted)
+    def _count_overflow(self, change: int) -> None:
+        self._overflow += change
+        OVERFLOW.pack_into(self.memory, OVERFLOW_AT, self._overflow)

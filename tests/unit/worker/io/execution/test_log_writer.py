@@ -1,4 +1,4 @@
-"""Lines on their way: what the database does not take waits, within bounds, and comes in the order it was said."""
+"""`LogWriter` keeps records in order, and buffers a bounded number while the database is unavailable."""
 
 import asyncio
 from collections.abc import Sequence
@@ -20,19 +20,19 @@ LEASE = Lease(JobId(UUID(int=1)), 1)
 
 
 class FakeStore:
-    """Takes lines, unless it is told to raise."""
+    """Stores records, or raises `raises` if that is set."""
 
     def __init__(self) -> None:
-        self.taken: list[str] = []
+        self.stored: list[str] = []
         self.raises: Exception | None = None
-        self.answers = asyncio.Event()
-        self.answers.set()
+        self.replies = asyncio.Event()
+        self.replies.set()
 
-    async def log(self, lines: Sequence[LogEntry], *, clock: float) -> None:
-        await self.answers.wait()
+    async def log(self, writer: Sequence[LogEntry], *, clock: float) -> None:
+        await self.replies.wait()
         if self.raises is not None:
             raise self.raises
-        self.taken += [line.event for line in lines]
+        self.stored += [line.event for line in writer]
 
 
 @pytest.fixture
@@ -41,99 +41,97 @@ def store() -> FakeStore:
 
 
 @pytest.fixture
-def lines(store: FakeStore) -> LogWriter:
+def writer(store: FakeStore) -> LogWriter:
     made: Any = store
     return LogWriter(made, random=Random(1))
 
 
-async def test_lines_wait_for_the_database(store: FakeStore, lines: LogWriter) -> None:
+async def test_records_are_buffered_while_the_database_is_unavailable(store: FakeStore, writer: LogWriter) -> None:
     store.raises = DatabaseAway("away")
-    lines.say(LEASE, "info", "first", {})
-    assert not await lines.write()
-    lines.say(LEASE, "info", "second", {})
+    writer.add(LEASE, "info", "first", {})
+    assert not await writer.write()
+    writer.add(LEASE, "info", "second", {})
     store.raises = None
-    assert await lines.write()
-    assert store.taken == ["first", "second"]
+    assert await writer.write()
+    assert store.stored == ["first", "second"]
 
 
-async def test_lines_whose_statement_is_broken_off_by_a_stop_are_written_then(
-    store: FakeStore, lines: LogWriter
-) -> None:
-    store.answers.clear()
-    lines.say(LEASE, "info", "first", {})
-    writing = asyncio.create_task(lines.write())
+async def test_records_of_a_cancelled_write_are_written_by_the_next(store: FakeStore, writer: LogWriter) -> None:
+    store.replies.clear()
+    writer.add(LEASE, "info", "first", {})
+    writing = asyncio.create_task(writer.write())
     await asyncio.sleep(0)
-    lines.say(LEASE, "info", "second", {})
+    writer.add(LEASE, "info", "second", {})
     writing.cancel()
     await asyncio.wait([writing])
-    store.answers.set()
-    assert await lines.write()
-    assert store.taken == ["first", "second"]
+    store.replies.set()
+    assert await writer.write()
+    assert store.stored == ["first", "second"]
 
 
-async def test_lines_that_wait_are_bounded(store: FakeStore, lines: LogWriter, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_buffer_is_bounded(store: FakeStore, writer: LogWriter, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(log_writer, "BATCH_MAX", 100)
     store.raises = DatabaseAway("away")
     for number in range(log_writer.PENDING_MAX + 5):
-        lines.keep(LogEntry(LEASE, number, 0.0, "info", str(number), None))
-    assert not await lines.write()
+        writer.add_entry(LogEntry(LEASE, number, 0.0, "info", str(number), None))
+    assert not await writer.write()
     store.raises = None
-    assert await lines.write()
-    assert len(store.taken) == log_writer.PENDING_MAX
-    assert store.taken[0] == "5" and store.taken[-1] == str(log_writer.PENDING_MAX + 4)
+    assert await writer.write()
+    assert len(store.stored) == log_writer.PENDING_MAX
+    assert store.stored[0] == "5" and store.stored[-1] == str(log_writer.PENDING_MAX + 4)
 
 
-async def test_where_all_room_is_taken_meanwhile_the_oldest_go(
+async def test_a_failed_batch_is_dropped_if_newer_records_filled_the_buffer(
     store: FakeStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(log_writer, "PENDING_MAX", 2)
     made: Any = store
-    lines = LogWriter(made, random=Random(1))
-    store.answers.clear()
+    writer = LogWriter(made, random=Random(1))
+    store.replies.clear()
     store.raises = DatabaseAway("away")
     for event in ("first", "second"):
-        lines.say(LEASE, "info", event, {})
-    writing = asyncio.create_task(lines.write())
+        writer.add(LEASE, "info", event, {})
+    writing = asyncio.create_task(writer.write())
     await asyncio.sleep(0)
     for event in ("third", "fourth"):
-        lines.say(LEASE, "info", event, {})
-    store.answers.set()
+        writer.add(LEASE, "info", event, {})
+    store.replies.set()
     assert not await writing
     store.raises = None
-    assert await lines.write()
-    assert store.taken == ["third", "fourth"]
+    assert await writer.write()
+    assert store.stored == ["third", "fourth"]
 
 
-async def test_lines_that_are_refused_hold_up_no_others(store: FakeStore, lines: LogWriter) -> None:
+async def test_rejected_records_do_not_block_later_ones(store: FakeStore, writer: LogWriter) -> None:
     store.raises = asyncpg.exceptions.DataError("no")
-    lines.say(LEASE, "info", "bad", {})
-    assert await lines.write()
+    writer.add(LEASE, "info", "bad", {})
+    assert await writer.write()
     store.raises = None
-    lines.say(LEASE, "info", "good", {})
-    assert await lines.write()
-    assert store.taken == ["good"]
+    writer.add(LEASE, "info", "good", {})
+    assert await writer.write()
+    assert store.stored == ["good"]
 
 
-async def test_what_was_dropped_is_said_at_the_end(store: FakeStore, lines: LogWriter) -> None:
+async def test_the_records_of_one_run_are_capped(store: FakeStore, writer: LogWriter) -> None:
     for number in range(LOG_LINES_MAX + 1):
-        lines.say(LEASE, "info", str(number), {})
-    lines.close(LEASE)
-    lines.close(LEASE)
-    assert await lines.write()
-    assert len(store.taken) == LOG_LINES_MAX
+        writer.add(LEASE, "info", str(number), {})
+    writer.close(LEASE)
+    writer.close(LEASE)
+    assert await writer.write()
+    assert len(store.stored) == LOG_LINES_MAX
 
 
-async def test_lines_are_written_a_moment_after_they_were_said(
-    store: FakeStore, lines: LogWriter, monkeypatch: pytest.MonkeyPatch
+async def test_records_are_written_in_the_background(
+    store: FakeStore, writer: LogWriter, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(log_writer, "GATHER_S", 0.0)
-    running = asyncio.create_task(lines.run())
+    monkeypatch.setattr(log_writer, "COLLECT_S", 0.0)
+    running = asyncio.create_task(writer.run())
     try:
         await asyncio.sleep(0)
-        await asyncio.to_thread(lines.say, LEASE, "info", "from a thread", {})
+        await asyncio.to_thread(writer.add, LEASE, "info", "from a thread", {})
         async with asyncio.timeout(30):
-            while not store.taken:
+            while not store.stored:
                 await asyncio.sleep(0)
     finally:
         running.cancel()
-    assert store.taken == ["from a thread"]
+    assert store.stored == ["from a thread"]

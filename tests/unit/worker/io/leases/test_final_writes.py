@@ -1,4 +1,4 @@
-"""What a worker's heart writes before the process ends: also what has ended and is on its way to the database."""
+"""What the heartbeat thread writes before the process exits, including the pending completions."""
 
 import asyncio
 import contextlib
@@ -43,12 +43,12 @@ def claimed(number: int, epoch: int = 1) -> ClaimedJob:
     )
 
 
-async def test_an_end_that_a_statement_has_taken_up_is_written_once_more(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A blocked event loop may have taken it up and not sent it: its job would lose a try, and be done again."""
-    taken_up = asyncio.Event()
+async def test_a_completion_in_flight_is_written_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A blocked event loop may not have sent it. The job would then lose a try and run again."""
+    in_flight = asyncio.Event()
 
     async def never_answered(store: Store, finishes: Iterable[Finish]) -> dict[JobId, State]:
-        taken_up.set()
+        in_flight.set()
         return await asyncio.Future()
 
     async def film(ctx: rota.Context) -> None:
@@ -60,22 +60,24 @@ async def test_an_end_that_a_statement_has_taken_up_is_written_once_more(monkeyp
     ended, stuck, innocent = (claimed(number) for number in (1, 2, 3))
     completing = asyncio.create_task(worker._completer.run())
     worker._slots.took([ended, stuck, innocent])
-    worker._crew.start([ended, stuck, innocent], sent_at=lease_clock())
+    worker._executor.start([ended, stuck, innocent], sent_at=lease_clock())
     async with asyncio.timeout(30):
-        await taken_up.wait()
-    last = worker._last_words(stuck.lease)
-    assert {finish.lease: finish.outcome for finish in last.finishes} == {
+        await in_flight.wait()
+    final = worker._final_writes(stuck.lease)
+    assert {finish.lease: finish.outcome for finish in final.finishes} == {
         ended.lease: Outcome.DONE, stuck.lease: Outcome.RETRY,
     }  # fmt: skip
-    assert [release.lease for release in last.releases] == [innocent.lease]
-    for task in (completing, *worker._crew._tasks):
+    assert [release.lease for release in final.releases] == [innocent.lease]
+    for task in (completing, *worker._executor._tasks):
         task.cancel()
         with contextlib.suppress(asyncio.CancelledError):
             await task
 
 
-async def test_a_job_that_finds_its_lease_abandoned_meanwhile_is_given_back(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its next step comes before the heart has gone on, and it ends without a word."""
+async def test_a_job_that_notices_its_abandoned_lease_early_is_still_given_back(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The job steps while the final writes are being collected, and ends without a completion."""
     stepped = threading.Event()
 
     async def film(ctx: rota.Context) -> None:
@@ -92,31 +94,31 @@ async def test_a_job_that_finds_its_lease_abandoned_meanwhile_is_given_back(monk
     worker = Worker({"film": make_handler(film, kind=Kind("film"))}, target=Target("postgresql:///"))
     stuck, innocent = claimed(1), claimed(2)
     worker._slots.took([stuck, innocent])
-    worker._crew.start([stuck, innocent], sent_at=lease_clock())
-    words = asyncio.create_task(asyncio.to_thread(worker._last_words, stuck.lease))
+    worker._executor.start([stuck, innocent], sent_at=lease_clock())
+    collecting = asyncio.create_task(asyncio.to_thread(worker._final_writes, stuck.lease))
     async with asyncio.timeout(30):
-        await worker._crew.wait_idle()
+        await worker._executor.wait_idle()
     stepped.set()
-    last = await words
-    assert [finish.lease for finish in last.finishes] == [stuck.lease]
-    assert [release.lease for release in last.releases] == [innocent.lease]
+    final = await collecting
+    assert [finish.lease for finish in final.finishes] == [stuck.lease]
+    assert [release.lease for release in final.releases] == [innocent.lease]
 
 
-async def test_a_job_that_ends_again_before_its_first_end_is_answered_is_written_too() -> None:
-    """It went back, and was claimed here once more by the time that the answer to its release came."""
+async def test_a_second_completion_of_a_job_is_kept_when_the_first_is_confirmed() -> None:
+    """The job was released, and this worker claimed it again before the release was confirmed."""
 
     async def film(ctx: rota.Context) -> None: ...
 
     worker = Worker({"film": make_handler(film, kind=Kind("film"))}, target=Target("postgresql:///"))
     first, second = claimed(1), claimed(1, epoch=2)
     worker._slots.took([first, second])
-    went_back, done = transitions.give_back(first), Finish(second.lease, Outcome.DONE)
-    worker._ending.begins("film", went_back)
-    worker._ending.hand_over()
-    worker._ending.begins("film", done)
-    worker._ending.arrived([(went_back, State.QUEUED)])
-    assert worker._ending.with_these(FinalWrites([], [], threading.Thread())).finishes == [done]
-    assert worker._ending.kind_of(second.lease.job_id) == "film"
-    worker._ending.hand_over()
-    worker._ending.arrived([(done, State.DONE)])
-    assert worker._ending.kind_of(second.lease.job_id) == ""
+    released, done = transitions.give_back(first), Finish(second.lease, Outcome.DONE)
+    worker._pending.add("film", released)
+    worker._pending.flush()
+    worker._pending.add("film", done)
+    worker._pending.confirm([(released, State.QUEUED)])
+    assert worker._pending.add_to_final_writes(FinalWrites([], [], threading.Thread())).finishes == [done]
+    assert worker._pending.kind_of(second.lease.job_id) == "film"
+    worker._pending.flush()
+    worker._pending.confirm([(done, State.DONE)])
+    assert worker._pending.kind_of(second.lease.job_id) == ""

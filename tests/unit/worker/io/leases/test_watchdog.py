@@ -1,4 +1,4 @@
-"""The worker's end of its warden, where none can be started."""
+"""`Watchdog` when its process cannot be started."""
 
 import os
 import resource
@@ -15,19 +15,21 @@ def open_files() -> set[str]:
     return set(os.listdir("/proc/self/fd" if os.path.exists("/proc/self/fd") else "/dev/fd"))
 
 
-def test_a_worker_without_a_free_file_works_without_a_warden_and_says_so_once(caplog: pytest.LogCaptureFixture) -> None:
-    warden = Watchdog(WatchdogState(), target=Target("postgresql:///"), holder=Holder("here:1:00000001"))
+def test_a_worker_out_of_file_descriptors_runs_without_a_watchdog_and_warns_once(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    watchdog = Watchdog(WatchdogState(), target=Target("postgresql:///"), holder=Holder("here:1:00000001"))
     lowest = os.dup(0)
     os.close(lowest)
     before, (soft, hard) = open_files(), resource.getrlimit(resource.RLIMIT_NOFILE)
-    for spare in (0, 2):  # none for its pipe; none for its process
+    for spare in (0, 2):  # Too few for the pipe, then too few for the process.
         resource.setrlimit(resource.RLIMIT_NOFILE, (lowest + spare, hard))
         try:
-            warden.start()
+            watchdog.start()
         finally:
             resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
-        warden.tell(1.0)
-        assert warden.gone and warden.pid is None
+        watchdog.announce(1.0)
+        assert watchdog.gone and watchdog.pid is None
         assert open_files() == before
     assert len([line for line in caplog.messages if line.startswith("there is no warden")]) == 1
-    warden.close()
+    watchdog.close()

@@ -1,21 +1,21 @@
-"""When the warden starts the program that gives back jobs."""
+"""When the watchdog starts the program that gives back jobs."""
 
 from math import inf
 
 import pytest
 
 from rota.lease import Lease, LeaseTable
-from rota.worker.io.leases.watchdog_process import prepares_at
+from rota.worker.io.leases.watchdog_process import prepare_time
 
 
 @pytest.mark.parametrize(("lease_s", "heartbeat_s"), [(10, 3), (20, 20 / 3), (60, 20), (300, 30)])
 def test_it_starts_after_a_healthy_worker_has_stopped_a_stalled_job_and_before_the_kill(lease_s, heartbeat_s):
-    book = LeaseTable()
-    book.grant(Lease("job", 1), lease_s=lease_s, heartbeat_s=heartbeat_s, sent_at=0)
-    look_by = book.look_by(now=0)
-    assert book.next_look() < prepares_at(look_by, heard_at=0) <= look_by - 1
+    table = LeaseTable()
+    table.grant(Lease("job", 1), lease_s=lease_s, heartbeat_s=heartbeat_s, sent_at=0)
+    check_by = table.check_by(now=0)
+    assert table.next_look() < prepare_time(check_by, updated_at=0) <= check_by - 1
 
 
-@pytest.mark.parametrize("look_by", [inf, 102.75, 99.0])
-def test_it_is_not_started_ahead_for_an_idle_worker_or_a_short_lease(look_by):
-    assert prepares_at(look_by, heard_at=100) == inf
+@pytest.mark.parametrize("check_by", [inf, 102.75, 99.0])
+def test_it_is_not_started_ahead_for_an_idle_worker_or_a_short_lease(check_by):
+    assert prepare_time(check_by, updated_at=100) == inf

@@ -1,4 +1,4 @@
-"""Jobs of a worker that its warden has killed, given back from outside."""
+"""`watchdog_release` gives back the jobs of a worker that the watchdog has killed."""
 
 import json
 from dataclasses import asdict
@@ -14,14 +14,14 @@ from rota.worker.io.leases import watchdog_release
 GONE, OTHER = Holder("gone:1:00000001"), Holder("other:2:00000002")
 
 
-async def test_all_but_the_suspects_go_back_without_a_try_and_other_workers_keep_theirs(any_migrated_dsn: str) -> None:
+async def test_only_the_killed_workers_innocent_jobs_are_given_back(any_migrated_dsn: str) -> None:
     target = Target(any_migrated_dsn)
     database = Database(target, size=1)
     store = Store(database)
     await store.enqueue_many([NewJob("work", "null") for _ in range(4)])
-    ask = ClaimRequest("work", 1, 60.0, 5)
-    suspect, *innocent = [job.id for _ in range(3) for job in await store.claim([ask], holder=GONE)]
-    (kept,) = [job.id for job in await store.claim([ask], holder=OTHER)]
+    request = ClaimRequest("work", 1, 60.0, 5)
+    suspect, *innocent = [job.id for _ in range(3) for job in await store.claim([request], holder=GONE)]
+    (kept,) = [job.id for job in await store.claim([request], holder=OTHER)]
     assert await watchdog_release.give_back(target, GONE, left=[suspect]) == len(innocent) == 2
     await store.sweep()
     rows = {row.id: row for row in await store.page(JobFilter(), limit=10)}
@@ -30,13 +30,13 @@ async def test_all_but_the_suspects_go_back_without_a_try_and_other_workers_keep
     await database.stop()
 
 
-def test_where_the_database_is_away_it_says_so_and_ends(caplog: pytest.LogCaptureFixture) -> None:
-    told = {
+def test_an_unavailable_database_is_logged(caplog: pytest.LogCaptureFixture) -> None:
+    config = {
         "target": asdict(Target("postgresql://127.0.0.1:1/none")), "holder": GONE,
         "suspects": ["00" * 15 + "01"], "apart": [],
         "log_format": None, "log_level": "info",
     }  # fmt: skip
-    watchdog_release.main(json.loads(json.dumps(told)))
+    watchdog_release.main(json.loads(json.dumps(config)))
     (line,) = caplog.messages
     assert line.startswith("the other jobs of a killed worker could not be given back")
     assert "postgresql://127.0.0.1:1/none" in line
