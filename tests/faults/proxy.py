@@ -1,4 +1,4 @@
-"""A stretch of bad network between a worker and its database: a TCP proxy that can fall silent or cut connections."""
+"""A TCP proxy between a worker and its database that can drop, delay or cut traffic."""
 
 import asyncio
 import contextlib
@@ -12,13 +12,13 @@ from urllib.parse import parse_qs, urlsplit
 
 
 class Proxy:
-    """Forwards connections on loopback to a server's unix socket, from a thread of its own.
+    """Forwards loopback connections to a server's Unix socket, in its own thread.
 
     Args:
-        dsn: the server's address.
-        cut_after: if given, each connection is cut after so many bytes at most, drawn at random; its last bytes may
-            have reached the server or not.
-        random: draws them.
+        dsn: The server's address.
+        cut_after: If given, each connection is cut after a random number of bytes up to this. Its last bytes may or may
+            not have reached the server.
+        random: The source of those numbers.
     """
 
     def __init__(self, dsn: str, *, cut_after: int | None = None, random: Random | None = None) -> None:
@@ -42,24 +42,24 @@ class Proxy:
 
     @property
     def dsn(self) -> str:
-        """The database's address by way of this proxy."""
+        """The address of the database through this proxy."""
         user, path = self._database
         return f"postgresql://{user}127.0.0.1:{self._listening.getsockname()[1]}{path}?sslmode=disable"
 
     def fall_silent(self) -> None:
-        """From now on nothing passes, and nobody is told: the machine has left the network."""
+        """Silently drops all traffic, as if the machine had left the network."""
         self._loop.call_soon_threadsafe(self._set_silent)
 
     def come_back(self) -> None:
-        """New connections pass again; the old ones stay silent for ever, as after a crashed router."""
+        """Forwards new connections again. The old ones stay silent forever, as after a router crash."""
         self._silent = False
 
     def lose_reply(self, part: bytes) -> None:
-        """From the next answer on that holds these bytes, nothing that the server says on its connection arrives."""
+        """Drops the next reply that contains these bytes, and all later replies on its connection."""
         self._loses = part
 
     def stall_at_reply(self, part: bytes) -> None:
-        """From the next answer that holds these bytes, all traffic is delayed until `resume`. Nothing is lost."""
+        """Delays all traffic until `resume`, starting with the next reply that contains these bytes."""
         self._stalls_at = part
 
     def stall(self) -> None:
@@ -67,7 +67,7 @@ class Proxy:
         self._loop.call_soon_threadsafe(self._flowing.clear)
 
     def resume(self) -> None:
-        """Delivers what was delayed."""
+        """Delivers the delayed traffic."""
         self._loop.call_soon_threadsafe(self._flowing.set)
 
     @property
@@ -76,7 +76,7 @@ class Proxy:
         return not self._flowing.is_set()
 
     def cut(self) -> None:
-        """Ends all connections that there are."""
+        """Aborts all current connections."""
         self._loop.call_soon_threadsafe(self._abort_all)
 
     def __enter__(self) -> Self:
@@ -154,6 +154,6 @@ class Proxy:
 
 @contextmanager
 def proxy(dsn: str, *, cut_after: int | None = None, random: Random | None = None) -> Iterator[Proxy]:
-    """A proxy to this database for as long as the block runs."""
+    """Runs a proxy to this database for the duration of the block."""
     with Proxy(dsn, cut_after=cut_after, random=random) as made:
         yield made

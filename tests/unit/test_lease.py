@@ -77,9 +77,7 @@ def test_a_lease_that_is_held_is_not_granted_a_second_time() -> None:
     first = table.grant(lease(), lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, sent_at=0.0)
     assert first is not None
     assert table.grant(lease(), lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, sent_at=50.0) is None
-    assert table.holds(lease(), now=LEASE_S - 1) and not table.holds(lease(), now=LEASE_S + 1), (
-        "not extended"
-    )
+    assert table.holds(lease(), now=LEASE_S - 1) and not table.holds(lease(), now=LEASE_S + 1), "not extended"
     table.drop(lease())
     assert table.grant(lease(), lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, sent_at=50.0) is not None
 

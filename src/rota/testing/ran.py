@@ -24,7 +24,7 @@ from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, State
 from rota.queue.kind import Kind
 from rota.queue.outcomes import HandlerOutcome, Yield
 from rota.worker import transitions
-from rota.worker.child_calls import asks, call_of
+from rota.worker.child_calls import call_from_message, request_message
 from rota.worker.handler import Handler
 from rota.worker.io.execution.context import NO_SESSIONS_IN_A_CHILD, NOT_IN_A_CHILD, ONLY_IN_A_THREAD, Context, Yielded
 from rota.worker.io.execution.host import Host
@@ -157,7 +157,7 @@ class MemoryHost(Host):
             raise SettingsError(ONLY_IN_A_THREAD)
         if self.kind.isolation == "process":
             # Convert the call as a child process would, so that the same inputs are rejected.
-            call = call_of(asks(1, call), name=call.name or "", moved=call.moved)
+            call = call_from_message(request_message(1, call), name=call.name or "", moved=call.moved)
         with ThreadPoolExecutor(1) as pool:
             return pool.submit(asyncio.run, run_whole(self.answers, call)).result()
 

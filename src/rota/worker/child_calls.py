@@ -76,7 +76,7 @@ class Answered(Struct, frozen=True, tag=True):
     after_s: float = 0.0
 
 
-def asks(number: int, call: Call) -> Asks:
+def request_message(number: int, call: Call) -> Asks:
     """Converts a call to a message. Raises ExecRefused for an input that a child cannot send."""
     data, path = _input(call.stdin)
     options: Options = {
@@ -87,25 +87,25 @@ def asks(number: int, call: Call) -> Asks:
     return Asks(number, call.service, args, data, path, dict(options))
 
 
-def call_of(message: Asks, *, name: str, moved: Callable[[], None]) -> Call:
+def call_from_message(message: Asks, *, name: str, moved: Callable[[], None]) -> Call:
     """Converts a child's message to the call that the worker makes."""
     stdin: Stdin | None = message.input if message.path is None else Path(message.path)
     return Call(message.service, message.args, stdin, name=name, moved=moved, **message.options)
 
 
-def answered(number: int, done: Completed) -> Answered:
+def reply_message(number: int, done: Completed) -> Answered:
     """Returns the reply for a call that returned."""
     return Answered(number, done.output, _report(done.receipt))
 
 
-def failed(number: int, error: Exception) -> Answered:
+def error_message(number: int, error: Exception) -> Answered:
     """Returns the reply for a call that raised."""
     report = _report(error.receipt) if isinstance(error, ExecFailed) else None
     after_s = error.after_s if isinstance(error, NotNow) else 0.0
     return Answered(number, report=report, error=type(error).__name__, message=str(error), after_s=after_s)
 
 
-def completed(message: Answered) -> Completed:
+def result_from_reply(message: Answered) -> Completed:
     """Returns the result of `ctx.run_sync` in a child, or raises the exception that the call raised in the worker."""
     if message.error is None:
         assert message.report is not None, "a successful call has a receipt"

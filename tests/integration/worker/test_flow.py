@@ -19,8 +19,8 @@ from sqlalchemy.orm import Session
 import rota
 from rota.ids import Holder
 from rota.queue.io.completion import Completions
+from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, JobRow, State
-from rota.worker.io.execution import executor as executor_module
 from tests.integration.worker import flow_program
 from tests.integration.worker.test_worker import NEVER_S, Bench, made_bench, until, working
 
@@ -608,14 +608,14 @@ async def test_ends_alone_completions_are_written_after_an_outage(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     failures = iter([OSError("away")] * 3)
-    real = executor_module.Store.finish_each
+    real = Store.finish_each
 
     async def flaky(self: Any, *args: Any, **options: Any) -> Any:
         for failure in failures:
             raise failure
         return await real(self, *args, **options)
 
-    monkeypatch.setattr(executor_module.Store, "finish_each", flaky)
+    monkeypatch.setattr(Store, "finish_each", flaky)
 
     @bench.app.job(ends_alone=True)
     async def pay() -> None: ...

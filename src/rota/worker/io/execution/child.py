@@ -35,7 +35,7 @@ from rota.queue.history import JobLog, LogEntry
 from rota.queue.kind import Kind
 from rota.queue.outcomes import Fail, HandlerOutcome, Yield
 from rota.worker import transitions
-from rota.worker.child_calls import Answered, Asks, asks, completed
+from rota.worker.child_calls import Answered, Asks, request_message, result_from_reply
 from rota.worker.child_messages import (
     MOVES_S,
     START_S_MAX,
@@ -162,7 +162,7 @@ class ChildHost(Host):
             self._pending_calls.add(number)
         try:
             try:
-                self.send(asks(number, call))
+                self.send(request_message(number, call))
             except (TypeError, ValueError, OverflowError) as error:
                 raise ExecRefused(f"{call.service!r} was not run: its arguments cannot be sent ({error}).") from None
             with self._reply_arrived:
@@ -174,7 +174,7 @@ class ChildHost(Host):
                 self._replies.pop(number, None)
         if answer is None:
             raise LeaseLost(f"Job {call.name} must stop: it has lost its lease or was cancelled.")
-        return completed(answer)
+        return result_from_reply(answer)
 
     def answer(self, answer: Answered | None = None) -> None:
         """Delivers a reply to the thread that waits for it. None only wakes all waiters to check for a stop."""

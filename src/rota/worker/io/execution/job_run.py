@@ -31,7 +31,7 @@ from rota.io.tracing import RunSpan
 from rota.lease import HeldLease, Loss
 from rota.queue.history import LogEntry
 from rota.queue.job import ClaimedJob
-from rota.worker.child_calls import Asks, answered, call_of, failed
+from rota.worker.child_calls import Asks, call_from_message, error_message, reply_message
 from rota.worker.child_messages import (
     Closing,
     HandlerPath,
@@ -272,11 +272,11 @@ class JobRun(Host):
             task.cancel()
 
     async def _call_for_child(self, request: Asks, child: ChildProcess) -> None:
-        call = call_of(request, name=str(self.job.id), moved=lambda: _ignore(self.progressed(None)))
+        call = call_from_message(request, name=str(self.job.id), moved=lambda: _ignore(self.progressed(None)))
         try:
-            answer = answered(request.number, await self._run_whole(call))
+            answer = reply_message(request.number, await self._run_whole(call))
         except Exception as error:
-            answer = failed(request.number, error)
+            answer = error_message(request.number, error)
         if self.child is child:
             child.send(answer)
 
