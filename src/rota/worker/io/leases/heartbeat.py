@@ -7,7 +7,7 @@ If a job cannot be stopped in any other way, this thread exits the process. It f
 back the others with a delay, so that they restart after the process is gone. It also polls for cancelled jobs when the
 event loop, which normally does that, has not polled for a while.
 
-The timing rules are in `rota.lease.LeaseTable`.
+The timing rules are in `rota.lease.LeaseTable`. Log events and the connection's name call this thread the "heart".
 """
 
 import asyncio

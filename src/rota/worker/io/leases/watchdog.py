@@ -7,6 +7,7 @@ time of its next check, and the watchdog kills the process if that time is misse
 A suspended process (SIGSTOP) is left alone. Nothing runs in it, and its heartbeat thread reacts as soon as it resumes.
 
 The watchdog's own code is in `watchdog_process`, which imports nothing from Rota so that it stays small.
+Log events, its logger and its connection's name call it the "warden".
 """
 
 import json
