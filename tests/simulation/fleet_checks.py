@@ -106,7 +106,7 @@ class Checks:
                 names = [(call.client.number, call.job_id) for call in queue if isinstance(call, Call)]
                 mine = (sent.client, job_id)
                 if mine in names and names.index(mine) != ahead:
-                    raise Broken(f"{job_id} is told {ahead} ahead, and {names.index(mine)} are")
+                    raise Broken(f"{job_id} was reported at position {ahead} but is at {names.index(mine)}")
 
 
 def run(seed: int) -> Told:
@@ -156,6 +156,6 @@ def _check_idle(fleet: "fleets.Fleet") -> None:
         for link in client.links.values():
             count = fleet.reported_clients.get(id(link))
             if count != len(link.server.broker.clients):
-                raise Broken(f"{client.name} was told of {count} clients of {link.server.name}")
+                raise Broken(f"{client.name} has a stale client count of {count} for {link.server.name}")
             if not link.server.up or link.server_closed:
                 raise Broken(f"{client.name} did not notice that {link.server.name} is gone")

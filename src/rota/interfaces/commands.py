@@ -9,7 +9,7 @@ from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, I
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import BinaryIO, Final, Protocol, TypedDict
+from typing import BinaryIO, Final, Protocol, Self, TypedDict
 
 from rota.metrics import ExecStats
 
@@ -115,14 +115,14 @@ class Place:
     eta_high_s: float | None = None
     unclaimed: int = 0
 
-    def behind(self, unclaimed: int) -> "Place":
+    def behind(self, unclaimed: int) -> Self:
         """Returns this position with `unclaimed` more jobs ahead of it.
 
         They are assumed to take as long as the other calls, so the estimates grow in proportion.
         """
         factor = 1 + unclaimed / (self.ahead + 1)
         low_s, high_s = (None if eta_s is None else eta_s * factor for eta_s in (self.eta_low_s, self.eta_high_s))
-        return Place(self.ahead + unclaimed, self.running, low_s, high_s, self.unclaimed + unclaimed)
+        return type(self)(self.ahead + unclaimed, self.running, low_s, high_s, self.unclaimed + unclaimed)
 
 
 @dataclass(frozen=True, slots=True)

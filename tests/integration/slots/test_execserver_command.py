@@ -97,7 +97,7 @@ def test_config_check_without_an_exec_toml_checks_only_the_settings(
     assert check(folder, capsys, monkeypatch, "--config", "other.toml").status == 2
     monkeypatch.setenv("ROTA_LIMITT", "3")
     bad = check(folder, capsys, monkeypatch)
-    assert (bad.status, "ROTA_LIMITT is no setting" in bad.err) == (2, True)
+    assert (bad.status, "Unknown setting ROTA_LIMITT" in bad.err) == (2, True)
 
 
 @pytest.mark.parametrize(

@@ -44,7 +44,7 @@ class ExecRun:
         work: Work,
         *,
         stop: Callable[[str], None],
-        locate: Callable[[str], "asyncio.Future[Place | None]"],
+        locate: Callable[[str], asyncio.Future[Place | None]],
     ) -> None:
         self.call = call
         self.job_id = job_id

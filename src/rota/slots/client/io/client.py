@@ -213,7 +213,7 @@ class SlotClient:
         if self._demand.placed_on(job_id) is None and not run.has_ended:
             run.settle(Receipt(ended_by=EndedBy.CANCELLED, error="It was cancelled before it had a slot."))
 
-    def _locate(self, job_id: str) -> "asyncio.Future[Place | None]":
+    def _locate(self, job_id: str) -> asyncio.Future[Place | None]:
         query = self._position_queries.get(job_id)
         if query is None:
             query = self._position_queries[job_id] = _PositionQuery(asyncio.get_running_loop().create_future())
@@ -574,7 +574,7 @@ class SlotClient:
             self._wake.set()
 
 
-def _store_position(run: ExecRun, future: "asyncio.Future[Place | None]") -> None:
+def _store_position(run: ExecRun, future: asyncio.Future[Place | None]) -> None:
     if not future.cancelled():
         run.last_position = future.result()
 
@@ -583,7 +583,7 @@ def _store_position(run: ExecRun, future: "asyncio.Future[Place | None]") -> Non
 class _PositionQuery:
     """Collects the answers of several exec servers to one position query."""
 
-    future: "asyncio.Future[Place | None]"
+    future: asyncio.Future[Place | None]
     missing: int = 0
     best: Place | None = None
 
