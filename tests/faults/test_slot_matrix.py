@@ -151,7 +151,7 @@ def test_rota_slots_and_jobs_why_show_waiting_calls(site: Site, migrated_dsn: st
     # The worker reports the call within seconds. Until then the exec server is queried directly.
     text = " ".join(shown.split())
     assert "for a slot" in text
-    assert re.search(r"\b1 (call gets one before it|(call (is )?)?ahead of it)", text), shown
+    assert re.search(r"\b1 (call is )?ahead of it", text), shown
 
 
 def test_of_two_racing_offers_the_first_wins_and_the_other_slot_is_freed(site: Site) -> None:
