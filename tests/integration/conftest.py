@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.integration.object_stands import S3Server
+from tests.integration.object_servers import S3Server
 
 
 @pytest.fixture(scope="session")

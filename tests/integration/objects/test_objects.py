@@ -20,7 +20,7 @@ from rota.objects.io.folder import FolderStore
 from rota.objects.io.folder_server import FolderServer
 from rota.objects.io.s3 import S3ObjectStore, S3Settings
 from rota.objects.store import ObjectStore
-from tests.integration.object_stands import S3Server, folder_store, raw_server, served, small_disk
+from tests.integration.object_servers import S3Server, folder_store, raw_server, served, small_disk
 
 
 @pytest.fixture(params=["folder", "s3"])

@@ -19,7 +19,7 @@ from rota.runners.client.io.http import GatewayClient
 from rota.runners.client.io.promotion import Promotion
 from rota.runners.client.io.session import SessionServices
 from rota.runners.records import idempotency_key
-from tests.integration.runners.gateway_stand_in import TOKEN, FakeGateway, failed, ok, serving
+from tests.integration.runners.fake_internal_api import TOKEN, FakeGateway, failed, ok, serving
 
 MEDIA = b"a film" * 1000
 

@@ -19,7 +19,7 @@ from rota.runners import ops
 from rota.runners.agent.io.sessions.media import MediaLimits
 from rota.runners.codes import OpCode
 from rota.runners.messages import OpError
-from tests.integration.object_stands import folder_store, raw_server
+from tests.integration.object_servers import folder_store, raw_server
 from tests.integration.runners.test_media_stores import LIMIT_S, MIB, Harness, make_harness
 
 VALID_ARGS: dict[str, dict[str, Any]] = {

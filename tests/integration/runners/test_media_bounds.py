@@ -24,7 +24,7 @@ from rota.runners.media.io.sandbox_probe import find_walls
 from rota.runners.media.io.tools import Tools
 from rota.runners.media.sandbox import Sandbox
 from rota.runners.messages import OpError, Part
-from tests.integration.object_stands import raw_server, small_disk
+from tests.integration.object_servers import raw_server, small_disk
 from tests.runners.sessions import Found, features_of, found_tools
 
 MIB = 1024 * 1024

@@ -23,7 +23,7 @@ from rota.runners.media.io.sandbox_probe import find_walls
 from rota.runners.media.io.tools import Tools, find_tools
 from rota.runners.media.sandbox import Sandbox, SandboxLayer
 from rota.runners.messages import OpError, Part
-from tests.integration.object_stands import folder_store, raw_server
+from tests.integration.object_servers import folder_store, raw_server
 from tests.postgres_servers import unavailable
 
 LIMIT_S = 30.0

@@ -30,7 +30,7 @@ from rota.runners.media.io.tools import Tools
 from rota.runners.media.sandbox import Sandbox
 from rota.runners.messages import OpError, Part
 from tests.integration.certificates import make_authority
-from tests.integration.object_stands import folder_store, raw_server
+from tests.integration.object_servers import folder_store, raw_server
 
 MIB = 1024 * 1024
 LIMIT_S = 30.0

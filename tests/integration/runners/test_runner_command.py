@@ -17,7 +17,7 @@ from rota.cli.main import app
 from rota.errors import MediaError, RotaError
 from rota.runners.agent.io import main
 from rota.runners.media.io.tools import find_tools
-from tests.integration.object_stands import small_disk
+from tests.integration.object_servers import small_disk
 from tests.integration.programs import ROTA, nothing_runs, running
 from tests.integration.runners.stand_in_gateway import Connection, StandIn, stand_in
 from tests.postgres_servers import unavailable

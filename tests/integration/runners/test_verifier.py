@@ -24,7 +24,7 @@ from rota.runners.media.io.run import ToolRunner
 from rota.runners.media.io.sandbox_probe import LAUNCHER, find_walls
 from rota.runners.media.io.tools import Tools, find_tools
 from rota.runners.media.sandbox import Sandbox
-from tests.integration.object_stands import folder_store
+from tests.integration.object_servers import folder_store
 
 MIB = 1024 * 1024
 VIDEO = Media(duration_s=2, video="mpeg4", audio=False, width=64, height=48, format="mp4")

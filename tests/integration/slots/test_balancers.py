@@ -32,7 +32,7 @@ from rota.slots.client.io.client import ClientOptions, SlotClient
 from rota.slots.client.io.status import look_at
 from rota.slots.server.config import read_exec_config
 from rota.slots.server.io.server import ExecServer
-from tests.integration.object_stands import served
+from tests.integration.object_servers import served
 from tests.integration.slots.exec_servers import exec_server
 from tests.integration.slots.real_exec_server import real_exec_server, running
 from tests.postgres_servers import unavailable

@@ -62,13 +62,13 @@ class Runner(Driver[Event]):
         agent: The state machine.
         gateway: The address to connect to.
         tls: The TLS context with the trusted certificates.
-        prove: Creates the authentication part of a hello.
+        authenticate: Creates the authentication part of a hello.
         capabilities: The capabilities to advertise while there is enough disk space.
         scratch: The parent of the session folders.
         make_media: Creates the object that executes a session's ops.
-        room: The disk limits.
-        ring: The rotating log file.
-        shown: The display for the user.
+        quota: The disk limits.
+        audit_log: The rotating log file.
+        display: The display for the user.
         clock: A monotonic clock, in seconds, that keeps counting while the machine is suspended.
     """
 

@@ -49,7 +49,7 @@ class RunnerIdentity:
 
     Attributes:
         gateway: The gateway's address.
-        prove: Returns the credentials for a hello.
+        authenticate: Returns the credentials for a hello.
         name: The name for display.
         pooled: True for a pool runner, false for a paired device.
     """
