@@ -75,7 +75,7 @@ def test_passes_are_listed_and_run(rota: Rota, psql: Psql) -> None:
         (answer,) = rota.json("passes", "run", "sweep")
         until(lambda: state_of(rota, psql, answer["id"]) == "done", "the extra run")
         after = rota.json("passes", "list")[1]
-        assert after["due_at"] == after["open"]["run_after"] == sweep["due_at"], "the run by the schedule still comes"
+        assert after["due_at"] == after["open"]["run_after"] == sweep["due_at"], "the scheduled run is unchanged"
     refused(rota("passes", "run", "sweep", "weep"), "There is no pass 'weep'.", status=1)
 
 

@@ -135,7 +135,7 @@ def test_failed_jobs_of_a_kind_run_again(rota: Rota) -> None:
     assert "4 failed jobs would run again: add --yes to retry them." in unconfirmed.err
     assert at(rota.dsn, states).count(State.FAILED) == 5
     done = rota(*call, "--yes")
-    assert done.status == 1, "one of them stays as it is"
+    assert done.status == 1, "one job was not retried"
     assert done.out.splitlines()[:2] == ["mail: 4 failed", "3 queued"]
     assert done.out.splitlines()[2].startswith(f"{ids[3]} was not retried: job ")
     assert at(rota.dsn, states) == [*[State.QUEUED] * 3, State.FAILED, State.FAILED, State.QUEUED]

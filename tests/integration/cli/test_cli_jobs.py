@@ -180,7 +180,7 @@ def test_paging_is_stable_while_jobs_are_added_and_deleted(rota: Rota) -> None:
     new = at(rota.dsn, add)
     at(rota.dsn, delete(old[2], old[4], new[0]))
     second = rota.json("jobs", "list", "--limit", "3", "--after", first["next"])
-    assert shown_ids(second) == [old[3], old[5], old[6]], "the job it goes on from is gone, and one of the page"
+    assert shown_ids(second) == [old[3], old[5], old[6]], "the cursor's job and one job of the page were deleted"
     third = rota.json("jobs", "list", "--limit", "3", "--after", second["next"])
     assert shown_ids(third) == old[7:] and third["next"] is None
     digits = rota.json("jobs", "list", "--limit", "3", "--after", str(old[3])[:18])

@@ -81,9 +81,9 @@ def job_of(rota: Rota, job_id: Any) -> Any:
 def test_a_worker_runs_jobs_and_exits_cleanly_on_a_signal(rota: Rota, psql: Psql) -> None:
     first = psql(rota.dsn, "SELECT id FROM rota.enqueue('hello', '{\"name\": \"first\"}')")
     with rota.start("worker", "shop:app") as worker:
-        until(lambda: job_of(rota, first).state is State.DONE, "the job that was there")
+        until(lambda: job_of(rota, first).state is State.DONE, "the job enqueued before the start")
         second = psql(rota.dsn, "SELECT id FROM rota.enqueue('hello', '{\"name\": \"second\"}')")
-        until(lambda: job_of(rota, second).state is State.DONE, "the job that came")
+        until(lambda: job_of(rota, second).state is State.DONE, "the job enqueued later")
         assert json.loads(job_of(rota, second).result)["hello"] == "second"
         assert json.loads(job_of(rota, second).result)["pid"] != worker.pid, "in a process of its own"
         worker.signal(signal.SIGTERM)
@@ -164,7 +164,7 @@ def test_dev_runs_a_database_and_a_program_until_ctrl_c(folder: Path, psql: Psql
     nothing_runs(folder)
 
     with dev(folder, name="alone") as alone, running([*ROTA, "jobs", "list"], folder=folder) as unnamed:
-        assert psql(printed_dsn(alone), "SELECT count(*) FROM rota.jobs") == "1", "what was there is there again"
+        assert psql(printed_dsn(alone), "SELECT count(*) FROM rota.jobs") == "1", "the data survives a restart"
         assert unnamed.status() == 2
         with dev(folder, name="second") as second:
             assert second.status() == 0

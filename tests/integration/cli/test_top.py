@@ -41,7 +41,7 @@ def test_a_live_worker_appears_in_top_doctor_and_why(tmp_path: Path, migrated_ds
         def json_of(*args: str) -> Any:
             return json.loads(run([*ROTA, *args, "--json"], folder=tmp_path, environ=environ).out)
 
-        (server,) = until(lambda: json_of("top")["servers"], "the worker says that it is there")
+        (server,) = until(lambda: json_of("top")["servers"], "the worker has registered")
         assert (server["kinds"], server["running"], server["draining"]) == ({"film": 4}, {}, False)
         report = {(check["about"], check["level"]): check["words"] for check in json_of("doctor")["checks"]}
         assert report["servers", "ok"] == "1 live" and "runs the kind flim" in report["kinds", "warning"]
@@ -49,7 +49,7 @@ def test_a_live_worker_appears_in_top_doctor_and_why(tmp_path: Path, migrated_ds
         assert blocker["words"] == "No live worker runs kind flim. Did you mean film?"
         worker.signal(signal.SIGTERM)
         assert worker.status() == 0
-        assert json_of("top")["servers"] == [], "one that stops takes its row away"
+        assert json_of("top")["servers"] == [], "a worker unregisters when it stops"
 
 
 def test_on_a_terminal_it_refreshes_until_ctrl_c(tmp_path: Path, migrated_dsn: str, psql: Psql) -> None:

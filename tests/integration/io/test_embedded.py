@@ -182,7 +182,7 @@ def run(source_tree: Path) -> Iterator[Run]:
         prefix: list[str] = []
         if mode == "plain":
             plain_python, plain_binaries = plain_user_python(), plain_user_binaries()
-            assert plain_python and plain_binaries, "the mode is tested"
+            assert plain_python and plain_binaries, "the fixture `mode` has checked this"
             python, binaries, prefix = plain_python, plain_binaries, as_plain_user()
         process = subprocess.Popen(
             [*prefix, python, "-B", "-c", PROGRAM, str(folder), str(binaries), mode],

@@ -1,5 +1,4 @@
-"""Django integration: `manage.py migrate` creates Rota's tables, the admin lists jobs, and `manage.py rota_worker` runs
-them.
+"""Rota for Django: tables through `manage.py migrate`, jobs in the admin, and workers through `manage.py rota_worker`.
 
 ```python
 # settings.py

@@ -71,7 +71,7 @@ def test_kinds_that_do_not_fit_the_screen_are_counted() -> None:
     lines = rendered(summary, width=80, lines=24)
     assert len(lines) <= 24
     assert "; 26 more kinds" in lines[1], lines[1]
-    assert lines[4].split()[:2] == ["kind", "40"], "the most waiting stay"
+    assert lines[4].split()[:2] == ["kind", "40"], "the kinds with the most waiting jobs are shown"
 
 
 def test_an_empty_queue_has_its_headings() -> None:

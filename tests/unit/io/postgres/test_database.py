@@ -148,7 +148,7 @@ def test_a_driver_error_is_translated(error: Exception, expected: type[Exception
     [
         asyncpg.UniqueViolationError("twin"), asyncpg.InvalidParameterValueError("rota: no"), asyncpg.DataError("bad"),
         KeyError("ours"), ValueError("ours"),
-        DatabaseAway("said before"), SettingsError("said before"), SchemaError("said before"),
+        DatabaseAway("already translated"), SettingsError("already translated"), SchemaError("already translated"),
     ],
 )  # fmt: skip
 def test_other_errors_stay_as_they_are(error: Exception) -> None:

@@ -64,7 +64,7 @@ def test_the_file_is_written_atomically(tmp_path: Path) -> None:
     recorder.ran("film", 2.0)
     recorder.write()
     assert written(file).run["film"].total == 2.0
-    assert list(tmp_path.iterdir()) == [file], "nothing half-written stays"
+    assert list(tmp_path.iterdir()) == [file], "no temporary file is left"
 
 
 def test_the_heartbeat_thread_writes_the_final_statistics(tmp_path: Path) -> None:
