@@ -272,8 +272,8 @@ def report(summary: dict[str, Any], console: Console) -> None:
     )
     if killed := summary["killed"]:
         print_line(f"{killed['server']} was killed while it ran {killed['label']}.")
-    print_line("Commands per server: " + _format_counts(summary["commands"]))
-    print_line("Grants per worker: " + _format_counts(summary["grants"]["worker"]))
+    print_line("Commands: " + _format_counts(summary["commands"]))
+    print_line("Slots granted: " + _format_counts(summary["grants"]["worker"]))
     median = summary["median_s"]
     if PREVIEW in median and CONVERSION in median:
         print_line(
@@ -286,4 +286,4 @@ def report(summary: dict[str, Any], console: Console) -> None:
 
 
 def _format_counts(counts: dict[str, int]) -> str:
-    return ", ".join(f"{name}: {count}" for name, count in counts.items()) + "."
+    return ", ".join(f"{count} on {name}" for name, count in counts.items()) + "."

@@ -60,7 +60,7 @@ def _installation(program: Path | str) -> Installation:
 
 
 def _works(sandbox: Sandbox, program: Path | str) -> bool:
-    with tempfile.TemporaryDirectory(prefix="rota-wall-") as folder:
+    with tempfile.TemporaryDirectory(prefix="rota-sandbox-") as folder:
         command = sandbox.command(str(program), ["-version"], folder=folder, limits=_LIMITS)
         try:
             done = subprocess.run(  # noqa: S603 - our own launcher and a program of the settings
