@@ -65,7 +65,7 @@ PROGRAM: Final = Program(KINDS, script_of, passes={"tick": Declared(f"every {TIC
 
 
 def run(seed: int) -> Summary:
-    """Simulates one history. Raises `Broken` if an invariant is violated."""
+    """Simulates one history. Raises an `AssertionError` if an invariant is violated."""
     random = Random(seed)
     world = World(random)
     checks = Checks(world, PROGRAM)

@@ -95,7 +95,7 @@ class Faults:
 
 
 def run(seed: int) -> Summary:
-    """Simulates one history. Raises `Broken` if an invariant is violated."""
+    """Simulates one history. Raises an `AssertionError` if an invariant is violated."""
     random = Random(seed)
     world = World(random)
     checks = Checks(world)
@@ -123,7 +123,7 @@ def run(seed: int) -> Summary:
 
 
 def play(seed: int, faults: Faults, *, jobs: int) -> Summary:
-    """Runs a history whose enqueues are already scheduled. Raises `Broken` if an invariant is violated."""
+    """Runs a history whose enqueues are already scheduled. Raises an `AssertionError` if an invariant is violated."""
     world, checks = faults.world, faults.checks
     faults.servers = [faults.start() for _ in range(SERVERS)]
     world.after(world.random.expovariate(1 / 5), faults.inject)

@@ -20,9 +20,9 @@ class Play:
     """One simulation.
 
     Attributes:
-        run: Simulates the history of a seed. Raises `Broken` if an invariant is violated.
+        run: Simulates the history of a seed. Raises an `AssertionError` if an invariant is violated.
         word: The simulation's name for `./dev sim`, or an empty string for the default one.
-        shows: Exceptions other than `Broken` that count as catching a mutation.
+        shows: Exceptions other than an invariant violation that count as catching a mutation.
     """
 
     run: Callable[[int], Any]
