@@ -125,7 +125,9 @@ def logged_events(paths):
             match node:
                 case ast.Call(func=ast.Attribute(ast.Name("log"), level), args=[ast.Constant(str(event))]):
                     yield event, "error" if level == "exception" else level
-                case ast.Call(func=ast.Attribute(ast.Name("log"), level), args=[ast.IfExp(body=one, orelse=other)]):
+                case ast.Call(
+                    func=ast.Attribute(ast.Name("log"), level), args=[ast.IfExp(_, ast.Constant() as one, other)]
+                ):
                     yield from ((ast.literal_eval(event), level) for event in (one, other))
                 case ast.Assign(targets=[ast.Name("event_name")], value=ast.IfExp(body=one, orelse=other)):
                     yield from ((ast.literal_eval(event), "info") for event in (one, other))
