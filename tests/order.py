@@ -14,7 +14,7 @@ LONG: Final = (
     "faults/test_process_exits.py",
     "faults/test_slot_matrix.py",
     "faults/test_watchdog.py",
-    "integration/runners/test_media.py",
+    "integration/demo/test_demo_media.py",
     "integration/worker/test_isolation.py",
     "integration/demo/test_demo.py",
     "integration/demo/test_demo_runners.py",

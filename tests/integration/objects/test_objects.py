@@ -238,6 +238,7 @@ async def test_s3_errors_contain_no_secrets(answer: bytes, expected: str) -> Non
         for work in (content(store, "x"), store.copy("x", "y"), store.delete("x"), store.write("x", b"x")):
             with pytest.raises(ObjectError, match="cannot be used") as failed:
                 await work
+            assert expected in str(failed.value)
             assert "canary" not in str(failed.value) and "X-Amz" not in str(failed.value)
 
 

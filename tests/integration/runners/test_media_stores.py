@@ -250,25 +250,24 @@ async def test_tls_errors_are_reported_without_the_url(harness: Harness, tmp_pat
     ["127.0.0.1", "127.1.2.3", "localhost", "LocalHost", "x.localhost", "[::1]", "[::ffff:127.0.0.1]", "0.0.0.0",
      "[::]", "169.254.169.254", "[fe80::1%25lo]"],
 )  # fmt: skip
-async def test_a_remote_gateway_cannot_direct_a_runner_to_local_addresses(tmp_path: Path, host: str) -> None:
+async def test_a_remote_gateway_cannot_direct_a_runner_to_local_addresses(
+    tmp_path: Path, host: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Local addresses would expose other services on the runner's machine, or a cloud's metadata service."""
     (tmp_path / "film").write_bytes(b"x")
-    requests: list[bytes] = []
+    attempts = []
 
-    async def listens(head: bytes, _reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) -> None:
-        requests.append(head)
+    async def record(_self: object, request: aiohttp.ClientRequest, *_args: object, **_kwargs: object) -> None:
+        attempts.append(request.url)
+        raise aiohttp.ClientConnectionError("blocked by the test")
 
-    async with (
-        make_harness(tmp_path, near=False, plain=True, gateway="runner.example") as harness,
-        raw_server(listens) as here,
-    ):
-        port = here.rpartition(":")[2]
-        for scheme in ("http", "https"):
-            for reply in (
-                await harness.stage(f"{scheme}://{host}:{port}/admin"), await harness.publish(f"{scheme}://{host}:{port}/admin")
-            ):  # fmt: skip
+    # Even if the check breaks, this test must not connect to any of these addresses.
+    monkeypatch.setattr(aiohttp.TCPConnector, "connect", record)
+    async with make_harness(tmp_path, near=False, plain=True, gateway="runner.example") as harness:
+        for url in (f"http://{host}/admin", f"https://{host}/admin"):
+            for reply in (await harness.stage(url), await harness.publish(url)):
                 assert isinstance(reply, OpError) and "own machine" in reply.message and not reply.retryable, reply
-    assert requests == []
+    assert attempts == []
 
 
 async def test_a_host_name_that_resolves_to_a_local_address_is_rejected(
