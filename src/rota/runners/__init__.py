@@ -1,4 +1,5 @@
-"""The runner fabric: work on machines that dial out, and that nobody trusts.
+"""Runs work on untrusted machines (runners) that connect to a gateway.
 
-Spec: runners. Rules stand in this package, effects in `rota.runners.io`.
+This package holds the wire protocol that all parties share; start with `messages`. The parties are `gateway`, `agent`
+(the runner itself) and `client` (the engine, which opens sessions). See docs/protocol/runners.md.
 """

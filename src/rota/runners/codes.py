@@ -1,15 +1,14 @@
-"""The words and numbers by which a runner and a gateway say why. Pure.
+"""The close codes, error codes and reasons of the runner protocol.
 
-All lists of words are open: an unknown one is kept as it came, and whoever reads it treats it as he treats the rest.
-
-Spec: runners, "Transport and envelope" (close codes), "Message catalogue", "Error and failure classes".
+The string enumerations are open: a peer may send a value that is not listed. The receiver keeps such a value unchanged
+and handles it as the default case. See docs/protocol/runners.md.
 """
 
 from enum import IntEnum, StrEnum
 
 
 class CloseCode(IntEnum):
-    """Why a connection was closed, as a websocket's close code."""
+    """WebSocket close codes."""
 
     NORMAL = 1000
     GOING_AWAY = 1001
@@ -23,15 +22,15 @@ class CloseCode(IntEnum):
 
 
 class ErrorCode(StrEnum):
-    """What is wrong with a frame: the `code` of its `ProtocolError`."""
+    """The `code` of a `ProtocolError` for an invalid frame."""
 
-    BAD_MESSAGE = "bad_message"  # no JSON, a field is missing or wrong, an id that the type needs is absent
-    TOO_LARGE = "message_too_large"  # the payload is over its limit
-    UNSUPPORTED_VERSION = "unsupported_version"  # of the envelope
+    BAD_MESSAGE = "bad_message"  # not JSON, a missing or invalid field, or a missing job or session id
+    TOO_LARGE = "message_too_large"  # the payload exceeds the size limit
+    UNSUPPORTED_VERSION = "unsupported_version"  # the envelope's version is unknown
 
 
 class JobType(StrEnum):
-    """What a session may be for. An open list."""
+    """The known job types."""
 
     REMOTION = "remotion.workspace-session"
     COMPILE = "video.compile"
@@ -39,7 +38,7 @@ class JobType(StrEnum):
 
 
 class RejectReason(StrEnum):
-    """Why a runner declines a job. An open list."""
+    """The known reasons for a runner to reject a job."""
 
     BUSY = "busy"
     CAPABILITY_MISMATCH = "capability_mismatch"
@@ -49,7 +48,7 @@ class RejectReason(StrEnum):
 
 
 class CancelReason(StrEnum):
-    """Why a job must stop. An open list."""
+    """The known reasons for cancelling a job."""
 
     USER = "user"
     EXECUTION_ENDED = "execution_ended"
@@ -59,14 +58,14 @@ class CancelReason(StrEnum):
 
 
 class Outcome(StrEnum):
-    """How a job that did not fail ended. An open list."""
+    """The known outcomes of a job that did not fail."""
 
     SUCCEEDED = "succeeded"
     CANCELLED = "cancelled"
 
 
 class FailureClass(StrEnum):
-    """Whose fault a failure is. From a runner it is a claim, never a fact. An open list."""
+    """The party responsible for a failure. A class reported by a runner is never trusted."""
 
     PLATFORM = "platform"
     RUNNER = "runner"
@@ -74,7 +73,7 @@ class FailureClass(StrEnum):
 
 
 class OpCode(StrEnum):
-    """The `code` of an op that failed. An open list."""
+    """The known error codes of a failed op."""
 
     INVALID_PATH = "invalid_path"
     ARGV_NOT_ALLOWED = "argv_not_allowed"
@@ -90,6 +89,6 @@ class OpCode(StrEnum):
     CONTAINER_UNAVAILABLE = "container_unavailable"
     DISK_FULL = "disk_full"
     CANCELLED = "cancelled"
-    # Ours, where no other word fits: an argument is missing or of a wrong type; a program took too much memory.
+    # Rota's additions to the protocol: a missing or mistyped argument, and a program that exceeded its memory limit.
     INVALID_ARGS = "invalid_args"
     OUT_OF_MEMORY = "out_of_memory"

@@ -1,12 +1,12 @@
-"""Why an op did not go well, while it travels up to where it becomes an `OpError`. Pure."""
+"""The exception that carries an op's failure up to the code that sends the response."""
 
 from rota.runners.messages import OpError
 
 
 class OpFailure(Exception):
-    """An op failed for a reason that its caller is told.
+    """An op failed for a reason that is reported to its caller.
 
-    `code` is one of `OpCode`; `retryable` says that the same op with a fresh URL, or later, may go well.
+    `code` is an `OpCode`. `retryable` means that the same op may succeed later or with a fresh URL.
     """
 
     def __init__(self, code: str, message: str, *, retryable: bool = False) -> None:

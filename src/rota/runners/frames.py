@@ -1,10 +1,8 @@
-"""How a runner and a gateway pack what they say. Pure.
+"""Encodes and decodes the frames of the runner protocol.
 
-One text frame is one envelope: its version, type and ids, and a payload. It is decoded in two steps, the envelope and
-then the payload by its type, so that an unknown type can be ignored, as unknown fields are. What a known type lacks or
-has wrong is a `ProtocolError` that names it.
-
-Spec: runners, "Transport and envelope".
+Each text frame is a JSON envelope with a version, a type, ids and a payload. The envelope is decoded first and the
+payload second, so that an unknown type can be ignored like an unknown field. A missing or invalid field in a known type
+raises a `ProtocolError` that names the field. See docs/protocol/runners.md.
 """
 
 from collections.abc import Mapping
@@ -34,11 +32,11 @@ from rota.runners.messages import (
 SUBPROTOCOL: Final = "reelbolt.runner.v1"
 ENVELOPE_VERSION: Final = 1
 PAYLOAD_BYTES_MAX: Final = 4 * 1024 * 1024
-"""The largest payload, in UTF-8, as it stands in its frame."""
+"""The largest payload, in bytes of UTF-8 within the frame."""
 READ_BYTES_MAX: Final = PAYLOAD_BYTES_MAX + 64 * 1024
 """The read limit of both sides: a larger frame closes the connection with 1009."""
 DEPTH_MAX: Final = 200
-"""How deep an object of a user's own may be: each side must be able to read what the other could, and to write it."""
+"""The nesting limit for user-defined objects. It ensures that each side can decode and re-encode what it is sent."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,9 +49,9 @@ class Frame:
     session_id: str | None = None
 
 
-_OWN_OBJECTS: Final = ("spec", "args", "result", "metrics")
-_WRITTEN_DOWN = (Progress, Complete, Fail)
-"""What a gateway keeps of a runner's words. Results of ops go on to their engine as they came."""
+_USER_OBJECT_FIELDS: Final = ("spec", "args", "result", "metrics")
+_STORED_MESSAGES = (Progress, Complete, Fail)
+"""The messages that a gateway stores in the database. Op results are passed to the engine unchanged."""
 
 
 class _Envelope(Struct, frozen=True, rename="camel"):
@@ -68,7 +66,7 @@ class _Envelope(Struct, frozen=True, rename="camel"):
         lower(self, "job_id", "session_id")
 
 
-class _Sent(Struct, frozen=True, rename="camel", omit_defaults=True):
+class _OutgoingEnvelope(Struct, frozen=True, rename="camel", omit_defaults=True):
     v: int
     type: str
     id: str
@@ -96,29 +94,33 @@ _encoder: Final = msgspec.json.Encoder()
 
 
 def from_runner(frame: str | bytes) -> Frame | None:
-    """What a runner said; None: a type that this gateway does not know, or not from a runner, to be ignored.
+    """Decodes a frame from a runner.
 
-    Raises: ProtocolError if the frame is no envelope of this version, or a field is missing or wrong.
+    Returns:
+        The frame, or None if its type is not a known runner message and should be ignored.
+
+    Raises:
+        ProtocolError: The frame is not an envelope of this version, or a field is missing or invalid.
     """
-    found = _decode(frame, _FROM_RUNNER)
-    if found is None:
+    decoded = _decode(frame, _FROM_RUNNER)
+    if decoded is None:
         return None
-    message = _shortened(found.message)
-    if message is not found.message:
-        found = replace(found, message=message)
-    if not isinstance(found.message, _WRITTEN_DOWN):
-        return found
+    message = _shortened(decoded.message)
+    if message is not decoded.message:
+        decoded = replace(decoded, message=message)
+    if not isinstance(decoded.message, _STORED_MESSAGES):
+        return decoded
     if (b"\\u0000" if isinstance(frame, bytes) else "\\u0000") not in frame:  # type: ignore[operator]
-        return found
-    # A database holds no NUL: the end of a job must not be lost for one in somebody's words.
-    kind: type[Any] = type(found.message)
-    message = msgspec.convert(_without_nul(msgspec.to_builtins(found.message)), kind)
-    return Frame(found.id, message, found.job_id, found.session_id)
+        return decoded
+    # PostgreSQL cannot store NUL, and a job's outcome must not be lost because its text contains one.
+    kind: type[Any] = type(decoded.message)
+    message = msgspec.convert(_without_nul(msgspec.to_builtins(decoded.message)), kind)
+    return Frame(decoded.id, message, decoded.job_id, decoded.session_id)
 
 
 def _shortened(message: Any) -> Any:
-    said = ((name, getattr(message, name, None)) for name in ("message", "detail", "reason"))
-    long = {name: f"{text[: TEXT_MAX - 1]}…" for name, text in said if isinstance(text, str) and len(text) > TEXT_MAX}
+    texts = ((name, getattr(message, name, None)) for name in ("message", "detail", "reason"))
+    long = {name: f"{text[: TEXT_MAX - 1]}…" for name, text in texts if isinstance(text, str) and len(text) > TEXT_MAX}
     return structs.replace(message, **long) if long else message
 
 
@@ -135,40 +137,37 @@ def _without_nul(value: Any) -> Any:
 
 
 def from_gateway(frame: str | bytes) -> Frame | None:
-    """What a gateway said; None: a type that this runner does not know, to be ignored.
-
-    Raises: ProtocolError as `from_runner`.
-    """
+    """Decodes a frame from a gateway. Returns None and raises `ProtocolError` like `from_runner`."""
     return _decode(frame, _FROM_GATEWAY)
 
 
 def encode(frame: Frame) -> bytes:
-    """The frame in UTF-8, to be sent as text.
+    """Encodes a frame as UTF-8, to be sent as a text frame.
 
-    Raises: ProtocolError if its payload is over the limit. It is not sent then, and no retry helps.
+    Raises:
+        ProtocolError: The payload exceeds the size limit. Retrying does not help.
     """
     message = frame.message
     payload = _encoder.encode(message)
     if len(payload) > PAYLOAD_BYTES_MAX:
         raise _too_large(message.type, len(payload), frame.job_id)
     return _encoder.encode(
-        _Sent(ENVELOPE_VERSION, message.type, frame.id, Raw(payload), frame.job_id, frame.session_id)
+        _OutgoingEnvelope(ENVELOPE_VERSION, message.type, frame.id, Raw(payload), frame.job_id, frame.session_id)
     )
 
 
 def check_depth(value: Any) -> None:
-    """Looks into an object of a user's own.
-
-    Raises: msgspec.ValidationError if it is deeper than `DEPTH_MAX`.
-    """
+    """Raises `msgspec.ValidationError` if a JSON value is nested more than `DEPTH_MAX` levels deep."""
     level = [value] if isinstance(value, dict | list) else []
     for _ in range(DEPTH_MAX):
         if not level:
             return
-        inside = (inner for one in level for inner in (one.values() if isinstance(one, dict) else one))
+        inside = (
+            inner for container in level for inner in (container.values() if isinstance(container, dict) else container)
+        )
         level = [inner for inner in inside if isinstance(inner, dict | list)]
     if level:
-        raise msgspec.ValidationError(f"It holds an object that is nested deeper than {DEPTH_MAX} levels")
+        raise msgspec.ValidationError(f"It contains an object that is nested deeper than {DEPTH_MAX} levels")
 
 
 def _too_large(kind: str, size: int, job_id: str | None) -> ProtocolError:
@@ -182,7 +181,7 @@ def _too_large(kind: str, size: int, job_id: str | None) -> ProtocolError:
 
 
 def _decode(frame: str | bytes, decoders: Decoders) -> Frame | None:
-    what, job_id, kind = "This frame", None, None
+    subject, job_id, kind = "This frame", None, None
     try:
         version = _version.decode(frame).v
         if version != ENVELOPE_VERSION:
@@ -191,7 +190,7 @@ def _decode(frame: str | bytes, decoders: Decoders) -> Frame | None:
                 code=ErrorCode.UNSUPPORTED_VERSION,
             )
         envelope = _envelope.decode(frame)
-        what, job_id = f"This {envelope.type[:40]}", envelope.job_id
+        subject, job_id = f"This {envelope.type[:40]}", envelope.job_id
         known = decoders.get(envelope.type)
         if known is None:
             return None
@@ -205,12 +204,12 @@ def _decode(frame: str | bytes, decoders: Decoders) -> Frame | None:
         if size > PAYLOAD_BYTES_MAX:
             raise _too_large(envelope.type, size, job_id)
         message = decoder.decode(envelope.payload)
-        for name in _OWN_OBJECTS:
+        for name in _USER_OBJECT_FIELDS:
             check_depth(getattr(message, name, None))
         return Frame(envelope.id, message, job_id, envelope.session_id)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
         raise ProtocolError(
-            f"{what} is no good: {error}. See docs/protocol/runners.md.",
+            f"{subject} is invalid: {error}. See docs/protocol/runners.md.",
             code=ErrorCode.BAD_MESSAGE,
             job_id=job_id,
             type=kind,

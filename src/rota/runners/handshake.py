@@ -1,11 +1,9 @@
-"""Who a runner is and which version it speaks: what is checked of a hello, and how a device signs one. Pure.
+"""Version negotiation and authentication of a runner's hello, for both the signing and the verifying side.
 
-The checks are meant to be made in this order: shape and versions (`check_hello`), the clock (`check_time`), then what
-costs a look into the database: the device's key and its signature (`verify_device`), or the pool's secret
-(`credential_digest`), and last the nonce, which the store remembers for `NONCE_LIFE_S`, on all replicas and over
-restarts. No secret is in what a refusal says.
-
-Spec: runners, "Connection handshake and authentication", "Versioning and compatibility".
+A gateway runs the checks cheapest first: the format and versions (`check_hello`), then the clock (`check_time`), then
+those that need the database. These are the device's signature (`verify_device`) or the pool's secret
+(`credential_digest`), and finally the nonce. The store remembers a nonce for `NONCE_LIFE_S`, across replicas and
+restarts. A refusal never contains a secret. See docs/protocol/runners.md.
 """
 
 import base64
@@ -25,12 +23,12 @@ from rota.runners.messages import DeviceAuth, Hello
 
 CLOCK_WINDOW_S: Final = 120.0
 NONCE_LIFE_S: Final = 240.0
-"""Twice the window: a hello can be replayed from 120 s before the gateway's time until 120 s after it."""
+"""Twice the clock window, because a hello is valid from 120 s before its timestamp until 120 s after it."""
 NONCE_BYTES_MIN: Final = 16
 NONCE_BYTES_MAX: Final = 128
 SIGNATURE_BYTES: Final = 64
 SUPPORTED_MINORS: Final = {1: 0}
-"""The highest minor of each major version that this program speaks."""
+"""The highest supported minor version of each major version."""
 
 _VERSION: Final = re.compile(r"(\d{1,4})\.(\d{1,6})", re.ASCII)
 _NUMBERS: Final = re.compile(r"\d{1,9}", re.ASCII)
@@ -39,12 +37,12 @@ _BASE64URL: Final = re.compile(r"[A-Za-z0-9_-]+={0,2}", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """Why a hello is not good: the close code and the reason, for the runner's log.
+    """The reason for refusing a hello, which is sent to the runner.
 
     Attributes:
-        code: the close code.
-        reason: what is wrong and what to do, without anything secret.
-        tells_time: the runner's clock is the trouble.
+        code: The WebSocket close code.
+        reason: What is wrong and how to fix it. Contains no secrets.
+        tells_time: Whether to include the gateway's time, because the runner's clock is wrong.
     """
 
     code: CloseCode
@@ -53,38 +51,42 @@ class Refusal:
 
 
 def negotiate(version: str) -> str | None:
-    """The version to speak with a runner that speaks up to `version`: the highest minor of both; None if there is no
-    common major, or this is no version."""
-    found = _VERSION.fullmatch(version)
-    if found is None:
+    """Returns the highest version supported by both this program and a runner that supports up to `version`.
+
+    Returns None if there is no common major version, or `version` is malformed.
+    """
+    match = _VERSION.fullmatch(version)
+    if match is None:
         return None
-    major, minor = int(found[1]), int(found[2])
+    major, minor = int(match[1]), int(match[2])
     ours = SUPPORTED_MINORS.get(major)
     return None if ours is None else f"{major}.{min(minor, ours)}"
 
 
 def supported() -> str:
-    """The versions that this program speaks, in words."""
+    """Returns a sentence that lists the supported protocol versions."""
     return "supported protocol versions: " + ", ".join(f"{major}.{minor}" for major, minor in SUPPORTED_MINORS.items())
 
 
 def is_older(version: str, minimum: str) -> bool:
-    """Whether one version of an agent, or of a font set, is older than another. Compared are their numbers, in order;
-    a version without any number is older than all."""
+    """Returns whether an agent or font-set version is older than `minimum`.
+
+    The numbers in the two strings are compared in order. A version without any number is older than all others.
+    """
     ours, theirs = ([int(number) for number in _NUMBERS.findall(text)] for text in (version, minimum))
     width = max(len(ours), len(theirs))
     return not ours or [*ours, *[0] * (width - len(ours))] < [*theirs, *[0] * (width - len(theirs))]
 
 
 def check_hello(hello: Hello) -> Refusal | None:
-    """What can be told from the hello alone: versions, and the shape of a device's proof; None if all is well."""
+    """Checks the protocol version and the format of a device's proof. Returns None if both are valid."""
     if negotiate(hello.protocol_version) is None:
         return Refusal(CloseCode.UNSUPPORTED, supported())
     return check_proof(hello.auth, "hello.auth") if isinstance(hello.auth, DeviceAuth) else None
 
 
 def check_proof(auth: DeviceAuth, where: str) -> Refusal | None:
-    """The shape of a device's proof, which stands at `where`; None if all is well."""
+    """Checks the format of a device's proof. `where` is its field path, for the error. Returns None if valid."""
     if timestamps.parse(auth.ts) is None:
         return Refusal(
             CloseCode.UNSUPPORTED, f"{where}.ts must be an RFC 3339 time in UTC, such as 2026-01-02T03:04:05Z"
@@ -102,18 +104,19 @@ def check_proof(auth: DeviceAuth, where: str) -> Refusal | None:
 
 
 def check_time(auth: DeviceAuth, *, wall: float) -> Refusal | None:
-    """Whether a device's clock is near enough.
+    """Checks that a device's clock is within `CLOCK_WINDOW_S` of the gateway's.
 
     Args:
-        auth: whose `ts` is a time; `check_hello` has seen to that.
-        wall: seconds since 1970, by this gateway.
+        auth: A proof that has passed `check_proof`.
+        wall: The gateway's Unix time.
 
-    Returns: a refusal that says by how much the clock is off, or None.
+    Returns:
+        A refusal that states the clock's offset, or None.
     """
-    then = timestamps.parse(auth.ts)
-    if then is None:
-        return Refusal(CloseCode.UNSUPPORTED, "hello.auth.ts is no time in UTC")
-    ahead_s = then - wall
+    signed_at = timestamps.parse(auth.ts)
+    if signed_at is None:
+        return Refusal(CloseCode.UNSUPPORTED, "hello.auth.ts is not a time in UTC")
+    ahead_s = signed_at - wall
     if abs(ahead_s) <= CLOCK_WINDOW_S:
         return None
     where = "ahead" if ahead_s > 0 else "behind"
@@ -125,9 +128,9 @@ def check_time(auth: DeviceAuth, *, wall: float) -> Refusal | None:
 
 
 def signed_text(*, device_id: str, ts: str, nonce: str, host: str, next_key: str | None = None) -> bytes:
-    """What a device signs. The host keeps a hostile gateway from using a hello at another one.
+    """Returns the text that a device signs. It includes the host, so a hello cannot be replayed at another gateway.
 
-    `next_key`: for the request that registers this key in place of the one that signs; its text can be no hello's.
+    `next_key` is given for a key rotation request. That text has its own prefix and is never valid as a hello.
     """
     rest = f"{device_id}|{ts}|{nonce}|{host}"
     text = f"reelbolt-runner-hello-v1|{rest}" if next_key is None else f"rota-runner-rotate-v1|{rest}|{next_key}"
@@ -135,13 +138,13 @@ def signed_text(*, device_id: str, ts: str, nonce: str, host: str, next_key: str
 
 
 def verify_device(auth: DeviceAuth, *, public_key: bytes, host: str, next_key: str | None = None) -> bool:
-    """Whether this key has signed this hello, or this request for the next key, for this host.
+    """Returns whether `public_key` signed this hello or key rotation request for this host.
 
     Args:
-        auth: the proof.
-        public_key: 32 bytes, as they were registered.
-        host: what `dialled_host` gave.
-        next_key: as `signed_text` has it.
+        auth: The proof.
+        public_key: The device's registered key, 32 bytes.
+        host: The result of `dialled_host`.
+        next_key: The new key, for a rotation request.
     """
     text = signed_text(device_id=auth.device_id, ts=auth.ts, nonce=auth.nonce, host=host, next_key=next_key)
     try:
@@ -154,33 +157,33 @@ def verify_device(auth: DeviceAuth, *, public_key: bytes, host: str, next_key: s
 def sign_hello(
     *, private_key: bytes, device_id: str, host: str, wall: float, nonce: bytes, next_key: str | None = None
 ) -> DeviceAuth:
-    """A device's proof for one hello, or for one request for its next key.
+    """Creates a device's proof for one hello or one key rotation request.
 
     Args:
-        private_key: the 32 bytes of an Ed25519 key.
-        device_id: as it was given at pairing.
-        host: the host name of the URL that is dialled, as `dialled_host` writes it.
-        wall: seconds since 1970.
-        nonce: 16 random bytes or more, never used before.
-        next_key: as `signed_text` has it.
+        private_key: An Ed25519 key, 32 bytes.
+        device_id: The id assigned at pairing.
+        host: The gateway's host name, normalised as by `dialled_host`.
+        wall: The Unix time.
+        nonce: At least 16 random bytes that were never used before.
+        next_key: The new key, for a rotation request.
     """
-    ts, word = timestamps.stamp(wall), encoded(nonce)
-    text = signed_text(device_id=device_id, ts=ts, nonce=word, host=host, next_key=next_key)
+    ts, nonce_text = timestamps.stamp(wall), encoded(nonce)
+    text = signed_text(device_id=device_id, ts=ts, nonce=nonce_text, host=host, next_key=next_key)
     return DeviceAuth(
         device_id=device_id,
         ts=ts,
-        nonce=word,
+        nonce=nonce_text,
         sig=encoded(Ed25519PrivateKey.from_private_bytes(private_key).sign(text)),
     )
 
 
 def dialled_host(header: str, names: Collection[str]) -> str | None:
-    """The host that a runner dialled, without its port and in lower case; None if this gateway does not go by it.
+    """Returns the host that a runner connected to, in lower case without the port, or None if it is not in `names`.
 
     Args:
-        header: the request's Host header, or the host of a URL.
-        names: the host names of this gateway, in lower case. The header alone proves nothing: whoever replays a hello
-            writes what he likes into it.
+        header: The request's Host header, or the host of a URL.
+        names: This gateway's host names, in lower case. The header alone proves nothing, because an attacker who
+            replays a hello can set it freely.
     """
     name = header.strip().lower()
     name = (
@@ -191,15 +194,15 @@ def dialled_host(header: str, names: Collection[str]) -> str | None:
 
 
 def credential_digest(credential: str) -> bytes:
-    """What is stored of a pool's secret: its SHA-256. The secret is long and random, so no slow hash is needed.
+    """Returns the SHA-256 under which a pool secret is stored. The secret is long and random, so a fast hash is safe.
 
-    Surrounding whitespace does not count: a runner may have read the secret from a file that ends with a newline.
+    Surrounding whitespace is ignored, because a runner may have read the secret from a file that ends with a newline.
     """
     return hashlib.sha256(credential.strip().encode()).digest()
 
 
 def encoded(data: bytes) -> str:
-    """In base64url, without padding."""
+    """Encodes bytes as base64url without padding."""
     return base64.urlsafe_b64encode(data).decode().rstrip("=")
 
 

@@ -1,10 +1,8 @@
-"""Which job may go to which runner, and which goes first. Pure.
+"""The rules for which runner may take a job, and in which order jobs are assigned.
 
-The claim's statement decides; this is the same rule for the simulation, for tests that hold the two side by side, for
-the gateway's second look at what it claimed, and for the agent's own look at what it was assigned. A capability is a
-claim of the runner's: a false one gains it nothing but work that it fails.
-
-Spec: runners, "Capabilities", "Routing and targets".
+In production `claim_jobs.sql` makes this decision. This module has the same rules for the simulation, for tests that
+compare the two, and for the gateway and the agent to double-check an assignment. Runners report their own capabilities;
+a false report only gets a runner jobs that it then fails.
 """
 
 from collections import Counter
@@ -25,7 +23,7 @@ class Target(StrEnum):
 
 
 class RunnerKind(StrEnum):
-    """What a runner is."""
+    """Whether a runner belongs to the platform's pool or is an organisation's own device."""
 
     CLOUD_POOL = "CloudPool"
     DESKTOP = "Desktop"
@@ -33,14 +31,14 @@ class RunnerKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Needs:
-    """What a job asks of its runner.
+    """A job's requirements for its runner.
 
     Attributes:
         target: `CloudPool` or `OrgRunner`.
-        org_id: whose job it is.
-        job_type: open list.
-        requires: digest and version pins.
-        output_bytes_max: the job's cap for one output.
+        org_id: The organisation that owns the job.
+        job_type: A `JobType` or any other string.
+        requires: The required image digest and font-set version.
+        output_bytes_max: The job's size limit for one output.
     """
 
     target: str
@@ -52,13 +50,13 @@ class Needs:
 
 @dataclass(frozen=True, slots=True)
 class Queued:
-    """A queued job, as the rule of order sees it.
+    """The fields of a queued job that decide its assignment.
 
     Attributes:
-        job_id: breaks ties.
-        needs: what it asks.
-        priority: the higher first.
-        created_at: the older first.
+        job_id: Breaks ties.
+        needs: The job's requirements.
+        priority: Higher priorities go first.
+        created_at: Older jobs go first.
     """
 
     job_id: str
@@ -68,20 +66,23 @@ class Queued:
 
 
 def target_of(kind: str) -> Target:
-    """The only target that a runner of this kind may serve."""
+    """Returns the only target that a runner of this kind may serve."""
     return Target.CLOUD_POOL if kind == RunnerKind.CLOUD_POOL else Target.ORG_RUNNER
 
 
 def belongs(needs: Needs, *, kind: str, org_id: str | None) -> bool:
-    """Whether target and organisation let this job go to this runner: a desktop gets only jobs of its own organisation
-    for OrgRunner, a pool worker only jobs for CloudPool, of anybody. There is no way from one to the other."""
+    """Returns whether the job's target and organisation allow this runner.
+
+    A desktop gets only `OrgRunner` jobs of its own organisation. A pool runner gets only `CloudPool` jobs, of any
+    organisation. There is no fallback from one target to the other.
+    """
     if kind == RunnerKind.CLOUD_POOL:
         return needs.target == Target.CLOUD_POOL
     return kind == RunnerKind.DESKTOP and needs.target == Target.ORG_RUNNER and needs.org_id == org_id
 
 
 def lacks(needs: Needs, capabilities: Capabilities) -> str | None:
-    """What a runner does not have for this job, in words; None if it has all."""
+    """Describes the first requirement that a runner does not meet, or returns None if it meets all."""
     if needs.job_type not in offered(capabilities):
         return f"job type {needs.job_type[:60]}"
     requires = needs.requires
@@ -96,7 +97,7 @@ def lacks(needs: Needs, capabilities: Capabilities) -> str | None:
 
 
 def offered(capabilities: Capabilities) -> tuple[str, ...]:
-    """The job types that a runner may be given: without a container no workspace, whatever it says."""
+    """Returns the job types that a runner may be given. Workspace jobs always require a container runtime."""
     if capabilities.container == "none":
         return tuple(kind for kind in capabilities.job_types if kind != JobType.REMOTION)
     return capabilities.job_types
@@ -113,20 +114,23 @@ def choose(
     pool_cap: int | None,
     without: Collection[str] = (),
 ) -> list[Queued]:
-    """The jobs to claim for one runner: the highest priority first; within it, on the pool, whose organisation has the
-    fewest jobs running; then the oldest. An organisation at its cap of pool slots gets no more.
+    """Selects the jobs to claim for one runner.
+
+    Jobs are ordered by priority, then (in the pool) by how few jobs their organisation has running, then by age. An
+    organisation that has reached its limit of pool slots gets no more.
 
     Args:
-        queued: what waits.
-        kind: the runner's.
-        org_id: the runner's organisation, None for the pool.
-        capabilities: the runner's.
-        slots: how many at most.
-        pool_running: how many jobs of each organisation are leased to the pool.
-        pool_cap: how many an organisation may have there at once; None: no limit.
-        without: ids of jobs that this runner declined lately.
+        queued: The queued jobs.
+        kind: The runner's `RunnerKind`.
+        org_id: The runner's organisation, or None for the pool.
+        capabilities: The runner's capabilities.
+        slots: The most jobs to select.
+        pool_running: The number of jobs leased to the pool, by organisation.
+        pool_cap: The most pool slots per organisation, or None for no limit.
+        without: The ids of jobs that this runner declined recently.
 
-    Returns: at most `slots` of them, in the order in which they are dealt.
+    Returns:
+        The selected jobs, in assignment order.
     """
     fits = [
         job
@@ -153,11 +157,10 @@ def choose(
 
 
 def refuses(reason: str) -> bool:
-    """Whether a reject of this reason is about the job, so that the runner had better not be offered it again; others
-    are about the moment."""
+    """Returns whether a reject reason is permanent, so that the job should not be offered to that runner again."""
     return reason in (RejectReason.CAPABILITY_MISMATCH, RejectReason.NO_CONTAINER_RUNTIME)
 
 
 def failure_class(claimed: str) -> FailureClass:
-    """The class that counts for a failure that a runner told. Only what the platform saw itself is the platform's."""
+    """Returns the class to record for a failure reported by a runner, which can never be `platform`."""
     return FailureClass.INPUT if claimed == FailureClass.INPUT else FailureClass.RUNNER

@@ -1,13 +1,11 @@
-"""What a runner and a gateway say to each other over `GET /v1/connect`, subprotocol `reelbolt.runner.v1`. Pure.
+"""The messages between a runner and a gateway on `GET /v1/connect`, subprotocol `reelbolt.runner.v1`.
 
-One class for each type of message, whose fields are its payload. How it travels is in `frames.py`, the words from open
-lists (reasons, codes, job types) are in `codes.py`, and what an op takes and gives is in `ops.py`.
+Each message type is a class whose fields are the payload. `frames` has the envelope, `codes` the reasons, codes and job
+types, and `ops` the arguments and results of ops. See docs/protocol/runners.md.
 
     runner → gateway   hello ready accept reject progress op.response complete fail
     gateway → runner   welcome assign op.request cancel
-    both               heartbeat (each side its own) drain bye
-
-Spec: runners, "Message catalogue".
+    both               heartbeat (with different payloads) drain bye
 """
 
 from typing import Annotated, Any, ClassVar, Final
@@ -18,22 +16,22 @@ PROTOCOL_VERSION: Final = "1.0"
 HEARTBEAT_S: Final = 15
 DEAD_AFTER_S: Final = 45
 LEASE_S: Final = 45.0
-"""How long a lease of a runner is, from when a heartbeat was sent that is confirmed."""
+"""The length of a runner's lease, counted from when the last confirmed heartbeat was sent."""
 RUNNING_MAX: Final = 1024
-"""How many jobs one heartbeat or hello lists at most: far more than a machine can run, and little to look up."""
+"""The most jobs in one heartbeat or hello: far more than a machine can run, yet cheap to look up."""
 
 Epoch = Annotated[int, Meta(ge=0, le=2**63 - 1)]
 Count = Annotated[int, Meta(ge=0, le=2**63 - 1)]
 Uuid = Annotated[str, Meta(pattern=r"^[0-9a-fA-F]{8}-([0-9a-fA-F]{4}-){3}[0-9a-fA-F]{12}$(?!\n)")]
 Id = Annotated[str, Meta(min_length=1, max_length=200, pattern=r"^[^\x00-\x1f\x7f]*$(?!\n)")]
 Word = Annotated[str, Meta(max_length=200, pattern=r"^[^\x00-\x1f\x7f]*$(?!\n)")]
-"""No control characters: words and ids go into logs and into the database."""
+"""Words and ids may not contain control characters, because they are logged and stored."""
 Text = str
-"""Something for people. A gateway keeps TEXT_MAX characters of it: a message does not count less for its length."""
+"""Human-readable text. A gateway truncates it to `TEXT_MAX` characters instead of rejecting the message."""
 TEXT_MAX: Final = 20_000
-"""Long enough for the last lines of a program's complaints."""
+"""Long enough for the tail of a program's stderr."""
 JsonObject = dict[str, Any]
-"""A user's own object, or one whose fields an op or a job type defines."""
+"""A user-defined object, or one whose fields depend on the op or job type."""
 
 SECRET_FIELDS: Final = frozenset(
     {"job_token", "credential", "sig", "url", "put_url", "args", "result", "spec", "content"}
@@ -42,19 +40,18 @@ SECRET_FIELDS: Final = frozenset(
 
 
 class Part(Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
-    """What a message is made of: camelCase on the wire, fields that are not set are not sent, secrets stay out of
-    `repr`."""
+    """The base of all wire structs. Names are camelCase, unset fields are omitted, and `repr` hides secrets."""
 
     def __repr__(self) -> str:
-        shown = (
+        fields = (
             f"{name}={'…' if name in SECRET_FIELDS and getattr(self, name) else repr(getattr(self, name))}"
             for name in self.__struct_fields__
         )
-        return f"{type(self).__name__}({', '.join(shown)})"
+        return f"{type(self).__name__}({', '.join(fields)})"
 
 
 def lower(part: Struct, *names: str) -> None:
-    """One id has one spelling here: some languages write a UUID in upper case, whatever they were sent."""
+    """Lower-cases UUID fields in place. Some languages write UUIDs in upper case, whatever they received."""
     for name in names:
         text = getattr(part, name)
         if text is not None and text != (lowered := text.lower()):
@@ -62,14 +59,14 @@ def lower(part: Struct, *names: str) -> None:
 
 
 class Message(Part, frozen=True):
-    """The payload of one type. `needs` are the ids that its envelope must carry."""
+    """The base of all payloads. `needs` lists the ids that the envelope must carry."""
 
     type: ClassVar[str]
     needs: ClassVar[tuple[str, ...]] = ()
 
 
 class OfJob(Message, frozen=True):
-    """What a runner says about one job: it proves by epoch and token that the job is its own."""
+    """The base of a runner's messages about a job. The epoch and token prove that the runner holds the lease."""
 
     needs: ClassVar[tuple[str, ...]] = ("jobId",)
     lease_epoch: Epoch
@@ -77,7 +74,7 @@ class OfJob(Message, frozen=True):
 
 
 class Held(Part, frozen=True):
-    """One job that a runner holds, or that a gateway kept for it."""
+    """A lease that a runner holds, or that a gateway resumed for it."""
 
     job_id: Uuid
     lease_epoch: Epoch
@@ -90,7 +87,7 @@ HeldJobs = Annotated[tuple[Held, ...], Meta(max_length=RUNNING_MAX)]
 
 
 class DeviceAuth(Part, frozen=True, tag_field="kind", tag="device"):
-    """A paired device proves its key: `handshake.signed_text` is what `sig` signs."""
+    """A paired device's authentication. `sig` is the signature of `handshake.signed_text`."""
 
     device_id: Id
     ts: Word
@@ -99,14 +96,14 @@ class DeviceAuth(Part, frozen=True, tag_field="kind", tag="device"):
 
 
 class PoolAuth(Part, frozen=True, tag_field="kind", tag="pool"):
-    """A worker of the pool shows the pool's secret."""
+    """A pool runner's authentication: the pool's shared secret."""
 
     credential: Annotated[str, Meta(max_length=4096)]
     worker_name: Id
 
 
 class Capabilities(Part, frozen=True):
-    """What a runner says it can do. All of it is a claim."""
+    """The capabilities that a runner reports. None of them is verified."""
 
     protocol_version: Word
     agent_version: Word
@@ -121,11 +118,11 @@ class Capabilities(Part, frozen=True):
     max_output_bytes: Count
     container_mode: Word | None = None
     isolation: Annotated[tuple[Word, ...], Meta(max_length=20)] = ()
-    """Additive: what keeps ffmpeg in its folders and off the network here; empty: nothing but the argv gate."""
+    """A Rota extension: the sandbox layers that confine ffmpeg. If empty, only the argv gate protects the machine."""
 
 
 class Hello(Message, frozen=True):
-    """First on each connection."""
+    """The first message on every connection."""
 
     type: ClassVar[str] = "hello"
     protocol_version: Word
@@ -135,7 +132,7 @@ class Hello(Message, frozen=True):
 
 
 class Welcome(Message, frozen=True):
-    """The connection stands. A job that the runner listed and that is not in `resumed` is cancelled next."""
+    """Accepts a hello. A `cancel` follows for each job that the hello listed and that is not in `resumed`."""
 
     type: ClassVar[str] = "welcome"
     runner_id: Id
@@ -152,7 +149,7 @@ class Welcome(Message, frozen=True):
 
 
 class RunnerHeartbeat(Message, frozen=True):
-    """A runner lives, and so do these jobs."""
+    """Reports that the runner is alive, and asks to renew the leases of its jobs."""
 
     type: ClassVar[str] = "heartbeat"
     free_slots: Count
@@ -160,7 +157,7 @@ class RunnerHeartbeat(Message, frozen=True):
 
 
 class LeaseAnswer(Part, frozen=True):
-    """`ok: false`: the lease is lost, and the runner must stop this job."""
+    """The result of renewing one lease. If `ok` is false the lease is lost, and the runner must stop the job."""
 
     job_id: Uuid
     ok: bool
@@ -178,28 +175,28 @@ class GatewayHeartbeat(Message, frozen=True):
 
 
 class Ready(Message, frozen=True):
-    """So many more jobs may be assigned now."""
+    """Reports how many more jobs the runner can take."""
 
     type: ClassVar[str] = "ready"
     free_slots: Count
 
 
 class Limits(Part, frozen=True):
-    """What a session may use."""
+    """A session's resource limits."""
 
     max_output_bytes: Count
     idle_timeout_sec: Count
 
 
 class Requires(Part, frozen=True):
-    """What a runner must have for a job, beside its type and the size of its outputs. An unset field asks nothing."""
+    """A job's requirements besides its type and output size. An unset field means no requirement."""
 
     runtime_image_digest: Word | None = None
     fontset_version: Word | None = None
 
 
 class Assign(Message, frozen=True):
-    """A job is offered, with the token that proves it."""
+    """Offers a job to a runner, with the job token for its later messages."""
 
     type: ClassVar[str] = "assign"
     needs: ClassVar[tuple[str, ...]] = ("jobId",)
@@ -215,13 +212,13 @@ class Assign(Message, frozen=True):
 
 
 class Accept(OfJob, frozen=True):
-    """The runner takes the job."""
+    """Accepts an offered job."""
 
     type: ClassVar[str] = "accept"
 
 
 class Reject(OfJob, frozen=True):
-    """The runner declines; the job is queued again and no try counts."""
+    """Declines an offered job. The job is requeued without using up a try."""
 
     type: ClassVar[str] = "reject"
     reason: Word
@@ -229,7 +226,7 @@ class Reject(OfJob, frozen=True):
 
 
 class Progress(OfJob, frozen=True):
-    """How far a job is, for people."""
+    """Reports a job's progress, for display only."""
 
     type: ClassVar[str] = "progress"
     stage: Word
@@ -239,7 +236,7 @@ class Progress(OfJob, frozen=True):
 
 
 class OpRequest(Message, frozen=True):
-    """One op for the session."""
+    """Asks the runner to execute an op in a session."""
 
     type: ClassVar[str] = "op.request"
     needs: ClassVar[tuple[str, ...]] = ("jobId", "sessionId")
@@ -258,7 +255,7 @@ class OpError(Part, frozen=True):
 
 
 class OpResponse(OfJob, frozen=True):
-    """What an op gave: a result or an error."""
+    """An op's result or error."""
 
     type: ClassVar[str] = "op.response"
     needs: ClassVar[tuple[str, ...]] = ("jobId", "sessionId")
@@ -273,7 +270,7 @@ class OpResponse(OfJob, frozen=True):
 
 
 class Complete(OfJob, frozen=True):
-    """The job is over. Result and metrics are claims that nothing rests on."""
+    """Reports that a job has finished. `result` and `metrics` are informational and never trusted."""
 
     type: ClassVar[str] = "complete"
     outcome: Word
@@ -282,7 +279,7 @@ class Complete(OfJob, frozen=True):
 
 
 class Fail(OfJob, frozen=True, rename={"failure_class": "class"}):
-    """The job failed, in the runner's opinion for this class of reason."""
+    """Reports that a job failed. `failure_class` is the runner's opinion."""
 
     type: ClassVar[str] = "fail"
     failure_class: Word
@@ -292,7 +289,7 @@ class Fail(OfJob, frozen=True, rename={"failure_class": "class"}):
 
 
 class Cancel(Message, frozen=True):
-    """Stop this job now."""
+    """Tells the runner to stop a job."""
 
     type: ClassVar[str] = "cancel"
     needs: ClassVar[tuple[str, ...]] = ("jobId",)
@@ -301,7 +298,7 @@ class Cancel(Message, frozen=True):
 
 
 class Drain(Message, frozen=True):
-    """No new jobs. From a gateway: ask for none. From a runner: give me none."""
+    """Stops new assignments: a gateway will offer no more jobs, or a runner wants no more."""
 
     type: ClassVar[str] = "drain"
     reason: Word
@@ -309,14 +306,14 @@ class Drain(Message, frozen=True):
 
 
 class Bye(Message, frozen=True):
-    """The connection ends after this."""
+    """The last message before the connection closes."""
 
     type: ClassVar[str] = "bye"
     reason: Text
     retry_after_sec: Count | None = None
-    """Additive: how long to wait before the next try, at least."""
+    """A Rota extension: the minimum delay before reconnecting."""
     server_time: Word | None = None
-    """Additive: the gateway's clock, where the runner's is the trouble."""
+    """A Rota extension: the gateway's time, sent when the runner's clock is wrong."""
 
 
 RunnerMessage = (

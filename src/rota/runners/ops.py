@@ -1,9 +1,7 @@
-"""What the ops of a session take and give: one struct for the arguments and one for the result of each. Pure.
+"""The argument and result types of the ops (the steps of a session).
 
-An op travels as `op.request` and is answered with `op.response`; both hold plain objects, which are read here. Unknown
-fields are ignored. A result is a claim of the runner's and is read with the same care.
-
-Spec: runners, "Remotion workspace ops", "Media session ops and argv validation".
+`op.request` and `op.response` carry plain JSON objects, which this module validates. Unknown fields are ignored.
+Results come from an untrusted runner and are validated as strictly as arguments. See docs/protocol/runners.md.
 """
 
 from collections.abc import Mapping
@@ -28,11 +26,11 @@ Argv = Annotated[tuple[Annotated[str, Meta(max_length=100_000)], ...], Meta(max_
 
 
 class Nothing(Part, frozen=True):
-    """No arguments, or nothing to tell."""
+    """Empty arguments or an empty result."""
 
 
 class StageArgs(Part, frozen=True):
-    """GET this URL into the session."""
+    """Arguments of `stage`: download a URL into the session."""
 
     url: Url
     path: Path
@@ -41,21 +39,21 @@ class StageArgs(Part, frozen=True):
 
 
 class TransferResult(Part, frozen=True):
-    """So many bytes, and their SHA-256."""
+    """The size and SHA-256 of a transferred or written file."""
 
     bytes: Count
     sha256: Digest
 
 
 class FfmpegArgs(Part, frozen=True):
-    """Run ffmpeg with this argv, which does not name the program."""
+    """Arguments of `ffmpeg` and `ffprobe`. `argv` does not include the program name."""
 
     argv: Argv
     timeout_sec: Count
 
 
 class FfmpegResult(Part, frozen=True):
-    """How ffmpeg ended."""
+    """The result of `ffmpeg`."""
 
     exit_code: int
     stderr_tail: Text
@@ -63,7 +61,7 @@ class FfmpegResult(Part, frozen=True):
 
 
 class FfprobeResult(Part, frozen=True):
-    """What ffprobe wrote."""
+    """The result of `ffprobe`."""
 
     exit_code: int
     stdout: str
@@ -71,14 +69,14 @@ class FfprobeResult(Part, frozen=True):
 
 
 class ReadArgs(Part, frozen=True):
-    """Give this file's content inline."""
+    """Arguments of `read` and `readFile`: return a file's content inline."""
 
     path: Path
     max_bytes: InlineBytes
 
 
 class ReadResult(Part, frozen=True):
-    """A file's content, whole."""
+    """The result of `read`: the complete file."""
 
     content: str
     encoding: Word
@@ -86,7 +84,7 @@ class ReadResult(Part, frozen=True):
 
 
 class PublishArgs(Part, frozen=True):
-    """PUT this file to the URL."""
+    """Arguments of `publish`: upload a file with an HTTP PUT."""
 
     path: Path
     put_url: Url
@@ -95,20 +93,20 @@ class PublishArgs(Part, frozen=True):
 
 
 class PathArgs(Part, frozen=True):
-    """About this path."""
+    """Arguments of `stat` and `deletePath`."""
 
     path: Path
 
 
 class StatResult(Part, frozen=True):
-    """Whether a file is there, and its size."""
+    """The result of `stat`."""
 
     exists: bool
     bytes: Count
 
 
 class WriteFileArgs(Part, frozen=True):
-    """Write this file."""
+    """Arguments of `writeFile`."""
 
     path: Path
     content: str
@@ -116,7 +114,7 @@ class WriteFileArgs(Part, frozen=True):
 
 
 class ReadFileResult(Part, frozen=True):
-    """A file's content; never a part of it."""
+    """The result of `readFile`: always the complete file."""
 
     content: str
     encoding: Word
@@ -125,7 +123,7 @@ class ReadFileResult(Part, frozen=True):
 
 
 class ListFilesArgs(Part, frozen=True):
-    """List what is below a path."""
+    """Arguments of `listFiles`."""
 
     path: Path | None = None
     depth: Count | None = None
@@ -140,19 +138,19 @@ class Entry(Part, frozen=True):
 
 
 class ListFilesResult(Part, frozen=True):
-    """What is there."""
+    """The result of `listFiles`."""
 
     entries: tuple[Entry, ...]
 
 
 class DeletePathResult(Part, frozen=True):
-    """Whether something was there to delete."""
+    """The result of `deletePath`. `deleted` is false if the path did not exist."""
 
     deleted: bool
 
 
 class ExecArgs(Part, frozen=True):
-    """Run one of the few commands that are allowed."""
+    """Arguments of `exec`: run a command from the allowlist."""
 
     command: Word
     args: Argv
@@ -160,7 +158,7 @@ class ExecArgs(Part, frozen=True):
 
 
 class ExecResult(Part, frozen=True):
-    """How a command ended; long output is cut, and says so."""
+    """The result of `exec`. Long output is truncated and flagged."""
 
     exit_code: int
     stdout: str
@@ -171,7 +169,7 @@ class ExecResult(Part, frozen=True):
 
 
 class StatusResult(Part, frozen=True):
-    """How a workspace is."""
+    """The result of `status`: the state of a workspace."""
 
     workspace_ready: bool
     disk_used_bytes: Count
@@ -179,7 +177,7 @@ class StatusResult(Part, frozen=True):
 
 
 class RenderArgs(Part, frozen=True):
-    """Render a composition and PUT the outcome."""
+    """Arguments of `render`: render a composition and upload it with an HTTP PUT."""
 
     composition_id: Word
     args: Argv
@@ -188,7 +186,7 @@ class RenderArgs(Part, frozen=True):
 
 
 class RenderResult(Part, frozen=True):
-    """What was rendered."""
+    """The result of `render`."""
 
     bytes: Count
     sha256: Digest
@@ -196,7 +194,7 @@ class RenderResult(Part, frozen=True):
 
 
 class ManifestEntry(Part, frozen=True):
-    """One file of a workspace that is rebuilt."""
+    """One file to restore into a workspace."""
 
     path: Path
     sha256: Digest
@@ -204,13 +202,13 @@ class ManifestEntry(Part, frozen=True):
 
 
 class HydrateArgs(Part, frozen=True):
-    """Rebuild a workspace from these files."""
+    """Arguments of `hydrate`: restore a workspace from a list of files."""
 
     manifest: tuple[ManifestEntry, ...]
 
 
 class HydrateResult(Part, frozen=True):
-    """How many files were fetched, and how many were there already."""
+    """The result of `hydrate`: how many files were downloaded, and how many already existed."""
 
     restored: Count
     skipped: Count
@@ -218,7 +216,7 @@ class HydrateResult(Part, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Op:
-    """One op: what it takes and what it gives."""
+    """The argument and result types of one op."""
 
     args: type[Part]
     result: type[Part]
@@ -253,20 +251,14 @@ WORKSPACE_OPS: Final[Mapping[str, Op]] = MappingProxyType(
 OPS: Final[Mapping[str, Mapping[str, Op]]] = MappingProxyType(
     {JobType.COMPILE: MEDIA_OPS, JobType.EXTRACT: MEDIA_OPS, JobType.REMOTION: WORKSPACE_OPS}
 )
-"""The ops of each job type; an op of another type's is as unknown as one of nobody's."""
+"""The ops of each job type. An op of another job type counts as unknown."""
 
 
 def args_of(job_type: str, op: str, args: JsonObject) -> Part:
-    """The typed arguments of an op.
+    """Validates an op's arguments and returns them as `OPS[job_type][op].args`.
 
-    Args:
-        job_type: of the session.
-        op: its name.
-        args: as they came.
-
-    Returns: the struct of `OPS[job_type][op].args`.
-
-    Raises: ProtocolError with code `unsupported_op` if this job type has no such op, or `invalid_args`.
+    Raises:
+        ProtocolError: The job type has no such op (`unsupported_op`), or the arguments are invalid (`invalid_args`).
     """
     known = OPS.get(job_type, {}).get(op)
     if known is None:
@@ -274,30 +266,31 @@ def args_of(job_type: str, op: str, args: JsonObject) -> Part:
         raise ProtocolError(
             f"A {job_type[:60]} session has no op {op[:60]!r}, only: {offered}.", code=OpCode.UNSUPPORTED_OP
         )
-    return _read(args, known.args, f"The arguments of {op} are no good")
+    return _read(args, known.args, f"The arguments of {op} are invalid")
 
 
 def result_of(job_type: str, op: str, result: JsonObject) -> Part:
-    """The typed result of an op; call it for ops that this side knows.
+    """Validates an op's result and returns it as `OPS[job_type][op].result`. The op must be known.
 
-    Raises: ProtocolError with code `invalid_result` if the runner answered something else.
+    Raises:
+        ProtocolError: The result is invalid (`invalid_result`).
     """
     try:
         return msgspec.convert(result, OPS[job_type][op].result)
     except msgspec.ValidationError as error:
         raise ProtocolError(
-            f"The runner's result of {op} is no good: {error}. Trust nothing of it.", code="invalid_result"
+            f"The runner's result of {op} is invalid: {error}. Do not use any part of it.", code="invalid_result"
         ) from None
 
 
 def plain(part: Part) -> JsonObject:
-    """Arguments or a result as they travel."""
-    made: Any = msgspec.to_builtins(part)
-    return dict(made)
+    """Converts arguments or a result to a JSON object."""
+    builtins: Any = msgspec.to_builtins(part)
+    return dict(builtins)
 
 
-def _read(value: JsonObject, kind: type[Part], what: str) -> Part:
+def _read(value: JsonObject, kind: type[Part], problem: str) -> Part:
     try:
         return msgspec.convert(value, kind)
     except msgspec.ValidationError as error:
-        raise ProtocolError(f"{what}: {error}.", code=OpCode.INVALID_ARGS) from None
+        raise ProtocolError(f"{problem}: {error}.", code=OpCode.INVALID_ARGS) from None

@@ -1,9 +1,8 @@
-"""Pairing codes and the pool's secrets: how they look, and what is kept of them. Pure.
+"""The format and hashing of pairing codes and pool secrets.
 
-A code is read aloud and typed: two groups of letters without those that look alike. The first group only finds the row;
-the second is the secret, kept as a hash, and a code allows few attempts, so that nobody can search it.
-
-Spec: runners, "Connection handshake and authentication"; issue 5, "Pairing".
+A pairing code is meant to be read aloud and typed, so it avoids characters that look alike. Its first part, the
+selector, only finds the database row. The rest is the secret, which is stored as a hash. A code allows only a few
+attempts, so it cannot be brute-forced.
 """
 
 import hashlib
@@ -18,25 +17,25 @@ LETTERS: Final = "ABCDEFGHJKMNPQRSTVWXYZ23456789"
 """30 letters and digits, without I, L, O, U, 0 and 1."""
 SELECTOR_LENGTH: Final = 4
 SECRET_LENGTH: Final = 8
-"""30^8 secrets, of which a code allows 5 to be tried: one in 130 billion."""
+"""With 30^8 secrets and 5 attempts, the chance of guessing a code is one in 130 billion."""
 CODE_PATTERN: Final = r"^[\s\-–—]*([A-HJKMNP-TV-Za-hjkmnp-tv-z2-9][\s\-–—]*){12}$"
-"""What `read_code` reads, for whoever checks it before."""
+"""The input that `read_code` accepts, for the OpenAPI document."""
 ATTEMPTS_MAX: Final = 5
 VALID_S: Final = 600.0
-"""How long a code is good, unless its maker says otherwise."""
+"""The default lifetime of a code."""
 VALID_S_MAX: Final = 86_400.0
-"""A code that lies about for longer is for somebody else to find."""
+"""The longest lifetime of a code. The longer a code exists, the more likely it is to leak."""
 OVERLAP_S: Final = 86_400.0
-"""How long the key or secret before is good after a rotation: a day, in which every machine is told."""
+"""How long the previous key or secret stays valid after a rotation. A day is enough to update every machine."""
 OVERLAP_S_MAX: Final = 7 * 86_400
 NAME_MAX: Final = 200
-"""Characters of an organisation's id, and of a device's name."""
+"""The most characters in an organisation's id or a device's name."""
 CREDENTIAL_PREFIX: Final = "rpool_"
 
 
 @dataclass(frozen=True, slots=True)
 class Code:
-    """A pairing code: `selector` finds it, `secret` proves it."""
+    """A pairing code. `selector` identifies it and `secret` authenticates it."""
 
     selector: str
     secret: str
@@ -49,38 +48,40 @@ class Code:
 
     @property
     def hash(self) -> bytes:
-        """What is kept of it."""
+        """The digest that is stored in the database."""
         return hashlib.sha256(f"rota-pairing-v1|{self.selector}|{self.secret}".encode()).digest()
 
 
 def new_code(choice: Callable[[str], str]) -> Code:
-    """A code of letters that `choice` draws; give it `secrets.choice`."""
+    """Generates a random code. Pass `secrets.choice` as `choice`."""
     drawn = "".join(choice(LETTERS) for _ in range(SELECTOR_LENGTH + SECRET_LENGTH))
     return Code(drawn[:SELECTOR_LENGTH], drawn[SELECTOR_LENGTH:])
 
 
 def check_name(what: str, text: str) -> None:
-    """Refuses a name that nobody can have meant, such as the empty one of a shell's unset variable.
+    """Rejects an unusable name, such as the empty string from an unset shell variable.
 
-    Raises: PairingError with code bad_name.
+    Raises:
+        PairingError: With code `bad_name`.
     """
     if not text.strip() or len(text) > NAME_MAX or not text.isprintable():
-        raise PairingError(f"{text[:50]!r} is no {what}: give 1 to {NAME_MAX} printable characters.", code="bad_name")
+        raise PairingError(f"Invalid {what} {text[:50]!r}: use 1 to {NAME_MAX} printable characters.", code="bad_name")
 
 
 def read_code(text: str) -> Code:
-    """A code as somebody typed it: case, blanks and dashes do not matter.
+    """Parses a typed code, ignoring case, whitespace and dashes.
 
-    Raises: PairingError if it cannot be one.
+    Raises:
+        PairingError: The text is not in the format of a code.
     """
     letters = re.sub(r"[\s\-–—]", "", text[:100]).upper()
     if len(letters) != SELECTOR_LENGTH + SECRET_LENGTH or not set(letters) <= set(LETTERS):
-        raise PairingError("This is no pairing code: it looks like ABCD-EFGH-JKMN.", code="invalid_code")
+        raise PairingError("This is not a pairing code. A code looks like ABCD-EFGH-JKMN.", code="invalid_code")
     return Code(letters[:SELECTOR_LENGTH], letters[SELECTOR_LENGTH:])
 
 
 def new_credential(token: str) -> str:
-    """A secret of the pool; `token` comes from `secrets.token_urlsafe(32)`."""
+    """Builds a pool secret from `token`, which should come from `secrets.token_urlsafe(32)`."""
     return CREDENTIAL_PREFIX + token
 
 

@@ -1,11 +1,10 @@
-"""Names of files in a session: what one may look like, and its one spelling.
+"""Validates and normalises the paths of files in a session.
 
-A session's paths are virtual and relative: `in/0001.mp4`. Everything that another system or another reader could take
-for more than that is refused here: schemes and drives (`:`), backslashes, `..`, look-alikes of a slash, names that
-Windows gives to devices, components that Windows would shorten. Links are not known here, only spelling is.
+Session paths are virtual and relative, such as `in/0001.mp4`. Anything that an operating system or a program could
+interpret differently is refused: schemes and drives (`:`), backslashes, `..`, characters that look like a slash,
+Windows device names, and components that Windows would shorten. Only the spelling is checked, not symbolic links.
 
-Invariant: what `session_path` returns joins below any folder without leaving it, on every platform.
-Spec: runners, "Media session ops and argv validation".
+On every platform, joining the result of `session_path` to a folder gives a path inside that folder.
 """
 
 import re
@@ -15,12 +14,12 @@ from rota.errors import PathNotAllowed
 
 PATH_CHARACTERS_MAX = 1024
 COMPONENT_BYTES_MAX = 255
-"""What Linux, macOS and Windows file systems hold in one name."""
+"""The longest file name on Linux, macOS and Windows."""
 
 _ENCODED = re.compile(r"%(?:2e|2f|5c|00)", re.IGNORECASE)
 _ENVIRONMENT = re.compile(r"\$\{?[A-Z_]{2,}\}?/|%[A-Z_]{2,}%")
 _SLASH_LIKE = frozenset("\u2044\u2215\u29f5\u29f8\u29f9\ufe68\uff0f\uff3c")
-_TURNS_TEXT = frozenset("\u061c\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069")
+_BIDI_CONTROLS = frozenset("\u061c\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069")
 _DEVICES = frozenset(
     ["CON", "PRN", "AUX", "NUL", "CONIN$", "CONOUT$"]
     + [f"{port}{digit}" for port in ("COM", "LPT") for digit in "0123456789\u00b9\u00b2\u00b3"]
@@ -28,17 +27,17 @@ _DEVICES = frozenset(
 
 
 def session_path(text: str) -> str:
-    """Bring a path of a session to its one spelling.
+    """Returns the canonical form of a session path.
 
     Args:
-        text: What a caller wrote, such as `./in/0001.mp4`.
+        text: The path as the caller wrote it, such as `./in/0001.mp4`.
 
     Returns:
-        The path without `.` and empty components, in Unicode's composed form, because some systems take both forms for
-        one name and some for two: `in/0001.mp4`.
+        The path without `.` and empty components, such as `in/0001.mp4`. It is in Unicode form NFC, because file
+        systems disagree on whether composed and decomposed forms are the same name.
 
     Raises:
-        PathNotAllowed: It could mean something outside of the session; the message says why.
+        PathNotAllowed: The path could refer to something outside the session. The message gives the reason.
     """
     if not text:
         raise PathNotAllowed("the path is empty")
@@ -68,7 +67,7 @@ def _check_character(character: str) -> None:
         raise PathNotAllowed("it holds a backslash")
     if character in _SLASH_LIKE:
         raise PathNotAllowed("it holds a character that looks like a slash")
-    if character in _TURNS_TEXT:
+    if character in _BIDI_CONTROLS:
         raise PathNotAllowed("it holds a character that turns the direction of text")
     if unicodedata.category(character) in {"Cc", "Cs", "Zl", "Zp"}:
         raise PathNotAllowed("it holds a control character")

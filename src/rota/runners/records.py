@@ -1,9 +1,7 @@
-"""What the gateways keep in the database about runner jobs, sessions and devices, as values. Pure.
+"""The values that gateways read from and write to the database: runner jobs, sessions and devices.
 
-A runner job is a job of the one table whose place is a target, with facts beside it. What the protocol calls its state
-is a view of the job's: leased is Assigned until the runner has accepted, then Running.
-
-Spec: runners, "Job lifecycle, leases and fencing"; design, "One jobs table".
+A runner job is a row of the ordinary jobs table whose `place` is a target, plus a row in `runner_jobs`. The protocol's
+states are derived from the job's state: a leased job is `Assigned` until the runner accepts it, and then `Running`.
 """
 
 import hashlib
@@ -29,7 +27,7 @@ OUTPUT_BYTES: Final[Mapping[str, int]] = {
     "video.compile": 4 * 1024**3,
     "video.analyze.extract": 512 * 1024**2,
 }
-"""The largest output of a job type, where a job does not say: the protocol's default caps."""
+"""The default size limit for one output, by job type."""
 OUTPUT_BYTES_OTHER: Final = 2 * 1024**3
 
 STATES: Final[Mapping[str, str]] = {
@@ -38,8 +36,10 @@ STATES: Final[Mapping[str, str]] = {
 
 
 def version_key(version: str) -> tuple[int, ...] | None:
-    """The numbers of a version, in an order that PostgreSQL's arrays and Python's tuples share, as `is_older` compares
-    them; None: it has none, and is older than all."""
+    """Returns a sort key for a version, or None if it contains no number and is therefore older than all others.
+
+    PostgreSQL arrays and Python tuples order these keys as `is_older` orders the versions.
+    """
     numbers = [int(number) for number in re.findall(r"\d{1,9}", version)]
     if not numbers:
         return None
@@ -49,30 +49,32 @@ def version_key(version: str) -> tuple[int, ...] | None:
 
 
 def idempotency_key(execution_id: str, step_id: str, iteration: str, purpose: str) -> str:
-    """What makes one job of many requests for it: SHA-256 in hexadecimal of the four, with `|` between them."""
+    """Returns the default idempotency key: the hexadecimal SHA-256 of the four arguments joined by `|`."""
     return hashlib.sha256("|".join((execution_id, step_id, iteration, purpose)).encode()).hexdigest()
 
 
 @dataclass(frozen=True, slots=True)
 class NewRunnerJob:
-    """A job that an engine asks for.
+    """An engine's request to create a job.
 
     Attributes:
-        idempotency_key: a key that is there already gives the job that has it.
+        idempotency_key: If a job with this key exists, that job is returned instead.
         target: `CloudPool` or `OrgRunner`.
-        org_id: the organisation it is done for.
-        job_type: such as `video.compile`.
-        execution_id: the workflow execution; a running queue job's id binds this job's life to that try.
-        spec: what the job needs to run; goes to the runner.
-        priority: higher goes first.
-        runtime_digest, fontset_version: what the runner must have; None: nothing.
-        fontset_key: `fontset_version` as numbers that sort.
-        output_bytes_max: the largest object that it may publish.
-        timeout_s: how long its session lives at most.
-        idle_s: how long without an op.
-        one_shot: no session: it is queued again when its lease runs out, while tries are left.
-        max_tries: of a one-shot job.
-        trace: a W3C traceparent.
+        org_id: The organisation that owns the job.
+        job_type: For example `video.compile`.
+        execution_id: The workflow execution. If it is the id of a running queue job, this job is cancelled when that
+            try ends.
+        spec: The job's input, which is sent to the runner.
+        priority: Higher priorities go first.
+        runtime_digest: The required runtime image, if any.
+        fontset_version: The minimum font-set version, if any.
+        fontset_key: The `version_key` of `fontset_version`.
+        output_bytes_max: The largest object that the job may publish.
+        timeout_s: The session's maximum lifetime.
+        idle_s: The longest time without an op.
+        one_shot: Whether the job is requeued when its lease expires, while it has tries left. A session job is not.
+        max_tries: The most tries of a one-shot job.
+        trace: A W3C traceparent.
     """
 
     idempotency_key: str
@@ -95,16 +97,18 @@ class NewRunnerJob:
 
 @dataclass(frozen=True, slots=True)
 class RunnerAsk:
-    """What one connected runner could take.
+    """The parameters of a claim for one connected runner.
 
     Attributes:
-        runner_id: the device's id, or the pool worker's.
-        target: whose jobs it takes.
-        org_id: the organisation that it was paired to; None for the pool.
-        job_types, runtime_digest, output_bytes_max: what it says it can do.
-        fontset_key: its font set's version as numbers; None: it has none.
-        free: how many jobs it has room for.
-        without: jobs that it is not given, because it declined them lately.
+        runner_id: The id of the device or pool runner.
+        target: The target that the runner serves.
+        org_id: The organisation that it is paired with, or None for the pool.
+        job_types: The job types that it supports.
+        runtime_digest: Its runtime image.
+        fontset_key: The `version_key` of its font set, or None if it has none.
+        output_bytes_max: The largest output that it supports.
+        free: The number of free slots.
+        without: Jobs to skip because the runner declined them recently.
     """
 
     runner_id: str
@@ -120,14 +124,14 @@ class RunnerAsk:
 
 @dataclass(frozen=True, slots=True)
 class Assigned:
-    """A job that a runner was given, or still holds, with what an `assign` says.
+    """A job that was claimed or resumed for a runner, with the data for an `assign` message.
 
     Attributes:
-        left_s: seconds until the end of its session.
-        session_id: of its session; the job's own id where its execution had an open session already, and this one has
-            no row.
-        accepted: the runner has taken it.
-        cancel_asked: somebody wants it to stop.
+        session_id: The session's id. If the execution already had an open session, no session row was created and this
+            is the job's id.
+        left_s: The seconds until the session times out.
+        accepted: Whether the runner has accepted the job.
+        cancel_asked: Whether cancellation was requested.
     """
 
     lease: Lease
@@ -194,28 +198,28 @@ class RunnerJob:
 
     @property
     def shown_state(self) -> str:
-        """Its state in the protocol's words."""
+        """The job's state as the protocol names it."""
         return STATES.get(self.state) or ("Assigned" if self.accepted_at is None else "Running")
 
     @property
     def ended(self) -> bool:
-        """Whether it will not change any more."""
+        """Whether the job is in a final state."""
         return self.state not in ("queued", "leased")
 
 
 @dataclass(frozen=True, slots=True)
 class End:
-    """How a runner job ends.
+    """The final outcome to write for a runner job.
 
     Attributes:
-        lease: its lease; epoch 0: it is queued, and nobody holds it.
-        state: done, failed, cancelled or expired.
-        error: for people.
+        lease: The job's lease. Epoch 0 means that the job is queued.
+        state: `done`, `failed`, `cancelled` or `expired`.
+        error: A human-readable message.
         result: JSON text.
-        failure_class: whose fault, as the platform finds it: platform, runner or input.
-        code: a word for it.
-        retryable: a hint.
-        claimed_class: what the runner said; nothing rests on it.
+        failure_class: `platform`, `runner` or `input`, as determined by the platform.
+        code: A machine-readable error code.
+        retryable: A hint for the engine.
+        claimed_class: The class that the runner reported. Informational only.
     """
 
     lease: Lease
@@ -230,12 +234,12 @@ class End:
 
 @dataclass(frozen=True, slots=True)
 class Back:
-    """A runner job that goes back to the queue.
+    """A runner job to return to the queue.
 
     Attributes:
-        counted: its try was one that counts.
-        reason: for people.
-        rejected_by: the runner that declined it, or did not answer.
+        reason: A human-readable message.
+        counted: Whether the try counts towards `max_tries`.
+        rejected_by: The runner that declined the job or did not answer the offer.
     """
 
     lease: Lease
@@ -246,7 +250,7 @@ class Back:
 
 @dataclass(frozen=True, slots=True)
 class Lapsed:
-    """A runner job whose time is over, and why: its lease, an unanswered cancel, or its execution's end."""
+    """A job found by the reaper. `why` is `lease` (expired), `cancel` (unanswered) or `execution` (ended)."""
 
     lease: Lease
     why: str
@@ -259,7 +263,7 @@ class Lapsed:
 
 @dataclass(frozen=True, slots=True)
 class SessionRow:
-    """One session, and what has become of its job."""
+    """A session and the current state of its job."""
 
     session_id: UUID
     job_id: JobId
@@ -296,7 +300,7 @@ class Device:
 
 @dataclass(frozen=True, slots=True)
 class DisabledOrg:
-    """An organisation that may not use runners now."""
+    """An organisation that is blocked from using runners."""
 
     org_id: str
     disabled_at: datetime
@@ -305,7 +309,7 @@ class DisabledOrg:
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """How many jobs of equal needs wait."""
+    """The number of queued jobs with the same requirements."""
 
     target: str
     org_id: str
@@ -318,7 +322,7 @@ class Waiting:
 
 @dataclass(frozen=True, slots=True)
 class Depth:
-    """How many jobs of one type wait, or are held, for one target."""
+    """The number of queued or leased jobs for one target and job type."""
 
     target: str
     job_type: str
@@ -328,7 +332,7 @@ class Depth:
 
 @dataclass(frozen=True, slots=True)
 class AuditNote:
-    """One event for an audit trail: of an organisation, or of the pool where `org_id` is None."""
+    """An event to add to an organisation's audit trail, or to the pool's if `org_id` is None."""
 
     org_id: str | None
     event: str
@@ -339,7 +343,7 @@ class AuditNote:
 
 @dataclass(frozen=True, slots=True)
 class AuditRow:
-    """One event of an organisation's devices and jobs."""
+    """A stored event of the audit trail."""
 
     id: int
     at: datetime
@@ -351,10 +355,13 @@ class AuditRow:
 
 
 def verdict(lapsed: Lapsed) -> End | Back | None:
-    """What becomes of a job whose time is over; None: its execution is over while a runner holds it: ask it to stop.
+    """Decides what the reaper does with a job.
 
-    A session ends with its lease, and its engine decides; a one-shot job is queued again while tries are left. The
-    class is the platform's in both cases: it is what the platform observed.
+    A session job expires with its lease, and its engine decides whether to retry. A one-shot job is requeued while it
+    has tries left. In both cases the failure class is `platform`, because the platform observed the failure.
+
+    Returns:
+        The write to make, or None if the job's execution has ended and its runner must be asked to stop.
     """
     lease = lapsed.lease
     if lapsed.why == "execution":
@@ -363,11 +370,11 @@ def verdict(lapsed: Lapsed) -> End | Back | None:
         return _cancelled(lease, None)
     if not lapsed.one_shot:
         return End(
-            lease, "expired", "The lease ran out: the runner was not heard of for 45 s.",
+            lease, "expired", "The lease ran out: the runner sent no heartbeat for 45 s.",
             failure_class="platform", code="session_lost", retryable=True,
         )  # fmt: skip
     if lapsed.tries < lapsed.max_tries:
-        return Back(lease, "The lease ran out: the runner was not heard of for 45 s.", counted=True)
+        return Back(lease, "The lease ran out: the runner sent no heartbeat for 45 s.", counted=True)
     return End(
         lease, "failed", "The lease ran out on the last try.",
         failure_class="platform", code="lease_expired", retryable=True,

@@ -1,9 +1,7 @@
-"""Job tokens: what a runner shows with each message about a job. Pure.
+"""Job tokens, which a runner sends with every message about a job.
 
-A token is a JWT of one algorithm, HS256, signed with a key of the gateway's that all replicas share. Which algorithm
-and key are used is never read from a token. It covers one job at one epoch and ends five minutes after the job's time.
-
-Spec: runners, "Job lifecycle, leases and fencing".
+A token is an HS256 JWT, signed with a key that all gateway replicas share. The algorithm and key are never taken from
+the token. A token covers one job at one epoch, and expires five minutes after the job's timeout.
 """
 
 from collections.abc import Sequence
@@ -13,9 +11,9 @@ from typing import Any, Final
 import jwt
 
 AFTERLIFE_S: Final = 300
-"""How long after its job's time a token may still be shown: until a late end has been told."""
+"""How long a token outlives its job's timeout, so that a late outcome can still be reported."""
 KEY_BYTES_MIN: Final = 32
-"""As long as what HMAC-SHA256 gives: a shorter key could be guessed more easily than the signature."""
+"""The size of an HMAC-SHA256 signature. A shorter key would be easier to guess than the signature."""
 _ALGORITHM: Final = "HS256"
 _CLAIMS: Final = ("jobId", "epoch", "orgId", "exp")
 _OPTIONS: Final[Any] = {"require": list(_CLAIMS), "verify_exp": False, "verify_iat": False, "verify_nbf": False}
@@ -23,14 +21,14 @@ _OPTIONS: Final[Any] = {"require": list(_CLAIMS), "verify_exp": False, "verify_i
 
 @dataclass(frozen=True, slots=True)
 class Claims:
-    """What a good token says.
+    """The claims of a valid token.
 
     Attributes:
-        job_id: the job.
-        epoch: of its lease.
-        org_id: whose job it is.
-        exp: when the token ends, in seconds since 1970.
-        session_id: the session, where the token names one.
+        job_id: The job.
+        epoch: The epoch of the job's lease.
+        org_id: The organisation that owns the job.
+        exp: The Unix time at which the token expires.
+        session_id: The session, if the token names one.
     """
 
     job_id: str
@@ -41,12 +39,13 @@ class Claims:
 
 
 class TokenKeys:
-    """Signs and reads job tokens.
+    """Signs and verifies job tokens.
 
     Args:
-        keys: the first one signs, all are tried on reading, so that a key can be changed while jobs run.
+        keys: The first key signs and all keys verify, so a key can be rotated while jobs are running.
 
-    Raises: ValueError if there is no key, or one is too short.
+    Raises:
+        ValueError: There is no key, or a key is too short.
     """
 
     def __init__(self, keys: Sequence[bytes]) -> None:
@@ -58,7 +57,7 @@ class TokenKeys:
         return f"TokenKeys({len(self._keys)})"
 
     def mint(self, claims: Claims) -> str:
-        """The token of these claims."""
+        """Returns a signed token with these claims."""
         content: dict[str, Any] = {
             "jobId": claims.job_id, "epoch": claims.epoch, "orgId": claims.org_id, "exp": claims.exp,
         }  # fmt: skip
@@ -67,15 +66,10 @@ class TokenKeys:
         return jwt.encode(content, self._keys[0], algorithm=_ALGORITHM)
 
     def read(self, token: str, *, wall: float) -> Claims | None:
-        """The claims of a token that is good now; None if it is not, for whatever reason.
-
-        Args:
-            token: as it came.
-            wall: seconds since 1970.
-        """
+        """Returns a token's claims, or None if the token is invalid or has expired at the Unix time `wall`."""
         for key in self._keys:
             try:
-                # The time is compared below: the library would read a clock of its own.
+                # Expiry is checked in `_claims`, because the library would read the system clock.
                 content = jwt.decode(token, key, algorithms=[_ALGORITHM], options=_OPTIONS)
             except (jwt.InvalidTokenError, ValueError, TypeError, RecursionError):
                 continue
@@ -84,7 +78,7 @@ class TokenKeys:
 
 
 def expiry(*, wall: float, timeout_s: float) -> int:
-    """When the token of a job ends that may run for so long from now."""
+    """Returns the `exp` claim for a job that starts at `wall` and may run for `timeout_s`."""
     return int(wall + timeout_s + AFTERLIFE_S)
 
 

@@ -1,0 +1,1 @@
+"""The commands for runners: `rota gateway`, `rota runner` and the argv check."""

@@ -1,9 +1,8 @@
-"""What an engine and the gateway's internal API say to each other: bodies, codes, and the rule for waits. Pure.
+"""The request and response bodies of the gateway's HTTP API, and the conversions to and from stored records.
 
-Field names are camelCase, times RFC 3339 in UTC, unknown fields are ignored. An error is `{code, message}`, with a
-`reason` where the code has several. The document that is served at /openapi.json is made from these structs.
-
-Spec: runners, "Engine to gateway", "Gateway internal API".
+Field names are camelCase, times are RFC 3339 in UTC, and unknown fields are ignored. An error is `{code, message}`,
+with a `reason` if the code has several causes. The document at /openapi.json is generated from these structs, and their
+docstrings become its descriptions.
 """
 
 import re
@@ -23,43 +22,45 @@ from rota.runners.messages import OpError
 from rota.runners.records import Depth, DisabledOrg, End, NewRunnerJob, RunnerJob, SessionRow, version_key
 
 WAIT_S_MAX: Final = 60
-"""A longer wait is cut to this: many proxies end a request that is silent for longer."""
+"""Longer waits are capped at this, because many proxies close a request that is silent for longer."""
 UNTIL: Final = ("ended", "running")
-"""What a read can wait for; `running` also ends when the job has ended."""
+"""The states that a read can wait for. A wait for `running` also returns when the job ends."""
 BODY_BYTES_MAX: Final = 4 * 1024 * 1024 + 64 * 1024
-"""As large as the frame that the arguments of an op go into."""
+"""The same as the limit of the frame that carries an op's arguments."""
 
 UNVERIFIED: Final = "verification_failed"
-"""The code of a job whose output the platform refused."""
+"""The error code of a job whose output failed verification."""
 
 Name = Annotated[str, Meta(min_length=1, max_length=pairing.NAME_MAX, pattern=r"^[^\x00-\x1f\x7f]*$(?!\n)")]
-"""Without control characters, as the protocol has it: a runner would not read the message that holds one."""
+"""Excludes control characters, because a runner would reject a message that contains one."""
 PublicKey = Annotated[str, Meta(max_length=200, extra_json_schema={"pattern": r"^[A-Za-z0-9_-]{43}=?$"})]
-"""The 32 bytes of an Ed25519 key in base64url. Told in the document; checked where the answer can say it in words."""
+"""An Ed25519 key (32 bytes) in base64url. The pattern is only documented; the route checks it, for a better error."""
 Seconds = Annotated[int, Meta(ge=1, le=records.SESSION_S_MAX)]
 
 
 class Body(Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
-    """What these bodies are made of."""
+    """The base of all request and response bodies."""
 
 
 class RequiresBody(Body, frozen=True):
-    """What a runner must have beside the job's type."""
+    """The job's requirements for its runner, besides the job type."""
 
     runtime_image_digest: Name | None = None
     fontset_version: Name | None = None
 
 
 class LimitsBody(Body, frozen=True):
-    """What a session may use; the protocol's defaults where it is not said."""
+    """The session's resource limits. Unset fields get the protocol's defaults."""
 
     max_output_bytes: Annotated[int, Meta(ge=1, le=2**53)] | None = None
     idle_timeout_sec: Seconds | None = None
 
 
 class CreateJob(Body, frozen=True):
-    """A job to be created. `idempotencyKey` is SHA-256 in hexadecimal of `executionId|stepId|iteration|purpose`;
-    without it the gateway makes it of these four."""
+    """A job to create.
+
+    `idempotencyKey` defaults to the hexadecimal SHA-256 of `executionId|stepId|iteration|purpose`.
+    """
 
     target: Literal["CloudPool", "OrgRunner"]
     org_id: Name
@@ -80,7 +81,7 @@ class CreateJob(Body, frozen=True):
 
 
 class Failure(Body, frozen=True):
-    """Why a job failed. `class` is what the platform finds; what the runner said is only `claimedClass`."""
+    """Why a job failed. The platform determines `class`; `claimedClass` is what the runner reported."""
 
     failure_class: str | None = msgspec.field(name="class", default=None)
     code: str | None = None
@@ -90,7 +91,7 @@ class Failure(Body, frozen=True):
 
 
 class JobBody(Body, frozen=True):
-    """One job. `result` is the runner's word, and `fromRunner` says so."""
+    """A job. `fromRunner` is true if there is a `result`, which comes from the runner and is not verified."""
 
     job_id: UUID
     state: str
@@ -117,7 +118,7 @@ class JobBody(Body, frozen=True):
 
 
 class RunOp(Body, frozen=True):
-    """One op. A repeated `opId` is answered with what it gave, and not carried out again."""
+    """An op to run. Repeating an `opId` returns the earlier result without running the op again."""
 
     op: Name
     op_id: Name | None = None
@@ -126,7 +127,7 @@ class RunOp(Body, frozen=True):
 
 
 class OpDone(Body, frozen=True):
-    """What an op gave. One that failed is `ok: false`, and still a 200."""
+    """An op's result. A failed op also has status 200, with `ok: false`."""
 
     op_id: str
     ok: bool
@@ -135,7 +136,7 @@ class OpDone(Body, frozen=True):
 
 
 class RunnerBody(Body, frozen=True):
-    """One runner that is connected to the replica that answers."""
+    """A runner that is connected to the responding replica."""
 
     runner_id: str
     kind: str
@@ -154,14 +155,14 @@ class RunnerBody(Body, frozen=True):
 
 
 class Runners(Body, frozen=True):
-    """Who is connected to the replica that answers: a no is a hint, and never a routing decision."""
+    """The runners of the responding replica. Others may be connected elsewhere, so do not route jobs by this list."""
 
     gateway_instance: str
     runners: tuple[RunnerBody, ...]
 
 
 class Scaling(Body, frozen=True):
-    """The scaling signal. `queued` and `running` count all replicas; the others are of the one that answers."""
+    """Figures for autoscaling. `queued` and `running` cover all replicas; runner counts cover the responding one."""
 
     desired_cloud_pool_slots: int
     queued: int
@@ -176,25 +177,25 @@ class Scaling(Body, frozen=True):
 
 
 class Staging(Body, frozen=True):
-    """A number for `runner-staging/{jobId}/{n}` that no other op, epoch or session of the job was or will be given."""
+    """A number for the key `runner-staging/{jobId}/{n}`, unique across all ops, epochs and sessions of the job."""
 
     n: int
 
 
 class Ended(Body, frozen=True):
-    """How many open jobs of an execution were cancelled, or are asked to stop."""
+    """The number of the execution's open jobs that were cancelled or asked to stop."""
 
     jobs: int
 
 
 class Verdict(Body, frozen=True):
-    """An output of the job was judged by the platform and refused: the job fails with class `runner`."""
+    """Reports that an output failed verification. The job fails with class `runner`."""
 
     message: Annotated[str, Meta(max_length=2000)] = ""
 
 
 class PutOrganisation(Body, frozen=True):
-    """Whether an organisation may use runners, and why it may not."""
+    """Disables an organisation, with an optional reason, or enables it."""
 
     disabled: bool
     reason: Annotated[str, Meta(max_length=pairing.NAME_MAX)] | None = None
@@ -210,7 +211,7 @@ class Organisation(Body, frozen=True):
 
 
 class Problem(Body, frozen=True):
-    """What went wrong: a code, and words."""
+    """An error, with a machine-readable code and a human-readable message."""
 
     code: str
     message: str
@@ -235,7 +236,7 @@ class Proof(Body, frozen=True):
 
 
 class Rotate(Body, frozen=True):
-    """A device's next public key, signed with the one that it has."""
+    """A device's new public key, signed with its current key."""
 
     auth: Proof
     public_key: PublicKey
@@ -243,38 +244,38 @@ class Rotate(Body, frozen=True):
 
 
 class Rotated(Body, frozen=True):
-    """The device's next key is registered; the one before is good until then."""
+    """Confirms a key rotation. The previous key stays valid until `previousUntil`."""
 
     device_id: str
     previous_until: datetime | None = None
 
 
 class Paired(Body, frozen=True):
-    """Who the device is from now on."""
+    """The identity of a newly paired device."""
 
     device_id: str
     org_id: str
     name: str
 
 
-def new_job(asked: CreateJob) -> NewRunnerJob:
-    """The job of a request, with the protocol's defaults."""
-    limits = asked.limits
-    key = asked.idempotency_key or records.idempotency_key(
-        asked.execution_id, asked.step_id, str(asked.iteration), asked.purpose
+def new_job(request: CreateJob) -> NewRunnerJob:
+    """Converts a request to a job, filling in the protocol's defaults."""
+    limits = request.limits
+    key = request.idempotency_key or records.idempotency_key(
+        request.execution_id, request.step_id, str(request.iteration), request.purpose
     )
-    fontset = asked.requires.fontset_version
+    fontset = request.requires.fontset_version
     return NewRunnerJob(
-        key, asked.target, asked.org_id, asked.job_type, asked.execution_id, asked.spec, asked.priority,
-        asked.requires.runtime_image_digest, fontset, None if fontset is None else version_key(fontset) or (),
-        limits.max_output_bytes or records.OUTPUT_BYTES.get(asked.job_type, records.OUTPUT_BYTES_OTHER),
-        asked.timeout_sec, limits.idle_timeout_sec or records.IDLE_S, asked.one_shot, asked.max_attempts,
-        asked.traceparent,
+        key, request.target, request.org_id, request.job_type, request.execution_id, request.spec, request.priority,
+        request.requires.runtime_image_digest, fontset, None if fontset is None else version_key(fontset) or (),
+        limits.max_output_bytes or records.OUTPUT_BYTES.get(request.job_type, records.OUTPUT_BYTES_OTHER),
+        request.timeout_sec, limits.idle_timeout_sec or records.IDLE_S, request.one_shot, request.max_attempts,
+        request.traceparent,
     )  # fmt: skip
 
 
 def job_body(job: RunnerJob) -> JobBody:
-    """One job as it is answered."""
+    """Converts a job to its response body."""
     failed = job.state in ("failed", "expired")
     failure = Failure(
         failure_class=job.failure_class, code=job.failure_code, message=job.error, retryable=job.failure_retryable,
@@ -283,8 +284,8 @@ def job_body(job: RunnerJob) -> JobBody:
     return JobBody(
         job_id=job.id, state=job.shown_state, target=job.target, org_id=job.org_id, job_type=job.job_type,
         execution_id=job.execution_id, idempotency_key=job.idempotency_key, priority=job.priority, attempt=job.tries,
-        lease_epoch=job.epoch, created_at=_utc(job.created_at), started_at=_maybe(job.started_at),
-        accepted_at=_maybe(job.accepted_at), finished_at=_maybe(job.finished_at), session_id=job.session_id,
+        lease_epoch=job.epoch, created_at=_utc(job.created_at), started_at=_utc_or_none(job.started_at),
+        accepted_at=_utc_or_none(job.accepted_at), finished_at=_utc_or_none(job.finished_at), session_id=job.session_id,
         runner_id=job.runner_id, gateway_instance=job.gateway_instance,
         cancel_requested=job.cancel_asked_at is not None, error=failure if failed else None, progress=job.progress,
         result=job.result, from_runner=job.result is not None,
@@ -292,15 +293,15 @@ def job_body(job: RunnerJob) -> JobBody:
 
 
 def unverified(job: RunnerJob, verdict: Verdict) -> End:
-    """How a job ends whose output was refused."""
+    """Returns the outcome to write for a job whose output failed verification."""
     return End(
-        Lease(job.id, job.epoch), "failed", verdict.message or "What was published is not what was asked for.",
+        Lease(job.id, job.epoch), "failed", verdict.message or "The published output does not match the request.",
         failure_class=FailureClass.RUNNER, code=UNVERIFIED, retryable=True,
     )  # fmt: skip
 
 
 def organisation(org_id: str, disabled: DisabledOrg | None) -> Organisation:
-    """An organisation as it is answered."""
+    """Returns the response body for an organisation."""
     if disabled is None:
         return Organisation(org_id=org_id, disabled=False)
     return Organisation(
@@ -309,30 +310,30 @@ def organisation(org_id: str, disabled: DisabledOrg | None) -> Organisation:
 
 
 def rotated(device_id: str, until: datetime | None) -> Rotated:
-    """A rotated key as it is answered."""
-    return Rotated(device_id=device_id, previous_until=_maybe(until))
+    """Returns the response body for a key rotation."""
+    return Rotated(device_id=device_id, previous_until=_utc_or_none(until))
 
 
-def same_request(job: RunnerJob, asked: NewRunnerJob) -> bool:
-    """Whether a job that has the key of a request is what the request asks for (S92)."""
+def same_request(job: RunnerJob, request: NewRunnerJob) -> bool:
+    """Returns whether an existing job matches a request that has the same idempotency key."""
     return (
         (job.target, job.org_id, job.job_type, job.execution_id, dict(job.spec))
-        == (asked.target, asked.org_id, asked.job_type, asked.execution_id, dict(asked.spec))
+        == (request.target, request.org_id, request.job_type, request.execution_id, dict(request.spec))
     )  # fmt: skip
 
 
 def wait_s(text: str | None) -> int | None:
-    """How long a read waits: whole seconds, with or without `s`, at most 60; None: this is no such number."""
+    """Parses the `wait` parameter: whole seconds with an optional `s`, capped at 60. Returns None if invalid."""
     if text is None:
         return 0
-    found = re.fullmatch(r"(\d{1,9})s?", text, re.ASCII)
-    return None if found is None else min(int(found[1]), WAIT_S_MAX)
+    match = re.fullmatch(r"(\d{1,9})s?", text, re.ASCII)
+    return None if match is None else min(int(match[1]), WAIT_S_MAX)
 
 
 def runner_bodies(
     views: Iterable[RunnerView], *, org_id: str | None, job_types: Iterable[str]
 ) -> tuple[RunnerBody, ...]:
-    """The runners that could serve an organisation (None: any) and have all of these job types."""
+    """Returns the runners that support all of `job_types` and can serve `org_id` (any organisation if None)."""
     wanted = set(job_types)
     return tuple(
         RunnerBody(
@@ -349,26 +350,26 @@ def runner_bodies(
     )  # fmt: skip
 
 
-def scaling(depths: Iterable[Depth], figures: GatewayStats, *, buffer: int) -> Scaling:
-    """The scaling signal: what waits and runs for the pool, and some room."""
+def scaling(depths: Iterable[Depth], stats: GatewayStats, *, buffer: int) -> Scaling:
+    """Returns the autoscaling figures. The desired slots are the pool's queued and running jobs plus `buffer`."""
     pool = [depth for depth in depths if depth.target == records.POOL]
     queued = sum(depth.jobs for depth in pool if depth.state == "queued")
     running = sum(depth.jobs for depth in pool if depth.state == "leased")
     return Scaling(
         desired_cloud_pool_slots=queued + running + buffer, queued=queued, running=running, buffer=buffer,
-        connected_cloud_pool=figures.connected_cloud_pool, available_cloud_pool=figures.available_cloud_pool,
-        free_slots_cloud_pool=figures.free_slots_cloud_pool, free_slots_org_runner=figures.free_slots_org_runner,
-        runners_without_job_types=figures.runners_without_job_types, draining_runners=figures.draining_runners,
+        connected_cloud_pool=stats.connected_cloud_pool, available_cloud_pool=stats.available_cloud_pool,
+        free_slots_cloud_pool=stats.free_slots_cloud_pool, free_slots_org_runner=stats.free_slots_org_runner,
+        runners_without_job_types=stats.runners_without_job_types, draining_runners=stats.draining_runners,
     )  # fmt: skip
 
 
 def seek(session: SessionRow | None, *, instance: str, forwarded: bool) -> str | Problem:
-    """Where an op goes whose session is not on this replica: the address of its owner, or why it goes nowhere.
+    """Routes an op whose session is not on this replica: returns the owning replica's address, or an error.
 
-    A request that was forwarded once is never forwarded again (S58).
+    A request that was already forwarded is never forwarded again.
     """
     if session is None:
-        return Problem(code="session_not_found", message="No such session was ever opened. Do not ask again.")
+        return Problem(code="session_not_found", message="This session does not exist. Do not retry.")
     if session.closed_at is not None:
         return _lost(f"closed: {session.closed_reason or 'ended'}")
     if not session.held:
@@ -378,11 +379,11 @@ def seek(session: SessionRow | None, *, instance: str, forwarded: bool) -> str |
     if session.gateway_instance == instance:
         return _lost("its runner is not connected")
     if session.address is None or forwarded:
-        # A gateway that was started anew where another one was is asked for that one's sessions: they are not lost.
-        what = "was not heard of" if session.address is None else f"is not this one, {instance}"
+        # A new gateway may receive requests for the one that had its address before. Those sessions are not lost.
+        problem = "is not registered" if session.address is None else f"is not this one, {instance}"
         return Problem(
             code="session_owner_unreachable",
-            message=f"The gateway {session.gateway_instance} that has this session {what}.",
+            message=f"The gateway {session.gateway_instance} that owns this session {problem}.",
         )
     return session.address
 
@@ -402,5 +403,5 @@ def _utc(at: datetime) -> datetime:
     return at.astimezone(UTC)
 
 
-def _maybe(at: datetime | None) -> datetime | None:
+def _utc_or_none(at: datetime | None) -> datetime | None:
     return None if at is None else _utc(at)

@@ -1,4 +1,4 @@
-"""The OpenAPI document of the gateway's HTTP routes, made from the structs that they read and write. Pure."""
+"""Builds the OpenAPI document of the gateway's HTTP routes from the structs in `api`."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -9,41 +9,41 @@ from rota.runners.gateway import api
 from rota.version import __version__
 
 _REF: Final = "#/components/schemas/{name}"
-_ASKED: Final = (
+_REQUEST_SCHEMAS: Final = (
     "CreateJob", "RequiresBody", "LimitsBody", "RunOp", "Verdict", "PutOrganisation", "Pair", "Rotate", "Proof",
 )  # fmt: skip
-"""What engines and devices write: many languages write null where something is not set."""
+"""Optional fields of these schemas also accept null, which many languages write for an unset field."""
 _ID: Final = {"name": "id", "in": "path", "required": True, "schema": msgspec.json.schema(api.Name)}
 _WAIT: Final = {
     "name": "wait", "in": "query", "schema": {"type": "string", "pattern": "^[0-9]{1,9}s?$"},
-    "description": f"Whole seconds, such as 30s; more than {api.WAIT_S_MAX} are cut to that.",
+    "description": f"How long to wait, in whole seconds, such as 30s. Capped at {api.WAIT_S_MAX}.",
 }  # fmt: skip
 
 _UNTIL: Final = {
     "name": "until", "in": "query", "schema": {"type": "string", "enum": list(api.UNTIL)},
-    "description": "What to wait for: the end, or that a runner has accepted the job.",
+    "description": "The state to wait for: the job has ended, or a runner has accepted it.",
 }  # fmt: skip
 
 _ORG: Final = {"name": "org", "in": "query", "schema": {"type": "string"}}
 _CAPS: Final = {
     "name": "caps", "in": "query", "schema": {"type": "string"},
-    "description": "Job types that they must have, with commas between them.",
+    "description": "Comma-separated job types that the runners must support.",
 }  # fmt: skip
 
 
 def document() -> dict[str, Any]:
-    """The document, as JSON values."""
+    """Returns the document as JSON values."""
     structs = (
         api.CreateJob, api.JobBody, api.RunOp, api.OpDone, api.Runners, api.Scaling, api.Staging, api.Ended,
         api.Problem, api.Pair, api.Paired, api.Verdict, api.PutOrganisation, api.Organisation, api.Rotate, api.Rotated,
     )  # fmt: skip
     _, schemas = msgspec.json.schema_components(structs, ref_template=_REF)
-    for name in _ASKED:
-        _may_be_null(schemas[name])
+    for name in _REQUEST_SCHEMAS:
+        _allow_null(schemas[name])
     internal = {
         "/internal/v1/jobs": {
             "post": _route(
-                "Create a job, once for each idempotency key.",
+                "Create a job, or return the existing job with the same idempotency key.",
                 {201: "JobBody", 200: "JobBody", 403: "Problem"},
                 body="CreateJob",
             )
@@ -51,33 +51,33 @@ def document() -> dict[str, Any]:
         "/internal/v1/jobs/{id}": {
             "parameters": [_ID],
             "get": _route(
-                "Read a job; wait until it has ended.", {200: "JobBody", 404: "Problem"}, query=[_WAIT, _UNTIL]
+                "Get a job, optionally waiting for it.", {200: "JobBody", 404: "Problem"}, query=[_WAIT, _UNTIL]
             ),
             "delete": _route("Cancel a job.", {200: "JobBody", 202: "JobBody", 404: "Problem"}),
         },
         "/internal/v1/jobs/{id}/staging": {
             "parameters": [_ID],
-            "post": _route("Take a number for a staging key.", {200: "Staging", 404: "Problem"}),
+            "post": _route("Allocate a number for a staging key.", {200: "Staging", 404: "Problem"}),
         },
         "/internal/v1/jobs/{id}/verdict": {
             "parameters": [_ID],
             "post": _route(
-                "Say that an output of the job was refused: it fails with class runner.",
+                "Report that an output failed verification. The job fails with class runner.",
                 {200: "JobBody", 404: "Problem", 409: "Problem"},
                 body="Verdict",
             ),
         },
         "/internal/v1/organisations/{id}": {
             "parameters": [_ID],
-            "get": _route("Read whether an organisation may use runners.", {200: "Organisation"}),
-            "put": _route("Disable an organisation, or enable it.", {200: "Organisation"}, body="PutOrganisation"),
+            "get": _route("Get whether an organisation may use runners.", {200: "Organisation"}),
+            "put": _route("Disable or enable an organisation.", {200: "Organisation"}, body="PutOrganisation"),
         },
         "/internal/v1/executions/{id}": {
             "parameters": [_ID],
-            "delete": _route("Cancel all jobs of an execution that is over.", {200: "Ended"}),
+            "delete": _route("Cancel all jobs of an execution that has ended.", {200: "Ended"}),
         },
         "/internal/v1/runners": {
-            "get": _route("Which runners are connected to this replica.", {200: "Runners"}, query=[_ORG, _CAPS])
+            "get": _route("List the runners connected to this replica.", {200: "Runners"}, query=[_ORG, _CAPS])
         },
         "/internal/v1/sessions/{id}/ops": {
             "parameters": [_ID],
@@ -87,7 +87,7 @@ def document() -> dict[str, Any]:
                 body="RunOp",
             ),
         },
-        "/internal/v1/scaling": {"get": _route("The scaling signal.", {200: "Scaling"})},
+        "/internal/v1/scaling": {"get": _route("Get the figures for autoscaling the pool.", {200: "Scaling"})},
     }
     return {
         "openapi": "3.1.0",
@@ -104,7 +104,7 @@ def document() -> dict[str, Any]:
             },
             "/v1/rotate": {
                 "post": _route(
-                    "Register a device's next key, signed with the one that it has.",
+                    "Register a device's new key, signed with its current key.",
                     {200: "Rotated", 403: "Problem", 421: "Problem", 429: "Problem"},
                     body="Rotate",
                     internal=False,
@@ -118,7 +118,7 @@ def document() -> dict[str, Any]:
     }
 
 
-def _may_be_null(schema: dict[str, Any]) -> None:
+def _allow_null(schema: dict[str, Any]) -> None:
     for name, field in schema["properties"].items():
         if name not in schema.get("required", ()) and {"type": "null"} not in field.get("anyOf", ()):
             default = {"default": field.pop("default")} if "default" in field else {}
@@ -127,7 +127,7 @@ def _may_be_null(schema: dict[str, Any]) -> None:
 
 def _route(
     summary: str,
-    answers: Mapping[int, str],
+    responses: Mapping[int, str],
     *,
     body: str | None = None,
     query: list[dict[str, Any]] | None = None,
@@ -140,7 +140,7 @@ def _route(
         "summary": summary,
         "responses": {
             str(status): {"description": schema, "content": {"application/json": {"schema": _ref(schema)}}}
-            for status, schema in sorted({**problems, **answers}.items())
+            for status, schema in sorted({**problems, **responses}.items())
         },
     }
     if internal:

@@ -1,11 +1,10 @@
-"""What looks like a credential in what an engine wants sent to a runner. Pure.
+"""Detects credentials in the data that an engine wants to send to a runner.
 
-A runner is a machine that nobody has to trust, so nothing that opens anything goes there: no provider's key, no address
-of a database, no token of the platform. What an engine sends is refused rather than changed, because a spec or an argv
-with a hole in it would do something else than was asked. The one secret that an op may carry is a URL for one object,
-in the field that is made for it. A shape is no proof: what is made to look harmless passes, and rests on its engine.
+Runners are untrusted, so they must never receive a provider's key, a database URL or a platform token. A request with a
+credential is refused, not redacted, because a redacted spec or argv would do something other than was asked. The only
+secret that an op may carry is a presigned URL for one object, in the field meant for it.
 
-Spec: runners, "Security invariants" (no message or op ever carries a provider credential), "Presigned URLs".
+Detection is by pattern. A disguised credential passes, and remains the engine's responsibility.
 """
 
 import base64
@@ -16,85 +15,87 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 OWN_LENGTH_MIN: Final = 12
-"""Secrets of this program that are shorter are not looked for: they would be found in ordinary words."""
+"""The gateway's own secrets are only searched for from this length on. Shorter ones would match ordinary words."""
 NEAR: Final = 16_384
-"""Characters on either side of a mark within which the whole of a credential stands."""
+"""How many characters on either side of a marker are searched for the full pattern."""
 NEAR_MAX: Final = 32
-"""Marks around which it is worth looking one by one."""
+"""With more markers than this, searching the whole text is cheaper than searching around each."""
 URL_FIELDS: Final = frozenset({"url", "putUrl"})
-"""Where an op carries a presigned URL: of stage, publish, render and the entries of hydrate's manifest."""
+"""The fields in which `stage`, `publish`, `render` and the manifest of `hydrate` carry a presigned URL."""
 
 
 @dataclass(frozen=True, slots=True)
-class Shape:
-    """One kind of credential.
+class CredentialPattern:
+    """The pattern of one type of credential.
 
     Attributes:
-        what: in words.
-        marks: one of these is in each text that has it; looked for first, which costs little.
-        pattern: what it looks like.
-        any_case: whether the marks are of the text in lower case.
-        in_urls: whether it is looked for in presigned URLs too, whose query is a credential by design.
+        what: A description for the error message.
+        marks: Substrings of which every match contains at least one. They are a cheap first filter.
+        pattern: The full regular expression.
+        any_case: Whether the markers are matched against the lower-cased text.
+        in_urls: Whether to search presigned URLs too, whose query string is a credential by design.
     """
 
     what: str
-    marks: tuple[str, ...]
+    markers: tuple[str, ...]
     pattern: re.Pattern[str]
     any_case: bool = False
     in_urls: bool = False
 
     def may_be_in(self, text: str, lowered: str) -> bool:
-        """Whether a text has a mark of it."""
-        seen = lowered if self.any_case else text
-        return any(mark in seen for mark in self.marks)
+        """Returns whether the text contains one of the markers."""
+        haystack = lowered if self.any_case else text
+        return any(marker in haystack for marker in self.markers)
 
     def is_in(self, text: str, lowered: str) -> bool:
-        """Whether a text has it. Around a few marks it is looked for there alone, which makes long texts cheap."""
-        seen = lowered if self.any_case else text
-        if len(seen) != len(text):  # some letters are two in lower case, and a place in one is none in the other
+        """Returns whether the text matches. If there are few markers, only their surroundings are searched."""
+        haystack = lowered if self.any_case else text
+        if len(haystack) != len(text):  # lower-casing expanded a letter, so the offsets differ
             return self.pattern.search(text) is not None
-        ends: list[int] = []
-        for mark in self.marks:
-            at = seen.find(mark)
+        offsets: list[int] = []
+        for marker in self.markers:
+            at = haystack.find(marker)
             while at >= 0:
-                ends.append(at)
-                if len(ends) > NEAR_MAX:
+                offsets.append(at)
+                if len(offsets) > NEAR_MAX:
                     return self.pattern.search(text) is not None
-                at = seen.find(mark, at + 1)
-        return any(self.pattern.search(text, max(0, at - NEAR), at + NEAR) is not None for at in ends)
+                at = haystack.find(marker, at + 1)
+        return any(self.pattern.search(text, max(0, at - NEAR), at + NEAR) is not None for at in offsets)
 
 
-def _shape(what: str, pattern: str, *marks: str, any_case: bool = False, in_urls: bool = False) -> Shape:
+def _pattern(
+    what: str, pattern: str, *markers: str, any_case: bool = False, in_urls: bool = False
+) -> CredentialPattern:
     flags = re.ASCII | re.IGNORECASE if any_case else re.ASCII
-    return Shape(what, marks, re.compile(pattern, flags), any_case, in_urls)
+    return CredentialPattern(what, markers, re.compile(pattern, flags), any_case, in_urls)
 
 
-# Where a word begins is looked for behind it, so that a long text with many of them is read once.
+# Patterns use a lookbehind for the start of a word, so a long text with many markers is scanned only once.
 SHAPES: Final = (
-    _shape("a PEM block", r"-----BEGIN [A-Z0-9 ]{1,60}-----", "-----BEGIN ", in_urls=True),
-    _shape(
+    _pattern("a PEM block", r"-----BEGIN [A-Z0-9 ]{1,60}-----", "-----BEGIN ", in_urls=True),
+    _pattern(
         "an address of a database or a broker",
         r"(?<![a-z0-9])(?:postgres(?:ql)?|mysql|mariadb|mongodb|rediss?|amqps?|mssql|sqlserver)(?:\+[a-z0-9]+)?://",
         "postgres", "mysql", "mariadb", "mongodb", "redis", "amqp", "mssql", "sqlserver", any_case=True,
     ),
-    _shape("an address with a password", r"://[^\s/?#@:]*:[^\s/?#@]+@", "://", in_urls=True),
-    _shape("an access key of AWS", r"(?<![A-Z0-9])(?:AKIA|ASIA|AIDA|AROA|AGPA|ANPA)[A-Z0-9]{16}(?![A-Z0-9])",
+    _pattern("an address with a password", r"://[^\s/?#@:]*:[^\s/?#@]+@", "://", in_urls=True),
+    _pattern("an access key of AWS", r"(?<![A-Z0-9])(?:AKIA|ASIA|AIDA|AROA|AGPA|ANPA)[A-Z0-9]{16}(?![A-Z0-9])",
            "AKIA", "ASIA", "AIDA", "AROA", "AGPA", "ANPA"),
-    _shape("a presigned URL", r"[?&](?:x-amz-signature|x-goog-signature|signature|sig)=",
+    _pattern("a presigned URL", r"[?&](?:x-amz-signature|x-goog-signature|signature|sig)=",
            "-signature=", "?signature=", "&signature=", "?sig=", "&sig=", any_case=True),
-    _shape("a JSON web token", r"(?<![\w-])eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]{8,}", ".eyJ", in_urls=True),
-    _shape("a bearer token", r"\bbearer\s+[\w+/.~=-]{20,}", "bearer", any_case=True, in_urls=True),
-    _shape("an Authorization header", r"\bauthorization\s*:", "authorization", any_case=True, in_urls=True),
-    _shape("a password", r"\b(?:password|passwd|secret_?key|api_?key|access_?key)\s*=\s*[^\s&;]{4,}",
+    _pattern("a JSON web token", r"(?<![\w-])eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]{8,}", ".eyJ", in_urls=True),
+    _pattern("a bearer token", r"\bbearer\s+[\w+/.~=-]{20,}", "bearer", any_case=True, in_urls=True),
+    _pattern("an Authorization header", r"\bauthorization\s*:", "authorization", any_case=True, in_urls=True),
+    _pattern("a password", r"\b(?:password|passwd|secret_?key|api_?key|access_?key)\s*=\s*[^\s&;]{4,}",
            "passw", "secretkey", "secret_key", "apikey", "api_key", "accesskey", "access_key", any_case=True),
-    _shape("a secret of the pool", r"(?<![\w-])rpool_[\w-]{20,}", "rpool_", in_urls=True),
-    _shape("a provider's key", r"(?<![\w-])(?:sk|pk|rk)[-_](?:[\w-]{0,40}[-_])?(?=[A-Za-z0-9]*\d)[A-Za-z0-9]{20,}",
+    _pattern("a secret of the pool", r"(?<![\w-])rpool_[\w-]{20,}", "rpool_", in_urls=True),
+    _pattern("a provider's key", r"(?<![\w-])(?:sk|pk|rk)[-_](?:[\w-]{0,40}[-_])?(?=[A-Za-z0-9]*\d)[A-Za-z0-9]{20,}",
            "sk-", "sk_", "pk-", "pk_", "rk-", "rk_"),
-    _shape("a provider's key",
+    _pattern("a provider's key",
            r"(?<![\w-])(?:gh[pousr]_|github_pat_|glpat-|hf_|r8_|npm_|xox[abeprs]-|whsec_)[\w-]{16,}",
            "ghp_", "gho_", "ghu_", "ghs_", "ghr_", "github_pat_", "glpat-", "hf_", "r8_", "npm_", "xox", "whsec_"),
-    _shape("a provider's key", r"(?<![\w-])AIza[\w-]{35}", "AIza"),
-    _shape("a reference to a secret", r"^env:[A-Za-z_]\w*$", "env:"),
+    _pattern("a provider's key", r"(?<![\w-])AIza[\w-]{35}", "AIza"),
+    _pattern("a reference to a secret", r"^env:[A-Za-z_]\w*$", "env:"),
 )  # fmt: skip
 
 NAMES: Final = frozenset(
@@ -105,47 +106,48 @@ NAMES: Final = frozenset(
         "secretkey", "sessiontoken", "signingkey",
     }
 )  # fmt: skip
-"""Names of fields that hold nothing but a credential, without case, dashes and underscores."""
+"""Field names that always hold a credential, in lower case without dashes and underscores."""
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A credential, by where it stands; never by what it is."""
+    """The location and type of a credential. Never contains its value."""
 
     where: str
     what: str
 
 
 def find_credential(value: Any, *, own: Collection[str] = (), urls: bool = False) -> Finding | None:
-    """The first thing in a JSON value that looks like a credential.
+    """Finds the first apparent credential in a JSON value.
 
     Args:
-        value: what an engine wants sent.
-        own: secrets of this program, in whatever text they stand.
-        urls: whether fields named as those of an op may hold a presigned URL.
+        value: The data to be sent to a runner.
+        own: The gateway's own secrets, which are detected anywhere in a string.
+        urls: Whether the fields in `URL_FIELDS` may contain a presigned URL.
 
-    Returns: where it stands and what it looks like; None: there is none.
+    Returns:
+        The finding, or None if there is none.
     """
     secrets = [secret for secret in own if len(secret) >= OWN_LENGTH_MIN]
     names: set[str] = set()
-    whole = "\n".join(_texts(value, names))
-    lowered = whole.lower()
-    shapes = [shape for shape in SHAPES if shape.may_be_in(whole, lowered)]
-    named = not NAMES.isdisjoint(map(_bare, names))
-    if not (shapes or named or any(secret in whole for secret in secrets)):
-        return None  # nearly everything
-    for where, name, text in _places(value):
-        if name is not None and text and _bare(name) in NAMES:
+    joined = "\n".join(_texts(value, names))
+    lowered = joined.lower()
+    shapes = [shape for shape in SHAPES if shape.may_be_in(joined, lowered)]
+    named = not NAMES.isdisjoint(map(_normalised, names))
+    if not (shapes or named or any(secret in joined for secret in secrets)):
+        return None  # the fast path, for almost every request
+    for where, name, text in _texts_with_paths(value):
+        if name is not None and text and _normalised(name) in NAMES:
             return Finding(where, "a field that is named as a credential")
-        lent = urls and name in URL_FIELDS
-        what = _what(text, shapes, lent=lent, own=secrets)
+        presigned = urls and name in URL_FIELDS
+        what = _describe_match(text, shapes, presigned=presigned, own=secrets)
         if what is not None:
             return Finding(where, what)
     return None
 
 
 def _texts(value: Any, names: set[str]) -> Iterator[str]:
-    """Every text, and the names of all fields. Deep values need no deep stack."""
+    """Yields every string and key, and adds the keys to `names`. Iterative, so nesting depth does not matter."""
     pending: list[Any] = [value]
     while pending:
         found = pending.pop()
@@ -161,8 +163,8 @@ def _texts(value: Any, names: set[str]) -> Iterator[str]:
             pending.extend(found)
 
 
-def _places(value: Any) -> Iterator[tuple[str, str | None, str]]:
-    """Every text with the path to it and the name of its field; keys are texts too."""
+def _texts_with_paths(value: Any) -> Iterator[tuple[str, str | None, str]]:
+    """Yields every string and key with its path and, for a value, the name of its field."""
     pending: list[tuple[str, str | None, Any]] = [("", None, value)]
     while pending:
         where, name, found = pending.pop()
@@ -179,23 +181,25 @@ def _places(value: Any) -> Iterator[tuple[str, str | None, str]]:
                 pending.extend((f"{where}[{index}]", name, inner) for index, inner in enumerate(found))
 
 
-def _what(text: str, shapes: Sequence[Shape], *, lent: bool, own: Collection[str]) -> str | None:
+def _describe_match(
+    text: str, shapes: Sequence[CredentialPattern], *, presigned: bool, own: Collection[str]
+) -> str | None:
     if any(secret in text for secret in own):
         return "a secret of this gateway"
     lowered = text.lower()
     for shape in shapes:
-        if (shape.in_urls or not lent) and shape.is_in(text, lowered):
+        if (shape.in_urls or not presigned) and shape.is_in(text, lowered):
             return shape.what
     return None
 
 
 def _decoded(content: str) -> str:
     try:
-        # Credentials are ASCII; and what is only that is put into lower case ten times as fast.
+        # Credentials are ASCII, and pure ASCII is lower-cased ten times faster.
         return base64.b64decode(content).decode("ascii", "ignore")
     except (binascii.Error, ValueError):
         return ""
 
 
-def _bare(name: str) -> str:
+def _normalised(name: str) -> str:
     return name.replace("-", "").replace("_", "").lower()

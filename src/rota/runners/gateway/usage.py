@@ -1,9 +1,7 @@
-"""What a runner job costs: from its spec, which the platform wrote, and from how the platform saw it end. Pure.
+"""Prices a runner job from its spec and from the outcome that the platform observed.
 
-Nothing that a runner reports has a way in here: no result, no metrics, no duration, no class that it claims (I11). The
-spec's `requested` says what was asked for: `durationSec`, `width`, `height`.
-
-Spec: runners, "Security invariants" (billing), "Error and failure classes".
+Nothing that a runner reports (result, metrics, duration, failure class) affects the price. The inputs are
+`durationSec`, `width` and `height` in the spec's `requested` object.
 """
 
 from collections.abc import Mapping
@@ -17,17 +15,18 @@ from rota.runners.codes import FailureClass, JobType
 FULL_HD: Final = 1920 * 1080
 DURATION_S_MAX: Final = 24 * 3600
 PIXELS_MAX: Final = 16384 * 16384
-"""Above these a request is priced as if it were these; what is above is refused elsewhere or a mistake."""
+"""Larger requests are priced at these limits. They are either refused elsewhere or a mistake."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rates:
-    """What is charged.
+    """The price list.
 
     Attributes:
-        base: credits for a job, by its type; a type that is not here has `other`.
-        per_minute: credits for each minute that was requested, at 1920×1080.
-        desktop_share: the part that is charged for a job on a customer's own machine.
+        base: The credits per job, by job type.
+        other: The credits per job of a type that is not in `base`.
+        per_minute: The credits per requested minute at 1920×1080.
+        desktop_share: The fraction that is charged for a job on the customer's own machine.
     """
 
     base: Mapping[str, Decimal] = field(
@@ -42,26 +41,27 @@ class Rates:
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """One job's record."""
+    """The units that one job used, and their price."""
 
     units: Mapping[str, int | float]
     credits: Decimal
 
 
 def usage_of(job_type: str, spec: Mapping[str, Any], *, target: str, failure_class: str | None, rates: Rates) -> Usage:
-    """What a job that ran has used.
+    """Returns the usage of a job that ran.
 
     Args:
-        job_type: of the job.
-        spec: as the engine wrote it.
-        target: where it ran.
-        failure_class: as the platform derived it; None: it did not fail. A failure of class `platform` is refunded.
-        rates: what is charged.
+        job_type: The job's type.
+        spec: The spec that the engine submitted.
+        target: Where the job ran.
+        failure_class: The class determined by the platform, or None if the job did not fail. A `platform` failure is
+            free.
+        rates: The price list.
     """
     requested = spec.get("requested")
-    asked = requested if isinstance(requested, Mapping) else {}
-    duration_s = _number(asked.get("durationSec"), DURATION_S_MAX)
-    width, height = (_number(asked.get(side), PIXELS_MAX) for side in ("width", "height"))
+    fields = requested if isinstance(requested, Mapping) else {}
+    duration_s = _number(fields.get("durationSec"), DURATION_S_MAX)
+    width, height = (_number(fields.get(side), PIXELS_MAX) for side in ("width", "height"))
     pixels = min(int(width * height), PIXELS_MAX) or FULL_HD
     minutes = Decimal(str(duration_s)) / 60
     full = rates.base.get(job_type, rates.other) + rates.per_minute * minutes * pixels / FULL_HD
@@ -70,7 +70,7 @@ def usage_of(job_type: str, spec: Mapping[str, Any], *, target: str, failure_cla
     return Usage({"jobs": 1, "seconds": duration_s, "pixels": pixels}, charged.quantize(Decimal("0.0001")))
 
 
-def _number(value: object, most: float) -> float:
+def _number(value: object, limit: float) -> float:
     if isinstance(value, bool) or not isinstance(value, int | float) or not value > 0:
         return 0
-    return min(value, most)
+    return min(value, limit)

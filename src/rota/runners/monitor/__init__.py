@@ -1,0 +1,1 @@
+"""Diagnostics for runner jobs: `explain` serves `rota jobs why`, and `health` serves `rota doctor`."""

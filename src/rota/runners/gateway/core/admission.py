@@ -1,10 +1,8 @@
-"""How a runner comes in at a replica of the gateway: its hello, the ramp, what it still holds, and the welcome. Pure.
+"""Admits a runner: rate limit, authentication, resumption of its leases, and the welcome.
 
-Nothing is asked of the database before the ramp has let a hello in, and a connection is welcomed only after the
-database has said who it is and which of its leases still hold. A newer connection of the same runner replaces the older
-one. After the welcome a connection is no concern of this module.
-
-Spec: runners, "Connection handshake and authentication".
+The database is not queried until the rate limiter has let the hello through. The welcome is sent only after the
+database has confirmed the runner's identity and which of its leases are still valid. A newer connection of the same
+runner replaces the older one.
 """
 
 from dataclasses import dataclass
@@ -24,21 +22,22 @@ from rota.runners.gateway.core.state import LiveJob, Phase, RunnerConnection, St
 
 HELLOS_PER_S: Final = 500.0
 RETURN_S: Final = 1.0
-"""A lease that is live here lets its runner in past the ramp, once in so long."""
+"""A lease that is live on this replica lets its runner bypass the rate limit, at most once per this interval."""
 RETURN_RETRY_MAX_S: Final = 10.0
-"""Who says that it holds jobs is told to wait no longer: 30 s of a lease may be left when a line is cut."""
+"""The longest retry delay for a runner that holds jobs. Only 30 s of a lease may remain when a connection drops."""
 SUPERSEDED: Final = "superseded by a newer connection of the same runner"
 DISABLED: Final = "this organisation may not use runners now"
 
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """What a replica is told.
+    """A replica's configuration.
 
     Attributes:
-        instance: its name, which is in its welcomes and in the rows of its sessions.
-        min_agent_version: older runners get no jobs; None: all do.
-        hellos_per_s: how many runners may connect in a second; those that hold jobs have as many of their own.
+        instance: The replica's name, which appears in welcomes and session rows.
+        min_agent_version: Older runners get no jobs. None means no minimum.
+        hellos_per_s: How many runners may connect per second. Runners that hold jobs have a separate limit of the same
+            size.
     """
 
     instance: str
@@ -47,15 +46,7 @@ class Rules:
 
 
 class Admission:
-    """From a hello to its welcome.
-
-    Args:
-        rules: what the replica is told.
-        out: where commands go.
-        links: all connections.
-        ops: who waits for the ops of sessions.
-        jobs: those that are live.
-    """
+    """Takes a connection from its hello to its welcome."""
 
     def __init__(self, rules: Rules, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs) -> None:
         self._rules = rules
@@ -63,11 +54,11 @@ class Admission:
         self._links = links
         self._ops = ops
         self._jobs = jobs
-        self._ramp = RateLimiter(rules.hellos_per_s)
-        self._returns = RateLimiter(rules.hellos_per_s, retry_max_s=RETURN_RETRY_MAX_S)
+        self._idle_limiter = RateLimiter(rules.hellos_per_s)
+        self._resuming_limiter = RateLimiter(rules.hellos_per_s, retry_max_s=RETURN_RETRY_MAX_S)
 
     def hello(self, link: RunnerConnection, hello: messages.Hello) -> None:
-        """A connection says who it is: if that could be, the database is asked."""
+        """Validates and rate-limits a hello, then asks the store to authenticate it."""
         refusal = handshake.check_hello(hello)
         if refusal is not None:
             self._links.goodbye(link, refusal.code, refusal.reason)
@@ -83,14 +74,14 @@ class Admission:
         self._out.say(events.Authenticate(link.number, hello, link.host))
 
     def refused(self, event: events.Refused) -> None:
-        """It may not come in."""
+        """Closes a connection that was refused."""
         link = self._links.waiting(event.connection, Phase.HELLO, Phase.CHECKING)
         if link is not None:
             server_time = timestamps.stamp(self._out.wall) if event.tells_time else None
             self._links.goodbye(link, event.code, event.reason, event.retry_after_s, server_time)
 
     def verified(self, event: events.Verified) -> None:
-        """It is who it says: it replaces its older connection, and what it holds is looked at."""
+        """Replaces the authenticated runner's older connection, and checks the leases that its hello listed."""
         link = self._links.waiting(event.connection, Phase.CHECKING)
         if link is None:
             return
@@ -112,7 +103,7 @@ class Admission:
         self._links.registry.of_runner[identity.runner_id] = link
         minimum = self._rules.min_agent_version
         link.outdated = minimum is not None and handshake.is_older(link.capabilities.agent_version, minimum)
-        held = _listed(link)
+        held = _listed_leases(link)
         for live in self._jobs.of_runner(identity.runner_id):
             if live.job.lease not in held:
                 self._ops.release(live, 410, "session_lost", "the runner came back without this session")
@@ -123,25 +114,28 @@ class Admission:
             self._welcome(link, identity, ())
 
     def elsewhere(self, event: events.Elsewhere) -> None:
-        """A runner has connected at another replica. Words cross: only what is newer replaces what is here, and a
-        replica that holds what is older has not heard of this one."""
+        """Handles a runner's connection at another replica.
+
+        Notifications can cross, so only a newer connection replaces the local one. If the other connection is older,
+        its replica has missed ours, and we announce it again.
+        """
         for link in self._links.registry.checking.values():
             link.elsewhere[event.runner_id] = max(event.order, link.elsewhere.get(event.runner_id, 0))
-        here = self._links.registry.of_runner.get(event.runner_id)
-        if here is None:
+        local = self._links.registry.of_runner.get(event.runner_id)
+        if local is None:
             return
-        if here.order < event.order:
-            self._links.end(here, CloseCode.SUPERSEDED, SUPERSEDED)
+        if local.order < event.order:
+            self._links.end(local, CloseCode.SUPERSEDED, SUPERSEDED)
         else:
-            self._out.say(events.Announce(event.runner_id, here.order))
+            self._out.say(events.Announce(event.runner_id, local.order))
 
     def listening(self, _event: events.Listening) -> None:
-        """Who holds a newer connection of one of these runners answers."""
+        """Announces all local runners again. A replica with a newer connection of one of them announces it in reply."""
         for runner_id, link in self._links.registry.of_runner.items():
             self._out.say(events.Announce(runner_id, link.order))
 
     def kept(self, event: events.Kept) -> None:
-        """Of what it holds, these leases are its own still: they are live here, and it is welcome."""
+        """Makes the runner's confirmed leases live on this replica, and welcomes it."""
         link = self._links.waiting(event.connection, Phase.HOLDING)
         if link is None or link.identity is None:
             return
@@ -165,17 +159,18 @@ class Admission:
         self._welcome(link, link.identity, tuple(live for live in kept if live.state is State.RUNNING))
 
     def _admit(self, hello: messages.Hello) -> float | None:
-        """Before anything of it is proved: None if it may come in, else how long it should wait.
+        """Rate-limits an unauthenticated hello. Returns None to admit it, or the retry delay.
 
-        Ids of jobs are not guessed, so one that is live here speaks for its runner. Whoever holds jobs of which this
-        replica does not know, as after its restart, goes before those that hold none."""
+        Job ids cannot be guessed, so a hello that names a live job is admitted at once. Runners with jobs unknown to
+        this replica, for example after a restart, use their own limiter and do not wait behind idle runners.
+        """
         held = hello.running or ()
-        for one in held:
-            live = self._jobs.of(Lease(one.job_id, one.lease_epoch))
+        for entry in held:
+            live = self._jobs.of(Lease(entry.job_id, entry.lease_epoch))
             if live is not None and self._out.now >= live.returned_at + RETURN_S:
                 live.returned_at = self._out.now
                 return None
-        return (self._returns if held else self._ramp).admit(self._out.now)
+        return (self._resuming_limiter if held else self._idle_limiter).admit(self._out.now)
 
     def _welcome(self, link: RunnerConnection, identity: Identity, resumed: tuple[LiveJob, ...]) -> None:
         link.phase = Phase.OPEN
@@ -198,7 +193,7 @@ class Admission:
             ),
         )
         self._out.say(events.Seen(link.number, identity, link.capabilities))
-        for lease in _listed(link):
+        for lease in _listed_leases(link):
             live = link.jobs.get(lease.job_id)
             if live is None or live.job.lease != lease:
                 self._out.cancel(link, lease.job_id, CancelReason.LEASE_LOST)
@@ -209,7 +204,7 @@ class Admission:
         self._links.tell_drain(link)
 
 
-def _listed(link: RunnerConnection) -> tuple[Lease, ...]:
-    """What its hello says that it still holds."""
+def _listed_leases(link: RunnerConnection) -> tuple[Lease, ...]:
+    """Returns the leases listed in the connection's hello, without duplicates."""
     held = (link.hello.running or ()) if link.hello is not None else ()
     return tuple(dict.fromkeys(Lease(job.job_id, job.lease_epoch) for job in held))

@@ -1,9 +1,7 @@
-"""How a replica of the gateway deals queued jobs to runners: claims, offers, and offers that are taken back. Pure.
+"""Assigns queued jobs to runners: claims them, offers them, and withdraws offers.
 
-The database decides what a claim gets; who claims, and whether what came still fits its runner, is decided here. A job
-that its runner declines is not offered to it again for a while, so that the two do not go round.
-
-Spec: runners, "Routing and targets", "Job lifecycle, leases and fencing".
+The database decides which jobs a claim returns. This module decides which runner claims, and checks that the jobs still
+suit it. A declined job is not offered to the same runner again for a while, which prevents a loop.
 """
 
 from typing import Final
@@ -21,24 +19,16 @@ from rota.runners.token import Claims, TokenKeys, expiry
 
 ACCEPT_S: Final = 10.0
 CLAIM_MAX: Final = 16
-"""Jobs of one claim. A runner that has more free slots claims again at once."""
+"""The most jobs per claim. A runner with more free slots claims again immediately."""
 DECLINED_S: Final = 60.0
-"""For how long a job is not offered again to a runner that was too busy for it, or silent."""
+"""How long a job is withheld from a runner that was busy or did not answer the offer."""
 REFUSED_S: Final = 86_400.0
-"""The same where the runner can never do it."""
+"""How long a job is withheld from a runner that is unable to run it."""
 DECLINED_MAX: Final = 64
 
 
 class Assignment:
-    """Who is offered which job.
-
-    Args:
-        out: where commands go.
-        links: all connections, and whether this replica drains.
-        jobs: those that are live.
-        lines: who waits for whose claim.
-        keys: for job tokens.
-    """
+    """Decides which runner is offered which job."""
 
     def __init__(self, out: Outbox, links: Connections, jobs: LiveJobs, lines: ClaimCoalescer, keys: TokenKeys) -> None:
         self._out = out
@@ -48,7 +38,7 @@ class Assignment:
         self._keys = keys
 
     def demand(self, event: events.Demand) -> None:
-        """Jobs are queued: those that have waited longest for such claim."""
+        """Starts claims for newly queued jobs, beginning with the suitable runner that has been idle longest."""
         self._lines.stir()
         self._lines.demands += 1
         wanted = event.count
@@ -61,20 +51,20 @@ class Assignment:
                 self._links.registry.place(link)
 
     def ready(self, link: RunnerConnection, message: messages.Ready) -> None:
-        """A runner has room: it claims, alone or in line."""
+        """Records a runner's free slots, and starts a claim or waits for that of an equivalent runner."""
         link.reported = message.free_slots - sum(live.state is State.OFFERED for live in link.jobs.values())
-        self._claim_in_turn(link)
+        self._claim_coalesced(link)
         self._links.registry.place(link)
 
     def claimed(self, event: events.Claimed) -> None:
-        """What a claim got is offered, or given back where its runner cannot have it any more."""
+        """Offers the claimed jobs to the runner, and releases those that it cannot take any more."""
         link = self._links.registry.links.get(event.connection)
-        asked, nothing, missed = 0, False, False
+        requested, queue_empty, missed = 0, False, False
         if link is not None:
-            asked, link.claiming = link.claiming, 0
-            nothing = not event.jobs and not link.declined and link.claimed_at[0] == self._lines.stirred
-            # A job whose notification was faster than this answer may be younger than what the claim looked at.
-            missed = len(event.jobs) < asked and link.claimed_at[1] != self._lines.demands
+            requested, link.claiming = link.claiming, 0
+            queue_empty = not event.jobs and not link.declined and link.claimed_at[0] == self._lines.stirred
+            # A job announced while the claim was in flight may be newer than the claim's snapshot.
+            missed = len(event.jobs) < requested and link.claimed_at[1] != self._lines.demands
         for job in event.jobs:
             if link is None or link.phase is not Phase.OPEN or link.draining or self._links.draining is not None:
                 self._out.say(events.Release(job.lease, "", "the runner is gone or drains"))
@@ -83,15 +73,15 @@ class Assignment:
             else:
                 self._assign(link, job)
         if link is not None and link.phase is Phase.OPEN:
-            if missed or link.claim_again or (asked and len(event.jobs) >= asked):
+            if missed or link.claim_again or (requested and len(event.jobs) >= requested):
                 self._claim(link)
             self._links.registry.place(link)
-        self._next_in_line(event.connection, nothing=nothing)
+        self._wake_followers(event.connection, queue_empty=queue_empty)
 
     def decline(
         self, link: RunnerConnection | None, live: LiveJob, reason: str, *, for_good: bool, silent: bool = False
     ) -> None:
-        """The offer is taken back: its runner will not have the job, or has not answered (`silent`)."""
+        """Withdraws an offer that the runner rejected or, if `silent`, did not answer."""
         self._out.say(events.Release(live.job.lease, live.runner_id, reason))
         self._jobs.forget(live, "the runner declined the job; it is queued again", by_runner=not silent)
         if link is not None:
@@ -100,7 +90,7 @@ class Assignment:
                 link.declined.popitem(last=False)
 
     def unanswered(self, live: LiveJob) -> None:
-        """The time of an offer is over; its runner gets no other before it says that it has room."""
+        """Withdraws an offer that timed out. The runner gets no other until it reports free slots again."""
         link = live.link
         self.decline(link, live, f"no answer within {ACCEPT_S:.0f} s", for_good=False, silent=True)
         if link is not None:
@@ -125,29 +115,32 @@ class Assignment:
             )
         )  # fmt: skip
 
-    def _claim_in_turn(self, link: RunnerConnection) -> None:
+    def _claim_coalesced(self, link: RunnerConnection) -> None:
         if link.identity is None:
             return
-        sort = _sort(link, link.identity)
-        if self._lines.is_dry(sort, self._out.now) or self._lines.join(sort, [link.number]):
+        group = _group_of(link, link.identity)
+        if self._lines.is_dry(group, self._out.now) or self._lines.join(group, [link.number]):
             return
         self._claim(link)
         if link.claiming:
-            self._lines.lead(sort, link.number)
+            self._lines.lead(group, link.number)
 
-    def _next_in_line(self, connection: int, *, nothing: bool) -> None:
-        """The one that asked for all that are alike has its answer: `nothing` if that is so for all of them."""
+    def _wake_followers(self, connection: int, *, queue_empty: bool) -> None:
+        """Continues with the runners that waited for this connection's claim.
+
+        `queue_empty` means that the claim found no job, and that theirs would not either.
+        """
         ended = self._lines.end(connection)
         if ended is None:
             return
-        sort, line = ended
-        if nothing:
-            self._lines.note_dry(sort, self._out.now)
+        group, waiting = ended
+        if queue_empty:
+            self._lines.note_dry(group, self._out.now)
             return
-        while line and not self._lines.join(sort, line):
-            link = self._links.registry.links.get(line.popleft())
+        while waiting and not self._lines.join(group, waiting):
+            link = self._links.registry.links.get(waiting.popleft())
             if link is not None:
-                self._claim_in_turn(link)
+                self._claim_coalesced(link)
 
     def _assign(self, link: RunnerConnection, job: Job) -> None:
         older = self._jobs.by_id.get(job.lease.job_id)
@@ -168,12 +161,12 @@ class Assignment:
         self._out.send(link, assign, job.lease.job_id, job.session_id)
 
 
-def _sort(link: RunnerConnection, identity: Identity) -> Sort:
+def _group_of(link: RunnerConnection, identity: Identity) -> Sort:
     return identity.kind, identity.org_id, link.capabilities
 
 
 def _unfit(link: RunnerConnection, job: Job) -> str | None:
-    """Why this job must not go there: the claim's statement has seen to it, and this looks once more."""
+    """Returns why the job must not go to this runner, or None. Double-checks `claim_jobs.sql`."""
     assert link.identity is not None
     needs = Needs(job.target, job.org_id, job.job_type, job.requires, job.limits.max_output_bytes)
     if not belongs(needs, kind=link.identity.kind, org_id=link.identity.org_id):

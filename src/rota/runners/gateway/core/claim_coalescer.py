@@ -1,9 +1,7 @@
-"""Which runners wait for the claim of another that is like them, and for whom nothing is queued. Pure.
+"""Lets one claim query stand in for many equivalent runners.
 
-Where thousands connect at once, one claim that finds nothing does for all that are alike: the others stand in line for
-its answer, and for a moment nobody asks again. Whatever may have made work forgets all that was found dry.
-
-Spec: runners, "Routing and targets".
+When thousands of runners connect at once, one claim that finds nothing answers for all equivalent runners. They wait
+for its result, and an empty result is cached briefly. Any event that may have made work available clears the cache.
 """
 
 from collections import deque
@@ -14,58 +12,58 @@ from typing import Final
 from rota.runners.messages import Capabilities
 
 DRY_S: Final = 1.0
-"""For how long a claim that found nothing speaks for all runners that are alike: till the next look for queued jobs."""
+"""How long an empty result is cached: until the next poll for queued jobs."""
 DRY_MAX: Final = 4096
-"""Sorts of runners about which this is remembered."""
+"""The most groups in the cache."""
 
 Sort = tuple[str, str | None, Capabilities]
-"""What the claims of runners that are alike have in common: kind, organisation, and what they can do."""
+"""Identifies runners whose claims are equivalent: their kind, organisation and capabilities."""
 
 
 @dataclass(slots=True)
 class ClaimCoalescer:
-    """The lines, one for each sort of runner that has a claim under way.
+    """Tracks each group's claim in flight, the connections that wait for it, and recent empty results.
 
     Attributes:
-        stirred: how often there may have been work where there was none.
-        demands: how often queued jobs were heard of.
+        generation: Counts the events that may have made work available.
+        demands: Counts the `Demand` events.
     """
 
     stirred: int = 0
     demands: int = 0
-    _dry: dict[Sort, float] = field(default_factory=dict)
-    _lines: dict[Sort, dict[int, None]] = field(default_factory=dict)
+    _empty_until: dict[Sort, float] = field(default_factory=dict)
+    _followers: dict[Sort, dict[int, None]] = field(default_factory=dict)
     _leaders: dict[int, Sort] = field(default_factory=dict)
 
     def stir(self) -> None:
-        """There may be work where there was none."""
+        """Clears the cached empty results, because work may have become available."""
         self.stirred += 1
-        self._dry.clear()
+        self._empty_until.clear()
 
-    def is_dry(self, sort: Sort, now: float) -> bool:
-        """Whether nothing was found for this sort a moment ago."""
-        return now < self._dry.get(sort, 0.0)
+    def is_dry(self, group: Sort, now: float) -> bool:
+        """Returns whether a claim for this group recently found nothing."""
+        return now < self._empty_until.get(group, 0.0)
 
-    def note_dry(self, sort: Sort, now: float) -> None:
-        """A claim has found nothing for any runner of this sort."""
-        if len(self._dry) >= DRY_MAX:
-            self._dry.clear()
-        self._dry[sort] = now + DRY_S
+    def note_dry(self, group: Sort, now: float) -> None:
+        """Caches that no job is queued for this group."""
+        if len(self._empty_until) >= DRY_MAX:
+            self._empty_until.clear()
+        self._empty_until[group] = now + DRY_S
 
-    def join(self, sort: Sort, numbers: Iterable[int]) -> bool:
-        """Whether there is a line; these connections stand at its end then."""
-        line = self._lines.get(sort)
-        if line is None:
+    def join(self, group: Sort, numbers: Iterable[int]) -> bool:
+        """Makes these connections wait for the group's claim in flight. Returns False if there is none."""
+        followers = self._followers.get(group)
+        if followers is None:
             return False
-        line.update(dict.fromkeys(numbers))
+        followers.update(dict.fromkeys(numbers))
         return True
 
-    def lead(self, sort: Sort, number: int) -> None:
-        """This connection asks for all that come after it."""
-        self._lines[sort] = {}
-        self._leaders[number] = sort
+    def lead(self, group: Sort, number: int) -> None:
+        """Records that this connection claims on behalf of its group."""
+        self._followers[group] = {}
+        self._leaders[number] = group
 
     def end(self, number: int) -> tuple[Sort, deque[int]] | None:
-        """The one that asked has its answer: the sort, and who stood in line; None if it asked for itself alone."""
-        sort = self._leaders.pop(number, None)
-        return None if sort is None else (sort, deque(self._lines.pop(sort)))
+        """Ends a claim. Returns its group and the waiting connections, or None if it was not on behalf of a group."""
+        group = self._leaders.pop(number, None)
+        return None if group is None else (group, deque(self._followers.pop(group)))

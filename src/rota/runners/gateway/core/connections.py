@@ -1,9 +1,7 @@
-"""The connections of one replica of the gateway: how each begins, is heard of, and ends. Pure.
+"""The life cycle of runner connections: opening, timeouts, draining and closing.
 
-A connection has a time for its hello and another for its silence. With its end its jobs lose their link and stay live:
-their leases, and not their connection, decide how long their runner may come back for them.
-
-Spec: runners, "Transport and envelope".
+A connection has a timeout for its hello and one for silence. Its jobs stay live after it closes, because their leases
+decide how long the runner has to reconnect.
 """
 
 from typing import Final
@@ -18,20 +16,14 @@ from rota.runners.gateway.core.timers import Timers
 
 HELLO_S: Final = 10.0
 REASON_MAX: Final = 120
-"""Characters of a reason in a close frame, which has room for 123 bytes."""
+"""The most characters in a close reason. A close frame has room for 123 bytes."""
 
 TimerKey = tuple[str, int | str]
-"""What a time is for, `hello`, `link` or `job`, and the number of the connection or the id of the job."""
+"""A timer's type (`hello`, `link` or `job`) and its connection number or job id."""
 
 
 class Connections:
-    """All connections, and whether more are dealt jobs.
-
-    Args:
-        out: where commands go.
-        registry: which links there are, and which could take a job.
-        timers: of the whole replica.
-    """
+    """Manages a replica's connections and its draining state."""
 
     def __init__(self, out: Outbox, registry: Registry, timers: Timers[TimerKey]) -> None:
         self.draining: events.Drain | None = None
@@ -40,24 +32,24 @@ class Connections:
         self._timers = timers
 
     def opened(self, event: events.Opened) -> None:
-        """A connection begins; its hello is awaited."""
+        """Registers a new connection and starts its timeouts."""
         link = RunnerConnection(event.connection, event.host, self._out.now)
         self.registry.links[link.number] = link
         self._timers.set(("hello", link.number), self._out.now + HELLO_S)
         self._timers.set(("link", link.number), self._out.now + messages.DEAD_AFTER_S)
 
     def greeted(self, link: RunnerConnection) -> None:
-        """Its hello has come and is looked at."""
+        """Marks a connection as being authenticated, and cancels its hello timeout."""
         link.phase = Phase.CHECKING
         self.registry.checking[link.number] = link
         self._timers.drop(("hello", link.number))
 
     def heard(self, event: events.BytesReceived) -> None:
-        """Bytes came."""
+        """Resets the connection's silence timeout."""
         self.alive(event.connection)
 
     def lost(self, event: events.Lost) -> None:
-        """The socket is gone, whoever closed it."""
+        """Removes a connection whose socket was closed by either side."""
         link = self.registry.links.pop(event.connection, None)
         if link is not None:
             self._leave(link, "the connection is gone")
@@ -65,7 +57,7 @@ class Connections:
             self._timers.drop(("link", link.number))
 
     def alive(self, connection: int) -> RunnerConnection | None:
-        """The link, if what it says counts; it was heard of."""
+        """Records activity on a connection and returns it. Returns None if it is unknown or closing."""
         link = self.registry.links.get(connection)
         if link is None or link.phase is Phase.CLOSING:
             return None
@@ -73,17 +65,17 @@ class Connections:
         return link
 
     def waiting(self, connection: int, *phases: Phase) -> RunnerConnection | None:
-        """The link, if it is as far as one of these."""
+        """Returns the connection if it is in one of these phases."""
         link = self.registry.links.get(connection)
         return link if link is not None and link.phase in phases else None
 
     def bar(self, name: str) -> None:
-        """Whoever is being looked at now must not come in on what was read before."""
+        """Blocks a runner or organisation in all pending authentications, whose database reads may be stale."""
         for link in self.registry.checking.values():
             link.barred.add(name)
 
     def drain(self, event: events.Drain) -> None:
-        """No more jobs are dealt, and the runners are told so."""
+        """Stops assigning jobs and notifies the runners."""
         if self.draining is not None:
             return
         self.draining = event
@@ -92,19 +84,19 @@ class Connections:
                 self.tell_drain(link)
 
     def tell_drain(self, link: RunnerConnection) -> None:
-        """Tells one runner, if this replica drains."""
+        """Sends `drain` to one runner if this replica is draining."""
         if self.draining is not None:
             self._out.send(link, messages.Drain(reason=self.draining.reason, deadline_sec=self.draining.deadline_s))
 
     def stop(self, reason: str) -> None:
-        """Goodbye to all; their jobs stay leased."""
+        """Closes all connections. Their jobs stay leased."""
         self.draining = self.draining or events.Drain(reason)
         for link in list(self.registry.links.values()):
             if link.phase is not Phase.CLOSING:
                 self.goodbye(link, CloseCode.GOING_AWAY, reason)
 
     def due(self, kind: str, number: int) -> None:
-        """The time of a connection has come, or would have if nothing had been heard of it."""
+        """Handles a connection's timer: closes the connection if it has timed out, or sets the timer again."""
         link = self.registry.links.get(number)
         if link is None or link.phase is Phase.CLOSING:
             return
@@ -117,7 +109,7 @@ class Connections:
             self._timers.set(("link", number), silent_at)
 
     def end(self, link: RunnerConnection, code: int, reason: str) -> None:
-        """Closes without a word."""
+        """Closes a connection without sending `bye`."""
         self._out.say(events.Close(link.number, code, reason[:REASON_MAX]))
         self._leave(link, reason)
 
@@ -129,13 +121,13 @@ class Connections:
         retry_after_s: float | None = None,
         server_time: str | None = None,
     ) -> None:
-        """Says why, and when to come again, and closes."""
+        """Sends `bye` with the reason and an optional retry delay, then closes the connection."""
         wait = None if retry_after_s is None else told_s(retry_after_s)
         self._out.send(link, messages.Bye(reason=reason, retry_after_sec=wait, server_time=server_time))
         self.end(link, code, reason)
 
     def _leave(self, link: RunnerConnection, reason: str) -> None:
-        """The link is over; its jobs stay until their leases end, or their runner comes back."""
+        """Detaches a connection from its jobs, which stay live until their leases expire or the runner reconnects."""
         welcomed = link.phase is Phase.OPEN
         self.registry.forget(link)
         for live in link.jobs.values():

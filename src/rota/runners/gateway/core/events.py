@@ -1,9 +1,10 @@
-"""What happens to one replica of the gateway, and what it says to do. Pure data.
+"""The inputs (events) and outputs (commands) of the gateway's state machine.
 
-Events come from sockets (the server), from the database (the store, in answer to a command), from engines (the
-internal API) and from the clock. `Gateway.handle` takes one and gives commands, which the shell carries out in their
-order; an answer to a command comes back as an event. A connection's number is never used again, and neither is the
-number of an ask. Every lease is a job id with its epoch; the store compares both in the `WHERE` of each statement.
+Events come from the WebSocket server, the store, the internal API and the clock. `Gateway.handle` takes an event and
+returns commands, which the driver executes in order. The result of a command comes back as an event.
+
+Connection numbers and request ids are never reused. A lease is a job id and an epoch, and every statement of the store
+checks both in its `WHERE` clause.
 """
 
 from dataclasses import dataclass
@@ -15,7 +16,7 @@ from rota.runners.messages import Capabilities, Hello, JsonObject, Limits, OpErr
 
 @dataclass(frozen=True, slots=True)
 class Lease:
-    """The right to run one job: its id as it travels, and the epoch of its claim."""
+    """The right to run one job: its id as a string, and the epoch of its claim."""
 
     job_id: str
     epoch: int
@@ -23,13 +24,13 @@ class Lease:
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """Who a runner is, as the platform knows it.
+    """An authenticated runner.
 
     Attributes:
-        runner_id: the id of a device, or the name of a pool worker with its kind before it; unique among all runners.
-            A new connection of the same one replaces the old one.
+        runner_id: A device id, or `pool:` and a pool runner's name. A new connection with the same id replaces the old
+            one.
         kind: `Desktop` or `CloudPool`.
-        org_id: of a device; None for the pool.
+        org_id: A device's organisation, or None for the pool.
     """
 
     runner_id: str
@@ -39,23 +40,23 @@ class Identity:
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """A job as the gateway needs it: what the claim returned, or what the store knows of one that a runner resumes.
+    """A job that the store claimed or resumed for a runner.
 
     Attributes:
-        lease: of the claim.
-        session_id: of its session.
-        org_id: whose job it is.
+        lease: The job's lease.
+        session_id: The id of the job's session.
+        org_id: The organisation that owns the job.
         target: `CloudPool` or `OrgRunner`.
-        job_type: open list.
-        attempt: which try it is, 1 for the first.
-        timeout_s: how long the session may last in all.
-        limits: as they are sent.
-        requires: as they are sent.
-        spec: as it is sent.
-        one_shot: requeued when its lease runs out; a session expires instead.
-        age_s: for how long it has been leased; 0 for one just claimed. The limits count from there.
-        accepted: whether its accept is stored.
-        cancelling: whether somebody cancelled it.
+        job_type: A `JobType` or any other string.
+        attempt: The number of the try, starting at 1.
+        timeout_s: The session's maximum lifetime.
+        limits: Sent to the runner unchanged.
+        requires: Sent to the runner unchanged.
+        spec: Sent to the runner unchanged.
+        one_shot: Whether the job is requeued when its lease runs out. A session job expires instead.
+        age_s: The time since the claim, which counts towards `timeout_s`.
+        accepted: Whether the runner's acceptance is stored.
+        cancelling: Whether cancellation was requested.
     """
 
     lease: Lease
@@ -74,14 +75,15 @@ class Job:
     cancelling: bool = False
 
 
-# Events. Each says who sends it.
+# Events. Each docstring starts with the event's source.
 
 
 @dataclass(frozen=True, slots=True)
 class Opened:
-    """Server: a websocket was upgraded. Its hello has 10 seconds.
+    """Server: a WebSocket was opened. The runner has 10 seconds to send its hello.
 
-    `host` is the name that the runner dialled and that this gateway answers to; see `handshake.dialled_host`."""
+    `host` is the gateway name that the runner connected to; see `handshake.dialled_host`.
+    """
 
     connection: int
     host: str
@@ -89,7 +91,7 @@ class Opened:
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """Server: a frame that could be read. It counts as life."""
+    """Server: a valid frame arrived. Resets the silence timeout."""
 
     connection: int
     frame: Frame
@@ -97,9 +99,11 @@ class Received:
 
 @dataclass(frozen=True, slots=True)
 class Garbled:
-    """Server: a frame that is no good: the code and text of its `ProtocolError`; or `binary`; or `unknown_type`, where
-    `from_runner` gave None. It counts as life. Before the welcome it ends the connection; after it an answer to an op
-    that nobody can read ends the wait for it, and nothing else happens."""
+    """Server: an invalid frame arrived. Resets the silence timeout.
+
+    `code` is that of the `ProtocolError`, or `binary`, or `unknown_type`. Before the welcome, this closes the
+    connection. After it, an invalid `op.response` fails the op, and anything else is ignored.
+    """
 
     connection: int
     code: str
@@ -110,7 +114,7 @@ class Garbled:
 
 @dataclass(frozen=True, slots=True)
 class Unsendable:
-    """Server: an assign or an op.request of this job fits into no frame, so it was not sent. No retry helps."""
+    """Server: an `assign` or `op.request` for this job was too large to send. Retrying does not help."""
 
     job_id: str
     reason: str
@@ -118,23 +122,24 @@ class Unsendable:
 
 @dataclass(frozen=True, slots=True)
 class BytesReceived:
-    """Server: bytes came in, though no whole frame yet (S47). Say it once a second at most."""
+    """Server: bytes arrived, possibly part of a large frame. Posted at most once per second."""
 
     connection: int
 
 
 @dataclass(frozen=True, slots=True)
 class Lost:
-    """Server: the socket is gone, whoever closed it. Comes for each connection, once, and last."""
+    """Server: the socket was closed by either side. Posted exactly once, as a connection's last event."""
 
     connection: int
 
 
 @dataclass(frozen=True, slots=True)
 class Verified:
-    """Store: answers `Authenticate`: the runner is who it says.
+    """Store: `Authenticate` succeeded.
 
-    `order` grows with each hello that any replica found good: the newest connection of a runner has the highest."""
+    `order` increases with each successful hello on any replica, so a runner's newest connection has the highest.
+    """
 
     connection: int
     identity: Identity
@@ -143,7 +148,7 @@ class Verified:
 
 @dataclass(frozen=True, slots=True)
 class Elsewhere:
-    """Store: another replica has found a hello of this runner good. The word of it may be late, or come twice."""
+    """Store: another replica authenticated this runner. The notification may be late or duplicated."""
 
     runner_id: str
     order: int
@@ -151,14 +156,15 @@ class Elsewhere:
 
 @dataclass(frozen=True, slots=True)
 class Listening:
-    """Store: what other replicas say is heard from now on; what they said before may be lost."""
+    """Store: the LISTEN connection is established. Earlier notifications may have been lost."""
 
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """Store or server: the runner may not connect: answers `Authenticate`, or comes before it (too many at once).
+    """Store or server: the runner may not connect, because `Authenticate` failed or too many are connecting.
 
-    `tells_time`: its clock is the trouble, so the goodbye tells this gateway's."""
+    `tells_time` means that the runner's clock is wrong, so the `bye` includes the gateway's time.
+    """
 
     connection: int
     code: int
@@ -169,8 +175,10 @@ class Refused:
 
 @dataclass(frozen=True, slots=True)
 class Kept:
-    """Store: answers `CheckHeld`: the jobs whose lease is this runner's, of the same epoch and not over. The store has
-    renewed them and has written this replica into their sessions."""
+    """Store: the result of `CheckHeld`, the jobs for which the runner still has a valid lease.
+
+    The store has renewed these leases and made this replica the owner of their sessions.
+    """
 
     connection: int
     jobs: tuple[Job, ...]
@@ -178,7 +186,7 @@ class Kept:
 
 @dataclass(frozen=True, slots=True)
 class Claimed:
-    """Store: answers `Claim`: what was leased; empty if nothing fits."""
+    """Store: the result of `Claim`. `jobs` is empty if no queued job matches."""
 
     connection: int
     jobs: tuple[Job, ...]
@@ -186,10 +194,13 @@ class Claimed:
 
 @dataclass(frozen=True, slots=True)
 class Renewed:
-    """Store: answers `Renew`: of what was asked, the leases that do not hold any more; None: nobody knows, because the
-    database does not answer. The runner then hears nothing about them, and its own deadline counts.
+    """Store: the result of `Renew`.
 
-    `unknown`: the same for some of them, because somebody's transaction holds the rows."""
+    Attributes:
+        lost: The leases that are not valid any more, or None if the database is unavailable. In that case the runner
+            gets no answer about its leases, and its own deadline applies.
+        unknown: The leases whose rows are locked by another transaction. The runner gets no answer about these either.
+    """
 
     connection: int
     lost: tuple[Lease, ...] | None
@@ -198,15 +209,17 @@ class Renewed:
 
 @dataclass(frozen=True, slots=True)
 class LeaseLost:
-    """Store: a fenced write of this lease changed nothing, or the reaper ended it: the runner must stop."""
+    """Store: a write under this lease changed nothing, or the reaper ended the lease. The runner must stop."""
 
     lease: Lease
 
 
 @dataclass(frozen=True, slots=True)
 class Demand:
-    """Store: so many jobs that need this are queued. On each notification, and for each group of equal needs in the
-    look of every second, which makes up for lost notifications."""
+    """Store: `count` jobs with these requirements are queued.
+
+    Posted for each notification, and by a poll every second that makes up for lost notifications.
+    """
 
     needs: Needs
     count: int = 1
@@ -214,8 +227,7 @@ class Demand:
 
 @dataclass(frozen=True, slots=True)
 class CancelJob:
-    """Internal API, or the reaper for jobs whose execution ended: this leased job must stop. Without effect where the
-    job is not here."""
+    """Internal API or reaper: this leased job must stop. Ignored if the job is not on this replica."""
 
     job_id: str
     reason: str
@@ -223,16 +235,17 @@ class CancelJob:
 
 @dataclass(frozen=True, slots=True)
 class JobEnded:
-    """Store: somebody has ended this job, such as an engine whose verifier refused its output. Without effect where the
-    job is not here, as after an end that this replica has written itself."""
+    """Store: the job has ended, for example because its output failed verification.
+
+    Ignored if the job is not on this replica, which includes jobs that this replica ended itself.
+    """
 
     job_id: str
 
 
 @dataclass(frozen=True, slots=True)
 class Revoked:
-    """Store: this runner's device was revoked, or the secret that it came with is good no more: by event, and by the
-    look of every minute at least."""
+    """Store: the runner's device was revoked or its secret expired. Found by notification or by a periodic check."""
 
     runner_id: str
     reason: str = "the device was revoked"
@@ -240,23 +253,24 @@ class Revoked:
 
 @dataclass(frozen=True, slots=True)
 class Forbidden:
-    """Store: this organisation may not use runners any more."""
+    """Store: this organisation was disabled."""
 
     org_id: str
 
 
 @dataclass(frozen=True, slots=True)
 class RunnerReconnectedElsewhere:
-    """Store: the session of this lease belongs to another replica now, because its runner connected there."""
+    """Store: another replica owns this lease's session, because the runner reconnected there."""
 
     lease: Lease
 
 
 @dataclass(frozen=True, slots=True)
 class OpRequested:
-    """Internal API: an engine wants one op. Answered with `AnswerOp`, `RefuseOp` or `SeekOp`, in good time.
+    """Internal API: an engine requests an op. Always answered by `AnswerOp`, `RefuseOp` or `SeekOp`.
 
-    `op_id` None: the gateway makes one. `timeout_s` None: the job's own. The args fit into a payload."""
+    `op_id` defaults to a random id, and `timeout_s` to the job's timeout. `args` must fit into a payload.
+    """
 
     ask: int
     session_id: str
@@ -268,14 +282,14 @@ class OpRequested:
 
 @dataclass(frozen=True, slots=True)
 class OpRequestAbandoned:
-    """Internal API: nobody waits for this ask any more. Its op goes on."""
+    """Internal API: the engine stopped waiting for this request. The op continues."""
 
     ask: int
 
 
 @dataclass(frozen=True, slots=True)
 class Drain:
-    """Shell: deal no more jobs and tell the runners so."""
+    """Replica: stop assigning jobs and notify the runners."""
 
     reason: str
     deadline_s: int | None = None
@@ -283,14 +297,14 @@ class Drain:
 
 @dataclass(frozen=True, slots=True)
 class Stop:
-    """Shell: this replica ends: goodbye to all, 1001. Their jobs stay leased, for the replica that they go to."""
+    """Replica: close all connections with code 1001. Jobs stay leased, so that runners can resume them elsewhere."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class Tick:
-    """Clock: the time of `next_at` has come."""
+    """Clock: the time returned by `next_at` was reached."""
 
 
 Event = (
@@ -322,12 +336,12 @@ Event = (
 )
 
 
-# Commands. Each says who carries it out.
+# Commands. Each docstring starts with the component that executes the command.
 
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """Server: this frame to this connection. One that is gone is no error."""
+    """Server: send a frame. Ignored if the connection is closed."""
 
     connection: int
     frame: Frame
@@ -335,7 +349,7 @@ class Send:
 
 @dataclass(frozen=True, slots=True)
 class Close:
-    """Server: close, after what was sent before. `Lost` follows."""
+    """Server: close the connection after the frames already queued. `Lost` follows."""
 
     connection: int
     code: int
@@ -344,10 +358,11 @@ class Close:
 
 @dataclass(frozen=True, slots=True)
 class Authenticate:
-    """Store: who is this? Versions and shape are good already. `Verified` or `Refused` follows.
+    """Store: authenticate a hello whose version and format are valid. `Verified` or `Refused` follows.
 
-    A device: `handshake.check_time`, its row, `handshake.verify_device` for this host, then its nonce is stored. A pool
-    worker: the hash of its credential is known."""
+    For a device this checks the clock, the device's row, the signature for this host, and the nonce. For a pool runner
+    it looks up the hash of the secret.
+    """
 
     connection: int
     hello: Hello
@@ -356,7 +371,7 @@ class Authenticate:
 
 @dataclass(frozen=True, slots=True)
 class Announce:
-    """Store: tell the other replicas again that this runner is connected here, since the hello of this order."""
+    """Store: notify the other replicas again that this runner is connected here, with the `order` of its hello."""
 
     runner_id: str
     order: int
@@ -364,8 +379,10 @@ class Announce:
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """Store: this runner is connected here, with these capabilities; or, None, it is not any more. For its row, the
-    audit and the figures."""
+    """Store: record that a runner connected or, if `capabilities` is None, disconnected.
+
+    Updates the device's row, the audit trail and the log.
+    """
 
     connection: int
     identity: Identity
@@ -375,7 +392,7 @@ class Seen:
 
 @dataclass(frozen=True, slots=True)
 class CheckHeld:
-    """Store: which of these leases are this runner's still? Renew those. `Kept` follows."""
+    """Store: renew those of these leases that the runner still holds. `Kept` follows."""
 
     connection: int
     identity: Identity
@@ -384,11 +401,11 @@ class CheckHeld:
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """Store: lease up to `slots` jobs for this runner, with their sessions; 45 seconds. `Claimed` follows, always: it
-    is empty if the database does not answer.
+    """Store: lease up to `slots` jobs to this runner for 45 seconds, and open their sessions.
 
-    `target` and `org_id` bound what may be claimed (org None: any), `capabilities` what fits, and `without` are jobs
-    that it declined lately."""
+    `Claimed` always follows, and is empty if the database is unavailable. Jobs must match `target`, `org_id` (any if
+    None) and `capabilities`. `without` lists the jobs that the runner declined recently.
+    """
 
     connection: int
     identity: Identity
@@ -401,14 +418,14 @@ class Claim:
 
 @dataclass(frozen=True, slots=True)
 class StoreAccept:
-    """Store: the job runs. `LeaseLost` follows if the lease is over."""
+    """Store: mark the job as running. `LeaseLost` follows if the lease is not valid any more."""
 
     lease: Lease
 
 
 @dataclass(frozen=True, slots=True)
 class Release:
-    """Store: the job is queued again, no try counts, its session closes."""
+    """Store: requeue the job without using up a try, and close its session."""
 
     lease: Lease
     runner_id: str
@@ -417,7 +434,7 @@ class Release:
 
 @dataclass(frozen=True, slots=True)
 class Renew:
-    """Store: 45 seconds more for these leases. `Renewed` follows, always."""
+    """Store: renew these leases for 45 seconds. `Renewed` always follows."""
 
     connection: int
     leases: tuple[Lease, ...]
@@ -425,7 +442,7 @@ class Renew:
 
 @dataclass(frozen=True, slots=True)
 class NoteProgress:
-    """Store: what people see of a running job. Its texts are the runner's: claims, and not free of anything odd."""
+    """Store: save a running job's progress for display. The texts come from the runner and are untrusted."""
 
     lease: Lease
     progress: Progress
@@ -433,7 +450,7 @@ class NoteProgress:
 
 @dataclass(frozen=True, slots=True)
 class Succeed:
-    """Store: the job is done and its session closed. `claims` is what the runner says, for information only."""
+    """Store: mark the job as done and close its session. `claims` is the runner's unverified result."""
 
     lease: Lease
     claims: JsonObject | None = None
@@ -441,7 +458,7 @@ class Succeed:
 
 @dataclass(frozen=True, slots=True)
 class FailJob:
-    """Store: the job failed. `failure_class` counts, `claimed_class` is what the runner said."""
+    """Store: mark the job as failed. `failure_class` is authoritative; `claimed_class` is the runner's opinion."""
 
     lease: Lease
     failure_class: str
@@ -453,15 +470,14 @@ class FailJob:
 
 @dataclass(frozen=True, slots=True)
 class EndCancelled:
-    """Store: the job is cancelled: the runner said so, or its grace is over."""
+    """Store: mark the job as cancelled, because the runner confirmed it or the grace period ended."""
 
     lease: Lease
 
 
 @dataclass(frozen=True, slots=True)
 class Expire:
-    """Store: treat this lease as one that ran out: a one-shot job is queued again while tries are left, a session
-    expires."""
+    """Store: treat the lease as expired. A one-shot job with tries left is requeued; a session job expires."""
 
     lease: Lease
     reason: str
@@ -469,7 +485,7 @@ class Expire:
 
 @dataclass(frozen=True, slots=True)
 class AnswerOp:
-    """Internal API: 200 with what the runner said."""
+    """Internal API: respond with status 200 and the runner's result or error."""
 
     ask: int
     op_id: str
@@ -479,7 +495,7 @@ class AnswerOp:
 
 @dataclass(frozen=True, slots=True)
 class RefuseOp:
-    """Internal API: this status with this code, and the reason in words."""
+    """Internal API: respond with this error status, code and reason."""
 
     ask: int
     status: int
@@ -489,9 +505,11 @@ class RefuseOp:
 
 @dataclass(frozen=True, slots=True)
 class SeekOp:
-    """Internal API: the session is not here. By its row: 404 if there is none, 410 if it is closed or names this
-    replica, else forward it once, with this op id, to the replica that the row names. A request that was forwarded
-    already is not forwarded again."""
+    """Internal API: the session is not on this replica, so look up its row.
+
+    Respond 404 if there is none, and 410 if it is closed or names this replica. Otherwise forward the request, with
+    this op id, to the owning replica. A request is forwarded at most once.
+    """
 
     ask: int
     op_id: str

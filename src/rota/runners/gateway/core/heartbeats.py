@@ -1,10 +1,8 @@
-"""The heartbeats of runners, as a replica of the gateway answers them: which leases go on. Pure.
+"""Answers runners' heartbeats by renewing their leases.
 
-A heartbeat is answered when the database has renewed what it lists, and one after the other, so that answers keep
-their order. Where the database does not answer, the runner hears nothing about those leases, and its own deadline
-counts.
-
-Spec: runners, "Job lifecycle, leases and fencing".
+A heartbeat is answered after the database has renewed its leases. A connection's heartbeats are handled one at a time,
+so the answers stay in order. If the database is unavailable, the answer omits those leases and the runner's own
+deadline applies.
 """
 
 from typing import Final
@@ -18,17 +16,11 @@ from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.state import Phase, RunnerConnection
 
 BEATS_MAX: Final = 4
-"""Heartbeats that wait for the database; a runner that sends more is answered on the next."""
+"""The most heartbeats per connection that wait for the database. Further ones are dropped."""
 
 
 class Heartbeats:
-    """What heartbeats ask, and their answers.
-
-    Args:
-        out: where commands go.
-        links: all connections.
-        jobs: those that are live.
-    """
+    """Renews the leases listed in heartbeats and sends the answers."""
 
     def __init__(self, out: Outbox, links: Connections, jobs: LiveJobs) -> None:
         self._out = out
@@ -36,7 +28,7 @@ class Heartbeats:
         self._jobs = jobs
 
     def beat(self, link: RunnerConnection, beat: messages.RunnerHeartbeat) -> None:
-        """A runner says what it runs and how many slots are free."""
+        """Records the runner's free slots and queues the renewal of its leases."""
         listed = {held.job_id for held in beat.running}
         link.reported = beat.free_slots - sum(job_id not in listed for job_id in link.jobs)
         self._links.registry.place(link)
@@ -47,7 +39,7 @@ class Heartbeats:
             self._renew(link)
 
     def renewed(self, event: events.Renewed) -> None:
-        """The database has said which leases go on, or has not answered."""
+        """Answers the oldest pending heartbeat with the result of its renewal."""
         link = self._links.waiting(event.connection, Phase.OPEN)
         if link is None or not link.beats:
             return
@@ -56,7 +48,7 @@ class Heartbeats:
         self._renew(link)
 
     def _renew(self, link: RunnerConnection) -> None:
-        """Asks for the leases of the oldest heartbeat that waits."""
+        """Requests the renewal for the oldest pending heartbeat. Answers it at once if it has no valid lease."""
         while link.beats:
             valid = tuple(lease for lease in _leases(link.beats[0]) if _holds(link, lease))
             if valid:

@@ -1,9 +1,7 @@
-"""The leased jobs that are live at one replica of the gateway: by id, by session and by runner. Pure.
+"""The live jobs of a replica, indexed by job id, session and runner.
 
-A job is live from the moment it is dealt, or its runner comes back with it, until it is forgotten: because it ended, or
-because its lease is over or elsewhere. Each way in and out is one method here, so that no index outlives its job.
-
-Spec: runners, "Job lifecycle, leases and fencing".
+A job is live from when it is assigned or resumed until it ends, or its lease expires or moves to another replica. Jobs
+are only added by `enter` and removed by `forget`, so the indexes stay consistent.
 """
 
 from collections import OrderedDict
@@ -22,19 +20,11 @@ from rota.runners.gateway.core.timers import Timers
 from rota.runners.messages import LEASE_S
 
 ENDED_MAX: Final = 4096
-"""Jobs that ended here and are remembered, so that what crosses their end on its way is not answered."""
+"""How many ended leases are remembered, so that a late message about one does not trigger a `cancel`."""
 
 
 class LiveJobs:
-    """All jobs that are live here.
-
-    Args:
-        out: where commands go.
-        links: all connections.
-        timers: of the whole replica.
-        ops: who waits for the ops of sessions.
-        lines: which hear that there may be work again.
-    """
+    """The jobs that are live on this replica."""
 
     def __init__(
         self, out: Outbox, links: Connections, timers: Timers[TimerKey], ops: Ops, lines: ClaimCoalescer
@@ -50,24 +40,24 @@ class LiveJobs:
         self._ended: OrderedDict[Lease, None] = OrderedDict()
 
     def of(self, lease: Lease) -> LiveJob | None:
-        """The job, if it is live here under this very epoch (I3)."""
+        """Returns the job if it is live with exactly this epoch."""
         live = self.by_id.get(lease.job_id)
         return live if live is not None and live.job.lease == lease else None
 
     def of_session(self, session_id: str) -> LiveJob | None:
-        """The job of a session."""
+        """Returns the job of a session."""
         return self._sessions.get(session_id)
 
     def of_runner(self, runner_id: str) -> list[LiveJob]:
-        """The jobs of a runner, whether it is connected or not."""
+        """Returns a runner's jobs, whether or not it is connected."""
         return list(self._of_runner.get(runner_id, {}).values())
 
     def has_ended(self, lease: Lease) -> bool:
-        """Whether its runner has ended it here, not long ago."""
+        """Returns whether the runner recently ended this lease on this replica."""
         return lease in self._ended
 
     def enter(self, link: RunnerConnection, job: Job, state: State) -> LiveJob:
-        """The job is live from now on, for the runner of this link."""
+        """Adds a job for the runner of this connection."""
         gate = OpGate(self._out.now - job.age_s + job.timeout_s, float(job.limits.idle_timeout_sec), self._out.now)
         live = LiveJob(job, runner_id_of(link), None, state, gate, self._out.now + LEASE_S)
         self.by_id[job.lease.job_id] = live
@@ -76,7 +66,7 @@ class LiveJobs:
         return live
 
     def attach(self, link: RunnerConnection, live: LiveJob) -> None:
-        """The runner of the job is at this link; its op is to be sent there again."""
+        """Binds a job to its runner's connection, and marks its op in flight for resending."""
         if live.link is not None and live.link is not link:
             live.link.jobs.pop(live.job.lease.job_id, None)
         live.link = link
@@ -86,11 +76,11 @@ class LiveJobs:
             live.gate.op.sent = False
 
     def renewed(self, live: LiveJob) -> None:
-        """Its lease begins anew."""
+        """Restarts the local timeout of the job's lease."""
         live.leased_until = self._out.now + LEASE_S
 
     def watch(self, live: LiveJob) -> None:
-        """Looks at the job again when something of it may be over; call it after each change."""
+        """Sets the job's timer to its earliest deadline. Call this after every change to the job."""
         times = [live.leased_until]
         if live.answer_by is not None:
             times.append(live.answer_by)
@@ -101,13 +91,16 @@ class LiveJobs:
         self._timers.set(("job", live.job.lease.job_id), min(times))
 
     def forget(self, live: LiveJob, reason: str, *, by_runner: bool = False) -> None:
-        """The job is not live here any more. What its own runner ended, it need not be told about."""
+        """Removes a job and fails the requests that wait for its op.
+
+        `by_runner` means that the runner ended the job itself, and so needs no `cancel` in reply to late messages.
+        """
         self._ops.release(live, 410, "session_lost", reason)
         job = live.job
         self.by_id.pop(job.lease.job_id, None)
         self._sessions.pop(job.session_id, None)
-        own = self._of_runner.get(live.runner_id)
-        if own is not None and own.pop(job.lease.job_id, None) is not None and not own:
+        runner_jobs = self._of_runner.get(live.runner_id)
+        if runner_jobs is not None and runner_jobs.pop(job.lease.job_id, None) is not None and not runner_jobs:
             del self._of_runner[live.runner_id]
         self._lines.stir()
         self._timers.drop(("job", job.lease.job_id))
@@ -120,7 +113,7 @@ class LiveJobs:
             self._ended.popitem(last=False)
 
     def tell_and_forget(self, live: LiveJob, cancel: CancelReason | None, reason: str) -> None:
-        """Tells its runner to stop it, unless it knows, and forgets it; the slot is free again."""
+        """Removes a job and frees its slot. Sends the runner a `cancel` if a reason for one is given."""
         link = live.link
         if cancel is not None and link is not None:
             self._out.cancel(link, live.job.lease.job_id, cancel)
@@ -129,11 +122,11 @@ class LiveJobs:
             self._links.registry.place(link)
 
     def expire(self, live: LiveJob, reason: str, cancel: CancelReason | None = None) -> None:
-        """Ends the job as one whose lease ran out."""
+        """Ends the job as if its lease had expired."""
         self._out.say(events.Expire(live.job.lease, reason))
         self.tell_and_forget(live, cancel, reason)
 
 
 def runner_id_of(link: RunnerConnection) -> str:
-    """Whose link it is; empty before its hello was found good."""
+    """Returns the connection's runner id, or an empty string before authentication."""
     return "" if link.identity is None else link.identity.runner_id

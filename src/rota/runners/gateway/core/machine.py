@@ -1,12 +1,11 @@
-"""One replica of the gateway without its sockets and its database: events in, commands out. Pure.
+"""The gateway's state machine: events in, commands out, and no I/O.
 
-A connection says hello, is checked, is welcomed; then it is dealt jobs for its free slots, and ops for its sessions.
-The database decides every lease: this machine only asks, and believes itself less. A job outlives its connection for as
-long as its lease does, so that its runner can come back. Here stands which part answers to which event; the rules are
-in those parts, from the lowest: `gateway_outgoing`, `_links`, `_ops`, `_jobs`; then `_admission`, `_beats`, `_dealing`,
-`_reports` and `_ends`.
+A runner sends a hello, is authenticated and welcomed, and then receives jobs for its free slots and ops for its
+sessions. The database is the authority on every lease. A job stays live until its lease expires, even without a
+connection, so that its runner can reconnect.
 
-Spec: runners, "Connection handshake and authentication", "Job lifecycle, leases and fencing", "Session ops".
+This module only routes events to the components. `outbox`, `connections`, `ops` and `jobs` hold the shared state;
+`admission`, `heartbeats`, `assignment`, `reports` and `termination` build on them.
 """
 
 from collections.abc import Callable, Mapping
@@ -35,12 +34,12 @@ from rota.runners.token import TokenKeys
 
 
 class Gateway:
-    """The whole state of one replica.
+    """The complete state of one replica.
 
     Args:
-        rules: what it is told.
-        keys: for job tokens, the same on all replicas.
-        random: for the ids of messages and ops.
+        rules: The replica's configuration.
+        keys: The keys for job tokens, which must be the same on all replicas.
+        random: The source of message and op ids.
     """
 
     def __init__(self, rules: Rules, keys: TokenKeys, random: Random) -> None:
@@ -53,10 +52,10 @@ class Gateway:
         self._ops = ops = Ops(out)
         self._jobs = jobs = LiveJobs(out, links, self._timers, ops, lines)
         self._admission = admission = Admission(rules, out, links, ops, jobs)
-        self._beats = beats = Heartbeats(out, links, jobs)
+        self._heartbeats = beats = Heartbeats(out, links, jobs)
         self._dealing = dealing = Assignment(out, links, jobs, lines, keys)
         self._reports = Reports(out, links, ops, jobs, dealing=dealing, keys=keys)
-        self._ends = ends = Termination(out, links, ops, jobs, dealing)
+        self._termination = termination = Termination(out, links, ops, jobs, dealing)
         self._handlers: Mapping[type, Callable[[Any], None]] = MappingProxyType(
             {
                 events.Opened: links.opened, events.BytesReceived: links.heard, events.Lost: links.lost,
@@ -64,15 +63,15 @@ class Gateway:
                 events.Verified: admission.verified, events.Refused: admission.refused, events.Kept: admission.kept,
                 events.Elsewhere: admission.elsewhere, events.Listening: admission.listening,
                 events.Demand: dealing.demand, events.Claimed: dealing.claimed, events.Renewed: beats.renewed,
-                events.Unsendable: ends.unsendable, events.LeaseLost: ends.lease_lost,
-                events.RunnerReconnectedElsewhere: ends.moved,
-                events.CancelJob: ends.cancelled, events.JobEnded: ends.ended,
-                events.Revoked: ends.revoked, events.Forbidden: ends.forbidden,
-                events.OpRequested: self._op_asked, events.OpRequestAbandoned: ops.ask_gone,
+                events.Unsendable: termination.unsendable, events.LeaseLost: termination.lease_lost,
+                events.RunnerReconnectedElsewhere: termination.moved,
+                events.CancelJob: termination.cancelled, events.JobEnded: termination.ended,
+                events.Revoked: termination.revoked, events.Forbidden: termination.forbidden,
+                events.OpRequested: self._op_requested, events.OpRequestAbandoned: ops.ask_gone,
                 events.Drain: links.drain, events.Stop: self._stop, events.Tick: self._tick,
             }
         )  # fmt: skip
-        self._answers: Mapping[type, Callable[[RunnerConnection, Any], None]] = MappingProxyType(
+        self._message_handlers: Mapping[type, Callable[[RunnerConnection, Any], None]] = MappingProxyType(
             {
                 messages.RunnerHeartbeat: beats.beat, messages.Ready: dealing.ready,
                 messages.Drain: self._runner_drains, messages.Bye: self._bye,
@@ -81,34 +80,32 @@ class Gateway:
 
     @property
     def jobs(self) -> Mapping[str, LiveJob]:
-        """The jobs that are live here, by id."""
+        """The live jobs, by id."""
         return self._jobs.by_id
 
     @property
     def draining(self) -> events.Drain | None:
-        """What the runners were told of the end of this replica, if they were."""
+        """The event that started the drain, or None if the replica is not draining."""
         return self._links.draining
 
     def handle(self, event: Event, now: float, wall: float) -> list[Command]:
-        """Takes what happened.
+        """Handles one event and returns the commands to execute, in order.
 
         Args:
-            event: in the order in which it happened.
-            now: seconds of a clock that never steps, not less than before.
-            wall: seconds since 1970, for times that runners read and for the ends of tokens.
-
-        Returns: what to do, in this order.
+            event: The next event.
+            now: The time of a monotonic clock, in seconds.
+            wall: The Unix time, for timestamps in messages and for token expiry.
         """
         self._out.begin(now, wall)
         self._handlers[type(event)](event)
         return self._out.take()
 
     def next_at(self) -> float | None:
-        """When to say `Tick` next; None: not before something happens."""
+        """Returns when the next `Tick` is needed, or None if no deadline is pending."""
         return self._timers.next_at()
 
     def live(self, session_id: str) -> LiveJob | None:
-        """The live job of a session, for views and figures."""
+        """Returns the live job of a session, if it is on this replica."""
         return self._jobs.of_session(session_id)
 
     def _received(self, event: events.Received) -> None:
@@ -125,7 +122,7 @@ class Gateway:
         elif isinstance(message, OfJob):
             self._reports.take(link, event.frame, message)
         else:
-            self._answers[type(message)](link, message)
+            self._message_handlers[type(message)](link, message)
 
     def _garbled(self, event: events.Garbled) -> None:
         link = self._links.alive(event.connection)
@@ -144,12 +141,12 @@ class Gateway:
         self.registry.place(link)
 
     def _bye(self, link: RunnerConnection, _message: messages.Bye) -> None:
-        if link.draining:  # it said that it ends, so nobody will come back for its jobs
+        if link.draining:  # the runner is shutting down and will not come back for its jobs
             for live in list(link.jobs.values()):
                 self._jobs.expire(live, "the runner ended")
         self._links.end(link, CloseCode.NORMAL, "goodbye")
 
-    def _op_asked(self, event: events.OpRequested) -> None:
+    def _op_requested(self, event: events.OpRequested) -> None:
         live = self._jobs.of_session(event.session_id)
         if self._ops.ask(event, live) and live is not None:
             self._jobs.watch(live)
@@ -163,6 +160,6 @@ class Gateway:
     def _tick(self, _event: events.Tick) -> None:
         for kind, key in self._timers.due(self._out.now):
             if kind == "job":
-                self._ends.due(str(key))
+                self._termination.due(str(key))
             else:
                 self._links.due(kind, int(key))

@@ -1,10 +1,6 @@
-"""One session, as each side keeps it. Pure.
+"""The gateway's state for one session: the op in flight, the requests that wait for it, and the timeouts.
 
-`OpGate` is the gateway's: one op in flight, who waits for it, and when the session is over because nobody used it or
-its time is up. `OpLog` is the runner's: which ops were asked already, so that a repeat is answered and never carried
-out again (I3 guards the epochs, this guards the ops within one).
-
-Spec: runners, "Job types", "Idempotency".
+The runner's counterpart is `rota.runners.agent.op_cache`, which ensures that a repeated op is not executed twice.
 """
 
 from dataclasses import dataclass, field
@@ -13,24 +9,24 @@ from typing import Final
 from rota.runners.messages import JsonObject
 
 WAITERS_MAX: Final = 16
-"""Requests that wait for one op: the first, and its repeats."""
+"""The most requests that may wait for one op: the first request and its retries."""
 TIMEOUT_S_DEFAULT: Final = 14_400
 IDLE_TIMEOUT_S_DEFAULT: Final = 1_800
 OP_MARGIN_S: Final = 5.0
-"""How much longer than an op's time the gateway waits, so that the runner's own `timeout` arrives."""
+"""How much longer than an op's timeout the gateway waits, so that the runner's own `timeout` error arrives first."""
 
 
 @dataclass(slots=True)
 class InFlight:
-    """The op that a session is at.
+    """The op that a session is executing.
 
     Attributes:
-        op_id: its id.
-        op: its name.
-        args: its arguments, kept until it is answered: a runner that comes back is asked again.
-        timeout_s: how long it may take.
-        waiters: who waits for it, and until when.
-        sent: whether it was sent on the connection that the runner has now.
+        op_id: The op's id.
+        op: The op's name.
+        args: The arguments. They are kept until the answer arrives, to be resent if the runner reconnects.
+        timeout_s: The op's timeout.
+        waiters: The deadline of each waiting request, by request id.
+        sent: Whether the op was sent on the runner's current connection.
     """
 
     op_id: str
@@ -43,12 +39,12 @@ class InFlight:
 
 @dataclass(slots=True)
 class OpGate:
-    """A session's ops, at the gateway.
+    """Allows one op at a time in a session, and tracks the session's timeouts.
 
-    Args:
-        ends_at: when its time is up.
-        idle_s: how long it may be without an op.
-        used_at: when the last op began or ended.
+    Attributes:
+        ends_at: When the session times out.
+        idle_s: The longest time without an op.
+        used_at: When the last op started or finished.
     """
 
     ends_at: float
@@ -57,10 +53,7 @@ class OpGate:
     op: InFlight | None = None
 
     def ask(self, waiter: int, *, op_id: str, op: str, args: JsonObject, timeout_s: int, now: float) -> str | None:
-        """Takes an op, or another wait for the one that is in flight.
-
-        Returns: None if it was taken; else why not: the code that the engine reads.
-        """
+        """Starts an op, or adds a waiter if the same op is in flight. Returns an error code, or None on success."""
         until = now + timeout_s + OP_MARGIN_S
         if self.op is None:
             self.op = InFlight(op_id, op, args, timeout_s, {waiter: until})
@@ -72,14 +65,14 @@ class OpGate:
         return None
 
     def answered(self, op_id: str, now: float) -> InFlight | None:
-        """Takes an answer: the op that it is for, or None if that is not in flight."""
+        """Finishes and returns the op with this id. Returns None if it is not in flight."""
         if self.op is None or self.op.op_id != op_id:
             return None
         op, self.op, self.used_at = self.op, None, now
         return op
 
     def overdue(self, now: float) -> list[int]:
-        """The waiters whose time is up; they wait no longer. The op is still in flight."""
+        """Removes and returns the waiters whose deadline has passed. The op stays in flight."""
         if self.op is None:
             return []
         over = [waiter for waiter, until in self.op.waiters.items() if until <= now]
@@ -88,7 +81,7 @@ class OpGate:
         return over
 
     def over(self, now: float) -> str | None:
-        """Why the session must end now: `session_timeout` or `session_idle`; None if it need not."""
+        """Returns `session_timeout` or `session_idle` if the session must end, and otherwise None."""
         if now >= self.ends_at:
             return "session_timeout"
         if self.op is None and now >= self.used_at + self.idle_s:
@@ -96,7 +89,7 @@ class OpGate:
         return None
 
     def next_at(self) -> float:
-        """When something of this may be over next."""
+        """Returns the earliest deadline of the session and its waiters."""
         times = [self.ends_at]
         if self.op is None:
             times.append(self.used_at + self.idle_s)

@@ -1,7 +1,7 @@
-"""What one replica of the gateway says to one event, and the time at which it happened. Pure.
+"""Collects the commands that one event produces, and holds that event's time.
 
-All parts of the machine write into one `Outbox`, so that commands leave in the order in which the rules gave them.
-It makes the ids of frames and of ops from the machine's random source, and keeps nothing from one event to the next.
+All components of the state machine share one `Outbox`, so commands are returned in the order in which they were
+emitted. It also generates frame and op ids from the machine's random source.
 """
 
 from dataclasses import dataclass, field
@@ -16,16 +16,16 @@ from rota.runners.gateway.core.events import Command
 from rota.runners.gateway.core.state import RunnerConnection
 
 GRACE_S: Final = 10
-"""For a runner to end what was cancelled."""
+"""How long a runner may take to stop a cancelled job."""
 
 
 @dataclass(slots=True)
 class Outbox:
-    """The commands of one event.
+    """The commands of the current event.
 
     Attributes:
-        now: seconds of a clock that never steps.
-        wall: seconds since 1970.
+        now: The event's time on a monotonic clock, in seconds.
+        wall: The event's Unix time.
     """
 
     _random: Random
@@ -34,16 +34,16 @@ class Outbox:
     _commands: list[Command] = field(default_factory=list)
 
     def begin(self, now: float, wall: float) -> None:
-        """The next event happens now."""
+        """Sets the time of the next event."""
         self.now, self.wall = now, wall
 
     def take(self) -> list[Command]:
-        """All that was said to this event."""
+        """Returns and clears the collected commands."""
         commands, self._commands = self._commands, []
         return commands
 
     def say(self, command: Command) -> None:
-        """One command more."""
+        """Adds a command."""
         self._commands.append(command)
 
     def send(
@@ -53,7 +53,7 @@ class Outbox:
         job_id: str | None = None,
         session_id: str | None = None,
     ) -> None:
-        """A frame to a runner."""
+        """Adds a command that sends a message to a runner."""
         self.say(events.Send(link.number, Frame(self.new_id(), message, job_id, session_id)))
 
     def cancel(self, link: RunnerConnection, job_id: str, reason: str) -> None:
@@ -61,9 +61,9 @@ class Outbox:
         self.send(link, messages.Cancel(reason=reason, grace_sec=GRACE_S), job_id)
 
     def grace_ends_at(self) -> float:
-        """Until when a runner that is told now may take to stop."""
+        """Returns the end of the grace period for a job that is cancelled at this moment."""
         return self.now + GRACE_S
 
     def new_id(self) -> str:
-        """An id for a frame or an op."""
+        """Returns a random id for a frame or an op."""
         return str(UUID(int=self._random.getrandbits(128), version=4))

@@ -1,9 +1,7 @@
-"""What a runner reports about a job, and what a replica of the gateway makes of it. Pure.
+"""Handles a runner's messages about a job: accept, reject, progress, op.response, complete and fail.
 
-A report counts if the job is live on its very connection, under the epoch and with the token that it was given (I3);
-else the runner is told to stop. What it says of its success is a claim: the verifier judges the output (I11).
-
-Spec: runners, "Job lifecycle, leases and fencing", "Session ops".
+A message is accepted only if the job is live on that connection with the same epoch and a valid token (fencing).
+Otherwise the runner is told to stop the job. A report of success is not trusted: the engine verifies the output.
 """
 
 from collections.abc import Callable, Mapping
@@ -29,16 +27,7 @@ PROGRESS_EVERY_S: Final = 1.0
 
 
 class Reports:
-    """The answers of runners about their jobs.
-
-    Args:
-        out: where commands go.
-        links: all connections.
-        ops: who waits for the ops of sessions.
-        jobs: those that are live.
-        dealing: takes back what was declined.
-        keys: for job tokens.
-    """
+    """Authorises a runner's messages about jobs and turns them into commands."""
 
     def __init__(
         self, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs, *, dealing: Assignment, keys: TokenKeys
@@ -57,25 +46,25 @@ class Reports:
         )  # fmt: skip
 
     def take(self, link: RunnerConnection, frame: Frame, message: OfJob) -> None:
-        """A message about a job; it counts, or its runner is told to stop."""
-        assert frame.job_id is not None  # its type needs one
+        """Handles a message about a job, or sends `cancel` if the runner does not hold the lease."""
+        assert frame.job_id is not None  # the decoder requires it for these message types
         live = link.jobs.get(frame.job_id)
         lease = Lease(frame.job_id, message.lease_epoch)
-        if live is None or live.job.lease != lease or not self._proves(live, message.job_token):
+        if live is None or live.job.lease != lease or not self._token_is_valid(live, message.job_token):
             if not self._jobs.has_ended(lease):
                 self._out.cancel(link, frame.job_id, CancelReason.LEASE_LOST)
         elif not isinstance(message, messages.OpResponse) or frame.session_id == live.job.session_id:
             self._handlers[type(message)](link, live, message)
 
     def unreadable(self, link: RunnerConnection, event: events.Garbled) -> None:
-        """Its answer to an op is no message: whoever waits hears so, and does not wait for what can never come."""
+        """Fails the op in flight after an invalid `op.response`, so that the engine does not wait for a timeout."""
         live = link.jobs.get(event.job_id or "")
         if live is None or live.state is not State.RUNNING:
             return
         self._ops.unreadable(live, messages.OpError(code=event.code, message=event.reason, retryable=False))
         self._jobs.watch(live)
 
-    def _proves(self, live: LiveJob, token: str) -> bool:
+    def _token_is_valid(self, live: LiveJob, token: str) -> bool:
         if live.token is not None and live.token[0] == token:
             return live.token[1] > self._out.wall
         claims = self._keys.read(token, wall=self._out.wall)
@@ -90,7 +79,7 @@ class Reports:
         return True
 
     def _accept(self, link: RunnerConnection, live: LiveJob, _message: messages.Accept) -> None:
-        if live.state is State.CANCELLING:  # it said so before it heard of the cancel, or it does not know of it
+        if live.state is State.CANCELLING:  # the accept crossed our cancel, or the runner missed the cancel
             self._out.cancel(link, live.job.lease.job_id, live.cancel_reason)
         if live.state is not State.OFFERED:
             return
@@ -100,7 +89,7 @@ class Reports:
         self._ops.send(live)
 
     def _reject(self, link: RunnerConnection, live: LiveJob, message: messages.Reject) -> None:
-        if live.state is State.CANCELLING:  # the two have crossed: there is nothing to stop
+        if live.state is State.CANCELLING:  # the reject crossed our cancel, so there is nothing to stop
             self._out.say(events.EndCancelled(live.job.lease))
             self._jobs.forget(live, "the job was cancelled", by_runner=True)
             self._links.registry.place(link)
@@ -108,7 +97,7 @@ class Reports:
             return
         self._dealing.decline(link, live, message.reason, for_good=refuses(message.reason))
         if not refuses(message.reason):
-            link.reported = 0  # it will say when it has room again
+            link.reported = 0  # the runner sends `ready` when it has a free slot again
         self._links.registry.place(link)
 
     def _progress(self, _link: RunnerConnection, live: LiveJob, message: messages.Progress) -> None:
@@ -141,7 +130,7 @@ class Reports:
                     FailureClass.RUNNER,
                     "",
                     "unknown_outcome",
-                    f"the runner said {message.outcome}",
+                    f"the runner reported the outcome {message.outcome}",
                     retryable=False,
                 )
             )
@@ -152,11 +141,11 @@ class Reports:
         if live.state is State.CANCELLING:
             self._out.say(events.EndCancelled(lease))
         else:
-            counts = failure_class(message.failure_class)
+            recorded_class = failure_class(message.failure_class)
             self._out.say(
                 events.FailJob(
-                    lease, counts, message.failure_class, message.code, message.message,
-                    retryable=message.retryable and counts is not FailureClass.INPUT,
+                    lease, recorded_class, message.failure_class, message.code, message.message,
+                    retryable=message.retryable and recorded_class is not FailureClass.INPUT,
                 )
             )  # fmt: skip
         self._jobs.forget(live, "the job failed", by_runner=True)

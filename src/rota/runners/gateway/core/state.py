@@ -1,10 +1,6 @@
-"""What one replica of the gateway knows of its connections and of the jobs on them. Pure data.
+"""The data that a replica keeps about its connections and their jobs.
 
-`RunnerConnection` is a connection, `LiveJob` a leased job whose runner is, or lately was, connected here. Which links
-could take a job
-is kept in `Registry`, so that a queued job finds one without a look at all of them.
-
-Spec: runners, "Routing and targets", "Scaling signal".
+`Registry` indexes the connections that have a free slot, so that a queued job finds a runner without a scan.
 """
 
 from collections import OrderedDict, deque
@@ -20,21 +16,21 @@ from rota.runners.matching import RunnerKind, Target, offered, target_of
 from rota.runners.messages import Capabilities, Hello, RunnerHeartbeat
 
 SLOTS_MAX: Final = 256
-"""Slots of one runner that count, whatever it claims."""
+"""The most slots that a runner is credited with, whatever it reports."""
 
 
 class Phase(Enum):
-    """How far a connection is."""
+    """The phase of a connection."""
 
-    HELLO = "hello"  # nothing was said yet
-    CHECKING = "checking"  # its hello is looked at
-    HOLDING = "holding"  # the jobs that it still holds are looked at
-    OPEN = "open"  # it was welcomed
-    CLOSING = "closing"  # nothing that comes counts any more
+    HELLO = "hello"  # waiting for the hello
+    CHECKING = "checking"  # authenticating the hello
+    HOLDING = "holding"  # checking the leases that the hello listed
+    OPEN = "open"  # welcomed
+    CLOSING = "closing"  # further frames are ignored
 
 
 class State(Enum):
-    """How far a leased job is."""
+    """The state of a live job."""
 
     OFFERED = "offered"
     RUNNING = "running"
@@ -43,21 +39,21 @@ class State(Enum):
 
 @dataclass(slots=True, eq=False)
 class LiveJob:
-    """One leased job.
+    """A leased job whose runner is, or recently was, connected to this replica.
 
     Attributes:
-        job: what the store told.
-        runner_id: whose it is.
-        link: the connection of its runner, if it has one here.
-        state: how far it is.
-        gate: its session's ops.
-        leased_until: when its lease is over at the latest, by this replica's clock.
-        answer_by: when an offer is over, or a cancel's grace.
-        progress_at: when progress was last stored.
-        cancel_reason: why it is cancelled, if it is.
-        returned_at: when it last let its runner in past the ramp.
-        left_at: when its runner's last connection here ended.
-        token: the last token that was found good, and its end: most messages show the same.
+        job: The job as the store returned it.
+        runner_id: The runner that holds the lease.
+        conn: The runner's connection, if it is connected to this replica.
+        state: The job's state.
+        gate: The session's op in flight and its timeouts.
+        leased_until: The latest time at which the lease expires, on this replica's clock.
+        answer_by: The deadline for answering an offer or a cancel.
+        progress_at: The earliest time at which progress is stored again.
+        cancel_reason: The reason, if the job is being cancelled.
+        returned_at: When this job last let its runner bypass the rate limit.
+        left_at: When the runner's last connection to this replica closed.
+        token: The last valid token and its expiry, cached because most messages repeat it.
     """
 
     job: Job
@@ -76,7 +72,7 @@ class LiveJob:
 
 @dataclass(slots=True, eq=False)
 class RunnerConnection:
-    """One connection."""
+    """The state of one runner's connection."""
 
     number: int
     host: str
@@ -86,44 +82,44 @@ class RunnerConnection:
     identity: Identity | None = None
     version: str = ""
     reported: int = 0
-    """Free slots, as the runner said last, less what was assigned since."""
+    """The free slots that the runner last reported, minus the jobs assigned since."""
     draining: bool = False
     outdated: bool = False
     claiming: int = 0
-    """Slots for which a claim is under way."""
+    """The number of slots for which a claim is in flight."""
     claim_again: bool = False
     claimed_at: tuple[int, int] = (0, 0)
-    """What the gateway had heard of new work when the claim was made: of any, and of queued jobs."""
+    """The `generation` and `demands` of the `ClaimCoalescer` when that claim started."""
     barred: set[str] = field(default_factory=set)
-    """Devices and organisations that were barred while its hello was looked at: what was read of them may be older."""
+    """Devices and organisations blocked during authentication, whose database read may be stale."""
     order: int = 0
-    """Of its hello, among all that any replica found good."""
+    """The position of this connection's hello among the successful hellos of all replicas."""
     elsewhere: dict[str, int] = field(default_factory=dict)
-    """Hellos that other replicas found good while its own was looked at: the order of the last, by runner."""
+    """The latest `order` of each runner that connected to another replica during authentication."""
     jobs: dict[str, LiveJob] = field(default_factory=dict)
     beats: deque[RunnerHeartbeat] = field(default_factory=deque)
     declined: OrderedDict[str, float] = field(default_factory=OrderedDict)
-    """Jobs that it declined, and until when they are not offered again."""
+    """The jobs that the runner declined, and until when each is withheld from it."""
 
     @property
     def capabilities(self) -> Capabilities:
-        """What it says it can do; only after its hello."""
+        """The capabilities from the hello. Not available before the hello."""
         assert self.hello is not None
         return self.hello.capabilities
 
     @property
     def slots(self) -> int:
-        """How many jobs it may hold."""
+        """The most jobs that the runner may hold."""
         return min(SLOTS_MAX, self.capabilities.slots)
 
     @property
     def could_work(self) -> bool:
-        """Whether it takes jobs at all."""
+        """Whether the runner may be given jobs, regardless of its free slots."""
         return self.phase is Phase.OPEN and not self.draining and not self.outdated and bool(offered(self.capabilities))
 
     @property
     def free(self) -> int:
-        """How many jobs it could be given now."""
+        """The number of jobs that the runner can be given at this moment."""
         if not self.could_work:
             return 0
         return max(0, min(self.reported, self.slots - len(self.jobs)) - self.claiming)
@@ -143,7 +139,7 @@ class RunnerView:
 
 @dataclass(frozen=True, slots=True)
 class GatewayStats:
-    """What this replica has; the names are those of the scaling answer, in our spelling."""
+    """A replica's runner counts, for `GET /internal/v1/scaling` and the metrics."""
 
     connected_cloud_pool: int = 0
     connected_org_runner: int = 0
@@ -156,39 +152,39 @@ class GatewayStats:
 
 @dataclass(slots=True)
 class Registry:
-    """The links of one replica."""
+    """The connections of one replica, with indexes."""
 
     links: dict[int, RunnerConnection] = field(default_factory=dict)
     of_runner: dict[str, RunnerConnection] = field(default_factory=dict)
-    """The newest link of each runner, from when it was verified."""
+    """The newest authenticated connection of each runner."""
     checking: dict[int, RunnerConnection] = field(default_factory=dict)
-    """Those whose hello is looked at: few of thousands."""
+    """The connections that are being authenticated, usually a few among thousands."""
     _idle: dict[tuple[str, str | None], OrderedDict[int, RunnerConnection]] = field(default_factory=dict)
 
     def place(self, link: RunnerConnection) -> None:
-        """Sees anew whether this link could take a job; call it after each change. It comes last in its line."""
+        """Updates the index of connections with a free slot. Call this after every change to a connection."""
         if link.identity is None:
             return
         key = (target_of(link.identity.kind), link.identity.org_id)
-        line = self._idle.get(key)
+        queue = self._idle.get(key)
         if link.free > 0:
-            if line is None:
-                line = self._idle[key] = OrderedDict()
-            line.setdefault(link.number, link)
-        elif line is not None and line.pop(link.number, None) is not None and not line:
+            if queue is None:
+                queue = self._idle[key] = OrderedDict()
+            queue.setdefault(link.number, link)
+        elif queue is not None and queue.pop(link.number, None) is not None and not queue:
             del self._idle[key]
 
     def idle(self, target: str, org_id: str) -> list[RunnerConnection]:
-        """The links that could take a job of this target and organisation: the one that has waited longest first."""
-        line = self._idle.get((target, None if target == Target.CLOUD_POOL else org_id))
-        return [] if line is None else list(line.values())
+        """Returns the connections with a free slot for this target and organisation, longest idle first."""
+        queue = self._idle.get((target, None if target == Target.CLOUD_POOL else org_id))
+        return [] if queue is None else list(queue.values())
 
     def any_free(self) -> bool:
-        """Whether any link could take a job."""
+        """Returns whether any connection has a free slot."""
         return bool(self._idle)
 
     def forget(self, link: RunnerConnection) -> None:
-        """The link is over."""
+        """Marks a connection as closing and removes it from the indexes."""
         link.phase = Phase.CLOSING
         self.checking.pop(link.number, None)
         self.place(link)
@@ -196,7 +192,7 @@ class Registry:
             del self.of_runner[link.identity.runner_id]
 
     def runners(self) -> list[RunnerView]:
-        """All that are connected, in the order in which they came."""
+        """Returns the welcomed runners, in the order in which they connected."""
         return [
             RunnerView(
                 link.identity, link.capabilities, link.free, len(link.jobs), link.draining, link.could_work
@@ -206,7 +202,7 @@ class Registry:
         ]  # fmt: skip
 
     def figures(self) -> GatewayStats:
-        """The counts of the scaling answer."""
+        """Counts the runners and their free slots."""
         views = self.runners()
         pool = [view for view in views if view.identity.kind == RunnerKind.CLOUD_POOL]
         return GatewayStats(

@@ -1,9 +1,7 @@
-"""Ends of jobs that do not come from their runner, at a replica of the gateway. Pure.
+"""Ends jobs for reasons that do not come from their runner.
 
-Somebody cancels a job, revokes its device or disables its organisation; its lease is lost or goes to another replica;
-its offer is not answered, its session idles or is at its limit. The runner is told to stop where it is here.
-
-Spec: runners, "Job lifecycle, leases and fencing".
+These are cancellation, a revoked device, a disabled organisation, a lost or moved lease, an unanswered offer, and a
+session's idle or total timeout. A runner that is connected to this replica is told to stop the job.
 """
 
 from rota.runners.codes import CancelReason, CloseCode, ErrorCode, FailureClass
@@ -19,15 +17,7 @@ from rota.runners.matching import Target
 
 
 class Termination:
-    """What ends jobs from outside, and by time.
-
-    Args:
-        out: where commands go.
-        links: all connections.
-        ops: who waits for the ops of sessions.
-        jobs: those that are live.
-        dealing: takes back offers that are not answered.
-    """
+    """Handles the external events and the timeouts that end jobs."""
 
     def __init__(self, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs, dealing: Assignment) -> None:
         self._out = out
@@ -37,7 +27,7 @@ class Termination:
         self._dealing = dealing
 
     def unsendable(self, event: events.Unsendable) -> None:
-        """A message of this job fits into no frame: its offer fails for good, its op is refused."""
+        """Handles an oversized message: fails the job if it was the offer, and otherwise refuses the op."""
         live = self._jobs.by_id.get(event.job_id)
         if live is None:
             return
@@ -52,25 +42,25 @@ class Termination:
         )  # fmt: skip
         self._jobs.forget(live, "its spec is too large")
         if link is not None:
-            link.reported += 1  # the runner never heard of it
+            link.reported += 1  # the offer was never sent, so the slot is still free
             self._links.registry.place(link)
 
     def lease_lost(self, event: events.LeaseLost) -> None:
-        """The database says that the lease does not hold."""
+        """Stops a job whose lease the database reports as lost."""
         live = self._jobs.of(event.lease)
         if live is not None:
             self._jobs.tell_and_forget(live, CancelReason.LEASE_LOST, "its lease is gone")
 
     def moved(self, event: events.RunnerReconnectedElsewhere) -> None:
-        """The session belongs to another replica: whoever waits for its op is sent there."""
+        """Drops a session that moved to another replica, and redirects the requests that wait for its op."""
         live = self._jobs.of(event.lease)
         if live is None or live.link is not None:
-            return  # the runner is here: the row has not caught up
+            return  # a stale notification: the runner is connected here
         self._ops.seek(live)
         self._jobs.forget(live, "the session is elsewhere")
 
     def cancelled(self, event: events.CancelJob) -> None:
-        """Somebody wants the job to stop: its runner is told, and has a grace."""
+        """Tells the runner to stop a job, and starts the grace period."""
         live = self._jobs.by_id.get(event.job_id)
         if live is None or live.state is State.CANCELLING:
             return
@@ -81,13 +71,13 @@ class Termination:
         self._jobs.watch(live)
 
     def ended(self, event: events.JobEnded) -> None:
-        """Somebody else has ended the job."""
+        """Stops a job that was ended in the database by another party."""
         live = self._jobs.by_id.get(event.job_id)
         if live is not None:
             self._jobs.tell_and_forget(live, CancelReason.EXECUTION_ENDED, "its job has ended")
 
     def revoked(self, event: events.Revoked) -> None:
-        """A runner may not be connected any more."""
+        """Ends a revoked runner's jobs and closes its connection."""
         self._links.bar(event.runner_id)
         for live in self._jobs.of_runner(event.runner_id):
             self._jobs.expire(live, event.reason, CancelReason.REVOKED)
@@ -96,10 +86,11 @@ class Termination:
             self._links.goodbye(link, CloseCode.UNAUTHENTICATED, event.reason)
 
     def forbidden(self, event: events.Forbidden) -> None:
-        """An organisation may not use runners any more."""
+        """Ends the jobs on a disabled organisation's devices and closes their connections."""
         self._links.bar(event.org_id)
-        # Also those whose device is not connected just now; what the pool does for it is the platform's own.
-        for live in [one for one in self._jobs.by_id.values() if one.job.org_id == event.org_id]:
+        # This includes jobs of disconnected devices. Jobs in the pool continue, because those runners are the
+        # platform's.
+        for live in [other for other in self._jobs.by_id.values() if other.job.org_id == event.org_id]:
             if live.job.target == Target.ORG_RUNNER:
                 self._jobs.expire(live, "the organisation is disabled", CancelReason.REVOKED)
         for link in list(self._links.registry.of_runner.values()):
@@ -107,7 +98,7 @@ class Termination:
                 self._links.goodbye(link, CloseCode.FORBIDDEN, DISABLED)
 
     def due(self, job_id: str) -> None:
-        """A time of this job has come: its answer's, its lease's, its session's, or that of who waits for its op."""
+        """Handles a job's timer: the deadline of an offer, a cancel, the lease, the session or a waiting request."""
         live = self._jobs.by_id.get(job_id)
         if live is None:
             return
