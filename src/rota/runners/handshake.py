@@ -47,7 +47,7 @@ class Refusal:
 
     code: CloseCode
     reason: str
-    tells_time: bool = False
+    include_server_time: bool = False
 
 
 def negotiate(version: str) -> str | None:
@@ -123,7 +123,7 @@ def check_time(auth: DeviceAuth, *, wall: float) -> Refusal | None:
     return Refusal(
         CloseCode.UNAUTHENTICATED,
         f"the runner's clock is {abs(ahead_s):.0f} s {where}, and {CLOCK_WINDOW_S:.0f} s are allowed; set the clock",
-        tells_time=True,
+        include_server_time=True,
     )
 
 

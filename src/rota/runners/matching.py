@@ -70,7 +70,7 @@ def target_of(kind: str) -> Target:
     return Target.CLOUD_POOL if kind == RunnerKind.CLOUD_POOL else Target.ORG_RUNNER
 
 
-def belongs(needs: Needs, *, kind: str, org_id: str | None) -> bool:
+def is_eligible(needs: Needs, *, kind: str, org_id: str | None) -> bool:
     """Returns whether the job's target and organisation allow this runner.
 
     A desktop gets only `OrgRunner` jobs of its own organisation. A pool runner gets only `CloudPool` jobs, of any
@@ -136,7 +136,7 @@ def choose(
         job
         for job in queued
         if job.job_id not in without
-        and belongs(job.needs, kind=kind, org_id=org_id)
+        and is_eligible(job.needs, kind=kind, org_id=org_id)
         and lacks(job.needs, capabilities) is None
     ]
     running = Counter(pool_running)
@@ -156,7 +156,7 @@ def choose(
     return chosen
 
 
-def refuses(reason: str) -> bool:
+def is_permanent(reason: str) -> bool:
     """Returns whether a reject reason is permanent, so that the job should not be offered to that runner again."""
     return reason in (RejectReason.CAPABILITY_MISMATCH, RejectReason.NO_CONTAINER_RUNTIME)
 

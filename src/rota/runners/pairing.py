@@ -85,7 +85,7 @@ def new_credential(token: str) -> str:
     return CREDENTIAL_PREFIX + token
 
 
-VERDICTS: Final = {
+PAIRING_ERRORS: Final = {
     "wrong": "This pairing code is wrong. Check it, or ask for a new one (rota runner code).",
     "used": "This pairing code was used already. Ask for a new one (rota runner code).",
     "expired": "This pairing code is too old. Ask for a new one (rota runner code).",

@@ -249,7 +249,7 @@ class Back:
 
 
 @dataclass(frozen=True, slots=True)
-class Lapsed:
+class OverdueJob:
     """A job found by the reaper. `why` is `lease` (expired), `cancel` (unanswered) or `execution` (ended)."""
 
     lease: Lease
@@ -354,7 +354,7 @@ class AuditRow:
     detail: str | None
 
 
-def verdict(lapsed: Lapsed) -> End | Back | None:
+def reaper_decision(lapsed: OverdueJob) -> End | Back | None:
     """Decides what the reaper does with a job.
 
     A session job expires with its lease, and its engine decides whether to retry. A one-shot job is requeued while it

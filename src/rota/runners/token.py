@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import jwt
 
-AFTERLIFE_S: Final = 300
+EXPIRY_MARGIN_S: Final = 300
 """How long a token outlives its job's timeout, so that a late outcome can still be reported."""
 KEY_BYTES_MIN: Final = 32
 """The size of an HMAC-SHA256 signature. A shorter key would be easier to guess than the signature."""
@@ -79,7 +79,7 @@ class TokenKeys:
 
 def expiry(*, wall: float, timeout_s: float) -> int:
     """Returns the `exp` claim for a job that starts at `wall` and may run for `timeout_s`."""
-    return int(wall + timeout_s + AFTERLIFE_S)
+    return int(wall + timeout_s + EXPIRY_MARGIN_S)
 
 
 def _claims(content: dict[str, Any], wall: float) -> Claims | None:

@@ -1,4 +1,4 @@
-"""`rota runner code|list|rename|revoke|credential|disable|enable|audit`: who may connect, as an operator sees it."""
+"""The operator's commands for runner access: `rota runner code|list|rename|revoke|credential|disable|enable|audit`."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -15,14 +15,14 @@ from rota.runners.gateway.io.devices import Devices
 T = TypeVar("T")
 
 Org = Annotated[str, typer.Option("--org", help="The organisation.", metavar="ORG")]
-SomeOrg = Annotated[str | None, typer.Option("--org", help="Of this organisation alone.", metavar="ORG")]
-DeviceId = Annotated[str, typer.Argument(help="The device, as rota runner list shows it.", metavar="DEVICE")]
+OptionalOrg = Annotated[str | None, typer.Option("--org", help="Show only this organisation.", metavar="ORG")]
+DeviceId = Annotated[str, typer.Argument(help="The device id, as shown by rota runner list.", metavar="DEVICE")]
 
 
 def code(  # noqa: PLR0917 - the options of a command
     org: Org,
     name: Annotated[
-        str, typer.Option("--name", help="What the device is called, unless it says.", metavar="NAME")
+        str, typer.Option("--name", help="The device's name, unless it sends its own.", metavar="NAME")
     ] = "desktop",
     minutes: Annotated[
         float,
@@ -31,47 +31,47 @@ def code(  # noqa: PLR0917 - the options of a command
             low=0.1,
             high=pairing.VALID_S_MAX / 60,
             unit_s=60,
-            help="How long it is valid: minutes, or 90s, 1h.",
+            help="How long the code is valid: minutes, or a duration such as 90s or 1h.",
         ),
     ] = pairing.VALID_S / 60,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Make a one-time code that pairs one device to an organisation: rota runner pair CODE, on the device."""
-    made = str(_run(lambda devices: devices.new_code(org, name, valid_s=minutes * 60), dsn, schema))
-    _tell(made, as_json, {"code": made, "org_id": org, "name": name, "valid_s": minutes * 60})
+    """Create a one-time code that pairs a device with an organisation. On the device, run: rota runner pair CODE."""
+    secret = str(_run(lambda devices: devices.new_code(org, name, valid_s=minutes * 60), dsn, schema))
+    _print_result(secret, as_json, {"code": secret, "org_id": org, "name": name, "valid_s": minutes * 60})
 
 
-def list_devices(org: SomeOrg = None, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
-    """Show the paired devices."""
-    found = _run(lambda devices: devices.devices(org), dsn, schema)
+def list_devices(org: OptionalOrg = None, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
+    """List the paired devices."""
+    paired = _run(lambda devices: devices.devices(org), dsn, schema)
     if as_json:
         terminal.print_json(
             [
                 {
-                    "device_id": one.device_id, "org_id": one.org_id, "name": one.name,
-                    "created_at": one.created_at.isoformat(),
-                    "seen_at": None if one.seen_at is None else one.seen_at.isoformat(),
-                    "revoked_at": None if one.revoked_at is None else one.revoked_at.isoformat(),
-                    "org_disabled": one.org_disabled,
+                    "device_id": device.device_id, "org_id": device.org_id, "name": device.name,
+                    "created_at": device.created_at.isoformat(),
+                    "seen_at": None if device.seen_at is None else device.seen_at.isoformat(),
+                    "revoked_at": None if device.revoked_at is None else device.revoked_at.isoformat(),
+                    "org_disabled": device.org_disabled,
                 }
-                for one in found
+                for device in paired
             ]
         )  # fmt: skip
         return
-    if not found:
-        terminal.write("No device is paired. rota runner code --org ORG makes a code for one.\n")
+    if not paired:
+        terminal.write("No device is paired. Create a pairing code with: rota runner code --org ORG\n")
         return
     terminal.print_table(
         ("device", "organisation", "name", "last connected", "state"),
         [
             (
-                one.device_id, terminal.plain(one.org_id), terminal.plain(one.name),
-                "never" if one.seen_at is None else f"{one.seen_at:%Y-%m-%d %H:%M}",
-                "revoked" if one.revoked_at is not None else "disabled" if one.org_disabled else "paired",
+                device.device_id, terminal.plain(device.org_id), terminal.plain(device.name),
+                "never" if device.seen_at is None else f"{device.seen_at:%Y-%m-%d %H:%M}",
+                "revoked" if device.revoked_at is not None else "disabled" if device.org_disabled else "paired",
             )
-            for one in found
+            for device in paired
         ],
         whole=("device",),
     )  # fmt: skip
@@ -79,20 +79,20 @@ def list_devices(org: SomeOrg = None, as_json: Json = False, dsn: Dsn = None, sc
 
 def rename(
     device: DeviceId,
-    name: Annotated[str, typer.Argument(help="Its new name.", metavar="NAME")],
+    name: Annotated[str, typer.Argument(help="The new name.", metavar="NAME")],
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Give a device another name."""
+    """Rename a device."""
     _run(lambda devices: devices.rename(device, name), dsn, schema)
-    _tell(f"{device} is {name} now", as_json, {"device_id": device, "name": name})
+    _print_result(f"renamed {device} to {name}", as_json, {"device_id": device, "name": name})
 
 
 def revoke(device: DeviceId, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
-    """Revoke a device for ever: its connection is closed at once, and its jobs end."""
+    """Revoke a device permanently. It is disconnected at once, and its jobs end."""
     _run(lambda devices: devices.revoke(device), dsn, schema)
-    _tell(f"revoked {device}", as_json, {"device_id": device, "revoked": True})
+    _print_result(f"revoked {device}", as_json, {"device_id": device, "revoked": True})
 
 
 def credential(
@@ -104,24 +104,26 @@ def credential(
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Make a secret for workers of the pool (ROTA_RUNNER_CREDENTIAL). It is shown once; those before end later."""
-    made = _run(lambda devices: devices.new_credential(overlap_s=overlap_minutes * 60), dsn, schema)
-    _tell(made, as_json, {"credential": made, "overlap_s": overlap_minutes * 60})
+    """Create a secret for pool runners (ROTA_RUNNER_CREDENTIAL). It is shown once. Earlier secrets expire later."""
+    secret = _run(lambda devices: devices.new_credential(overlap_s=overlap_minutes * 60), dsn, schema)
+    _print_result(secret, as_json, {"credential": secret, "overlap_s": overlap_minutes * 60})
 
 
 def disable(
     org: Annotated[str, typer.Argument(help="The organisation.", metavar="ORG")],
     reason: Annotated[
-        str | None, typer.Option("--reason", help="Why; kept in the audit trail.", metavar="TEXT")
+        str | None, typer.Option("--reason", help="A reason to record in the audit trail.", metavar="TEXT")
     ] = None,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Cut an organisation off until it is enabled again."""
+    """Block an organisation from using runners until it is enabled again."""
     pairing.check_name("organisation", org)
     _run(lambda devices: devices.disable_org(org, reason=reason and reason[:200]), dsn, schema)
-    _tell(f"disabled {org}; rota runner enable lets it use runners again", as_json, {"org_id": org, "disabled": True})
+    _print_result(
+        f"disabled {org}; rota runner enable lets it use runners again", as_json, {"org_id": org, "disabled": True}
+    )
 
 
 def enable(
@@ -131,21 +133,23 @@ def enable(
     schema: Schema = None,
 ) -> None:
     """Let a disabled organisation use runners again."""
-    was = _run(lambda devices: devices.enable_org(org), dsn, schema)
-    told = {"org_id": org, "disabled": False, "was_disabled": was}
-    _tell(f"{'enabled' if was else 'was not disabled:'} {org}", as_json, told)
+    was_disabled = _run(lambda devices: devices.enable_org(org), dsn, schema)
+    fields = {"org_id": org, "disabled": False, "was_disabled": was_disabled}
+    _print_result(f"{'enabled' if was_disabled else 'was not disabled:'} {org}", as_json, fields)
 
 
 def audit(
     org: Annotated[
-        str | None, typer.Option("--org", help="The organisation; without it, the pool.", metavar="ORG")
+        str | None, typer.Option("--org", help="The organisation. Default: the pool.", metavar="ORG")
     ] = None,
-    limit: Annotated[int, typer.Option("--limit", min=1, max=1000, help="How many, newest first.", metavar="N")] = 50,
+    limit: Annotated[
+        int, typer.Option("--limit", min=1, max=1000, help="The most events to show, newest first.", metavar="N")
+    ] = 50,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Show what happened to an organisation's devices and jobs; without --org, to the pool."""
+    """Show the audit trail of an organisation's devices and jobs, or of the pool without --org."""
     rows = _run(lambda devices: devices.audit(org, limit=limit), dsn, schema)
     if as_json:
         terminal.print_json(
@@ -159,7 +163,7 @@ def audit(
         )  # fmt: skip
         return
     if not rows:
-        terminal.write("Nothing has happened to " + (terminal.plain(org).plain if org else "the pool") + ".\n")
+        terminal.write("No audit events for " + (terminal.plain(org).plain if org else "the pool") + ".\n")
         return
     terminal.print_table(
         ("at", "event", "runner", "job", "detail"),
@@ -174,12 +178,12 @@ def audit(
     )  # fmt: skip
 
 
-def _tell(words: str, as_json: bool, told: dict[str, object]) -> None:
-    """What was done: as a line, or the same as JSON."""
+def _print_result(text: str, as_json: bool, fields: dict[str, object]) -> None:
+    """Prints a command's result as a line of text or as JSON."""
     if as_json:
-        terminal.print_json(told)
+        terminal.print_json(fields)
     else:
-        terminal.write(f"{terminal.plain(words)}\n")
+        terminal.write(f"{terminal.plain(text)}\n")
 
 
 def _run(work: Callable[[Devices], Awaitable[T]], dsn: str | None, schema: str | None) -> T:

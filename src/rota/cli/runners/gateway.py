@@ -1,4 +1,4 @@
-"""`rota gateway` runs one replica of the gateway; what an operator does with devices is in `cli/runners/devices.py`."""
+"""`rota gateway`, which runs one gateway replica."""
 
 import asyncio
 import os
@@ -22,39 +22,46 @@ from rota.runners.gateway.io.main import Replica
 def gateway(
     host: Annotated[
         str | None,
-        typer.Option("--host", help="Where to listen. Else ROTA_GATEWAY_HOST, else 127.0.0.1.", metavar="HOST"),
+        typer.Option(
+            "--host", help="The address to listen on. Default: ROTA_GATEWAY_HOST, or 127.0.0.1.", metavar="HOST"
+        ),
     ] = None,
     port: Annotated[
         int | None,
         typer.Option(
-            "--port", min=0, max=65_535, help="0: any free one. Else ROTA_GATEWAY_PORT, else 8760.", metavar="PORT"
+            "--port",
+            min=0,
+            max=65_535,
+            help="The port; 0 picks a free one. Default: ROTA_GATEWAY_PORT, or 8760.",
+            metavar="PORT",
         ),
     ] = None,
-    tells: Annotated[
-        Path | None, typer.Option("--address-file", help="Where to write its address once it listens.", metavar="FILE")
+    address_file: Annotated[
+        Path | None,
+        typer.Option("--address-file", help="Write the address to this file once listening.", metavar="FILE"),
     ] = None,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Hand work to runners, which dial in: SIGTERM says goodbye to them, and they go on at another replica."""
+    """Run a gateway, which assigns jobs to connected runners. After SIGTERM they continue at another replica."""
     settings = read_settings(dsn=dsn, schema=schema, gateway_host=host, gateway_port=port)
     log.setup(settings)
-    raise_limit()  # each runner is an open file
+    raise_limit()  # each connected runner uses a file descriptor
 
     async def serve() -> int:
         async with App(settings=settings) as program:
             await program.database()
             instance = new_holder(host=socket.gethostname(), pid=os.getpid())
             replica = Replica(settings, program.target, instance=instance, more=routes_of(settings))
-            asked = asyncio.Event()
-            on_signals(asked.set)
+            stop_requested = asyncio.Event()
+            on_signals(stop_requested.set)
             await replica.start()
             try:
                 address = replica.server.serving.address
                 terminal.write(f"gateway at {address}\n")
-                if tells is not None:
-                    tells.write_text(address + "\n", encoding="utf-8")
-                await asked.wait()
+                if address_file is not None:
+                    address_file.write_text(address + "\n", encoding="utf-8")
+                await stop_requested.wait()
             finally:
                 await replica.stop()
         return 0

@@ -71,7 +71,7 @@ def _pattern(
 
 
 # Patterns use a lookbehind for the start of a word, so a long text with many markers is scanned only once.
-SHAPES: Final = (
+PATTERNS: Final = (
     _pattern("a PEM block", r"-----BEGIN [A-Z0-9 ]{1,60}-----", "-----BEGIN ", in_urls=True),
     _pattern(
         "an address of a database or a broker",
@@ -132,7 +132,7 @@ def find_credential(value: Any, *, own: Collection[str] = (), urls: bool = False
     names: set[str] = set()
     joined = "\n".join(_texts(value, names))
     lowered = joined.lower()
-    shapes = [shape for shape in SHAPES if shape.may_be_in(joined, lowered)]
+    shapes = [shape for shape in PATTERNS if shape.may_be_in(joined, lowered)]
     named = not NAMES.isdisjoint(map(_normalised, names))
     if not (shapes or named or any(secret in joined for secret in secrets)):
         return None  # the fast path, for almost every request

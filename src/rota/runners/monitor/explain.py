@@ -1,9 +1,7 @@
-"""Why a runner job is where it is: every gate that holds it, in words, with what would open it. Pure rules over facts.
+"""Explains a runner job for `rota jobs why`: what blocks it, and how to resolve each blocker.
 
-The database says what is queued, leased, paused and disabled; who is connected, and with what, only the gateways know,
-and they are asked. Where nobody asked them, or one did not answer, the explanation says so and does not guess.
-
-Spec: runners, "Routing and targets", "Capabilities".
+The database knows what is queued, leased, paused and disabled. Only the gateways know which runners are connected. If
+the gateways were not queried or one did not respond, the explanation states that instead of guessing.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -16,17 +14,17 @@ from rota.queue.monitor.blockers import Blocker, paused
 from rota.queue.monitor.explain import Explanation, explain, headline
 from rota.queue.monitor.facts import Facts, PauseFacts
 from rota.runners.gateway.api import RunnerBody
-from rota.runners.matching import Needs, belongs, lacks
+from rota.runners.matching import Needs, is_eligible, lacks
 from rota.runners.messages import Capabilities, Requires
 from rota.runners.records import POOL, RunnerJob
 
 SHOWN_MAX: Final = 10
-"""Runners that an explanation names."""
+"""The most runners that an explanation lists."""
 
 
 @dataclass(frozen=True, slots=True)
-class GatewaySeen:
-    """One gateway that runs, by the database: its runners, if it was asked and answered."""
+class GatewayStatus:
+    """A live gateway. `runners` is None if it was not queried or did not respond."""
 
     instance: str
     address: str
@@ -36,19 +34,21 @@ class GatewaySeen:
 
 @dataclass(frozen=True, slots=True)
 class RunnerFacts:
-    """What surrounds a runner job at one moment.
+    """A snapshot of everything that can block a runner job.
 
     Attributes:
-        gateways: those that run.
-        asked: whether they were asked for their runners.
-        pauses: what holds it back.
-        disabled_s, disabled_reason: since when its organisation is disabled; None: it is not.
-        held, cap: jobs of its organisation in the pool, and how many it may have there, by this program's settings.
-        ahead: jobs before it in its line.
-        declined: for how many seconds a runner is not offered it again, by runner.
+        gateways: The live gateways.
+        asked: Whether the gateways were queried for their runners.
+        pauses: The pauses that apply to the job.
+        disabled_s: The seconds since the job's organisation was disabled, or None if it is enabled.
+        disabled_reason: Why it was disabled.
+        held: The number of pool slots that the organisation uses.
+        cap: Its limit of pool slots, according to this program's settings.
+        ahead: The number of jobs ahead of this one.
+        declined: How many more seconds the job is withheld from each runner that declined it.
     """
 
-    gateways: Sequence[GatewaySeen] = ()
+    gateways: Sequence[GatewayStatus] = ()
     asked: bool = False
     pauses: Sequence[PauseFacts] = ()
     disabled_s: float | None = None
@@ -64,36 +64,32 @@ class RunnerFacts:
         return [runner for gateway in self.gateways for runner in gateway.runners or ()]
 
     @property
-    def whole(self) -> bool:
-        """Whether every gateway has said who is connected."""
+    def all_reported(self) -> bool:
+        """Whether every gateway has reported its runners."""
         return self.asked and all(gateway.runners is not None for gateway in self.gateways)
 
 
 def explain_runner(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Explanation:
-    """Explains a runner job.
-
-    Args:
-        row: the job as all jobs are.
-        job: the job as runners have it.
-        facts: its surroundings.
-    """
+    """Explains a runner job, given its generic row, its runner-specific record and the current facts."""
     if row.state is State.QUEUED:
-        gates = [*_holds(job, facts)] or [_nothing_holds(facts)]
-        ahead = f"{facts.ahead:,} jobs are before it in its line." if facts.ahead else "It is the first in its line."
+        gates = [*_blockers(job, facts)] or [_not_blocked(facts)]
+        ahead = (
+            f"{facts.ahead:,} jobs are ahead of it in its queue." if facts.ahead else "It is the first in its queue."
+        )
         return Explanation(headline(row), [*gates, *_unknown(facts)], ahead)
     if row.state is State.LEASED:
         return Explanation(headline(row), [_leased(row, job, facts)])
-    told = explain(Facts(row))
-    found = [word for word in (job.failure_class and f"Class {job.failure_class}", job.failure_code) if word]
+    explanation = explain(Facts(row))
+    parts = [part for part in (job.failure_class and f"Class {job.failure_class}", job.failure_code) if part]
     claimed = f"; the runner claimed {job.claimed_class}" if job.claimed_class else ""
-    detail = [f"{', code '.join(found)}{claimed}."] if found else []
-    return replace(told, gates=[replace(gate, details=[*gate.details, *detail]) for gate in told.gates])
+    detail = [f"{', code '.join(parts)}{claimed}."] if parts else []
+    return replace(explanation, gates=[replace(gate, details=[*gate.details, *detail]) for gate in explanation.gates])
 
 
-# What holds a queued job
+# Queued jobs
 
 
-def _holds(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
+def _blockers(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
     yield from (paused(pause) for pause in facts.pauses)
     if facts.disabled_s is not None:
         why = f": {facts.disabled_reason}" if facts.disabled_reason else ""
@@ -102,71 +98,75 @@ def _holds(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
             opens=f"rota runner enable {job.org_id}",
         )  # fmt: skip
     if not facts.gateways:
-        yield Blocker("no_gateway", "No gateway runs.", opens="rota gateway")
+        yield Blocker("no_gateway", "No gateway is running.", opens="rota gateway")
         return
     if job.target == POOL and facts.cap is not None and facts.held >= facts.cap:
         yield Blocker(
             "org_cap", f"Organisation {job.org_id} has {facts.held} of its {facts.cap} slots in the pool in use.",
             opens="wait until one of its jobs ends, or raise ROTA_GATEWAY_ORG_SLOTS on the gateways",
         )  # fmt: skip
-    if facts.whole:
-        yield from _runner_gates(job, facts)
+    if facts.all_reported:
+        yield from _runner_blockers(job, facts)
 
 
-def _runner_gates(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
+def _runner_blockers(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
     needs = needs_of(job)
-    ours = [runner for runner in facts.runners if belongs(needs, kind=runner.kind, org_id=runner.org_id)]
-    who = "worker of the pool" if job.target == POOL else f"runner of organisation {job.org_id}"
+    eligible = [runner for runner in facts.runners if is_eligible(needs, kind=runner.kind, org_id=runner.org_id)]
+    runner_noun = "pool runner" if job.target == POOL else f"runner of organisation {job.org_id}"
     start = "rota runner run --pool, on a machine of the pool" if job.target == POOL else "rota runner run, on a device"
-    if not ours:
-        yield Blocker("no_runner", f"No {who} is connected.", opens=start)
+    if not eligible:
+        yield Blocker("no_runner", f"No {runner_noun} is connected.", opens=start)
         return
-    short = {runner.runner_id: lack for runner in ours if (lack := lacks(needs, capabilities_of(runner))) is not None}
-    fitting = [runner for runner in ours if runner.runner_id not in short]
+    missing = {
+        runner.runner_id: lack for runner in eligible if (lack := lacks(needs, capabilities_of(runner))) is not None
+    }
+    fitting = [runner for runner in eligible if runner.runner_id not in missing]
     if not fitting:
         yield Blocker(
-            "no_fit", f"No {who} has what it needs:",
-            _few([f"{runner_id} has no {lack}" for runner_id, lack in sorted(short.items())]),
-            "bring one of them up to it, or connect another",
+            "no_fit", f"No {runner_noun} meets its requirements:",
+            _truncated([f"{runner_id} has no {lack}" for runner_id, lack in sorted(missing.items())]),
+            "upgrade one of them, or connect another",
         )  # fmt: skip
         return
     working = [runner for runner in fitting if not runner.draining and runner.available]
     if not working:
-        yield Blocker("draining", f"Each {who} that fits drains, or is too old to be given jobs.", opens=start)
+        yield Blocker(
+            "draining", f"Every suitable {runner_noun} is draining, or is too old to be given jobs.", opens=start
+        )
     elif not any(runner.free_slots for runner in working):
         yield Blocker(
-            "slots_full", f"Each {who} that fits is busy:",
-            _few([f"{runner.runner_id}: {runner.running} of {runner.slots} slots" for runner in working]),
+            "slots_full", f"Every suitable {runner_noun} is busy:",
+            _truncated([f"{runner.runner_id}: {runner.running} of {runner.slots} slots" for runner in working]),
             "wait until one of them is free, or connect another",
         )  # fmt: skip
     elif all(runner.runner_id in facts.declined for runner in working if runner.free_slots):
         again = [f"{name} is offered it again in {duration(left_s)}" for name, left_s in sorted(facts.declined.items())]
         yield Blocker(
-            "declined", "Each runner that is free declined it lately:", _few(again),
-            "wait for that, or see the runner's own log for why",
+            "declined", "Every free runner declined it recently:", _truncated(again),
+            "wait for the next offer, or see the runner's log for the reason",
         )  # fmt: skip
 
 
-def _nothing_holds(facts: RunnerFacts) -> Blocker:
-    if not facts.whole:
-        return Blocker("unknown", "Nothing in the database holds it: it waits for a runner that fits and is free.")
-    return Blocker("free", "Nothing holds it: a runner that fits is free, and a gateway looks once a second.")
+def _not_blocked(facts: RunnerFacts) -> Blocker:
+    if not facts.all_reported:
+        return Blocker("unknown", "Nothing in the database blocks it: it is waiting for a suitable free runner.")
+    return Blocker("free", "Nothing blocks it: a suitable runner is free, and gateways poll once a second.")
 
 
 def _unknown(facts: RunnerFacts) -> Iterator[Blocker]:
     if facts.gateways and not facts.asked:
         yield Blocker(
-            "not_asked", "Nobody asked the gateways who is connected.",
-            opens="set ROTA_GATEWAY_TOKEN here, to what the gateways have",
+            "not_asked", "The gateways were not asked which runners are connected.",
+            opens="set ROTA_GATEWAY_TOKEN here to the gateways' token",
         )  # fmt: skip
     silent = [f"{gateway.address}: {gateway.error}" for gateway in facts.gateways if gateway.error is not None]
     if silent:
         yield Blocker(
-            "gateway_silent", "These gateways did not say who is connected:", silent, "see gateway_address there"
+            "gateway_silent", "These gateways did not report their runners:", silent, "check their gateway_address"
         )
 
 
-# A job that is leased
+# Leased jobs
 
 
 def _leased(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Blocker:
@@ -175,15 +175,15 @@ def _leased(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Blocker:
     if row.cancel_asked_at is not None:
         asked_s = (row.now - row.cancel_asked_at).total_seconds()
         details.append(
-            f"Somebody asked to cancel it {duration(asked_s)} ago: it ends when its runner answers, or in 10 s."
+            f"Cancellation was requested {duration(asked_s)} ago: it ends when its runner answers, or in 10 s."
         )
     if left_s < 0:
         return Blocker(
             "overdue", f"Its lease, held by {job.runner_id}, ran out {duration(-left_s)} ago.", details,
-            "wait: each gateway looks every 10 s" if facts.gateways else "rota gateway, since none runs to end it",
+            "wait: each gateway checks every 10 s" if facts.gateways else "rota gateway, since none is running",
         )  # fmt: skip
     details.append(f"The lease holds until {row.lease_until:%H:%M:%S} UTC, {duration(left_s)} from now.")
-    if facts.whole and job.runner_id not in {runner.runner_id for runner in facts.runners}:
+    if facts.all_reported and job.runner_id not in {runner.runner_id for runner in facts.runners}:
         details.append(
             "Its runner is not connected to any gateway: if it does not come back by then, the session ends."
         )
@@ -192,17 +192,17 @@ def _leased(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Blocker:
     return Blocker("running", f"It runs on {job.runner_id}.", details, f"To stop it: rota jobs cancel {row.id}")
 
 
-# Words and values
+# Conversions
 
 
 def needs_of(job: RunnerJob) -> Needs:
-    """What a job asks of its runner."""
+    """Returns a job's requirements for its runner."""
     requires = Requires(runtime_image_digest=job.runtime_digest, fontset_version=job.fontset_version)
     return Needs(job.target, job.org_id, job.job_type, requires, job.output_bytes_max)
 
 
 def capabilities_of(runner: RunnerBody) -> Capabilities:
-    """What a connected runner can do, as its gateway tells it."""
+    """Returns a connected runner's capabilities, as far as its gateway reports them."""
     return Capabilities(
         protocol_version="", agent_version=runner.agent_version, os="", arch="", slots=runner.slots,
         container=runner.container, runtime_image_digest=runner.runtime_image_digest, ffmpeg_version="",
@@ -210,6 +210,6 @@ def capabilities_of(runner: RunnerBody) -> Capabilities:
     )  # fmt: skip
 
 
-def _few(lines: Sequence[str]) -> list[str]:
+def _truncated(lines: Sequence[str]) -> list[str]:
     more = len(lines) - SHOWN_MAX
     return [*lines[:SHOWN_MAX], *([f"and {more} more"] if more > 0 else [])]

@@ -1,34 +1,33 @@
-"""What `rota doctor` thinks of gateways and runners: who is there, and what waits for whom. Pure rules over facts.
-
-Where nothing of runners is used, nothing is said.
-"""
+"""The checks of `rota doctor` for gateways, runners and runner jobs. There are none if runners are not in use."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from rota.queue.monitor.health import Check, Level
-from rota.runners.matching import Needs, belongs, lacks
+from rota.runners.matching import Needs, is_eligible, lacks
 from rota.runners.messages import Requires
-from rota.runners.monitor.explain import GatewaySeen, capabilities_of
+from rota.runners.monitor.explain import GatewayStatus, capabilities_of
 from rota.runners.records import POOL, Waiting
 
 
 @dataclass(frozen=True, slots=True)
 class RunnerHealth:
-    """What was found of gateways and runner jobs.
+    """A snapshot of the gateways and runner jobs.
 
     Attributes:
-        gateways: those that run, with their runners if they were asked and answered.
-        asked: whether they were asked.
-        devices: how many are paired.
-        waiting, held, overdue: runner jobs that are queued, leased, and leased for a minute longer than their lease.
-        groups: what waits, by what it needs.
-        disabled: jobs that wait of each disabled organisation.
-        held_by: jobs in the pool of organisations that have more waiting there.
-        cap: how many one may have there.
+        gateways: The live gateways, with their runners if they were queried and responded.
+        asked: Whether the gateways were queried.
+        devices: The number of paired devices.
+        waiting: The number of queued runner jobs.
+        held: The number of leased runner jobs.
+        overdue: The number of leases that expired more than a minute ago.
+        groups: The queued jobs, grouped by their requirements.
+        disabled: The number of queued jobs of each disabled organisation.
+        held_by: The pool slots in use by each organisation that has more pool jobs queued.
+        cap: The limit of pool slots per organisation.
     """
 
-    gateways: Sequence[GatewaySeen] = ()
+    gateways: Sequence[GatewayStatus] = ()
     asked: bool = False
     devices: int = 0
     waiting: int = 0
@@ -40,76 +39,77 @@ class RunnerHealth:
     cap: int | None = None
 
 
-def examine_runners(found: RunnerHealth) -> list[Check]:
-    """Judges gateways and runners.
-
-    Returns: one check or more of each thing; none where runners are not used.
-    """
-    if not (found.gateways or found.devices or found.waiting or found.held):
+def examine_runners(health: RunnerHealth) -> list[Check]:
+    """Returns the checks for gateways, runners and runner jobs, or an empty list if runners are not in use."""
+    if not (health.gateways or health.devices or health.waiting or health.held):
         return []
-    return [*_gateways(found), *_runners(found), *_jobs(found)]
+    return [*_gateways(health), *_runners(health), *_jobs(health)]
 
 
-def _gateways(found: RunnerHealth) -> Iterator[Check]:
-    if not found.gateways:
-        level = Level.PROBLEM if found.waiting or found.held else Level.NOTE
-        waits = [f"{count:,} {what}" for count, what in ((found.waiting, "wait"), (found.held, "are held")) if count]
-        words = "no gateway runs" + (f", and of the runner jobs {' and '.join(waits)}" if waits else "")
-        yield Check("gateways", level, words, "Start one: rota gateway")
+def _gateways(health: RunnerHealth) -> Iterator[Check]:
+    if not health.gateways:
+        level = Level.PROBLEM if health.waiting or health.held else Level.NOTE
+        counts = [
+            f"{count:,} {state}" for count, state in ((health.waiting, "queued"), (health.held, "leased")) if count
+        ]
+        message = "no gateway is running" + (f"; runner jobs: {' and '.join(counts)}" if counts else "")
+        yield Check("gateways", level, message, "Start one: rota gateway")
         return
-    yield Check("gateways", Level.OK, f"{len(found.gateways)} live")
-    for gateway in found.gateways:
+    yield Check("gateways", Level.OK, f"{len(health.gateways)} live")
+    for gateway in health.gateways:
         if gateway.error is not None:
             yield Check(
                 "gateways", Level.WARNING, f"{gateway.instance} at {gateway.address} did not answer: {gateway.error}",
-                "Other gateways reach it there too: see gateway_address, and whether it runs.",
+                "Other gateways use this address too. Check that it is running, and its gateway_address.",
             )  # fmt: skip
 
 
-def _runners(found: RunnerHealth) -> Iterator[Check]:
-    if not found.gateways:
+def _runners(health: RunnerHealth) -> Iterator[Check]:
+    if not health.gateways:
         return
-    if not found.asked:
+    if not health.asked:
         yield Check(
-            "runners", Level.NOTE, "the gateways were not asked who is connected",
-            "Set ROTA_GATEWAY_TOKEN here, to what the gateways have.",
+            "runners", Level.NOTE, "the gateways were not asked which runners are connected",
+            "Set ROTA_GATEWAY_TOKEN here to the gateways' token.",
         )  # fmt: skip
         return
-    runners = [runner for gateway in found.gateways for runner in gateway.runners or ()]
-    yield Check("runners", Level.OK, f"{len(runners)} connected, {sum(one.free_slots for one in runners)} slots free")
-    if any(gateway.runners is None for gateway in found.gateways):
-        return  # one that did not answer may have whoever is missed
-    for group in found.groups:
+    runners = [runner for gateway in health.gateways for runner in gateway.runners or ()]
+    yield Check(
+        "runners", Level.OK, f"{len(runners)} connected, {sum(runner.free_slots for runner in runners)} slots free"
+    )
+    if any(gateway.runners is None for gateway in health.gateways):
+        return  # a gateway that did not respond may have the missing runner
+    for group in health.groups:
         requires = Requires(runtime_image_digest=group.runtime_digest, fontset_version=group.fontset_version)
         needs = Needs(group.target, group.org_id, group.job_type, requires, group.output_bytes_max)
         if not any(
-            belongs(needs, kind=one.kind, org_id=one.org_id) and lacks(needs, capabilities_of(one)) is None
-            for one in runners
+            is_eligible(needs, kind=runner.kind, org_id=runner.org_id) and lacks(needs, capabilities_of(runner)) is None
+            for runner in runners
         ):
             where = "the pool" if group.target == POOL else f"devices of {group.org_id}"
             yield Check(
                 "runners", Level.WARNING,
-                f"{group.jobs:,} {group.job_type} jobs wait for {where}, and no runner that fits is connected",
-                "rota jobs why ID says what each one lacks.",
+                f"{group.jobs:,} {group.job_type} jobs wait for {where}, and no suitable runner is connected",
+                "rota jobs why ID shows what each runner lacks.",
             )  # fmt: skip
 
 
-def _jobs(found: RunnerHealth) -> Iterator[Check]:
-    if found.overdue:
+def _jobs(health: RunnerHealth) -> Iterator[Check]:
+    if health.overdue:
         yield Check(
-            "runner jobs", Level.WARNING, f"{found.overdue:,} leases ran out more than a minute ago",
-            "Every gateway ends these every 10 s. If this stays, none runs or none reaches the database: see its log.",
+            "runner jobs", Level.WARNING, f"{health.overdue:,} leases ran out more than a minute ago",
+            "Gateways end these every 10 s. If this persists, none is running or can reach the database: see the logs.",
         )  # fmt: skip
     else:
-        yield Check("runner jobs", Level.OK, f"{found.waiting:,} wait, {found.held:,} are held")
-    for org_id, jobs in sorted(found.disabled.items()):
+        yield Check("runner jobs", Level.OK, f"{health.waiting:,} queued, {health.held:,} leased")
+    for org_id, jobs in sorted(health.disabled.items()):
         yield Check(
             "organisations", Level.NOTE, f"{org_id} is disabled, and {jobs:,} of its jobs wait",
             f"rota runner enable {org_id}, or let its engine cancel them.",
         )  # fmt: skip
-    for org_id, jobs in sorted(found.held_by.items()):
-        if found.cap is not None and jobs >= found.cap:
+    for org_id, jobs in sorted(health.held_by.items()):
+        if health.cap is not None and jobs >= health.cap:
             yield Check(
-                "organisations", Level.NOTE, f"{org_id} uses all its {found.cap} slots of the pool, and more waits",
-                "That is what ROTA_GATEWAY_ORG_SLOTS is for; raise it if the pool is idle.",
+                "organisations", Level.NOTE, f"{org_id} uses all its {health.cap} pool slots and has more jobs queued",
+                "ROTA_GATEWAY_ORG_SLOTS sets this limit; raise it if the pool is idle.",
             )  # fmt: skip

@@ -51,67 +51,67 @@ class Admission:
     def __init__(self, rules: Rules, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs) -> None:
         self._rules = rules
         self._out = out
-        self._links = links
+        self._connections = links
         self._ops = ops
         self._jobs = jobs
         self._idle_limiter = RateLimiter(rules.hellos_per_s)
         self._resuming_limiter = RateLimiter(rules.hellos_per_s, retry_max_s=RETURN_RETRY_MAX_S)
 
-    def hello(self, link: RunnerConnection, hello: messages.Hello) -> None:
+    def hello(self, conn: RunnerConnection, hello: messages.Hello) -> None:
         """Validates and rate-limits a hello, then asks the store to authenticate it."""
         refusal = handshake.check_hello(hello)
         if refusal is not None:
-            self._links.goodbye(link, refusal.code, refusal.reason)
+            self._connections.close_with_bye(conn, refusal.code, refusal.reason)
             return
         wait_s = self._admit(hello)
         if wait_s is not None:
             reason = "too many runners connect at once; try again later"
-            self._links.goodbye(link, CloseCode.RATE_LIMITED, reason, wait_s)
+            self._connections.close_with_bye(conn, CloseCode.RATE_LIMITED, reason, wait_s)
             return
-        self._links.greeted(link)
-        link.hello = hello
-        link.version = handshake.negotiate(hello.protocol_version) or messages.PROTOCOL_VERSION
-        self._out.say(events.Authenticate(link.number, hello, link.host))
+        self._connections.start_authentication(conn)
+        conn.hello = hello
+        conn.version = handshake.negotiate(hello.protocol_version) or messages.PROTOCOL_VERSION
+        self._out.emit(events.Authenticate(conn.number, hello, conn.host))
 
     def refused(self, event: events.Refused) -> None:
         """Closes a connection that was refused."""
-        link = self._links.waiting(event.connection, Phase.HELLO, Phase.CHECKING)
-        if link is not None:
-            server_time = timestamps.stamp(self._out.wall) if event.tells_time else None
-            self._links.goodbye(link, event.code, event.reason, event.retry_after_s, server_time)
+        conn = self._connections.in_phase(event.connection, Phase.HELLO, Phase.CHECKING)
+        if conn is not None:
+            server_time = timestamps.stamp(self._out.wall) if event.include_server_time else None
+            self._connections.close_with_bye(conn, event.code, event.reason, event.retry_after_s, server_time)
 
     def verified(self, event: events.Verified) -> None:
         """Replaces the authenticated runner's older connection, and checks the leases that its hello listed."""
-        link = self._links.waiting(event.connection, Phase.CHECKING)
-        if link is None:
+        conn = self._connections.in_phase(event.connection, Phase.CHECKING)
+        if conn is None:
             return
         identity = event.identity
-        if identity.runner_id in link.barred:
-            self._links.goodbye(link, CloseCode.UNAUTHENTICATED, "the device was revoked")
+        if identity.runner_id in conn.barred:
+            self._connections.close_with_bye(conn, CloseCode.UNAUTHENTICATED, "the device was revoked")
             return
-        if identity.org_id in link.barred:
-            self._links.goodbye(link, CloseCode.FORBIDDEN, DISABLED)
+        if identity.org_id in conn.barred:
+            self._connections.close_with_bye(conn, CloseCode.FORBIDDEN, DISABLED)
             return
-        if link.elsewhere.get(identity.runner_id, 0) > event.order:
-            self._links.end(link, CloseCode.SUPERSEDED, SUPERSEDED)
+        if conn.elsewhere.get(identity.runner_id, 0) > event.order:
+            self._connections.close(conn, CloseCode.SUPERSEDED, SUPERSEDED)
             return
-        del self._links.registry.checking[link.number]
-        link.identity, link.order = identity, event.order
-        old = self._links.registry.of_runner.get(identity.runner_id)
+        del self._connections.registry.checking[conn.number]
+        conn.identity, conn.order = identity, event.order
+        old = self._connections.registry.of_runner.get(identity.runner_id)
         if old is not None:
-            self._links.end(old, CloseCode.SUPERSEDED, SUPERSEDED)
-        self._links.registry.of_runner[identity.runner_id] = link
+            self._connections.close(old, CloseCode.SUPERSEDED, SUPERSEDED)
+        self._connections.registry.of_runner[identity.runner_id] = conn
         minimum = self._rules.min_agent_version
-        link.outdated = minimum is not None and handshake.is_older(link.capabilities.agent_version, minimum)
-        held = _listed_leases(link)
+        conn.outdated = minimum is not None and handshake.is_older(conn.capabilities.agent_version, minimum)
+        held = _listed_leases(conn)
         for live in self._jobs.of_runner(identity.runner_id):
             if live.job.lease not in held:
                 self._ops.release(live, 410, "session_lost", "the runner came back without this session")
         if held:
-            link.phase = Phase.HOLDING
-            self._out.say(events.CheckHeld(link.number, identity, held))
+            conn.phase = Phase.HOLDING
+            self._out.emit(events.CheckHeld(conn.number, identity, held))
         else:
-            self._welcome(link, identity, ())
+            self._welcome(conn, identity, ())
 
     def elsewhere(self, event: events.Elsewhere) -> None:
         """Handles a runner's connection at another replica.
@@ -119,25 +119,25 @@ class Admission:
         Notifications can cross, so only a newer connection replaces the local one. If the other connection is older,
         its replica has missed ours, and we announce it again.
         """
-        for link in self._links.registry.checking.values():
-            link.elsewhere[event.runner_id] = max(event.order, link.elsewhere.get(event.runner_id, 0))
-        local = self._links.registry.of_runner.get(event.runner_id)
+        for conn in self._connections.registry.checking.values():
+            conn.elsewhere[event.runner_id] = max(event.order, conn.elsewhere.get(event.runner_id, 0))
+        local = self._connections.registry.of_runner.get(event.runner_id)
         if local is None:
             return
         if local.order < event.order:
-            self._links.end(local, CloseCode.SUPERSEDED, SUPERSEDED)
+            self._connections.close(local, CloseCode.SUPERSEDED, SUPERSEDED)
         else:
-            self._out.say(events.Announce(event.runner_id, local.order))
+            self._out.emit(events.Announce(event.runner_id, local.order))
 
     def listening(self, _event: events.Listening) -> None:
         """Announces all local runners again. A replica with a newer connection of one of them announces it in reply."""
-        for runner_id, link in self._links.registry.of_runner.items():
-            self._out.say(events.Announce(runner_id, link.order))
+        for runner_id, conn in self._connections.registry.of_runner.items():
+            self._out.emit(events.Announce(runner_id, conn.order))
 
     def kept(self, event: events.Kept) -> None:
         """Makes the runner's confirmed leases live on this replica, and welcomes it."""
-        link = self._links.waiting(event.connection, Phase.HOLDING)
-        if link is None or link.identity is None:
+        conn = self._connections.in_phase(event.connection, Phase.HOLDING)
+        if conn is None or conn.identity is None:
             return
         kept: list[LiveJob] = []
         for job in event.jobs:
@@ -146,17 +146,17 @@ class Admission:
                 self._jobs.forget(live, "another runner has the job")
                 live = None
             if live is None:
-                live = self._jobs.enter(link, job, State.CANCELLING if job.cancelling else State.RUNNING)
+                live = self._jobs.enter(conn, job, State.CANCELLING if job.cancelling else State.RUNNING)
                 if job.cancelling:
                     live.answer_by = self._out.grace_ends_at()
-            self._jobs.attach(link, live)
+            self._jobs.attach(conn, live)
             if not job.accepted or live.state is State.OFFERED:
-                self._out.say(events.StoreAccept(job.lease))
+                self._out.emit(events.StoreAccept(job.lease))
             if live.state is State.OFFERED:
                 live.state, live.answer_by = State.RUNNING, None
             self._jobs.watch(live)
             kept.append(live)
-        self._welcome(link, link.identity, tuple(live for live in kept if live.state is State.RUNNING))
+        self._welcome(conn, conn.identity, tuple(live for live in kept if live.state is State.RUNNING))
 
     def _admit(self, hello: messages.Hello) -> float | None:
         """Rate-limits an unauthenticated hello. Returns None to admit it, or the retry delay.
@@ -172,15 +172,15 @@ class Admission:
                 return None
         return (self._resuming_limiter if held else self._idle_limiter).admit(self._out.now)
 
-    def _welcome(self, link: RunnerConnection, identity: Identity, resumed: tuple[LiveJob, ...]) -> None:
-        link.phase = Phase.OPEN
+    def _welcome(self, conn: RunnerConnection, identity: Identity, resumed: tuple[LiveJob, ...]) -> None:
+        conn.phase = Phase.OPEN
         self._out.send(
-            link,
+            conn,
             messages.Welcome(
                 runner_id=identity.runner_id,
                 kind=identity.kind,
                 org_id=identity.org_id,
-                protocol_version=link.version,
+                protocol_version=conn.version,
                 heartbeat_sec=messages.HEARTBEAT_S,
                 dead_after_sec=messages.DEAD_AFTER_S,
                 max_inline_bytes=PAYLOAD_BYTES_MAX,
@@ -192,19 +192,19 @@ class Admission:
                 min_agent_version=self._rules.min_agent_version,
             ),
         )
-        self._out.say(events.Seen(link.number, identity, link.capabilities))
-        for lease in _listed_leases(link):
-            live = link.jobs.get(lease.job_id)
+        self._out.emit(events.Seen(conn.number, identity, conn.capabilities))
+        for lease in _listed_leases(conn):
+            live = conn.jobs.get(lease.job_id)
             if live is None or live.job.lease != lease:
-                self._out.cancel(link, lease.job_id, CancelReason.LEASE_LOST)
+                self._out.cancel(conn, lease.job_id, CancelReason.LEASE_LOST)
             elif live.state is State.CANCELLING:
-                self._out.cancel(link, lease.job_id, live.cancel_reason)
+                self._out.cancel(conn, lease.job_id, live.cancel_reason)
         for live in resumed:
             self._ops.send(live)
-        self._links.tell_drain(link)
+        self._connections.send_drain(conn)
 
 
-def _listed_leases(link: RunnerConnection) -> tuple[Lease, ...]:
+def _listed_leases(conn: RunnerConnection) -> tuple[Lease, ...]:
     """Returns the leases listed in the connection's hello, without duplicates."""
-    held = (link.hello.running or ()) if link.hello is not None else ()
+    held = (conn.hello.running or ()) if conn.hello is not None else ()
     return tuple(dict.fromkeys(Lease(job.job_id, job.lease_epoch) for job in held))

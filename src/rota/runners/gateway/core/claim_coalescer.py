@@ -11,12 +11,12 @@ from typing import Final
 
 from rota.runners.messages import Capabilities
 
-DRY_S: Final = 1.0
+EMPTY_CACHE_S: Final = 1.0
 """How long an empty result is cached: until the next poll for queued jobs."""
-DRY_MAX: Final = 4096
+EMPTY_CACHE_MAX: Final = 4096
 """The most groups in the cache."""
 
-Sort = tuple[str, str | None, Capabilities]
+RunnerGroup = tuple[str, str | None, Capabilities]
 """Identifies runners whose claims are equivalent: their kind, organisation and capabilities."""
 
 
@@ -29,28 +29,28 @@ class ClaimCoalescer:
         demands: Counts the `Demand` events.
     """
 
-    stirred: int = 0
+    generation: int = 0
     demands: int = 0
-    _empty_until: dict[Sort, float] = field(default_factory=dict)
-    _followers: dict[Sort, dict[int, None]] = field(default_factory=dict)
-    _leaders: dict[int, Sort] = field(default_factory=dict)
+    _empty_until: dict[RunnerGroup, float] = field(default_factory=dict)
+    _followers: dict[RunnerGroup, dict[int, None]] = field(default_factory=dict)
+    _leaders: dict[int, RunnerGroup] = field(default_factory=dict)
 
-    def stir(self) -> None:
+    def invalidate(self) -> None:
         """Clears the cached empty results, because work may have become available."""
-        self.stirred += 1
+        self.generation += 1
         self._empty_until.clear()
 
-    def is_dry(self, group: Sort, now: float) -> bool:
+    def is_empty(self, group: RunnerGroup, now: float) -> bool:
         """Returns whether a claim for this group recently found nothing."""
         return now < self._empty_until.get(group, 0.0)
 
-    def note_dry(self, group: Sort, now: float) -> None:
+    def note_empty(self, group: RunnerGroup, now: float) -> None:
         """Caches that no job is queued for this group."""
-        if len(self._empty_until) >= DRY_MAX:
+        if len(self._empty_until) >= EMPTY_CACHE_MAX:
             self._empty_until.clear()
-        self._empty_until[group] = now + DRY_S
+        self._empty_until[group] = now + EMPTY_CACHE_S
 
-    def join(self, group: Sort, numbers: Iterable[int]) -> bool:
+    def join(self, group: RunnerGroup, numbers: Iterable[int]) -> bool:
         """Makes these connections wait for the group's claim in flight. Returns False if there is none."""
         followers = self._followers.get(group)
         if followers is None:
@@ -58,12 +58,12 @@ class ClaimCoalescer:
         followers.update(dict.fromkeys(numbers))
         return True
 
-    def lead(self, group: Sort, number: int) -> None:
+    def lead(self, group: RunnerGroup, number: int) -> None:
         """Records that this connection claims on behalf of its group."""
         self._followers[group] = {}
         self._leaders[number] = group
 
-    def end(self, number: int) -> tuple[Sort, deque[int]] | None:
+    def finish(self, number: int) -> tuple[RunnerGroup, deque[int]] | None:
         """Ends a claim. Returns its group and the waiting connections, or None if it was not on behalf of a group."""
         group = self._leaders.pop(number, None)
         return None if group is None else (group, deque(self._followers.pop(group)))

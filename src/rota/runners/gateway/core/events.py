@@ -163,14 +163,14 @@ class Listening:
 class Refused:
     """Store or server: the runner may not connect, because `Authenticate` failed or too many are connecting.
 
-    `tells_time` means that the runner's clock is wrong, so the `bye` includes the gateway's time.
+    `include_server_time` means that the runner's clock is wrong, so the `bye` includes the gateway's time.
     """
 
     connection: int
     code: int
     reason: str
     retry_after_s: float | None = None
-    tells_time: bool = False
+    include_server_time: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -272,7 +272,7 @@ class OpRequested:
     `op_id` defaults to a random id, and `timeout_s` to the job's timeout. `args` must fit into a payload.
     """
 
-    ask: int
+    request_id: int
     session_id: str
     op_id: str | None
     op: str
@@ -284,7 +284,7 @@ class OpRequested:
 class OpRequestAbandoned:
     """Internal API: the engine stopped waiting for this request. The op continues."""
 
-    ask: int
+    request_id: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -487,7 +487,7 @@ class Expire:
 class AnswerOp:
     """Internal API: respond with status 200 and the runner's result or error."""
 
-    ask: int
+    request_id: int
     op_id: str
     result: JsonObject | None
     error: OpError | None
@@ -497,7 +497,7 @@ class AnswerOp:
 class RefuseOp:
     """Internal API: respond with this error status, code and reason."""
 
-    ask: int
+    request_id: int
     status: int
     code: str
     reason: str
@@ -511,7 +511,7 @@ class SeekOp:
     this op id, to the owning replica. A request is forwarded at most once.
     """
 
-    ask: int
+    request_id: int
     op_id: str
 
 

@@ -15,7 +15,7 @@ from rota.runners.gateway.core.jobs import LiveJobs
 from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.state import Phase, RunnerConnection
 
-BEATS_MAX: Final = 4
+PENDING_HEARTBEATS_MAX: Final = 4
 """The most heartbeats per connection that wait for the database. Further ones are dropped."""
 
 
@@ -24,59 +24,59 @@ class Heartbeats:
 
     def __init__(self, out: Outbox, links: Connections, jobs: LiveJobs) -> None:
         self._out = out
-        self._links = links
+        self._connections = links
         self._jobs = jobs
 
-    def beat(self, link: RunnerConnection, beat: messages.RunnerHeartbeat) -> None:
+    def heartbeat(self, conn: RunnerConnection, heartbeat: messages.RunnerHeartbeat) -> None:
         """Records the runner's free slots and queues the renewal of its leases."""
-        listed = {held.job_id for held in beat.running}
-        link.reported = beat.free_slots - sum(job_id not in listed for job_id in link.jobs)
-        self._links.registry.place(link)
-        if len(link.beats) >= BEATS_MAX:
+        listed = {held.job_id for held in heartbeat.running}
+        conn.reported_free = heartbeat.free_slots - sum(job_id not in listed for job_id in conn.jobs)
+        self._connections.registry.update_idle(conn)
+        if len(conn.beats) >= PENDING_HEARTBEATS_MAX:
             return
-        link.beats.append(beat)
-        if len(link.beats) == 1:
-            self._renew(link)
+        conn.beats.append(heartbeat)
+        if len(conn.beats) == 1:
+            self._renew(conn)
 
     def renewed(self, event: events.Renewed) -> None:
         """Answers the oldest pending heartbeat with the result of its renewal."""
-        link = self._links.waiting(event.connection, Phase.OPEN)
-        if link is None or not link.beats:
+        conn = self._connections.in_phase(event.connection, Phase.OPEN)
+        if conn is None or not conn.beats:
             return
-        unknown = _leases(link.beats[0]) if event.lost is None else event.unknown
-        self._answer(link, frozenset(event.lost or ()), unknown=frozenset(unknown))
-        self._renew(link)
+        unknown = _leases(conn.beats[0]) if event.lost is None else event.unknown
+        self._answer(conn, frozenset(event.lost or ()), unknown=frozenset(unknown))
+        self._renew(conn)
 
-    def _renew(self, link: RunnerConnection) -> None:
+    def _renew(self, conn: RunnerConnection) -> None:
         """Requests the renewal for the oldest pending heartbeat. Answers it at once if it has no valid lease."""
-        while link.beats:
-            valid = tuple(lease for lease in _leases(link.beats[0]) if _holds(link, lease))
+        while conn.beats:
+            valid = tuple(lease for lease in _leases(conn.beats[0]) if _holds(conn, lease))
             if valid:
-                self._out.say(events.Renew(link.number, valid))
+                self._out.emit(events.Renew(conn.number, valid))
                 return
-            self._answer(link, frozenset(), unknown=frozenset())
+            self._answer(conn, frozenset(), unknown=frozenset())
 
-    def _answer(self, link: RunnerConnection, lost: frozenset[Lease], *, unknown: frozenset[Lease]) -> None:
+    def _answer(self, conn: RunnerConnection, lost: frozenset[Lease], *, unknown: frozenset[Lease]) -> None:
         answers: list[messages.LeaseAnswer] = []
-        for lease in _leases(link.beats.popleft()):
-            ok, known = _holds(link, lease) and lease not in lost, lease not in unknown
+        for lease in _leases(conn.beats.popleft()):
+            ok, known = _holds(conn, lease) and lease not in lost, lease not in unknown
             if ok and known:
-                live = link.jobs[lease.job_id]
+                live = conn.jobs[lease.job_id]
                 self._jobs.renewed(live)
                 self._jobs.watch(live)
             if known or not ok:
                 answers.append(messages.LeaseAnswer(job_id=lease.job_id, ok=ok))
         now = timestamps.stamp(self._out.wall)
-        self._out.send(link, messages.GatewayHeartbeat(server_time=now, leases=tuple(answers)))
+        self._out.send(conn, messages.GatewayHeartbeat(server_time=now, leases=tuple(answers)))
         for gone in map(self._jobs.of, lost):
             if gone is not None:
                 self._jobs.forget(gone, "its lease is gone")
 
 
-def _leases(beat: messages.RunnerHeartbeat) -> list[Lease]:
-    return [Lease(held.job_id, held.lease_epoch) for held in beat.running]
+def _leases(heartbeat: messages.RunnerHeartbeat) -> list[Lease]:
+    return [Lease(held.job_id, held.lease_epoch) for held in heartbeat.running]
 
 
-def _holds(link: RunnerConnection, lease: Lease) -> bool:
-    live = link.jobs.get(lease.job_id)
+def _holds(conn: RunnerConnection, lease: Lease) -> bool:
+    live = conn.jobs.get(lease.job_id)
     return live is not None and live.job.lease == lease

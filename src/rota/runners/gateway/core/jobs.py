@@ -13,7 +13,7 @@ from rota.runners.gateway.core.claim_coalescer import ClaimCoalescer
 from rota.runners.gateway.core.connections import Connections, TimerKey
 from rota.runners.gateway.core.events import Job, Lease
 from rota.runners.gateway.core.op_gate import OpGate
-from rota.runners.gateway.core.ops import Ops, away_at
+from rota.runners.gateway.core.ops import Ops, reconnect_deadline
 from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.state import LiveJob, RunnerConnection, State
 from rota.runners.gateway.core.timers import Timers
@@ -27,14 +27,14 @@ class LiveJobs:
     """The jobs that are live on this replica."""
 
     def __init__(
-        self, out: Outbox, links: Connections, timers: Timers[TimerKey], ops: Ops, lines: ClaimCoalescer
+        self, out: Outbox, links: Connections, timers: Timers[TimerKey], ops: Ops, coalescer: ClaimCoalescer
     ) -> None:
         self.by_id: dict[str, LiveJob] = {}
         self._out = out
-        self._links = links
+        self._connections = links
         self._timers = timers
         self._ops = ops
-        self._lines = lines
+        self._coalescer = coalescer
         self._sessions: dict[str, LiveJob] = {}
         self._of_runner: dict[str, dict[str, LiveJob]] = {}
         self._ended: OrderedDict[Lease, None] = OrderedDict()
@@ -56,22 +56,22 @@ class LiveJobs:
         """Returns whether the runner recently ended this lease on this replica."""
         return lease in self._ended
 
-    def enter(self, link: RunnerConnection, job: Job, state: State) -> LiveJob:
+    def enter(self, conn: RunnerConnection, job: Job, state: State) -> LiveJob:
         """Adds a job for the runner of this connection."""
         gate = OpGate(self._out.now - job.age_s + job.timeout_s, float(job.limits.idle_timeout_sec), self._out.now)
-        live = LiveJob(job, runner_id_of(link), None, state, gate, self._out.now + LEASE_S)
+        live = LiveJob(job, runner_id_of(conn), None, state, gate, self._out.now + LEASE_S)
         self.by_id[job.lease.job_id] = live
         self._sessions[job.session_id] = live
         self._of_runner.setdefault(live.runner_id, {})[job.lease.job_id] = live
         return live
 
-    def attach(self, link: RunnerConnection, live: LiveJob) -> None:
+    def attach(self, conn: RunnerConnection, live: LiveJob) -> None:
         """Binds a job to its runner's connection, and marks its op in flight for resending."""
-        if live.link is not None and live.link is not link:
-            live.link.jobs.pop(live.job.lease.job_id, None)
-        live.link = link
+        if live.conn is not None and live.conn is not conn:
+            live.conn.jobs.pop(live.job.lease.job_id, None)
+        live.conn = conn
         self.renewed(live)
-        link.jobs[live.job.lease.job_id] = live
+        conn.jobs[live.job.lease.job_id] = live
         if live.gate.op is not None:
             live.gate.op.sent = False
 
@@ -86,8 +86,8 @@ class LiveJobs:
             times.append(live.answer_by)
         if live.state is State.RUNNING:
             times.append(live.gate.next_at())
-        if live.link is None and live.gate.op is not None and not live.gate.op.sent:
-            times.append(away_at(live))
+        if live.conn is None and live.gate.op is not None and not live.gate.op.sent:
+            times.append(reconnect_deadline(live))
         self._timers.set(("job", live.job.lease.job_id), min(times))
 
     def forget(self, live: LiveJob, reason: str, *, by_runner: bool = False) -> None:
@@ -102,31 +102,31 @@ class LiveJobs:
         runner_jobs = self._of_runner.get(live.runner_id)
         if runner_jobs is not None and runner_jobs.pop(job.lease.job_id, None) is not None and not runner_jobs:
             del self._of_runner[live.runner_id]
-        self._lines.stir()
+        self._coalescer.invalidate()
         self._timers.drop(("job", job.lease.job_id))
-        if live.link is not None:
-            live.link.jobs.pop(job.lease.job_id, None)
-            live.link = None
+        if live.conn is not None:
+            live.conn.jobs.pop(job.lease.job_id, None)
+            live.conn = None
         if by_runner:
             self._ended[job.lease] = None
         while len(self._ended) > ENDED_MAX:
             self._ended.popitem(last=False)
 
-    def tell_and_forget(self, live: LiveJob, cancel: CancelReason | None, reason: str) -> None:
+    def cancel_and_forget(self, live: LiveJob, cancel: CancelReason | None, reason: str) -> None:
         """Removes a job and frees its slot. Sends the runner a `cancel` if a reason for one is given."""
-        link = live.link
-        if cancel is not None and link is not None:
-            self._out.cancel(link, live.job.lease.job_id, cancel)
+        conn = live.conn
+        if cancel is not None and conn is not None:
+            self._out.cancel(conn, live.job.lease.job_id, cancel)
         self.forget(live, reason)
-        if link is not None:
-            self._links.registry.place(link)
+        if conn is not None:
+            self._connections.registry.update_idle(conn)
 
     def expire(self, live: LiveJob, reason: str, cancel: CancelReason | None = None) -> None:
         """Ends the job as if its lease had expired."""
-        self._out.say(events.Expire(live.job.lease, reason))
-        self.tell_and_forget(live, cancel, reason)
+        self._out.emit(events.Expire(live.job.lease, reason))
+        self.cancel_and_forget(live, cancel, reason)
 
 
-def runner_id_of(link: RunnerConnection) -> str:
+def runner_id_of(conn: RunnerConnection) -> str:
     """Returns the connection's runner id, or an empty string before authentication."""
-    return "" if link.identity is None else link.identity.runner_id
+    return "" if conn.identity is None else conn.identity.runner_id

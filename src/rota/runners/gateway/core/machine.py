@@ -23,7 +23,7 @@ from rota.runners.gateway.core.connections import Connections, TimerKey
 from rota.runners.gateway.core.events import Command, Event
 from rota.runners.gateway.core.heartbeats import Heartbeats
 from rota.runners.gateway.core.jobs import LiveJobs
-from rota.runners.gateway.core.ops import ENDS, Ops
+from rota.runners.gateway.core.ops import STOPPING, Ops
 from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.reports import Reports
 from rota.runners.gateway.core.state import LiveJob, Phase, Registry, RunnerConnection
@@ -47,33 +47,33 @@ class Gateway:
         self.registry = Registry()
         self._timers: Timers[TimerKey] = Timers()
         self._out = out = Outbox(random)
-        lines = ClaimCoalescer()
-        self._links = links = Connections(out, self.registry, self._timers)
+        coalescer = ClaimCoalescer()
+        self._connections = links = Connections(out, self.registry, self._timers)
         self._ops = ops = Ops(out)
-        self._jobs = jobs = LiveJobs(out, links, self._timers, ops, lines)
+        self._jobs = jobs = LiveJobs(out, links, self._timers, ops, coalescer)
         self._admission = admission = Admission(rules, out, links, ops, jobs)
         self._heartbeats = beats = Heartbeats(out, links, jobs)
-        self._dealing = dealing = Assignment(out, links, jobs, lines, keys)
-        self._reports = Reports(out, links, ops, jobs, dealing=dealing, keys=keys)
-        self._termination = termination = Termination(out, links, ops, jobs, dealing)
+        self._assignment = assignment = Assignment(out, links, jobs, coalescer, keys)
+        self._reports = Reports(out, links, ops, jobs, assignment=assignment, keys=keys)
+        self._termination = termination = Termination(out, links, ops, jobs, assignment)
         self._handlers: Mapping[type, Callable[[Any], None]] = MappingProxyType(
             {
-                events.Opened: links.opened, events.BytesReceived: links.heard, events.Lost: links.lost,
+                events.Opened: links.opened, events.BytesReceived: links.bytes_received, events.Lost: links.lost,
                 events.Received: self._received, events.Garbled: self._garbled,
                 events.Verified: admission.verified, events.Refused: admission.refused, events.Kept: admission.kept,
                 events.Elsewhere: admission.elsewhere, events.Listening: admission.listening,
-                events.Demand: dealing.demand, events.Claimed: dealing.claimed, events.Renewed: beats.renewed,
+                events.Demand: assignment.demand, events.Claimed: assignment.claimed, events.Renewed: beats.renewed,
                 events.Unsendable: termination.unsendable, events.LeaseLost: termination.lease_lost,
                 events.RunnerReconnectedElsewhere: termination.moved,
                 events.CancelJob: termination.cancelled, events.JobEnded: termination.ended,
                 events.Revoked: termination.revoked, events.Forbidden: termination.forbidden,
-                events.OpRequested: self._op_requested, events.OpRequestAbandoned: ops.ask_gone,
+                events.OpRequested: self._op_requested, events.OpRequestAbandoned: ops.abandon,
                 events.Drain: links.drain, events.Stop: self._stop, events.Tick: self._tick,
             }
         )  # fmt: skip
         self._message_handlers: Mapping[type, Callable[[RunnerConnection, Any], None]] = MappingProxyType(
             {
-                messages.RunnerHeartbeat: beats.beat, messages.Ready: dealing.ready,
+                messages.RunnerHeartbeat: beats.heartbeat, messages.Ready: assignment.ready,
                 messages.Drain: self._runner_drains, messages.Bye: self._bye,
             }
         )  # fmt: skip
@@ -86,7 +86,7 @@ class Gateway:
     @property
     def draining(self) -> events.Drain | None:
         """The event that started the drain, or None if the replica is not draining."""
-        return self._links.draining
+        return self._connections.draining
 
     def handle(self, event: Event, now: float, wall: float) -> list[Command]:
         """Handles one event and returns the commands to execute, in order.
@@ -109,57 +109,57 @@ class Gateway:
         return self._jobs.of_session(session_id)
 
     def _received(self, event: events.Received) -> None:
-        link = self._links.alive(event.connection)
-        if link is None:
+        conn = self._connections.touch(event.connection)
+        if conn is None:
             return
         message = event.frame.message
-        if link.phase is Phase.HELLO and isinstance(message, messages.Hello):
-            self._admission.hello(link, message)
-        elif link.phase is not Phase.OPEN:
-            self._links.end(link, CloseCode.UNSUPPORTED, f"{message.type} came before the welcome")
+        if conn.phase is Phase.HELLO and isinstance(message, messages.Hello):
+            self._admission.hello(conn, message)
+        elif conn.phase is not Phase.OPEN:
+            self._connections.close(conn, CloseCode.UNSUPPORTED, f"{message.type} came before the welcome")
         elif isinstance(message, messages.Hello):
-            self._links.end(link, CloseCode.UNSUPPORTED, "a second hello")
+            self._connections.close(conn, CloseCode.UNSUPPORTED, "a second hello")
         elif isinstance(message, OfJob):
-            self._reports.take(link, event.frame, message)
+            self._reports.take(conn, event.frame, message)
         else:
-            self._message_handlers[type(message)](link, message)
+            self._message_handlers[type(message)](conn, message)
 
     def _garbled(self, event: events.Garbled) -> None:
-        link = self._links.alive(event.connection)
-        if link is None:
+        conn = self._connections.touch(event.connection)
+        if conn is None:
             return
-        if link.phase is Phase.OPEN:
+        if conn.phase is Phase.OPEN:
             if event.type == messages.OpResponse.type:
-                self._reports.unreadable(link, event)
+                self._reports.unreadable(conn, event)
         elif event.code == ErrorCode.UNSUPPORTED_VERSION:
-            self._links.goodbye(link, CloseCode.UNSUPPORTED, handshake.supported())
+            self._connections.close_with_bye(conn, CloseCode.UNSUPPORTED, handshake.supported())
         else:
-            self._links.end(link, CloseCode.UNSUPPORTED, event.reason)
+            self._connections.close(conn, CloseCode.UNSUPPORTED, event.reason)
 
-    def _runner_drains(self, link: RunnerConnection, _message: messages.Drain) -> None:
-        link.draining = True
-        self.registry.place(link)
+    def _runner_drains(self, conn: RunnerConnection, _message: messages.Drain) -> None:
+        conn.draining = True
+        self.registry.update_idle(conn)
 
-    def _bye(self, link: RunnerConnection, _message: messages.Bye) -> None:
-        if link.draining:  # the runner is shutting down and will not come back for its jobs
-            for live in list(link.jobs.values()):
+    def _bye(self, conn: RunnerConnection, _message: messages.Bye) -> None:
+        if conn.draining:  # the runner is shutting down and will not come back for its jobs
+            for live in list(conn.jobs.values()):
                 self._jobs.expire(live, "the runner ended")
-        self._links.end(link, CloseCode.NORMAL, "goodbye")
+        self._connections.close(conn, CloseCode.NORMAL, "goodbye")
 
     def _op_requested(self, event: events.OpRequested) -> None:
         live = self._jobs.of_session(event.session_id)
-        if self._ops.ask(event, live) and live is not None:
+        if self._ops.request(event, live) and live is not None:
             self._jobs.watch(live)
 
     def _stop(self, event: events.Stop) -> None:
         self._ops.stopping = True
         for live in self._jobs.by_id.values():
-            self._ops.release(live, 504, "op_timeout", ENDS)
-        self._links.stop(event.reason)
+            self._ops.release(live, 504, "op_timeout", STOPPING)
+        self._connections.stop(event.reason)
 
     def _tick(self, _event: events.Tick) -> None:
         for kind, key in self._timers.due(self._out.now):
             if kind == "job":
                 self._termination.due(str(key))
             else:
-                self._links.due(kind, int(key))
+                self._connections.due(kind, int(key))

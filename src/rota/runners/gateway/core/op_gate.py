@@ -52,7 +52,7 @@ class OpGate:
     used_at: float
     op: InFlight | None = None
 
-    def ask(self, waiter: int, *, op_id: str, op: str, args: JsonObject, timeout_s: int, now: float) -> str | None:
+    def request(self, waiter: int, *, op_id: str, op: str, args: JsonObject, timeout_s: int, now: float) -> str | None:
         """Starts an op, or adds a waiter if the same op is in flight. Returns an error code, or None on success."""
         until = now + timeout_s + OP_MARGIN_S
         if self.op is None:
@@ -75,12 +75,12 @@ class OpGate:
         """Removes and returns the waiters whose deadline has passed. The op stays in flight."""
         if self.op is None:
             return []
-        over = [waiter for waiter, until in self.op.waiters.items() if until <= now]
-        for waiter in over:
+        overdue = [waiter for waiter, until in self.op.waiters.items() if until <= now]
+        for waiter in overdue:
             del self.op.waiters[waiter]
-        return over
+        return overdue
 
-    def over(self, now: float) -> str | None:
+    def expiry_reason(self, now: float) -> str | None:
         """Returns `session_timeout` or `session_idle` if the session must end, and otherwise None."""
         if now >= self.ends_at:
             return "session_timeout"

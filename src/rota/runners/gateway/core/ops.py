@@ -12,11 +12,11 @@ from rota.runners.gateway.core.op_gate import InFlight
 from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.state import LiveJob, State
 
-AWAY_S: Final = 3.0
+RECONNECT_WAIT_S: Final = 3.0
 """How long an op waits for a disconnected runner. Runners reconnect within a second or two, and restarting a load
 balancer must not cost sessions.
 """
-ENDS: Final = "this gateway ends; ask again with the same opId, the runner keeps its answer"
+STOPPING: Final = "this gateway ends; ask again with the same opId, the runner keeps its answer"
 
 
 class Ops:
@@ -28,45 +28,45 @@ class Ops:
         self._out = out
         self._requests: dict[int, LiveJob] = {}
 
-    def ask(self, event: events.OpRequested, live: LiveJob | None) -> bool:
+    def request(self, event: events.OpRequested, live: LiveJob | None) -> bool:
         """Handles an engine's request. `live` is the session's job, if any. Returns whether the op is in flight."""
         op_id = event.op_id or self._out.new_id()
         if self.stopping:
-            self._out.say(events.RefuseOp(event.ask, 504, "op_timeout", ENDS))
+            self._out.emit(events.RefuseOp(event.request_id, 504, "op_timeout", STOPPING))
             return False
-        if live is None or (live.state is not State.CANCELLING and self.is_away(live)):
-            self._out.say(events.SeekOp(event.ask, op_id))
+        if live is None or (live.state is not State.CANCELLING and self.is_gone(live)):
+            self._out.emit(events.SeekOp(event.request_id, op_id))
             return False
         if live.state is State.CANCELLING:
-            self._out.say(events.RefuseOp(event.ask, 410, "session_lost", "the job was cancelled"))
+            self._out.emit(events.RefuseOp(event.request_id, 410, "session_lost", "the job was cancelled"))
             return False
         job_timeout_s = live.job.timeout_s
         timeout_s = job_timeout_s if event.timeout_s is None else max(1, min(event.timeout_s, job_timeout_s))
-        refused = live.gate.ask(
-            event.ask, op_id=op_id, op=event.op, args=event.args, timeout_s=timeout_s, now=self._out.now
+        refused = live.gate.request(
+            event.request_id, op_id=op_id, op=event.op, args=event.args, timeout_s=timeout_s, now=self._out.now
         )
         if refused is not None:
             running = live.gate.op.op_id if live.gate.op is not None else ""
-            self._out.say(events.RefuseOp(event.ask, 409, refused, f"op {running} is in flight"))
+            self._out.emit(events.RefuseOp(event.request_id, 409, refused, f"op {running} is in flight"))
             return False
-        self._requests[event.ask] = live
+        self._requests[event.request_id] = live
         self.send(live)
         return True
 
-    def ask_gone(self, event: events.OpRequestAbandoned) -> None:
+    def abandon(self, event: events.OpRequestAbandoned) -> None:
         """Removes a request that the engine abandoned. The op continues."""
-        live = self._requests.pop(event.ask, None)
+        live = self._requests.pop(event.request_id, None)
         if live is not None and live.gate.op is not None:
-            live.gate.op.waiters.pop(event.ask, None)
+            live.gate.op.waiters.pop(event.request_id, None)
 
     def send(self, live: LiveJob) -> None:
         """Sends the session's op if the job is running and the op was not yet sent on the current connection."""
         op = live.gate.op
-        if op is None or op.sent or live.link is None or live.state is not State.RUNNING:
+        if op is None or op.sent or live.conn is None or live.state is not State.RUNNING:
             return
         op.sent = True
         request = messages.OpRequest(op_id=op.op_id, op=op.op, args=op.args, timeout_sec=op.timeout_s)
-        self._out.send(live.link, request, live.job.lease.job_id, live.job.session_id)
+        self._out.send(live.conn, request, live.job.lease.job_id, live.job.session_id)
 
     def answer(self, live: LiveJob, message: messages.OpResponse) -> InFlight | None:
         """Passes the runner's response to the waiting requests. Returns the op, or None if it is not in flight."""
@@ -84,46 +84,42 @@ class Ops:
         op = live.gate.answered(op_id, self._out.now)
         if op is None:
             return None
-        for ask in op.waiters:
-            self._requests.pop(ask, None)
-            self._out.say(events.AnswerOp(ask, op.op_id, result, error))
+        for request_id in op.waiters:
+            self._requests.pop(request_id, None)
+            self._out.emit(events.AnswerOp(request_id, op.op_id, result, error))
         return op
 
-    def is_away(self, live: LiveJob) -> bool:
+    def is_gone(self, live: LiveJob) -> bool:
         """Returns whether the job's runner is disconnected and its time to reconnect has passed."""
-        return live.link is None and self._out.now >= away_at(live)
+        return live.conn is None and self._out.now >= reconnect_deadline(live)
 
     def seek(self, live: LiveJob) -> None:
         """Makes the waiting requests look for the session on another replica."""
         op, live.gate.op = live.gate.op, None
         if op is None:
             return
-        for ask in op.waiters:
-            self._requests.pop(ask, None)
-            self._out.say(events.SeekOp(ask, op.op_id))
+        for request_id in op.waiters:
+            self._requests.pop(request_id, None)
+            self._out.emit(events.SeekOp(request_id, op.op_id))
 
     def release(self, live: LiveJob, status: int, code: str, reason: str) -> None:
         """Fails all requests that wait for the session's op."""
         op: InFlight | None = live.gate.op
         if op is None:
             return
-        for ask in op.waiters:
-            self._requests.pop(ask, None)
-            self._out.say(events.RefuseOp(ask, status, code, reason))
+        for request_id in op.waiters:
+            self._requests.pop(request_id, None)
+            self._out.emit(events.RefuseOp(request_id, status, code, reason))
         op.waiters.clear()
 
     def refuse_overdue(self, live: LiveJob) -> None:
         """Fails the requests whose deadline has passed."""
-        for ask in live.gate.overdue(self._out.now):
-            self._requests.pop(ask, None)
-            self._out.say(
-                events.RefuseOp(
-                    ask, 504, "op_timeout", "the runner did not answer in time and may still be working: ask again "
-                    "with the same opId",
-                )
-            )  # fmt: skip
+        for request_id in live.gate.overdue(self._out.now):
+            self._requests.pop(request_id, None)
+            reason = "the runner did not answer in time and may still be working: ask again with the same opId"
+            self._out.emit(events.RefuseOp(request_id, 504, "op_timeout", reason))
 
 
-def away_at(live: LiveJob) -> float:
+def reconnect_deadline(live: LiveJob) -> float:
     """Returns until when ops wait for the job's disconnected runner."""
-    return live.left_at + AWAY_S
+    return live.left_at + RECONNECT_WAIT_S

@@ -42,23 +42,23 @@ class Outbox:
         commands, self._commands = self._commands, []
         return commands
 
-    def say(self, command: Command) -> None:
+    def emit(self, command: Command) -> None:
         """Adds a command."""
         self._commands.append(command)
 
     def send(
         self,
-        link: RunnerConnection,
+        conn: RunnerConnection,
         message: messages.GatewayMessage,
         job_id: str | None = None,
         session_id: str | None = None,
     ) -> None:
         """Adds a command that sends a message to a runner."""
-        self.say(events.Send(link.number, Frame(self.new_id(), message, job_id, session_id)))
+        self.emit(events.Send(conn.number, Frame(self.new_id(), message, job_id, session_id)))
 
-    def cancel(self, link: RunnerConnection, job_id: str, reason: str) -> None:
+    def cancel(self, conn: RunnerConnection, job_id: str, reason: str) -> None:
         """Tells a runner to stop this job."""
-        self.send(link, messages.Cancel(reason=reason, grace_sec=GRACE_S), job_id)
+        self.send(conn, messages.Cancel(reason=reason, grace_sec=GRACE_S), job_id)
 
     def grace_ends_at(self) -> float:
         """Returns the end of the grace period for a job that is cancelled at this moment."""

@@ -12,7 +12,7 @@ RETRY_MAX_S: Final = 60.0
 RETRY_MIN_S: Final = 1.0
 
 
-def told_s(wait_s: float) -> int:
+def retry_after_seconds(wait_s: float) -> int:
     """Rounds a delay up to whole seconds, so that a client that obeys it is never early."""
     return max(1, ceil(wait_s))
 

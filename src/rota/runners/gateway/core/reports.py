@@ -19,7 +19,7 @@ from rota.runners.gateway.core.jobs import LiveJobs
 from rota.runners.gateway.core.ops import Ops
 from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.state import LiveJob, RunnerConnection, State
-from rota.runners.matching import failure_class, refuses
+from rota.runners.matching import failure_class, is_permanent
 from rota.runners.messages import OfJob
 from rota.runners.token import TokenKeys
 
@@ -30,13 +30,13 @@ class Reports:
     """Authorises a runner's messages about jobs and turns them into commands."""
 
     def __init__(
-        self, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs, *, dealing: Assignment, keys: TokenKeys
+        self, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs, *, assignment: Assignment, keys: TokenKeys
     ) -> None:
         self._out = out
-        self._links = links
+        self._connections = links
         self._ops = ops
         self._jobs = jobs
-        self._dealing = dealing
+        self._assignment = assignment
         self._keys = keys
         self._handlers: Mapping[type, Callable[[RunnerConnection, LiveJob, Any], None]] = MappingProxyType(
             {
@@ -45,20 +45,20 @@ class Reports:
             }
         )  # fmt: skip
 
-    def take(self, link: RunnerConnection, frame: Frame, message: OfJob) -> None:
+    def take(self, conn: RunnerConnection, frame: Frame, message: OfJob) -> None:
         """Handles a message about a job, or sends `cancel` if the runner does not hold the lease."""
         assert frame.job_id is not None  # the decoder requires it for these message types
-        live = link.jobs.get(frame.job_id)
+        live = conn.jobs.get(frame.job_id)
         lease = Lease(frame.job_id, message.lease_epoch)
         if live is None or live.job.lease != lease or not self._token_is_valid(live, message.job_token):
             if not self._jobs.has_ended(lease):
-                self._out.cancel(link, frame.job_id, CancelReason.LEASE_LOST)
+                self._out.cancel(conn, frame.job_id, CancelReason.LEASE_LOST)
         elif not isinstance(message, messages.OpResponse) or frame.session_id == live.job.session_id:
-            self._handlers[type(message)](link, live, message)
+            self._handlers[type(message)](conn, live, message)
 
-    def unreadable(self, link: RunnerConnection, event: events.Garbled) -> None:
+    def unreadable(self, conn: RunnerConnection, event: events.Garbled) -> None:
         """Fails the op in flight after an invalid `op.response`, so that the engine does not wait for a timeout."""
-        live = link.jobs.get(event.job_id or "")
+        live = conn.jobs.get(event.job_id or "")
         if live is None or live.state is not State.RUNNING:
             return
         self._ops.unreadable(live, messages.OpError(code=event.code, message=event.reason, retryable=False))
@@ -78,32 +78,32 @@ class Reports:
         live.token = (token, claims.exp)
         return True
 
-    def _accept(self, link: RunnerConnection, live: LiveJob, _message: messages.Accept) -> None:
+    def _accept(self, conn: RunnerConnection, live: LiveJob, _message: messages.Accept) -> None:
         if live.state is State.CANCELLING:  # the accept crossed our cancel, or the runner missed the cancel
-            self._out.cancel(link, live.job.lease.job_id, live.cancel_reason)
+            self._out.cancel(conn, live.job.lease.job_id, live.cancel_reason)
         if live.state is not State.OFFERED:
             return
         live.state, live.answer_by = State.RUNNING, None
-        self._out.say(events.StoreAccept(live.job.lease))
+        self._out.emit(events.StoreAccept(live.job.lease))
         self._jobs.watch(live)
         self._ops.send(live)
 
-    def _reject(self, link: RunnerConnection, live: LiveJob, message: messages.Reject) -> None:
+    def _reject(self, conn: RunnerConnection, live: LiveJob, message: messages.Reject) -> None:
         if live.state is State.CANCELLING:  # the reject crossed our cancel, so there is nothing to stop
-            self._out.say(events.EndCancelled(live.job.lease))
+            self._out.emit(events.EndCancelled(live.job.lease))
             self._jobs.forget(live, "the job was cancelled", by_runner=True)
-            self._links.registry.place(link)
+            self._connections.registry.update_idle(conn)
         if live.state is not State.OFFERED:
             return
-        self._dealing.decline(link, live, message.reason, for_good=refuses(message.reason))
-        if not refuses(message.reason):
-            link.reported = 0  # the runner sends `ready` when it has a free slot again
-        self._links.registry.place(link)
+        self._assignment.decline(conn, live, message.reason, permanent=is_permanent(message.reason))
+        if not is_permanent(message.reason):
+            conn.reported_free = 0  # the runner sends `ready` when it has a free slot again
+        self._connections.registry.update_idle(conn)
 
     def _progress(self, _link: RunnerConnection, live: LiveJob, message: messages.Progress) -> None:
         if live.state is State.RUNNING and self._out.now >= live.progress_at:
             live.progress_at = self._out.now + PROGRESS_EVERY_S
-            self._out.say(events.NoteProgress(live.job.lease, message))
+            self._out.emit(events.NoteProgress(live.job.lease, message))
 
     def _op_response(self, _link: RunnerConnection, live: LiveJob, message: messages.OpResponse) -> None:
         if live.state is State.CANCELLING:
@@ -112,7 +112,7 @@ class Reports:
         if op is None:
             return
         if op.op == "close" and message.ok:
-            self._out.say(events.Succeed(live.job.lease))
+            self._out.emit(events.Succeed(live.job.lease))
             self._jobs.forget(live, "the session is closed", by_runner=True)
         else:
             self._jobs.watch(live)
@@ -120,11 +120,11 @@ class Reports:
     def _complete(self, _link: RunnerConnection, live: LiveJob, message: messages.Complete) -> None:
         lease = live.job.lease
         if live.state is State.CANCELLING or message.outcome == Outcome.CANCELLED:
-            self._out.say(events.EndCancelled(lease))
+            self._out.emit(events.EndCancelled(lease))
         elif message.outcome == Outcome.SUCCEEDED:
-            self._out.say(events.Succeed(lease, message.result))
+            self._out.emit(events.Succeed(lease, message.result))
         else:
-            self._out.say(
+            self._out.emit(
                 events.FailJob(
                     lease,
                     FailureClass.RUNNER,
@@ -139,10 +139,10 @@ class Reports:
     def _fail(self, _link: RunnerConnection, live: LiveJob, message: messages.Fail) -> None:
         lease = live.job.lease
         if live.state is State.CANCELLING:
-            self._out.say(events.EndCancelled(lease))
+            self._out.emit(events.EndCancelled(lease))
         else:
             recorded_class = failure_class(message.failure_class)
-            self._out.say(
+            self._out.emit(
                 events.FailJob(
                     lease, recorded_class, message.failure_class, message.code, message.message,
                     retryable=message.retryable and recorded_class is not FailureClass.INPUT,

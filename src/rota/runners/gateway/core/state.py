@@ -58,7 +58,7 @@ class LiveJob:
 
     job: Job
     runner_id: str
-    link: "RunnerConnection | None"
+    conn: "RunnerConnection | None"
     state: State
     gate: OpGate
     leased_until: float
@@ -76,19 +76,19 @@ class RunnerConnection:
 
     number: int
     host: str
-    heard_at: float
+    last_seen_at: float
     phase: Phase = Phase.HELLO
     hello: Hello | None = None
     identity: Identity | None = None
     version: str = ""
-    reported: int = 0
+    reported_free: int = 0
     """The free slots that the runner last reported, minus the jobs assigned since."""
     draining: bool = False
     outdated: bool = False
     claiming: int = 0
     """The number of slots for which a claim is in flight."""
     claim_again: bool = False
-    claimed_at: tuple[int, int] = (0, 0)
+    claim_generation: tuple[int, int] = (0, 0)
     """The `generation` and `demands` of the `ClaimCoalescer` when that claim started."""
     barred: set[str] = field(default_factory=set)
     """Devices and organisations blocked during authentication, whose database read may be stale."""
@@ -113,16 +113,16 @@ class RunnerConnection:
         return min(SLOTS_MAX, self.capabilities.slots)
 
     @property
-    def could_work(self) -> bool:
+    def is_available(self) -> bool:
         """Whether the runner may be given jobs, regardless of its free slots."""
         return self.phase is Phase.OPEN and not self.draining and not self.outdated and bool(offered(self.capabilities))
 
     @property
     def free(self) -> int:
         """The number of jobs that the runner can be given at this moment."""
-        if not self.could_work:
+        if not self.is_available:
             return 0
-        return max(0, min(self.reported, self.slots - len(self.jobs)) - self.claiming)
+        return max(0, min(self.reported_free, self.slots - len(self.jobs)) - self.claiming)
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,17 +161,17 @@ class Registry:
     """The connections that are being authenticated, usually a few among thousands."""
     _idle: dict[tuple[str, str | None], OrderedDict[int, RunnerConnection]] = field(default_factory=dict)
 
-    def place(self, link: RunnerConnection) -> None:
+    def update_idle(self, conn: RunnerConnection) -> None:
         """Updates the index of connections with a free slot. Call this after every change to a connection."""
-        if link.identity is None:
+        if conn.identity is None:
             return
-        key = (target_of(link.identity.kind), link.identity.org_id)
+        key = (target_of(conn.identity.kind), conn.identity.org_id)
         queue = self._idle.get(key)
-        if link.free > 0:
+        if conn.free > 0:
             if queue is None:
                 queue = self._idle[key] = OrderedDict()
-            queue.setdefault(link.number, link)
-        elif queue is not None and queue.pop(link.number, None) is not None and not queue:
+            queue.setdefault(conn.number, conn)
+        elif queue is not None and queue.pop(conn.number, None) is not None and not queue:
             del self._idle[key]
 
     def idle(self, target: str, org_id: str) -> list[RunnerConnection]:
@@ -183,22 +183,22 @@ class Registry:
         """Returns whether any connection has a free slot."""
         return bool(self._idle)
 
-    def forget(self, link: RunnerConnection) -> None:
+    def forget(self, conn: RunnerConnection) -> None:
         """Marks a connection as closing and removes it from the indexes."""
-        link.phase = Phase.CLOSING
-        self.checking.pop(link.number, None)
-        self.place(link)
-        if link.identity is not None and self.of_runner.get(link.identity.runner_id) is link:
-            del self.of_runner[link.identity.runner_id]
+        conn.phase = Phase.CLOSING
+        self.checking.pop(conn.number, None)
+        self.update_idle(conn)
+        if conn.identity is not None and self.of_runner.get(conn.identity.runner_id) is conn:
+            del self.of_runner[conn.identity.runner_id]
 
     def runners(self) -> list[RunnerView]:
         """Returns the welcomed runners, in the order in which they connected."""
         return [
             RunnerView(
-                link.identity, link.capabilities, link.free, len(link.jobs), link.draining, link.could_work
+                conn.identity, conn.capabilities, conn.free, len(conn.jobs), conn.draining, conn.is_available
             )
-            for link in self.links.values()
-            if link.phase is Phase.OPEN and link.identity is not None
+            for conn in self.links.values()
+            if conn.phase is Phase.OPEN and conn.identity is not None
         ]  # fmt: skip
 
     def figures(self) -> GatewayStats:

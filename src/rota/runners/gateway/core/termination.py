@@ -19,12 +19,12 @@ from rota.runners.matching import Target
 class Termination:
     """Handles the external events and the timeouts that end jobs."""
 
-    def __init__(self, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs, dealing: Assignment) -> None:
+    def __init__(self, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs, assignment: Assignment) -> None:
         self._out = out
-        self._links = links
+        self._connections = links
         self._ops = ops
         self._jobs = jobs
-        self._dealing = dealing
+        self._assignment = assignment
 
     def unsendable(self, event: events.Unsendable) -> None:
         """Handles an oversized message: fails the job if it was the offer, and otherwise refuses the op."""
@@ -36,25 +36,25 @@ class Termination:
             live.gate.op = None
             self._jobs.watch(live)
             return
-        code, link = ErrorCode.TOO_LARGE, live.link
-        self._out.say(
+        code, conn = ErrorCode.TOO_LARGE, live.conn
+        self._out.emit(
             events.FailJob(live.job.lease, FailureClass.INPUT, "", code, event.reason, retryable=False)
         )  # fmt: skip
         self._jobs.forget(live, "its spec is too large")
-        if link is not None:
-            link.reported += 1  # the offer was never sent, so the slot is still free
-            self._links.registry.place(link)
+        if conn is not None:
+            conn.reported_free += 1  # the offer was never sent, so the slot is still free
+            self._connections.registry.update_idle(conn)
 
     def lease_lost(self, event: events.LeaseLost) -> None:
         """Stops a job whose lease the database reports as lost."""
         live = self._jobs.of(event.lease)
         if live is not None:
-            self._jobs.tell_and_forget(live, CancelReason.LEASE_LOST, "its lease is gone")
+            self._jobs.cancel_and_forget(live, CancelReason.LEASE_LOST, "its lease is gone")
 
     def moved(self, event: events.RunnerReconnectedElsewhere) -> None:
         """Drops a session that moved to another replica, and redirects the requests that wait for its op."""
         live = self._jobs.of(event.lease)
-        if live is None or live.link is not None:
+        if live is None or live.conn is not None:
             return  # a stale notification: the runner is connected here
         self._ops.seek(live)
         self._jobs.forget(live, "the session is elsewhere")
@@ -65,8 +65,8 @@ class Termination:
         if live is None or live.state is State.CANCELLING:
             return
         live.state, live.answer_by, live.cancel_reason = State.CANCELLING, self._out.grace_ends_at(), event.reason
-        if live.link is not None:
-            self._out.cancel(live.link, event.job_id, event.reason)
+        if live.conn is not None:
+            self._out.cancel(live.conn, event.job_id, event.reason)
         self._ops.release(live, 409, "op_cancelled", f"the job was cancelled: {event.reason}")
         self._jobs.watch(live)
 
@@ -74,28 +74,28 @@ class Termination:
         """Stops a job that was ended in the database by another party."""
         live = self._jobs.by_id.get(event.job_id)
         if live is not None:
-            self._jobs.tell_and_forget(live, CancelReason.EXECUTION_ENDED, "its job has ended")
+            self._jobs.cancel_and_forget(live, CancelReason.EXECUTION_ENDED, "its job has ended")
 
     def revoked(self, event: events.Revoked) -> None:
         """Ends a revoked runner's jobs and closes its connection."""
-        self._links.bar(event.runner_id)
+        self._connections.bar(event.runner_id)
         for live in self._jobs.of_runner(event.runner_id):
             self._jobs.expire(live, event.reason, CancelReason.REVOKED)
-        link = self._links.registry.of_runner.get(event.runner_id)
-        if link is not None:
-            self._links.goodbye(link, CloseCode.UNAUTHENTICATED, event.reason)
+        conn = self._connections.registry.of_runner.get(event.runner_id)
+        if conn is not None:
+            self._connections.close_with_bye(conn, CloseCode.UNAUTHENTICATED, event.reason)
 
     def forbidden(self, event: events.Forbidden) -> None:
         """Ends the jobs on a disabled organisation's devices and closes their connections."""
-        self._links.bar(event.org_id)
+        self._connections.bar(event.org_id)
         # This includes jobs of disconnected devices. Jobs in the pool continue, because those runners are the
         # platform's.
         for live in [other for other in self._jobs.by_id.values() if other.job.org_id == event.org_id]:
             if live.job.target == Target.ORG_RUNNER:
                 self._jobs.expire(live, "the organisation is disabled", CancelReason.REVOKED)
-        for link in list(self._links.registry.of_runner.values()):
-            if link.identity is not None and link.identity.org_id == event.org_id:
-                self._links.goodbye(link, CloseCode.FORBIDDEN, DISABLED)
+        for conn in list(self._connections.registry.of_runner.values()):
+            if conn.identity is not None and conn.identity.org_id == event.org_id:
+                self._connections.close_with_bye(conn, CloseCode.FORBIDDEN, DISABLED)
 
     def due(self, job_id: str) -> None:
         """Handles a job's timer: the deadline of an offer, a cancel, the lease, the session or a waiting request."""
@@ -103,18 +103,18 @@ class Termination:
         if live is None:
             return
         now = self._out.now
-        over = live.gate.over(now)
+        expiry_reason = live.gate.expiry_reason(now)
         if live.answer_by is not None and live.answer_by <= now:
             if live.state is State.CANCELLING:
-                self._out.say(events.EndCancelled(live.job.lease))
-                self._jobs.tell_and_forget(live, None, "the job was cancelled")
+                self._out.emit(events.EndCancelled(live.job.lease))
+                self._jobs.cancel_and_forget(live, None, "the job was cancelled")
             else:
-                self._dealing.unanswered(live)
+                self._assignment.unanswered(live)
         elif live.leased_until <= now:
-            self._jobs.tell_and_forget(live, CancelReason.LEASE_LOST, "its lease ran out")
-        elif over is not None and live.state is State.RUNNING:
-            self._jobs.expire(live, over, CancelReason.EXECUTION_ENDED)
-        elif self._ops.is_away(live) and live.gate.op is not None and not live.gate.op.sent:
+            self._jobs.cancel_and_forget(live, CancelReason.LEASE_LOST, "its lease ran out")
+        elif expiry_reason is not None and live.state is State.RUNNING:
+            self._jobs.expire(live, expiry_reason, CancelReason.EXECUTION_ENDED)
+        elif self._ops.is_gone(live) and live.gate.op is not None and not live.gate.op.sent:
             self._ops.seek(live)
             self._jobs.watch(live)
         else:

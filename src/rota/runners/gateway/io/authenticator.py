@@ -1,10 +1,7 @@
-"""Checks who runners are, many in one go: a storm of hellos costs as few statements as one. It decides nothing about
-jobs.
+"""Authenticates hellos in batches, so that a burst of hellos costs no more statements than a single one.
 
-The order is that of the costs: the clock, then one look for all devices and one for all secrets of the pool, then the
-signatures, then the nonces of those that were good.
-
-Spec: runners, "Connection handshake and authentication".
+One query loads all devices and one checks all pool secrets. Then clocks and signatures are verified, and one statement
+consumes the nonces of the valid hellos.
 """
 
 import asyncio
@@ -14,7 +11,7 @@ from typing import Final
 
 from rota.runners.codes import CloseCode
 from rota.runners.gateway.core import events
-from rota.runners.gateway.io.device_auth import judge, used_before
+from rota.runners.gateway.io.device_auth import check_device, replay_refusal
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.gateway.io.store import RunnerStore
 from rota.runners.handshake import Refusal
@@ -22,8 +19,8 @@ from rota.runners.matching import RunnerKind
 from rota.runners.messages import DeviceAuth
 from rota.runners.records import Device
 
-SIGNATURES_IN_A_ROW: Final = 16
-"""After so many, about 2 ms, the loop has its turn: heartbeats do not wait for a crowd at the door."""
+SIGNATURES_PER_YIELD: Final = 16
+"""After this many signature checks (about 2 ms), yield to the event loop so that heartbeats are not delayed."""
 
 UNKNOWN_CREDENTIAL: Final = Refusal(CloseCode.UNAUTHENTICATED, "the pool's credential is unknown or was replaced")
 
@@ -31,11 +28,12 @@ Answer = events.Verified | events.Refused
 
 
 class Authenticator:
-    """The checks of one replica.
+    """Authenticates the runners that connect to one replica.
 
     Args:
-        devices, store: the database.
-        instance: this replica's name.
+        devices: The queries for devices and credentials.
+        store: Used to notify the other replicas.
+        instance: This replica's name.
     """
 
     def __init__(self, devices: Devices, store: RunnerStore, *, instance: str) -> None:
@@ -43,24 +41,27 @@ class Authenticator:
         self._store = store
         self._instance = instance
 
-    async def check(self, asked: Sequence[events.Authenticate], *, waits: Callable[[int], bool]) -> list[Answer]:
-        """Checks them, and tells the other replicas of those that are good and still there.
+    async def check(self, requests: Sequence[events.Authenticate], *, waits: Callable[[int], bool]) -> list[Answer]:
+        """Authenticates hellos, and announces the runners that are still connected to the other replicas.
 
         Args:
-            asked: the hellos.
-            waits: whether a connection is still there. A runner that has gone elsewhere meanwhile, because nobody
-                answered here, must not lose its newer connection to an older one.
+            requests: The hellos.
+            waits: Returns whether a connection is still open. A runner that gave up waiting and connected elsewhere
+                must not lose its newer connection to this one.
 
-        Returns: what to make of each, in order.
-        Raises: DatabaseAway.
+        Returns:
+            One result per hello, in order.
+
+        Raises:
+            DatabaseAway: The database is unavailable.
         """
-        answers = await self._identify(asked)
-        good = [answer for answer in answers if isinstance(answer, events.Verified) and waits(answer.connection)]
-        if not good:
+        answers = await self._identify(requests)
+        valid = [answer for answer in answers if isinstance(answer, events.Verified) and waits(answer.connection)]
+        if not valid:
             return answers
-        # Before their jobs are moved here: the replica that one left hears of both in this order.
-        orders = await self._store.announce([(one.identity.runner_id, None) for one in good], instance=self._instance)
-        order_of = {one.connection: order for one, order in zip(good, orders, strict=True)}
+        # Announce before the jobs are resumed, so that the previous replica gets the two notifications in that order.
+        orders = await self._store.announce([(one.identity.runner_id, None) for one in valid], instance=self._instance)
+        order_of = {one.connection: order for one, order in zip(valid, orders, strict=True)}
         return [
             replace(one, order=order_of[one.connection])
             if isinstance(one, events.Verified) and one.connection in order_of
@@ -68,52 +69,54 @@ class Authenticator:
             for one in answers
         ]
 
-    async def _identify(self, asked: Sequence[events.Authenticate]) -> list[Answer]:
-        ids = {one.hello.auth.device_id for one in asked if isinstance(one.hello.auth, DeviceAuth)}
-        secrets = {one.hello.auth.credential for one in asked if not isinstance(one.hello.auth, DeviceAuth)}
+    async def _identify(self, requests: Sequence[events.Authenticate]) -> list[Answer]:
+        ids = {one.hello.auth.device_id for one in requests if isinstance(one.hello.auth, DeviceAuth)}
+        secrets = {one.hello.auth.credential for one in requests if not isinstance(one.hello.auth, DeviceAuth)}
         devices = await self._devices.find(ids) if ids else {}
-        good = await self._devices.good_credentials(secrets) if secrets else set()
+        valid = await self._devices.good_credentials(secrets) if secrets else set()
         answers: list[Answer] = []
-        for place, one in enumerate(asked, 1):
+        for position, one in enumerate(requests, 1):
             auth = one.hello.auth
             if isinstance(auth, DeviceAuth):
-                answers.append(_of_device(one, auth, devices.get(auth.device_id)))
-            elif auth.credential in good:
+                answers.append(_check_device(one, auth, devices.get(auth.device_id)))
+            elif auth.credential in valid:
                 identity = events.Identity(f"pool:{auth.worker_name}", RunnerKind.CLOUD_POOL, None)
                 answers.append(events.Verified(one.connection, identity))
             else:
                 answers.append(_refused(one, UNKNOWN_CREDENTIAL))
-            if place % SIGNATURES_IN_A_ROW == 0:
+            if position % SIGNATURES_PER_YIELD == 0:
                 await asyncio.sleep(0)
-        return await self._once(asked, answers)
+        return await self._refuse_replays(requests, answers)
 
-    async def _once(self, asked: Sequence[events.Authenticate], answers: list[Answer]) -> list[Answer]:
-        """Refuses those whose hello was used before, here or elsewhere."""
-        shown = [
+    async def _refuse_replays(self, requests: Sequence[events.Authenticate], answers: list[Answer]) -> list[Answer]:
+        """Consumes the nonces, and refuses hellos whose nonce was already used on any replica."""
+        presented = [
             (one.hello.auth.device_id, one.hello.auth.nonce)
             if isinstance(one.hello.auth, DeviceAuth) and isinstance(answer, events.Verified)
             else None
-            for one, answer in zip(asked, answers, strict=True)
+            for one, answer in zip(requests, answers, strict=True)
         ]
-        nonces = {pair for pair in shown if pair is not None}
+        nonces = {pair for pair in presented if pair is not None}
         fresh = await self._devices.use_nonces(nonces) if nonces else set()
-        found: list[Answer] = []
-        for one, answer, pair in zip(asked, answers, shown, strict=True):
+        result: list[Answer] = []
+        for one, answer, pair in zip(requests, answers, presented, strict=True):
             if pair is None or pair in fresh:
                 fresh.discard(pair or ("", ""))
-                found.append(answer)
+                result.append(answer)
             else:
-                found.append(_refused(one, used_before()))
-        return found
+                result.append(_refused(one, replay_refusal()))
+        return result
 
 
-def _of_device(asked: events.Authenticate, auth: DeviceAuth, device: Device | None) -> Answer:
-    found = judge(device, auth, host=asked.host)
-    if isinstance(found, Refusal):
-        return _refused(asked, found)
-    identity = events.Identity(found.device.device_id, RunnerKind.DESKTOP, found.device.org_id)
-    return events.Verified(asked.connection, identity)
+def _check_device(requests: events.Authenticate, auth: DeviceAuth, device: Device | None) -> Answer:
+    result = check_device(device, auth, host=requests.host)
+    if isinstance(result, Refusal):
+        return _refused(requests, result)
+    identity = events.Identity(result.device.device_id, RunnerKind.DESKTOP, result.device.org_id)
+    return events.Verified(requests.connection, identity)
 
 
-def _refused(asked: events.Authenticate, refusal: Refusal) -> events.Refused:
-    return events.Refused(asked.connection, refusal.code, refusal.reason, tells_time=refusal.tells_time)
+def _refused(requests: events.Authenticate, refusal: Refusal) -> events.Refused:
+    return events.Refused(
+        requests.connection, refusal.code, refusal.reason, include_server_time=refusal.include_server_time
+    )

@@ -1,9 +1,7 @@
-"""Whether a device is who it says: what is checked of its signature against what the database knows of it.
+"""Authenticates a device's signed proof against its row in the database.
 
-The order is the cheap first: the clock, the device and its organisation, the signature by a key that is good now, and
-last the nonce, which is used up by this.
-
-Spec: runners, "Connection handshake and authentication".
+The checks run cheapest first: the clock, the device and its organisation, the signature with a currently valid key, and
+finally the nonce, which this consumes.
 """
 
 import time
@@ -20,43 +18,43 @@ from rota.runners.records import Device
 
 @dataclass(frozen=True, slots=True)
 class AuthenticatedDevice:
-    """A device that is who it says, and the key that it said so with."""
+    """An authenticated device and the key that it signed with."""
 
     device: Device
     key: bytes
 
 
-async def prove(
+async def authenticate_device(
     devices: Devices, auth: DeviceAuth, *, host: str, next_key: str | None = None
 ) -> AuthenticatedDevice | Refusal:
-    """Looks at a device's proof, whose shape was checked.
+    """Authenticates a proof whose format has been checked, and consumes its nonce.
 
     Args:
-        devices: what the database knows.
-        auth: the proof.
-        host: the name that was dialled.
-        next_key: of a request for the next key; see `handshake.signed_text`. Such a request may be signed by that key
-            itself, where it is registered already.
+        devices: The queries for devices.
+        auth: The proof.
+        host: The gateway name that the device connected to.
+        next_key: The new key, for a rotation request. If that key is already registered, it may sign the request
+            itself.
 
-    Returns: the device; or why it is not let in.
+    Returns:
+        The device, or the reason for refusing it.
 
-    Raises: DatabaseAway.
+    Raises:
+        DatabaseAway: The database is unavailable.
     """
     found = await devices.find([auth.device_id])
-    proved = judge(found.get(auth.device_id), auth, host=host, next_key=next_key)
-    if isinstance(proved, Refusal) or await devices.use_nonces([(auth.device_id, auth.nonce)]):
-        return proved
-    return used_before()
+    result = check_device(found.get(auth.device_id), auth, host=host, next_key=next_key)
+    if isinstance(result, Refusal) or await devices.use_nonces([(auth.device_id, auth.nonce)]):
+        return result
+    return replay_refusal()
 
 
-def judge(
+def check_device(
     device: Device | None, auth: DeviceAuth, *, host: str, next_key: str | None = None
 ) -> AuthenticatedDevice | Refusal:
-    """All of `prove` but the nonce, which is to be used up if this is good.
+    """Runs every check of `authenticate_device` except the nonce, which the caller must consume on success.
 
-    Args:
-        device: what the database knows of it, if anything.
-        auth, host, next_key: as `prove`.
+    `device` is the device's row, or None if it is unknown.
     """
     refusal = handshake.check_time(auth, wall=time.time())
     if refusal is not None:
@@ -69,15 +67,15 @@ def judge(
     until = device.previous_until
     if device.previous_key is not None and until is not None and until.timestamp() > time.time():
         keys.append(device.previous_key)
-    good = (key for key in keys if handshake.verify_device(auth, public_key=key, host=host, next_key=next_key))
-    key = next(good, None)
+    matching_keys = (key for key in keys if handshake.verify_device(auth, public_key=key, host=host, next_key=next_key))
+    key = next(matching_keys, None)
     if key is None:
         return _refused("the signature is not this device's, or is for another host than this gateway's")
     return AuthenticatedDevice(device, key)
 
 
-def used_before() -> Refusal:
-    """The proof is good, and was used up."""
+def replay_refusal() -> Refusal:
+    """Returns the refusal for a valid proof whose nonce was already used."""
     return _refused("this hello was used before")
 
 

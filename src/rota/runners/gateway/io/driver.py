@@ -91,7 +91,7 @@ class GatewayDriver(Driver[events.Event]):
         self._writes = WriteQueue()
         self._numbers = count(1)
         self._request_numbers = count(1)
-        self._links: dict[int, Connection] = {}
+        self._connections: dict[int, Connection] = {}
         self._pool_digests: dict[str, bytes] = {}  # the digest of the secret that each pool runner presented
         self._answers: dict[int, asyncio.Future[OpAnswer]] = {}
         self._authenticator = Authenticator(devices, store, instance=self._instance)
@@ -104,46 +104,46 @@ class GatewayDriver(Driver[events.Event]):
 
     # Events
 
-    def join(self, link: Connection, host: str) -> int:
+    def join(self, conn: Connection, host: str) -> int:
         """Registers a runner's new WebSocket and returns the number that identifies it in later calls."""
         number = next(self._numbers)
-        self._links[number] = link
+        self._connections[number] = conn
         self.post(events.Opened(number, host))
         return number
 
-    def say(self, connection: int, frame: Frame) -> None:
+    def receive(self, connection: int, frame: Frame) -> None:
         """Handles a valid frame from a runner."""
         self.post(events.Received(connection, frame))
 
-    def garble(
+    def receive_invalid(
         self, connection: int, code: str, reason: str, *, of: str | None = None, job_id: str | None = None
     ) -> None:
         """Handles an invalid frame from a runner. `of` is its message type, if known."""
         self.post(events.Garbled(connection, code, reason, of, job_id))
 
-    def heard(self, connection: int) -> None:
+    def bytes_received(self, connection: int) -> None:
         """Records that bytes arrived, even if they do not complete a frame."""
         self.post(events.BytesReceived(connection))
 
     def leave(self, connection: int) -> None:
         """Handles a closed connection. Idempotent."""
-        if self._links.pop(connection, None) is not None:
+        if self._connections.pop(connection, None) is not None:
             self.post(events.Lost(connection))
 
     async def op(
         self, session_id: str, *, op_id: str | None, op: str, args: dict[str, Any], timeout_s: int | None
     ) -> OpAnswer:
         """Runs an op and waits for its answer. Cancelling the wait does not stop the op."""
-        ask = next(self._request_numbers)
+        request_id = next(self._request_numbers)
         answer: asyncio.Future[OpAnswer] = self._loop.create_future()
-        self._answers[ask] = answer
+        self._answers[request_id] = answer
         try:
-            self.post(events.OpRequested(ask, session_id, op_id, op, args, timeout_s))
+            self.post(events.OpRequested(request_id, session_id, op_id, op, args, timeout_s))
             return await answer
         finally:
-            del self._answers[ask]
+            del self._answers[request_id]
             if answer.cancelled():
-                self.post(events.OpRequestAbandoned(ask))
+                self.post(events.OpRequestAbandoned(request_id))
 
     async def look_for_barred(self) -> None:
         """Disconnects revoked devices, devices of disabled organisations, and pool runners whose secret has expired.
@@ -194,9 +194,9 @@ class GatewayDriver(Driver[events.Event]):
             case events.Send(connection, frame):
                 self._send(connection, frame)
             case events.Close(connection, code, reason):
-                link = self._links.get(connection)
-                if link is not None:
-                    link.close(code, reason)
+                conn = self._connections.get(connection)
+                if conn is not None:
+                    conn.close(code, reason)
             case events.Authenticate() as hello:
                 self._hellos.put(hello)
             case events.Announce() as announce:
@@ -210,18 +210,18 @@ class GatewayDriver(Driver[events.Event]):
             case events.Renew() as renew:
                 self._renewals.put(renew)
             case events.AnswerOp() | events.RefuseOp() | events.SeekOp():
-                answer = self._answers.get(command.ask)
+                answer = self._answers.get(command.request_id)
                 if answer is not None and not answer.done():
                     answer.set_result(command)
             case _:
                 self._write(command)
 
     def _send(self, connection: int, frame: Frame) -> None:
-        link = self._links.get(connection)
-        if link is None:
+        conn = self._connections.get(connection)
+        if conn is None:
             return
         try:
-            link.deliver(encode(frame).decode())
+            conn.deliver(encode(frame).decode())
         except ProtocolError as error:
             log.error("a message is too large to be sent", connection=connection, job_id=error.job_id, error=str(error))
             if frame.job_id is not None:  # the job's spec or an op's arguments are too large
@@ -230,7 +230,7 @@ class GatewayDriver(Driver[events.Event]):
     async def _authenticate(self, requests: list[events.Authenticate]) -> None:
         results: Sequence[events.Verified | events.Refused]
         try:
-            results = await self._authenticator.check(requests, waits=self._links.__contains__)
+            results = await self._authenticator.check(requests, waits=self._connections.__contains__)
         except DatabaseAway:
             reason = "this gateway's database does not answer; try again"
             results = [
@@ -264,7 +264,7 @@ class GatewayDriver(Driver[events.Event]):
 
     async def _check_held(self, checks: list[events.CheckHeld]) -> None:
         # Skip runners that have disconnected. Their jobs and ops may already be at another replica.
-        checks = [check for check in checks if check.connection in self._links]
+        checks = [check for check in checks if check.connection in self._connections]
         claims = [
             (check.identity.runner_id, lease)
             for check in checks
@@ -274,22 +274,22 @@ class GatewayDriver(Driver[events.Event]):
         try:
             kept = await self.store.resume(claims, instance=self._instance)
         except DatabaseAway:
-            for link in filter(None, (self._links.get(check.connection) for check in checks)):
+            for conn in filter(None, (self._connections.get(check.connection) for check in checks)):
                 # The runner keeps its jobs and reconnects before their leases expire.
-                link.close(CloseCode.GOING_AWAY, "this gateway's database does not answer; try again")
+                conn.close(CloseCode.GOING_AWAY, "this gateway's database does not answer; try again")
             return
         for check in checks:
             own = tuple(_job(one) for one in kept.get(check.identity.runner_id, ()))
             self.post(events.Kept(check.connection, own))
 
     async def _claim(self, claim: events.Claim) -> None:
-        ask = RunnerAsk(
+        request = RunnerAsk(
             claim.identity.runner_id, claim.target, claim.org_id, offered(claim.capabilities),
             claim.capabilities.runtime_image_digest, version_key(claim.capabilities.fontset_version),
             claim.capabilities.max_output_bytes, claim.slots, tuple(UUID(job_id) for job_id in claim.without),
         )  # fmt: skip
         try:
-            claimed = await self.store.claim(ask, instance=self._instance, org_cap=self._org_cap)
+            claimed = await self.store.claim(request, instance=self._instance, org_cap=self._org_cap)
         except Exception as error:
             if not isinstance(error, DatabaseAway):
                 log.exception("a claim failed", runner_id=claim.identity.runner_id)
@@ -298,23 +298,23 @@ class GatewayDriver(Driver[events.Event]):
 
     async def _renew(self, batch: list[events.Renew]) -> None:
         held: dict[Lease, str] = {}
-        for ask in batch:
-            link = self.gateway.registry.links.get(ask.connection)
-            runner_id = "" if link is None or link.identity is None else link.identity.runner_id
-            held |= {lease: runner_id for one in ask.leases if (lease := _store_lease(one)) is not None}
+        for renew in batch:
+            conn = self.gateway.registry.links.get(renew.connection)
+            runner_id = "" if conn is None or conn.identity is None else conn.identity.runner_id
+            held |= {lease: runner_id for one in renew.leases if (lease := _store_lease(one)) is not None}
         try:
             renewed = await self.store.renew(held)
         except Exception as error:
             if not isinstance(error, DatabaseAway):
                 log.exception("leases were not renewed")
-            for ask in batch:
-                self.post(events.Renewed(ask.connection, None))
+            for renew in batch:
+                self.post(events.Renewed(renew.connection, None))
             return
-        for ask in batch:
-            ids = {lease: JobId(UUID(lease.job_id)) for lease in ask.leases}
+        for renew in batch:
+            ids = {lease: JobId(UUID(lease.job_id)) for lease in renew.leases}
             lost = tuple(lease for lease, job_id in ids.items() if job_id not in renewed)
             unknown = tuple(lease for lease, job_id in ids.items() if renewed.get(job_id, False) is None)
-            self.post(events.Renewed(ask.connection, lost, unknown))
+            self.post(events.Renewed(renew.connection, lost, unknown))
 
     # Writes under a lease
 

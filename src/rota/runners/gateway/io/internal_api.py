@@ -1,9 +1,7 @@
-"""The gateway's HTTP routes for engines: the internal API.
+"""The internal API: the HTTP routes for engines.
 
-Every internal route wants the shared token; a gateway without one answers 503 to all of them. An op whose session is on
-another replica is forwarded there once. Nothing of a body, an argument or a result is logged.
-
-Spec: runners, "Gateway internal API".
+Every route requires the shared bearer token; a gateway without a token responds 503. An op whose session is on another
+replica is forwarded there, at most once. Bodies, arguments and results are never logged. See docs/protocol/runners.md.
 """
 
 import asyncio
@@ -28,25 +26,26 @@ from rota.runners.gateway import api
 from rota.runners.gateway.api import Problem
 from rota.runners.gateway.core.events import AnswerOp, RefuseOp
 from rota.runners.gateway.io.driver import GatewayDriver
-from rota.runners.gateway.io.requests import Handler, Refused, answered, body_of, to_json
+from rota.runners.gateway.io.requests import Handler, Refused, endpoint, read_body, to_json
 from rota.runners.gateway.io.waiters import Waiters
 from rota.runners.gateway.openapi import document
 from rota.runners.gateway.secret_scan import find_credential
 
 FORWARDED: Final = "x-rota-forwarded"
-"""Marks a request that came from another replica: it is not forwarded again (S58)."""
+"""Marks a request from another replica, which must not be forwarded again."""
 FORWARD_CONNECT_S: Final = 5.0
-"""How long another replica, which is near, may take to accept a connection."""
-FORWARD_LOOK_S: Final = 5.0
-"""How often a gateway that forwarded an op looks whether the session is still there: one that stands still, or has left
-the network, says nothing for as long as an op may take."""
-ARRIVES_S: Final = 3.0
-"""How long a session is awaited that is to come here."""
-ARRIVES_LOOK_S: Final = 0.02
+"""The connect timeout for another replica, which is on a nearby network."""
+FORWARD_CHECK_S: Final = 5.0
+"""How often to check that a forwarded op's session has not moved. A replica that is frozen or off the network would
+otherwise keep the request waiting for the op's whole timeout.
+"""
+ARRIVAL_TIMEOUT_S: Final = 3.0
+"""How long to wait for a session that the database has already assigned to this replica."""
+ARRIVAL_POLL_S: Final = 0.02
 MOVES_MAX: Final = 8
-"""How often an op is looked for anew because its runner has connected elsewhere."""
+"""How often an op is rerouted because its runner reconnected to another replica."""
 FORWARD_MARGIN_S: Final = 30.0
-"""How much longer than the op itself the owner's answer is awaited."""
+"""How much longer than the op's timeout to wait for the owning replica."""
 
 log = get_logger("rota.gateway")
 
@@ -54,15 +53,15 @@ T = TypeVar("T")
 
 
 class InternalApi:
-    """The routes of one replica.
+    """The internal routes of one replica.
 
     Args:
-        exchange: its runners and its database.
-        waiters: who waits for ends of jobs.
-        token: what engines show; None: the internal API is off.
-        buffer: slots of the pool beyond what is asked for.
-        secrets: of this program; none of them goes to a runner.
-        tls: whom it trusts to be another replica; None: whom the system trusts.
+        driver: The replica's driver.
+        waiters: Serves requests that wait for a job to start or end.
+        token: The bearer token that engines send. None disables the internal API.
+        buffer: The spare pool slots to add to the desired number.
+        secrets: This program's secrets, which must never be sent to a runner.
+        tls: The TLS context for connections to other replicas. Defaults to the system's trust store.
     """
 
     def __init__(
@@ -84,9 +83,9 @@ class InternalApi:
         self._http: aiohttp.ClientSession | None = None
 
     def routes(self) -> list[BaseRoute]:
-        """What to serve."""
+        """Returns the routes to serve."""
 
-        # Routes are tried in their order: what is asked most comes first.
+        # Routes are matched in order, so the most frequent come first.
         served: dict[str, dict[str, Handler]] = {
             "/sessions/{id}/ops": {"POST": self._op},
             "/jobs": {"POST": self._create},
@@ -98,23 +97,23 @@ class InternalApi:
             "/runners": {"GET": self._runners},
             "/scaling": {"GET": self._scaling},
         }
-        # One route for each path, so that whoever asks in another way is told all the methods that there are.
+        # One route per path, so that a 405 response lists all the allowed methods.
         return [
             *(
-                Route("/internal/v1" + path, answered(handlers, before=self.refusal), methods=list(handlers))
+                Route("/internal/v1" + path, endpoint(handlers, before=self.refusal), methods=list(handlers))
                 for path, handlers in served.items()
             ),
             Route("/openapi.json", _openapi),
         ]
 
     async def stop(self) -> None:
-        """Closes the connections to other replicas; safe to repeat."""
+        """Closes the connections to other replicas. Idempotent."""
         if self._http is not None:
             await self._http.close()
             self._http = None
 
     def refusal(self, request: Request, *, token: str | None = None) -> Response | None:
-        """Why this caller, who has to show the internal token or this one, is not served; None: it is."""
+        """Returns an error response unless the request has `token`, which defaults to the internal token."""
         wanted = token or self._token
         if wanted is None:
             return Refused(
@@ -127,33 +126,33 @@ class InternalApi:
         return None
 
     async def _create(self, request: Request) -> Response:
-        body = await body_of(request, api.CreateJob)
-        self._check(body, urls=False)
-        asked = api.new_job(body)
-        job, created = await self._exchange.store.create(asked)
-        if not created and not api.same_request(job, asked):
+        body = await read_body(request, api.CreateJob)
+        self._refuse_credentials(body, urls=False)
+        requested = api.new_job(body)
+        job, created = await self._exchange.store.create(requested)
+        if not created and not api.same_request(job, requested):
             log.warning("a key was used for another job", job_id=str(job.id), execution_id=job.execution_id)
         return to_json(api.job_body(job), 201 if created else 200)
 
-    def _check(self, body: msgspec.Struct, *, urls: bool) -> None:
+    def _refuse_credentials(self, body: msgspec.Struct, *, urls: bool) -> None:
         found = find_credential(msgspec.to_builtins(body), own=self._secrets, urls=urls)
         if found is not None:
             log.warning("a credential was not sent to a runner", where=found.where, what=found.what)
             raise Refused(
                 400, "credential_not_allowed",
-                f"{found.where or 'The body'} holds {found.what}, and none goes to a runner. Lend objects by the URLs "
-                "of stage and publish, and do what needs the credential in the engine.",
+                f"{found.where or 'The body'} holds {found.what}, which must not be sent to a runner. Pass objects "
+                "by the URLs of stage and publish, and do the work that needs the credential in the engine.",
             )  # fmt: skip
 
     async def _read(self, request: Request) -> Response:
         wait_s = api.wait_s(request.query_params.get("wait"))
         if wait_s is None:
-            raise Refused(400, "invalid_wait", "wait is a whole number of seconds, such as 30s.")
+            raise Refused(400, "invalid_wait", "wait must be a whole number of seconds, such as 30s.")
         job_id = _uuid(request, "job_not_found")
         until = request.query_params.get("until", "ended")
         if until not in api.UNTIL:
-            raise Refused(400, "invalid_until", f"until is one of {', '.join(api.UNTIL)}.")
-        job = await _unless_gone(request, self._waiters.job(job_id, wait_s, running=until == "running"))
+            raise Refused(400, "invalid_until", f"until must be one of {', '.join(api.UNTIL)}.")
+        job = await _unless_disconnected(request, self._waiters.job(job_id, wait_s, running=until == "running"))
         return to_json(api.job_body(job), 200)
 
     async def _cancel(self, request: Request) -> Response:
@@ -168,14 +167,14 @@ class InternalApi:
 
     async def _verdict(self, request: Request) -> Response:
         job_id = _uuid(request, "job_not_found")
-        asked = await body_of(request, api.Verdict)
+        requested = await read_body(request, api.Verdict)
         store = self._exchange.store
         job = await store.job(job_id)
         if job.state == "leased":
-            await store.end([api.unverified(job, asked)])
+            await store.end([api.unverified(job, requested)])
             job = await store.job(job_id)
         if job.failure_code != api.UNVERIFIED:
-            raise Refused(409, "job_not_running", f"The job is {job.shown_state}: its output has to be judged before.")
+            raise Refused(409, "job_not_running", f"The job is {job.shown_state}. Send the verdict while it runs.")
         return to_json(api.job_body(job), 200)
 
     async def _organisation(self, request: Request) -> Response:
@@ -185,14 +184,14 @@ class InternalApi:
 
     async def _put_organisation(self, request: Request) -> Response:
         org_id = _org(request)
-        asked = await body_of(request, api.PutOrganisation)
+        requested = await read_body(request, api.PutOrganisation)
         devices = self._exchange.devices
         disabled = None
-        if asked.disabled:
-            disabled = await devices.disable_org(org_id, reason=asked.reason)
+        if requested.disabled:
+            disabled = await devices.disable_org(org_id, reason=requested.reason)
         else:
             await devices.enable_org(org_id)
-        log.info("organisation disabled" if asked.disabled else "organisation enabled", org_id=org_id)
+        log.info("organisation disabled" if requested.disabled else "organisation enabled", org_id=org_id)
         return to_json(api.organisation(org_id, disabled), 200)
 
     async def _end_execution(self, request: Request) -> Response:
@@ -201,7 +200,7 @@ class InternalApi:
 
     async def _runners(self, request: Request) -> Response:
         gateway = self._exchange.gateway
-        caps = [word for word in request.query_params.get("caps", "").split(",") if word]
+        caps = [job_type for job_type in request.query_params.get("caps", "").split(",") if job_type]
         found = api.runner_bodies(
             gateway.registry.runners(), org_id=request.query_params.get("org") or None, job_types=caps
         )
@@ -209,18 +208,22 @@ class InternalApi:
 
     async def _scaling(self, _request: Request) -> Response:
         depths = await self._exchange.store.depth()
-        figures = self._exchange.gateway.registry.figures()
-        return to_json(api.scaling(depths, figures, buffer=self._buffer), 200)
+        stats = self._exchange.gateway.registry.figures()
+        return to_json(api.scaling(depths, stats, buffer=self._buffer), 200)
 
     async def _op(self, request: Request) -> Response:
         session_id = _uuid(request, "session_not_found")
-        asked = await body_of(request, api.RunOp)
-        self._check(asked, urls=True)
+        requested = await read_body(request, api.RunOp)
+        self._refuse_credentials(requested, urls=True)
         for _ in range(MOVES_MAX):
-            answer = await _unless_gone(
+            answer = await _unless_disconnected(
                 request,
                 self._exchange.op(
-                    str(session_id), op_id=asked.op_id, op=asked.op, args=asked.args, timeout_s=asked.timeout_sec
+                    str(session_id),
+                    op_id=requested.op_id,
+                    op=requested.op,
+                    args=requested.args,
+                    timeout_s=requested.timeout_sec,
                 ),
             )
             match answer:
@@ -228,56 +231,60 @@ class InternalApi:
                     return to_json(api.OpDone(op_id=op_id, ok=error is None, result=result, error=error), 200)
                 case RefuseOp(_, status, code, reason):
                     raise Refused(status, code, f"The op was not answered: {reason}.", reason=reason)
-            asked = msgspec.structs.replace(asked, op_id=answer.op_id)
-            forwarded = await _unless_gone(request, self._forward(request, session_id, asked))
+            requested = msgspec.structs.replace(requested, op_id=answer.op_id)
+            forwarded = await _unless_disconnected(request, self._forward(request, session_id, requested))
             if forwarded is not None:
                 return forwarded
-        raise Refused(502, "session_owner_unreachable", "The runner of this session goes from gateway to gateway.")
+        raise Refused(502, "session_owner_unreachable", "The runner of this session keeps changing gateways.")
 
-    async def _forward(self, request: Request, session_id: UUID, asked: api.RunOp) -> Response | None:
-        """What the owner of the session answers; None if it is the owner no more."""
+    async def _forward(self, request: Request, session_id: UUID, requested: api.RunOp) -> Response | None:
+        """Returns the response of the session's owner, or None if the session has moved and must be routed again."""
         row = await self._exchange.store.session(session_id)
         instance = self._exchange.gateway.rules.instance
         if row is not None and row.held and row.gateway_instance == instance:
-            if await self._arrives(session_id):
+            if await self._wait_for_session(session_id):
                 return None
             row = await self._exchange.store.session(session_id)
         where = api.seek(row, instance=instance, forwarded=FORWARDED in request.headers)
         if isinstance(where, Problem):
             return to_json(where, api.STATUS[where.code])
-        assert row is not None, "an owner stands in a row"
-        whole_s = asked.timeout_sec or row.timeout_s or 0
-        passing = asyncio.ensure_future(self._pass_on(where, session_id, asked, whole_s + FORWARD_MARGIN_S))
-        moving = asyncio.ensure_future(self._moved(session_id, row.gateway_instance))
+        assert row is not None, "an owner's address comes from a row"
+        op_timeout_s = requested.timeout_sec or row.timeout_s or 0
+        forwarding = asyncio.ensure_future(
+            self._post_to_owner(where, session_id, requested, op_timeout_s + FORWARD_MARGIN_S)
+        )
+        moved = asyncio.ensure_future(self._wait_until_moved(session_id, row.gateway_instance))
         try:
-            await asyncio.wait({passing, moving}, return_when=asyncio.FIRST_COMPLETED)
-            return passing.result() if passing.done() else None
+            await asyncio.wait({forwarding, moved}, return_when=asyncio.FIRST_COMPLETED)
+            return forwarding.result() if forwarding.done() else None
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
             log.warning("the owner of a session is not reached", session_id=str(session_id), error=type(error).__name__)
             raise Refused(
-                502, "session_owner_unreachable", "The gateway that has this session was not reached."
+                502, "session_owner_unreachable", "The gateway that owns this session could not be reached."
             ) from None
         finally:
-            passing.cancel()
-            moving.cancel()
-            await asyncio.gather(passing, moving, return_exceptions=True)
+            forwarding.cancel()
+            moved.cancel()
+            await asyncio.gather(forwarding, moved, return_exceptions=True)
 
-    async def _arrives(self, session_id: UUID) -> bool:
-        """Whether a session that the database has given to this gateway is here within moments: others may read so
-        before the answer of that very statement has come."""
-        for _ in range(round(ARRIVES_S / ARRIVES_LOOK_S)):
+    async def _wait_for_session(self, session_id: UUID) -> bool:
+        """Waits briefly for a session that the database has assigned to this replica. Returns whether it arrived.
+
+        Other connections can see the new owner before this replica has received the result of its own statement.
+        """
+        for _ in range(round(ARRIVAL_TIMEOUT_S / ARRIVAL_POLL_S)):
             live = self._exchange.gateway.live(str(session_id))
             if live is not None:
-                return live.link is not None
-            await asyncio.sleep(ARRIVES_LOOK_S)
+                return live.conn is not None
+            await asyncio.sleep(ARRIVAL_POLL_S)
         return False
 
-    async def _pass_on(self, where: str, session_id: UUID, asked: api.RunOp, answer_s: float) -> Response:
+    async def _post_to_owner(self, where: str, session_id: UUID, requested: api.RunOp, answer_s: float) -> Response:
         if self._http is None:
             self._http = aiohttp.ClientSession()
         async with self._http.post(
             f"{where}/internal/v1/sessions/{quote(str(session_id))}/ops",
-            data=msgspec.json.encode(asked),
+            data=msgspec.json.encode(requested),
             headers={"Authorization": f"Bearer {self._token}", FORWARDED: self._exchange.gateway.rules.instance,
                      "Content-Type": "application/json"},
             timeout=aiohttp.ClientTimeout(total=answer_s, connect=FORWARD_CONNECT_S),
@@ -285,12 +292,12 @@ class InternalApi:
         ) as answer:  # fmt: skip
             return Response(await answer.read(), answer.status, media_type="application/json")
 
-    async def _moved(self, session_id: UUID, owner: str) -> None:
-        """Returns when the runner of the session is here, or its row names another gateway."""
+    async def _wait_until_moved(self, session_id: UUID, owner: str) -> None:
+        """Returns when the session's runner connects to this replica, or the session's row names another owner."""
         while True:
-            await asyncio.sleep(FORWARD_LOOK_S)
+            await asyncio.sleep(FORWARD_CHECK_S)
             live = self._exchange.gateway.live(str(session_id))
-            if live is not None and live.link is not None:
+            if live is not None and live.conn is not None:
                 return
             with contextlib.suppress(DatabaseAway):
                 row = await self._exchange.store.session(session_id)
@@ -305,23 +312,23 @@ async def _openapi(_request: Request) -> Response:
     return Response(_DOCUMENT, media_type="application/json")
 
 
-async def _unless_gone(request: Request, work: Coroutine[Any, Any, T]) -> T:
-    """Runs this until it is done, or until nobody waits for it any more (S96)."""
-    doing = asyncio.ensure_future(work)
-    leaving = asyncio.ensure_future(_left(request))
+async def _unless_disconnected(request: Request, work: Coroutine[Any, Any, T]) -> T:
+    """Awaits `work`, and cancels it if the client disconnects."""
+    work_task = asyncio.ensure_future(work)
+    disconnect_task = asyncio.ensure_future(_wait_for_disconnect(request))
     try:
-        await asyncio.wait({doing, leaving}, return_when=asyncio.FIRST_COMPLETED)
-        if not doing.done():
-            raise Refused(499, "gone", "Nobody waits for this.")
-        return doing.result()
+        await asyncio.wait({work_task, disconnect_task}, return_when=asyncio.FIRST_COMPLETED)
+        if not work_task.done():
+            raise Refused(499, "gone", "The client closed the connection.")
+        return work_task.result()
     finally:
-        for task in (doing, leaving):
+        for task in (work_task, disconnect_task):
             task.cancel()
         with contextlib.suppress(BaseException):
-            await asyncio.gather(doing, leaving, return_exceptions=True)
+            await asyncio.gather(work_task, disconnect_task, return_exceptions=True)
 
 
-async def _left(request: Request) -> None:
+async def _wait_for_disconnect(request: Request) -> None:
     while (await request.receive())["type"] != "http.disconnect":
         pass
 
@@ -335,13 +342,13 @@ def _name(request: Request, code: str, whose: str) -> str:
     try:
         return msgspec.convert(name, api.Name)
     except msgspec.ValidationError:
-        said = f"{whose} id has 1 to {pairing.NAME_MAX} characters, and no control characters."
-        raise Refused(400, code, said) from None
+        message = f"{whose} id must have 1 to {pairing.NAME_MAX} characters and no control characters."
+        raise Refused(400, code, message) from None
 
 
 def _uuid(request: Request, code: str) -> UUID:
     try:
         return UUID(request.path_params["id"])
     except ValueError:
-        what = "session" if code == "session_not_found" else "job"
-        raise Refused(404, code, f"This is no id of a {what}.") from None
+        subject = "session" if code == "session_not_found" else "job"
+        raise Refused(404, code, f"This is not a valid {subject} id.") from None

@@ -1,10 +1,8 @@
-"""One replica of the gateway as a whole: its rules, its database, its sockets, and what it does by the clock.
+"""Wires up one gateway replica: the state machine, the database, the server and the periodic tasks.
 
-By the clock it looks for queued jobs that a lost notification did not tell of, for cancels and for revoked devices; it
-ends what is over, removes what no one needs, and says that it is there. Any number of replicas do so beside each other:
-what each writes is fenced by epochs.
-
-Spec: runners, "Job lifecycle, leases and fencing" (reaper), "Gateway internal API".
+The periodic tasks poll for queued jobs, cancellations and revocations in case a notification was lost, reap expired
+jobs, delete old rows, and register the replica. Any number of replicas can run them concurrently, because their writes
+are fenced by lease epochs. See docs/operations/gateways.md.
 """
 
 import asyncio
@@ -43,16 +41,16 @@ from rota.runners.records import Waiting
 from rota.runners.token import TokenKeys
 from rota.settings import Settings, secrets_of
 
-LOOK_S: Final = 1.0
-"""Between two looks for queued jobs and cancels: what a lost notification costs."""
+POLL_S: Final = 1.0
+"""The interval between polls for queued jobs and cancellations, and so the delay after a lost notification."""
 REAP_S: Final = 10.0
-"""The protocol's."""
+"""The reaper's interval, as the protocol specifies it."""
 TIDY_S: Final = 60.0
 DAY_S: Final = 86_400.0
-BARRED_S: Final = 30.0
-"""Between two looks for who may not be connected any more; the protocol asks for one a minute at least."""
+REVOCATION_CHECK_S: Final = 30.0
+"""The interval between checks for revoked runners. The protocol requires at least one per minute."""
 LOOPBACK_NAMES: Final = ("localhost", "127.0.0.1", "::1")
-EVERYWHERE: Final = frozenset({"0.0.0.0", "::"})  # noqa: S104 - looked for, not listened on
+WILDCARD_HOSTS: Final = frozenset({"0.0.0.0", "::"})  # noqa: S104 - compared with, not bound
 DATABASE_SIZE: Final = 8
 
 log = get_logger("rota.gateway")
@@ -60,26 +58,27 @@ log = get_logger("rota.gateway")
 
 @dataclass(frozen=True, slots=True)
 class Pace:
-    """How often a replica looks, in seconds; shorter in tests."""
+    """The intervals of a replica's periodic tasks, in seconds. Tests shorten them."""
 
-    look_s: float = LOOK_S
+    poll_s: float = POLL_S
     reap_s: float = REAP_S
     tidy_s: float = TIDY_S
-    barred_s: float = BARRED_S
+    revocation_check_s: float = REVOCATION_CHECK_S
 
 
 class Replica:
-    """One `rota gateway`.
+    """One gateway replica, as run by `rota gateway`.
 
     Args:
-        settings: those that begin with `gateway_`, and the token of metrics.
-        target: the database.
-        instance: its name: one start of one process.
-        pace: how often it looks.
-        more: routes that it serves beside its own.
-        clock: seconds that never step, for all that connections and jobs wait for; None: the event loop's.
+        settings: The `gateway_*` settings, the retention and the metrics token are used.
+        target: The database.
+        instance: The replica's name, unique to this start of the process.
+        pace: The intervals of the periodic tasks.
+        more: Additional routes to serve.
+        clock: A monotonic clock for connection and job timeouts. Defaults to the event loop's.
 
-    Raises: SettingsError if it has no key, or would listen beyond this machine without its names.
+    Raises:
+        SettingsError: There is no token key, or the replica would listen beyond loopback without configured names.
     """
 
     def __init__(
@@ -107,19 +106,22 @@ class Replica:
 
     @property
     def server(self) -> GatewayServer:
-        """Its sockets, while it is started."""
+        """The server. Only available while the replica is started."""
         assert self._server is not None, "the gateway is not started"
         return self._server
 
     @property
     def exchange(self) -> GatewayDriver:
-        """Its runners and its rules, while it is started."""
+        """The driver. Only available while the replica is started."""
         return self.server.exchange
 
     async def start(self) -> None:
-        """Connects and listens.
+        """Connects to the database and starts listening.
 
-        Raises: DatabaseAway, SchemaError, SettingsError.
+        Raises:
+            DatabaseAway: The database is unavailable.
+            SchemaError: The schema is missing.
+            SettingsError: The address or the certificate cannot be used.
         """
         await self._database.start()
         try:
@@ -131,54 +133,56 @@ class Replica:
     async def _start(self) -> None:
         settings = self._settings
         store, devices = RunnerStore(self._database), Devices(self._database)
-        await store.depth()  # a schema that is missing is found before anybody connects
+        await store.depth()  # fails on a missing schema before any runner connects
         gateway = Gateway(self._rules, self._keys, SystemRandom())
         exchange = GatewayDriver(gateway, store, devices, org_cap=settings.gateway_org_slots, clock=self._clock)
-        self._figures = GatewayMetrics(gateway.registry)
+        self._metrics = GatewayMetrics(gateway.registry)
         self._waiters = Waiters(store)
         api = InternalApi(
             exchange, self._waiters, token=settings.gateway_token, buffer=settings.gateway_buffer_slots,
             secrets=secrets_of(settings), tls=self._tls,
         )  # fmt: skip
-        place = ListenAddress(
+        listen_address = ListenAddress(
             settings.gateway_host, settings.gateway_port, settings.gateway_cert, settings.gateway_cert_key
         )
-        door = DeviceApi(devices, names=self._names)
+        device_api = DeviceApi(devices, names=self._names)
         server = GatewayServer(
-            exchange, api, self._figures, place, names=self._names,
-            metrics_token=settings.metrics_token, more=[*door.routes(), *self._more],
+            exchange, api, self._metrics, listen_address, names=self._names,
+            metrics_token=settings.metrics_token, more=[*device_api.routes(), *self._more],
         )  # fmt: skip
         await server.start()
         self._server = server
         self._address = (settings.gateway_address or server.serving.address).rstrip("/")
-        ears = Listener(
-            self._target, heard=self._heard, connected=self._connected, random=Random(),  # noqa: S311 - jitter
+        listener = Listener(
+            self._target, heard=self._on_notification, connected=self._connected, random=Random(),  # noqa: S311 - jitter
             on=f"{self._target.schema}_runners",
         )  # fmt: skip
-        self._soon, self._barred = asyncio.Event(), asyncio.Event()
+        self._poll_now, self._check_revoked_now = asyncio.Event(), asyncio.Event()
         pace = self._pace
         retention = Retention(
             self._database, keep_s=settings.keep_days * DAY_S, keep_failed_s=settings.keep_failed_days * DAY_S,
             audit_s=settings.gateway_audit_days * DAY_S,
         )  # fmt: skip
         self._tasks = [
-            asyncio.create_task(ears.run()),
-            asyncio.create_task(self._every(pace.look_s, self._look, soon=self._soon)),
+            asyncio.create_task(listener.run()),
+            asyncio.create_task(self._every(pace.poll_s, self._poll, soon=self._poll_now)),
             asyncio.create_task(self._every(pace.reap_s, self._reap)),
             asyncio.create_task(self._every(pace.tidy_s, retention.remove)),
-            asyncio.create_task(self._every(pace.barred_s, exchange.look_for_barred, soon=self._barred)),
+            asyncio.create_task(
+                self._every(pace.revocation_check_s, exchange.look_for_barred, soon=self._check_revoked_now)
+            ),
         ]
         log.info("gateway started", address=server.serving.address, instance=self._rules.instance)
-        if settings.gateway_address is None and settings.gateway_host in EVERYWHERE:
-            # Which of this machine's addresses the others can use, only a person knows; the token goes where it leads.
+        if settings.gateway_address is None and settings.gateway_host in WILDCARD_HOSTS:
+            # Do not guess which of this machine's addresses the others can reach: they send the internal token there.
             log.warning("other gateways cannot reach this one: set gateway_address", address=self._address)
 
     def drain(self, deadline_s: float | None = None) -> None:
-        """Deals no more jobs and tells the runners; what runs goes on."""
+        """Stops assigning jobs and notifies the runners. Running jobs continue."""
         self.exchange.post(events.Drain("the gateway ends", None if deadline_s is None else int(deadline_s)))
 
     async def stop(self) -> None:
-        """Says goodbye to the runners, who keep their jobs and dial another replica; safe to repeat."""
+        """Disconnects the runners, which keep their jobs and connect to another replica. Idempotent."""
         if self._server is None:
             return
         await cancel_and_wait(self._tasks)
@@ -188,36 +192,36 @@ class Replica:
         self._server = None
         log.info("gateway stopped", instance=self._rules.instance)
 
-    # What the database tells
+    # Notifications
 
     def _connected(self) -> None:
-        # Anything may have been said while nobody listened.
-        self._soon.set()
-        self._barred.set()
-        self._waiters.look()
+        # Notifications may have been lost while the LISTEN connection was down.
+        self._poll_now.set()
+        self._check_revoked_now.set()
+        self._waiters.wake_all()
         self.exchange.post(events.Listening())
 
-    def _heard(self, said: str) -> None:
-        word, _, rest = said.partition(":")
+    def _on_notification(self, payload: str) -> None:
+        topic, _, rest = payload.partition(":")
         exchange = self.exchange
         try:
-            match word:
+            match topic:
                 case "job":
-                    told = msgspec.json.decode(rest, type=tuple[str, str, str, str | None, str | None, int, int])
-                    self._demand(Waiting(*told))
+                    fields = msgspec.json.decode(rest, type=tuple[str, str, str, str | None, str | None, int, int])
+                    self._demand(Waiting(*fields))
                 case "accepted":
-                    self._waiters.told(rest)
+                    self._waiters.wake(rest)
                 case "ended":
-                    self._waiters.told(rest)
+                    self._waiters.wake(rest)
                     exchange.post(events.JobEnded(rest))
                 case "cancel" | "enabled":
-                    self._soon.set()
+                    self._poll_now.set()
                 case "revoked":
                     exchange.post(events.Revoked(rest))
                 case "disabled":
                     exchange.post(events.Forbidden(rest))
                 case "credential":
-                    self._barred.set()
+                    self._check_revoked_now.set()
                 case "connected":
                     runner_id, instance, order = msgspec.json.decode(rest, type=tuple[str, str, int])
                     if instance != self._rules.instance:
@@ -227,19 +231,19 @@ class Replica:
                     if instance != self._rules.instance:
                         exchange.post(events.RunnerReconnectedElsewhere(events.Lease(job_id, epoch)))
         except msgspec.DecodeError:
-            log.warning("a notification is not understood", word=word[:20])
+            log.warning("a notification is not understood", word=topic[:20])
 
-    def _demand(self, one: Waiting) -> None:
-        requires = Requires(runtime_image_digest=one.runtime_digest, fontset_version=one.fontset_version)
-        needs = Needs(one.target, one.org_id, one.job_type, requires, one.output_bytes_max)
-        self.exchange.post(events.Demand(needs, one.jobs))
+    def _demand(self, waiting: Waiting) -> None:
+        requires = Requires(runtime_image_digest=waiting.runtime_digest, fontset_version=waiting.fontset_version)
+        needs = Needs(waiting.target, waiting.org_id, waiting.job_type, requires, waiting.output_bytes_max)
+        self.exchange.post(events.Demand(needs, waiting.jobs))
 
-    # What is done by the clock
+    # Periodic tasks
 
     async def _every(
         self, period_s: float, work: Callable[[], Awaitable[None]], *, soon: asyncio.Event | None = None
     ) -> None:
-        asked = soon or asyncio.Event()
+        wake = soon or asyncio.Event()
         while True:
             try:
                 await work()
@@ -249,19 +253,19 @@ class Replica:
                 log.exception("what a gateway does by the clock failed")
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(period_s):
-                    await asked.wait()
-            asked.clear()
+                    await wake.wait()
+            wake.clear()
 
-    async def _look(self) -> None:
+    async def _poll(self) -> None:
         exchange = self.exchange
         registry = exchange.gateway.registry
         if exchange.gateway.jobs:
-            # Each time anew: a job may be on its way here, from a claim or with its runner, when it is first seen.
+            # Repeat every cancellation: a job may not have been live here yet when it was first reported.
             for lease, reason in (await exchange.store.cancels(self._rules.instance)).items():
                 exchange.post(events.CancelJob(str(lease.job_id), reason))
         if registry.any_free():
-            for one in await exchange.store.demand():
-                self._demand(one)
+            for waiting in await exchange.store.demand():
+                self._demand(waiting)
 
     async def _reap(self) -> None:
         store = self.exchange.store
@@ -272,14 +276,11 @@ class Replica:
         usage = UsageRecorder(self._database)
         while await usage.record() >= RECORDED_MAX:
             pass
-        self._figures.waits(await store.depth())
+        self._metrics.waits(await store.depth())
 
 
 def keys_of(settings: Settings) -> TokenKeys:
-    """What signs job tokens.
-
-    Raises: SettingsError if there is no key, or one is too short.
-    """
+    """Returns the keys for job tokens. Raises `SettingsError` if there is none, or one is too short."""
     keys = [key.strip().encode() for key in (settings.gateway_key or "").split(",") if key.strip()]
     try:
         return TokenKeys(keys)
@@ -291,15 +292,16 @@ def keys_of(settings: Settings) -> TokenKeys:
 
 
 def names_of(settings: Settings) -> frozenset[str]:
-    """The host names by which runners may dial this gateway.
+    """Returns the host names under which runners may connect to this gateway.
 
-    Raises: SettingsError if it listens beyond this machine, and they are not set.
+    Raises:
+        SettingsError: The gateway listens beyond loopback and no names are configured.
     """
     if settings.gateway_names:
         return frozenset(name.strip().strip("[]").rstrip(".").lower() for name in settings.gateway_names.split(","))
     if not is_loopback(settings.gateway_host):
         raise SettingsError(
-            f"A gateway on {settings.gateway_host} has to know by which names runners dial it, because each signs the "
-            "name: set ROTA_GATEWAY_NAMES=runner.example.com."
+            f"A gateway on {settings.gateway_host} must know the host names that runners connect to, because each "
+            "runner signs the name: set ROTA_GATEWAY_NAMES=runner.example.com."
         )
     return frozenset({*LOOPBACK_NAMES, settings.gateway_host.lower()})

@@ -1,7 +1,4 @@
-"""How the gateway's HTTP routes read a request and say what is wrong with one.
-
-Spec: runners, "Gateway internal API (engine-facing)".
-"""
+"""Request parsing and error responses, shared by the gateway's HTTP routes."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final, TypeVar
@@ -15,26 +12,26 @@ from rota.runners.frames import check_depth
 from rota.runners.gateway import api
 from rota.runners.gateway.api import Problem
 
-OWN_FIELDS: Final = frozenset({"spec", "args"})
+USER_OBJECT_FIELDS: Final = frozenset({"spec", "args"})
 
 Handler = Callable[[Request], Awaitable[Response]]
 T = TypeVar("T")
 
 
 class Refused(Exception):
-    """Ends a request with this answer."""
+    """Aborts a request with an error response."""
 
     def __init__(self, status: int, code: str, message: str, *, reason: str | None = None) -> None:
         super().__init__(code)
         self.answer = to_json(Problem(code=code, message=message, reason=reason), status)
 
 
-def answered(handlers: Mapping[str, Handler], *, before: Callable[[Request], Response | None] | None = None) -> Handler:
-    """A route whose errors become answers.
+def endpoint(handlers: Mapping[str, Handler], *, before: Callable[[Request], Response | None] | None = None) -> Handler:
+    """Builds an endpoint that dispatches by method and turns known exceptions into error responses.
 
     Args:
-        handlers: what is done, by method.
-        before: gives an answer to whoever may not use it.
+        handlers: The handler for each HTTP method.
+        before: An authorisation check. If it returns a response, the handler is not called.
     """
 
     async def answer(request: Request) -> Response:
@@ -55,11 +52,8 @@ def answered(handlers: Mapping[str, Handler], *, before: Callable[[Request], Res
     return answer
 
 
-async def body_of(request: Request, kind: type[T]) -> T:
-    """The request's body.
-
-    Raises: Refused if it is too large, or is no such thing.
-    """
+async def read_body(request: Request, kind: type[T]) -> T:
+    """Reads and validates a JSON body. Raises `Refused` if it is too large or invalid."""
     body = bytearray()
     async for chunk in request.stream():
         body += chunk
@@ -67,35 +61,37 @@ async def body_of(request: Request, kind: type[T]) -> T:
             raise Refused(413, "too_large", f"A body has at most {api.BODY_BYTES_MAX:,} bytes.")
     try:
         try:
-            found = msgspec.json.decode(bytes(body), type=kind)
+            parsed = msgspec.json.decode(bytes(body), type=kind)
         except msgspec.ValidationError:
-            found = msgspec.convert(_plain(msgspec.json.decode(bytes(body))), kind)
-        for name in OWN_FIELDS:
-            check_depth(getattr(found, name, None))
-        _check_text(found)
+            parsed = msgspec.convert(_normalised(msgspec.json.decode(bytes(body))), kind)
+        for name in USER_OBJECT_FIELDS:
+            check_depth(getattr(parsed, name, None))
+        _check_text(parsed)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-        raise Refused(400, "invalid_request", f"This body is no good: {error}.") from None
-    return found
+        raise Refused(400, "invalid_request", f"The request body is invalid: {error}.") from None
+    return parsed
 
 
 def to_json(value: Any, status: int) -> Response:
-    """An answer."""
+    """Returns a JSON response."""
     return Response(msgspec.json.encode(value), status, media_type="application/json")
 
 
-def _plain(value: Any) -> Any:
-    """The value with 5.0 as 5, as JSON means it: both are the same number; and without fields that are null, as many
-    languages write one that is not set. What is the engine's own is left alone."""
+def _normalised(value: Any) -> Any:
+    """Turns whole floats such as 5.0 into integers, and drops null fields. The engine's own objects are unchanged.
+
+    JSON does not distinguish 5.0 from 5, and many languages write null for an unset field.
+    """
     if isinstance(value, float) and value.is_integer():
         return int(value)
     if isinstance(value, dict):
-        said = ((name, inner) for name, inner in value.items() if inner is not None)
-        return {name: inner if name in OWN_FIELDS else _plain(inner) for name, inner in said}
+        fields = ((name, inner) for name, inner in value.items() if inner is not None)
+        return {name: inner if name in USER_OBJECT_FIELDS else _normalised(inner) for name, inner in fields}
     return value
 
 
 def _check_text(body: Any) -> None:
-    # PostgreSQL stores no NUL and no lone surrogate, in text and in JSON alike.
+    # PostgreSQL cannot store NUL or a lone surrogate, in text or in JSON. Encoding raises for the latter.
     text = msgspec.json.encode(body)
     if b"\\u0000" in text:
         raise msgspec.ValidationError("it holds a NUL character")

@@ -1,7 +1,8 @@
-"""What gateways remove: nonces, ended runner jobs, events of the audit trail, and what is left of either.
+"""Deletes old nonces, ended runner jobs and audit events.
 
-Any replica does so, beside the others and beside workers, in pieces that hold few locks. Where only gateways run,
-nothing else would remove a runner job. Usage records stay for ever: they are what somebody is charged by.
+Every replica does this concurrently with other replicas and with workers, in batches that hold few locks. In a
+deployment without workers, nothing else would delete runner jobs. Usage records are never deleted, because billing
+depends on them.
 """
 
 from collections.abc import Awaitable, Callable
@@ -13,20 +14,20 @@ from rota.io.postgres.database import Database
 from rota.runners.gateway.io.store import GatewayTables
 
 NONCE_S: Final = 600.0
-"""How long nonces are kept: the protocol asks for 240 s at least, and clocks may differ by 120 s either way."""
+"""How long nonces are kept. The protocol requires at least 240 s, and clocks may differ by 120 s either way."""
 BATCH: Final = 5000
 FACTS_EVERY_S: Final = 3600.0
-"""Between two looks for what is left of jobs that workers have removed, which reads all facts."""
+"""The interval between searches for orphaned `runner_jobs` rows, each of which scans that table."""
 
 
 class Retention(GatewayTables):
-    """What one replica removes.
+    """Deletes rows whose retention has passed.
 
     Args:
-        database: where from.
-        keep_s: how long ended jobs stay.
-        keep_failed_s: the same for failed ones, which never go before the others.
-        audit_s: how long events of the audit trail stay.
+        database: The database.
+        keep_s: How long ended jobs are kept.
+        keep_failed_s: How long failed jobs are kept. Values below `keep_s` have no effect.
+        audit_s: How long audit events are kept.
     """
 
     def __init__(self, database: Database, *, keep_s: float, keep_failed_s: float, audit_s: float) -> None:
@@ -37,35 +38,34 @@ class Retention(GatewayTables):
         self._facts_at = 0.0
 
     async def remove(self, *, batch: int = BATCH) -> None:
-        """Removes all that is to be removed now.
-
-        Raises: DatabaseAway.
-        """
-        pieces: list[Callable[[], Awaitable[int]]] = [
+        """Deletes everything that is due. Raises `DatabaseAway` if the database is unavailable."""
+        steps: list[Callable[[], Awaitable[int]]] = [
             lambda: self.tidy(limit=batch), lambda: self.prune_jobs(limit=batch), lambda: self.prune_audit(limit=batch)
         ]  # fmt: skip
         if lease_clock() >= self._facts_at:
             self._facts_at = lease_clock() + FACTS_EVERY_S
-            pieces.append(lambda: self.prune_facts(limit=batch))
-        for piece in pieces:
-            while await piece() >= batch:
+            steps.append(lambda: self.prune_facts(limit=batch))
+        for step in steps:
+            while await step() >= batch:
                 pass
 
     async def tidy(self, *, nonce_s: float = NONCE_S, limit: int = BATCH, now: datetime | None = None) -> int:
-        """Removes nonces, at most so many, and what there is little of: codes, rejections, secrets out of use, replicas
-        that are gone. Returns: how many nonces went."""
+        """Deletes up to `limit` old nonces and returns their number.
+
+        Also deletes expired pairing codes, rejections and pool secrets, and stale replicas, of which there are few.
+        """
         return await self._removed("tidy.sql", nonce_s, limit, now)
 
     async def prune_jobs(self, *, limit: int = BATCH, now: datetime | None = None) -> int:
-        """Removes ended runner jobs after their retention, at most so many. Returns: how many went."""
+        """Deletes up to `limit` ended runner jobs and returns their number."""
         return await self._removed("prune_jobs.sql", self._keep_s, self._keep_failed_s, limit, now)
 
     async def prune_facts(self, *, limit: int = BATCH, now: datetime | None = None) -> int:
-        """Removes what is left of runner jobs that workers have removed, of at most so many. Returns: of how many."""
+        """Deletes the runner rows of up to `limit` jobs that workers have pruned, and returns their number."""
         return await self._removed("prune_facts.sql", limit, now)
 
     async def prune_audit(self, *, limit: int = BATCH, now: datetime | None = None) -> int:
-        """Removes old events of the audit trail, at most so many. Returns: how many went."""
+        """Deletes up to `limit` old audit events and returns their number."""
         return await self._removed("prune_audit.sql", self._audit_s, limit, now)
 
     async def _removed(self, name: str, *args: object) -> int:

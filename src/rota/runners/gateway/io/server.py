@@ -1,10 +1,8 @@
-"""The gateway on the network: `/v1/connect` for runners, the routes of the internal API, and pages for probes.
+"""The gateway's HTTP server: `/v1/connect` for runners, the internal API, health probes and metrics.
 
-Whoever connects is looked at cheaply first: the path, the subprotocol, the name that was dialled; then the gateway sees
-whether too many come at once. Only then may a hello cost a signature and a statement. Life is what comes in, bytes that
-make no frame yet included (S47); the pings of the websocket's own protocol play no part in it (S50).
-
-Spec: runners, "Transport and envelope", "Connection handshake and authentication".
+The cheap checks come first: the path, the subprotocol, the host name and the rate limit. Only then does a hello cost a
+signature check and a query. Any incoming bytes reset the silence timeout, even part of a frame, so a large message on a
+slow connection does not time out. The gateway sends no WebSocket pings and does not rely on them.
 """
 
 import asyncio
@@ -30,39 +28,39 @@ from rota.runners.gateway.io.metrics import GatewayMetrics
 from rota.runners.handshake import dialled_host
 
 CONNECTIONS_MAX: Final = 15_000
-"""Connections at once, where the system allows that many open files."""
+"""The most concurrent connections, if the open-file limit allows that many."""
 FILES_SPARE: Final = 200
-"""Of the files that may be open, so many are left to engines, to the database and to whoever is told to go away."""
+"""The file descriptors reserved for engines, the database and connections that are being refused."""
 OUTBOX_BYTES_MAX: Final = 4 * PAYLOAD_BYTES_MAX
-"""Unsent bytes of one runner: more than its slots could ask for at once."""
-FRAMES_IN_A_ROW: Final = 64
-"""After so many frames of one runner others get their turn."""
+"""The most unsent bytes per runner, which is more than its slots can need at once."""
+FRAMES_PER_YIELD: Final = 64
+"""After this many frames from one runner, yield to the event loop."""
 FLUSH_S: Final = 2.0
-"""What a stopping gateway gives its runners to take their last frames."""
-HEARD_EVERY_S: Final = 1.0
+"""How long a stopping gateway waits for its last frames to be sent."""
+ACTIVITY_INTERVAL_S: Final = 1.0
 
 log = get_logger("rota.gateway")
 
 
 class GatewayServer:
-    """One replica's sockets.
+    """The HTTP and WebSocket server of one replica.
 
     Args:
-        exchange: its rules, runners and database.
-        api: its HTTP routes.
-        figures: what it tells Prometheus.
-        place: where it listens.
-        names: the host names that runners dial, in lower case.
-        metrics_token: what a scraper shows; None: the internal token.
-        more: routes that are served beside its own, such as those of a folder of objects.
+        driver: The replica's driver.
+        api: The internal API.
+        metrics: The Prometheus metrics.
+        address: The address to listen on.
+        names: The host names that runners connect to, in lower case.
+        metrics_token: The bearer token for `/metrics`. Defaults to the internal token.
+        more: Additional routes, such as those of a folder-backed object store.
     """
 
     def __init__(
         self,
         exchange: GatewayDriver,
         api: InternalApi,
-        figures: GatewayMetrics,
-        place: ListenAddress,
+        metrics: GatewayMetrics,
+        address: ListenAddress,
         *,
         names: Collection[str],
         metrics_token: str | None = None,
@@ -70,24 +68,21 @@ class GatewayServer:
     ) -> None:
         self.exchange = exchange
         self._api = api
-        self._figures = figures
+        self._prometheus = metrics
         self._names = frozenset(names)
         self._metrics_token = metrics_token
         self._more = more
-        self._sessions: set[asyncio.Task[None]] = set()
+        self._socket_tasks: set[asyncio.Task[None]] = set()
         files = limit()
-        room = CONNECTIONS_MAX if files is None else max(files // 2, files - FILES_SPARE)
-        self._connections_max = min(CONNECTIONS_MAX, room)
+        capacity = CONNECTIONS_MAX if files is None else max(files // 2, files - FILES_SPARE)
+        self._connections_max = min(CONNECTIONS_MAX, capacity)
         self.serving = HttpServer(
-            "The gateway", place, ws=_HeardProtocol, ws_max_size=READ_BYTES_MAX, ws_ping_interval=None,
+            "The gateway", address, ws=_ActivityProtocol, ws_max_size=READ_BYTES_MAX, ws_ping_interval=None,
             ws_ping_timeout=None, ws_per_message_deflate=False,
         )  # fmt: skip
 
     async def start(self) -> None:
-        """Begins to listen.
-
-        Raises: SettingsError if the address or the certificate cannot be used.
-        """
+        """Starts listening. Raises `SettingsError` if the address or the certificate cannot be used."""
         app = Starlette(
             routes=[
                 *self._api.routes(),
@@ -101,11 +96,11 @@ class GatewayServer:
         await self.serving.start(app)
 
     async def stop(self) -> None:
-        """Gives runners their last frames and closes; safe to repeat. The exchange has said goodbye before."""
-        if self._sessions:
-            _, late = await asyncio.wait(set(self._sessions), timeout=FLUSH_S)
-            for session in late:
-                session.cancel()
+        """Flushes the last frames and closes the server. Call it after stopping the driver. Idempotent."""
+        if self._socket_tasks:
+            _, late = await asyncio.wait(set(self._socket_tasks), timeout=FLUSH_S)
+            for task in late:
+                task.cancel()
         await self._api.stop()
         await self.serving.stop()
 
@@ -116,32 +111,32 @@ class GatewayServer:
 
     async def _metrics(self, request: Request) -> Response:
         refusal = self._api.refusal(request, token=self._metrics_token)
-        return refusal or Response(self._figures.text(), media_type="text/plain; version=0.0.4; charset=utf-8")
+        return refusal or Response(self._prometheus.text(), media_type="text/plain; version=0.0.4; charset=utf-8")
 
     async def _connect(self, websocket: WebSocket) -> None:
         host = dialled_host(websocket.headers.get("host", ""), self._names)
         refusal: Response | None = None
         if SUBPROTOCOL not in websocket.scope.get("subprotocols", ()):
-            refusal = PlainTextResponse(f"This is the runners' door: offer the subprotocol {SUBPROTOCOL}.\n", 400)
+            refusal = PlainTextResponse(f"This endpoint is for runners: offer the subprotocol {SUBPROTOCOL}.\n", 400)
         elif host is None:
             refusal = PlainTextResponse("This gateway has another name: set ROTA_GATEWAY_NAMES.\n", 421)
-        elif len(self._sessions) >= self._connections_max:
+        elif len(self._socket_tasks) >= self._connections_max:
             refusal = PlainTextResponse("Too many runners are connected; try again later.\n", 503)
         if refusal is not None or host is None:
             await websocket.send_denial_response(refusal or PlainTextResponse("", 421))
             return
         await websocket.accept(subprotocol=SUBPROTOCOL)
         task = asyncio.current_task()
-        assert task is not None, "a session is a task"
-        self._sessions.add(task)
+        assert task is not None, "a connection runs in a task"
+        self._socket_tasks.add(task)
         try:
-            await _Session(websocket, self.exchange).run(host)
+            await _RunnerSocket(websocket, self.exchange).run(host)
         finally:
-            self._sessions.discard(task)
+            self._socket_tasks.discard(task)
 
 
-class _Session:
-    """One runner's websocket: what it says goes to the exchange, what it is told goes through its outbox."""
+class _RunnerSocket:
+    """One runner's WebSocket. Incoming frames go to the driver, and outgoing frames through a bounded queue."""
 
     def __init__(self, websocket: WebSocket, exchange: GatewayDriver) -> None:
         self._websocket = websocket
@@ -149,7 +144,7 @@ class _Session:
         self._loop = asyncio.get_running_loop()
         self._outbox = SendQueue(websocket.send_text, self._loop.time, bytes_max=OUTBOX_BYTES_MAX)
         self._closing: tuple[int, str] | None = None
-        self._heard_at = 0.0
+        self._activity_posted_at = 0.0
 
     def deliver(self, text: str) -> None:
         self._outbox.put(text)
@@ -164,7 +159,7 @@ class _Session:
         number = exchange.join(self, host)
         protocol = self._websocket.scope["state"].get(_PROTOCOL)
         if protocol is not None:
-            protocol.heard = lambda: self._heard(number)
+            protocol.on_bytes = lambda: self._on_bytes(number)
         reader = asyncio.create_task(self._read(number))
         writer = asyncio.create_task(self._outbox.run())
         try:
@@ -172,7 +167,7 @@ class _Session:
         finally:
             exchange.leave(number)
             if protocol is not None:
-                protocol.heard = None
+                protocol.on_bytes = None
             for task in (reader, writer):
                 task.cancel()
             await asyncio.wait({reader, writer})
@@ -181,33 +176,33 @@ class _Session:
         if not reader.cancelled() and (error := reader.exception()) is not None:
             log.error("a runner's session failed", connection=number, exc_info=error)
         if not writer.cancelled():
-            writer.exception()  # the connection ended while it was written to: nothing that the reader does not see
+            writer.exception()  # a write failed because the connection closed, which the reader also sees
         code, reason = self._closing or (1008, "too slow to take its frames")
         with contextlib.suppress(WebSocketDisconnect, RuntimeError):  # it may be closed already
-            # A close frame holds 123 bytes of text.
+            # A close frame has room for 123 bytes of text.
             await self._websocket.close(int(code), reason.encode()[:120].decode(errors="ignore"))
 
-    def _heard(self, number: int) -> None:
+    def _on_bytes(self, number: int) -> None:
         now = self._loop.time()
-        if now - self._heard_at >= HEARD_EVERY_S:
-            self._heard_at = now
-            self._exchange.heard(number)
+        if now - self._activity_posted_at >= ACTIVITY_INTERVAL_S:
+            self._activity_posted_at = now
+            self._exchange.bytes_received(number)
 
     async def _read(self, number: int) -> None:
         receive, exchange = self._websocket.receive, self._exchange
-        in_a_row = 0
+        since_yield = 0
         while True:
             event = await receive()
             if event["type"] == "websocket.disconnect":
                 return
             text = event.get("text")
             if text is None:
-                exchange.garble(number, "binary", "this protocol has text frames alone")
+                exchange.receive_invalid(number, "binary", "this protocol allows only text frames")
             else:
                 self._frame(number, text)
-            in_a_row += 1
-            if in_a_row == FRAMES_IN_A_ROW:
-                in_a_row = 0
+            since_yield += 1
+            if since_yield == FRAMES_PER_YIELD:
+                since_yield = 0
                 await asyncio.sleep(0)
 
     def _frame(self, number: int, text: str) -> None:
@@ -215,25 +210,25 @@ class _Session:
             frame = from_runner(text)
         except ProtocolError as error:
             log.info("a runner's frame is no good", connection=number, code=error.code, job_id=error.job_id)
-            self._exchange.garble(number, error.code, str(error), of=error.type, job_id=error.job_id)
+            self._exchange.receive_invalid(number, error.code, str(error), of=error.type, job_id=error.job_id)
             return
         if frame is None:
-            self._exchange.garble(number, "unknown_type", "a message of an unknown type")
+            self._exchange.receive_invalid(number, "unknown_type", "a message of an unknown type")
         else:
-            self._exchange.say(number, frame)
+            self._exchange.receive(number, frame)
 
 
 _PROTOCOL: Final = "rota.protocol"
 
 
-class _HeardProtocol(QuietWebSocket):
-    """uvicorn's websocket, which also tells that bytes came in."""
+class _ActivityProtocol(QuietWebSocket):
+    """Extends uvicorn's WebSocket protocol with a callback for incoming bytes."""
 
-    heard: Callable[[], None] | None = None
+    on_bytes: Callable[[], None] | None = None
 
     def data_received(self, data: bytes) -> None:
-        if self.heard is not None:
-            self.heard()
+        if self.on_bytes is not None:
+            self.on_bytes()
         super().data_received(data)
 
     def handle_connect(self, event: Any) -> None:

@@ -1,7 +1,7 @@
-"""Runner jobs and sessions in PostgreSQL: one method for each .sql file. The rules are in the statements.
+"""The queries for runner jobs and sessions. The logic is in the .sql files under `sql/`.
 
-Every method raises DatabaseAway if the database does not answer, and SchemaError if its schema is missing. `now` is for
-tests; without it the database's clock decides (I5).
+Every method raises `DatabaseAway` if the database is unavailable, and `SchemaError` if the schema is missing. Times
+come from the database's clock; `now` overrides it in tests.
 """
 
 import time
@@ -25,29 +25,29 @@ from rota.runners.records import (
     Back,
     Depth,
     End,
-    Lapsed,
     NewRunnerJob,
+    OverdueJob,
     RunnerAsk,
     RunnerJob,
     SessionRow,
     Waiting,
-    verdict,
+    reaper_decision,
 )
 
 REJECTED_S: Final = 30.0
-"""How long a runner is not offered a job again that it rejected: two heartbeats, in which another may take it."""
+"""How long a job is withheld from a runner that rejected it: two heartbeats, during which another may take it."""
 CANCEL_GRACE_S: Final = 10.0
 """The protocol's `graceSec`."""
 REAP_MAX: Final = 500
-"""Jobs of each sort in one pass of the reaper."""
+"""The most jobs of each category in one pass of the reaper."""
 DEMAND_MAX: Final = 1000
-"""Groups of waiting jobs in one look."""
+"""The most groups of queued jobs in one poll."""
 KEY_TRIES: Final = 3
-"""How often a job that vanishes between two statements is looked for again."""
+"""How often to retry when a job changes or is deleted between two statements."""
 
 
 class GatewayTables:
-    """Base of the classes that run the gateway's statements, the files under `sql/`."""
+    """The base of the classes that run the files under `sql/`."""
 
     def __init__(self, database: Database) -> None:
         self.database = database
@@ -58,15 +58,17 @@ class RunnerStore(GatewayTables):
     """The runner jobs of one schema."""
 
     async def create(self, job: NewRunnerJob, *, now: datetime | None = None) -> tuple[RunnerJob, bool]:
-        """Creates a job, or finds the one that has its key.
+        """Creates a job, or finds the existing job with the same idempotency key.
 
-        Returns: the job, and whether it was created.
+        Returns:
+            The job, and whether it was created.
 
-        Raises: OrganisationDisabled, unless the job is there already.
+        Raises:
+            OrganisationDisabled: The organisation is disabled and the job does not exist yet.
         """
         new_id = uuid_v7s(1, unix_us=time.time_ns() // 1000)[0]
         for _ in range(KEY_TRIES):
-            made = await self._fetch(
+            inserted = await self._fetch(
                 "create_job.sql", new_id, job.idempotency_key, job.target, job.org_id, job.job_type, job.priority,
                 _json(job.spec), job.execution_id, job.runtime_digest, job.fontset_version,
                 None if job.fontset_key is None else list(job.fontset_key), job.output_bytes_max, job.timeout_s,
@@ -74,7 +76,7 @@ class RunnerStore(GatewayTables):
             )  # fmt: skip
             found = await self._job(None, job.idempotency_key)
             if found is not None:
-                return found, bool(made)
+                return found, bool(inserted)
             if await self._fetch("disabled_orgs.sql", [job.org_id], 1):
                 raise OrganisationDisabled(
                     f"The organisation {job.org_id[:80]} is disabled and gets no runner; see rota runner enable."
@@ -82,10 +84,7 @@ class RunnerStore(GatewayTables):
         raise JobNotFound("The job of this idempotency key is being removed. Use another purpose.")
 
     async def job(self, job_id: UUID) -> RunnerJob:
-        """One job, open or ended.
-
-        Raises: JobNotFound.
-        """
+        """Returns an open or ended job. Raises `JobNotFound` if there is none."""
         found = await self._job(job_id, None)
         if found is None:
             raise JobNotFound(f"There is no runner job {job_id}. It may have ended longer ago than its retention.")
@@ -102,27 +101,27 @@ class RunnerStore(GatewayTables):
 
     async def claim(
         self,
-        ask: RunnerAsk,
+        request: RunnerAsk,
         *,
         instance: str,
         org_cap: int | None = None,
         lease_s: float = LEASE_S,
         now: datetime | None = None,
     ) -> list[Assigned]:
-        """Takes the next jobs that this runner can do, in their order.
+        """Leases the next jobs that a runner can run, and returns them by priority and age.
 
         Args:
-            ask: the runner.
-            instance: the gateway that holds its connection.
-            org_cap: slots of the pool that one organisation may hold; None: any number.
-            lease_s: until its first heartbeat.
+            request: The runner's capabilities and free slots.
+            instance: The replica that the runner is connected to.
+            org_cap: The most pool slots that one organisation may hold, or None for no limit.
+            lease_s: The length of the first lease.
         """
         values = (
-            ask.runner_id, ask.target, ask.org_id, list(ask.job_types), ask.runtime_digest,
-            None if ask.fontset_key is None else list(ask.fontset_key),
-            ask.output_bytes_max, ask.free, lease_s, org_cap, instance, list(ask.without), now,
+            request.runner_id, request.target, request.org_id, list(request.job_types), request.runtime_digest,
+            None if request.fontset_key is None else list(request.fontset_key),
+            request.output_bytes_max, request.free, lease_s, org_cap, instance, list(request.without), now,
         )  # fmt: skip
-        if ask.target == POOL:
+        if request.target == POOL:
             async with self.database.transaction() as conn:
                 await self._fetch("lock_pool.sql", conn=conn)
                 rows = await self._fetch("claim_jobs.sql", *values, conn=conn)
@@ -133,16 +132,17 @@ class RunnerStore(GatewayTables):
         return found
 
     async def accept(self, lease: Lease, *, now: datetime | None = None) -> bool:
-        """The runner takes the job. False: its lease is lost."""
+        """Records that the runner accepted the job. Returns False if the lease is lost."""
         return bool(await self._fetch("accept_job.sql", lease.job_id, lease.epoch, now))
 
     async def renew(
         self, leases: Mapping[Lease, str], *, lease_s: float = LEASE_S, now: datetime | None = None
     ) -> dict[JobId, bool | None]:
-        """Extends leases by the runner that holds each.
+        """Renews leases. `leases` maps each lease to the id of its runner.
 
-        Returns: those that were extended, and whether somebody wants them cancelled; None for one that was not, because
-            somebody's transaction holds its row: ask again. The others are lost.
+        Returns:
+            For each renewed job, whether its cancellation was requested. The value is None if another transaction has
+            locked the row; try again later. The leases of jobs that are missing from the result are lost.
         """
         ordered = sorted(leases, key=lambda lease: lease.job_id)
         ids, epochs = [lease.job_id for lease in ordered], [lease.epoch for lease in ordered]
@@ -158,14 +158,16 @@ class RunnerStore(GatewayTables):
         lease_s: float = LEASE_S,
         now: datetime | None = None,
     ) -> dict[str, list[Assigned]]:
-        """The jobs that runners which connected anew may keep; their ops go to this gateway now.
+        """Renews the leases of reconnected runners, and makes this replica the owner of their sessions.
 
         Args:
-            claims: who says that it holds what. Two may say so of the same lease: it is one's at most.
-            instance: this gateway.
-            lease_s: until the next heartbeat.
+            claims: (runner id, lease) pairs from the hellos. If two runners list one lease, at most one of them gets
+                it.
+            instance: This replica's name.
+            lease_s: The length of the renewed leases.
 
-        Returns: what each runner keeps.
+        Returns:
+            The jobs that each runner keeps, by runner id.
         """
         ordered = sorted(claims, key=lambda claim: claim[1].job_id)
         ids, epochs = [lease.job_id for _, lease in ordered], [lease.epoch for _, lease in ordered]
@@ -176,13 +178,14 @@ class RunnerStore(GatewayTables):
         return kept
 
     async def end(self, ends: Sequence[End], *, lapsed: bool = False, now: datetime | None = None) -> dict[JobId, str]:
-        """Ends jobs, by their leases.
+        """Writes the final outcomes of jobs, fenced by their leases.
 
         Args:
-            ends: epoch 0 in a lease means a job that is queued.
-            lapsed: only those whose lease has run out.
+            ends: The outcomes. Epoch 0 in a lease means a queued job.
+            lapsed: Only end jobs whose lease has expired.
 
-        Returns: those that were ended, with their states. The others' leases are lost.
+        Returns:
+            The new state of each ended job. The leases of the others are lost.
         """
         ordered = sorted(ends, key=lambda end: end.lease.job_id)
         rows = await self._fetch(
@@ -202,34 +205,36 @@ class RunnerStore(GatewayTables):
         return {row["id"]: row["state"] for row in rows}
 
     async def release(
-        self, backs: Sequence[Back], *, lapsed: bool = False, now: datetime | None = None
+        self, requeues: Sequence[Back], *, lapsed: bool = False, now: datetime | None = None
     ) -> dict[JobId, str]:
-        """Returns jobs to the queue; one that somebody wants cancelled ends instead.
+        """Requeues jobs. A job whose cancellation was requested is cancelled instead.
 
-        Returns: those that were written, with their states. The others' leases are lost.
+        Returns:
+            The new state of each changed job. The leases of the others are lost.
         """
-        ordered = sorted(backs, key=lambda back: back.lease.job_id)
+        ordered = sorted(requeues, key=lambda requeue: requeue.lease.job_id)
         rows = await self._fetch(
             "release_jobs.sql",
-            [back.lease.job_id for back in ordered],
-            [back.lease.epoch for back in ordered],
-            [back.counted for back in ordered],
-            [back.reason for back in ordered],
-            [back.rejected_by for back in ordered],
+            [requeue.lease.job_id for requeue in ordered],
+            [requeue.lease.epoch for requeue in ordered],
+            [requeue.counted for requeue in ordered],
+            [requeue.reason for requeue in ordered],
+            [requeue.rejected_by for requeue in ordered],
             REJECTED_S,
             lapsed,
             now,
         )
         found = {JobId(row["id"]): "queued" for row in rows}
-        rest = [End(back.lease, "cancelled") for back in ordered if back.lease.job_id not in found]
+        rest = [End(requeue.lease, "cancelled") for requeue in ordered if requeue.lease.job_id not in found]
         return found | (await self.end(rest, lapsed=lapsed, now=now) if rest else {})
 
     async def cancel(
         self, ids: Iterable[UUID], *, reason: str = "user", text: str = "Cancelled", now: datetime | None = None
     ) -> dict[JobId, str]:
-        """Cancels jobs: a queued one at once, a leased one when its runner answers, or after the grace.
+        """Cancels jobs: a queued job at once, and a leased job when its runner confirms or the grace period ends.
 
-        Returns: the open ones among them: `cancelled`, or `leased` where the runner is asked.
+        Returns:
+            The state of each job that was open: `cancelled`, or `leased` if its runner is being asked to stop.
         """
         return await self._cancel(sorted(ids), None, reason, text, now)
 
@@ -251,86 +256,89 @@ class RunnerStore(GatewayTables):
             if not queued:
                 break
             found |= await self.end(queued, now=now)
-            # One that was claimed in between is asked by its gateway, in the next round.
+            # A job that was claimed between the two statements is asked to stop in the next iteration.
             ids = sorted(end.lease.job_id for end in queued if found[end.lease.job_id] == "queued")
             if not ids:
                 break
         return found
 
     async def cancels(self, instance: str) -> dict[Lease, str]:
-        """The jobs of this gateway's runners that somebody wants to stop, and the protocol's reason."""
+        """Returns this replica's leases whose cancellation was requested, with the protocol's reason for each."""
         rows = await self._fetch("cancels.sql", instance)
         return {Lease(JobId(row["id"]), row["epoch"]): row["reason"] for row in rows}
 
     async def progress(self, lease: Lease, progress: Mapping[str, Any], *, now: datetime | None = None) -> bool:
-        """Keeps what a runner says of its progress. False: the lease is lost."""
+        """Stores a job's progress. Returns False if the lease is lost."""
         del now
         return bool(await self._fetch("progress_job.sql", lease.job_id, lease.epoch, _json(progress)))
 
     async def reap(self, *, grace_s: float = CANCEL_GRACE_S, now: datetime | None = None) -> dict[JobId, str]:
-        """Ends what is over: leases that ran out, cancels without an answer, jobs of executions that ended.
+        """Handles expired leases, unanswered cancellations, and jobs whose execution has ended.
 
-        Returns: the jobs that it changed, with their states (`leased`: its runner is asked to stop).
+        Returns:
+            The new state of each changed job. `leased` means that its runner is being asked to stop.
         """
         rows = await self._fetch("lapsed_jobs.sql", grace_s, REAP_MAX, now)
         ends: list[End] = []
-        over: list[End] = []
-        backs: list[Back] = []
-        asks: list[JobId] = []
+        expired: list[End] = []
+        requeues: list[Back] = []
+        to_cancel: list[JobId] = []
         for row in rows:
-            lapsed = Lapsed(
+            lapsed = OverdueJob(
                 Lease(row["id"], row["epoch"]), row["why"], row["state"] == "queued", row["one_shot"],
                 row["cancel_asked"], row["tries"], row["max_tries"],
             )  # fmt: skip
-            match verdict(lapsed):
+            match reaper_decision(lapsed):
                 case None:
-                    asks.append(lapsed.lease.job_id)
-                case Back() as back:
-                    backs.append(back)
+                    to_cancel.append(lapsed.lease.job_id)
+                case Back() as requeue:
+                    requeues.append(requeue)
                 case End() as end:
-                    (over if lapsed.why == "lease" else ends).append(end)
+                    (expired if lapsed.why == "lease" else ends).append(end)
         done: dict[JobId, str] = {}
-        if over:
-            done |= await self.end(over, lapsed=True, now=now)
+        if expired:
+            done |= await self.end(expired, lapsed=True, now=now)
         if ends:
             done |= await self.end(ends, now=now)
-        if backs:
-            done |= await self.release(backs, lapsed=True, now=now)
-        if asks:
-            done |= await self.cancel(asks, reason="execution_ended", text="Its execution is over.", now=now)
+        if requeues:
+            done |= await self.release(requeues, lapsed=True, now=now)
+        if to_cancel:
+            done |= await self.cancel(to_cancel, reason="execution_ended", text="Its execution is over.", now=now)
         return done
 
     async def expire(
         self, lease: Lease, *, reason: str = "its runner is gone", now: datetime | None = None
     ) -> dict[JobId, str]:
-        """Treats a lease that still counts as one that ran out, because its runner is known to be gone.
+        """Treats a valid lease as expired, because its runner is known to be gone.
 
-        Returns: the job's state, if it was written.
+        Returns:
+            The job's new state by id, or an empty dict if nothing changed.
         """
         job = await self._job(lease.job_id, None)
         if job is None:
             return {}
-        what = verdict(
-            Lapsed(lease, "lease", False, job.one_shot, job.cancel_asked_at is not None, job.tries, job.max_tries)
+        decision = reaper_decision(
+            OverdueJob(lease, "lease", False, job.one_shot, job.cancel_asked_at is not None, job.tries, job.max_tries)
         )
-        assert what is not None, "a lease that ran out has a verdict"
-        if isinstance(what, Back):
-            return await self.release([replace(what, reason=reason)], now=now)
-        return await self.end([replace(what, error=what.error and f"The session ended: {reason}.")], now=now)
+        assert decision is not None, "an expired lease always has a verdict"
+        if isinstance(decision, Back):
+            return await self.release([replace(decision, reason=reason)], now=now)
+        return await self.end([replace(decision, error=decision.error and f"The session ended: {reason}.")], now=now)
 
     async def session(self, session_id: UUID, *, now: datetime | None = None) -> SessionRow | None:
-        """One session; None: no such session was ever opened."""
+        """Returns a session, or None if it does not exist."""
         rows = await self._fetch("session.sql", session_id, now)
         return SessionRow(**dict(rows[0])) if rows else None
 
     async def close_session(self, session_id: UUID, *, reason: str, now: datetime | None = None) -> bool:
-        """Closes a session. False: it was closed, or never there."""
+        """Closes a session. Returns False if it is unknown or already closed."""
         return bool(await self._fetch("close_session.sql", session_id, reason, now))
 
     async def next_staging(self, job_id: UUID, *, count: int = 1) -> int:
-        """The first of `count` numbers for this job's staging keys; none is given twice.
+        """Allocates `count` consecutive numbers for a job's staging keys, and returns the first.
 
-        Raises: JobNotFound.
+        Raises:
+            JobNotFound: The job does not exist.
         """
         rows = await self._fetch("next_staging.sql", job_id, count)
         if not rows:
@@ -339,25 +347,26 @@ class RunnerStore(GatewayTables):
         return first
 
     async def depth(self) -> list[Depth]:
-        """How many jobs wait and are held, by target and type."""
+        """Counts the queued and leased jobs by target and job type."""
         return [Depth(**dict(row)) for row in await self._fetch("depth.sql")]
 
     async def demand(self) -> list[Waiting]:
-        """What waits, by target, organisation and type."""
+        """Counts the queued jobs, grouped by their requirements."""
         return [Waiting(**dict(row)) for row in await self._fetch("demand.sql", DEMAND_MAX)]
 
     async def see_gateway(self, instance: str, address: str, *, now: datetime | None = None) -> None:
-        """Says that this gateway is there, and where the others reach it."""
+        """Records that this replica is alive, and the address at which other replicas reach it."""
         await self._fetch("see_gateway.sql", instance, address, now)
 
     async def announce(self, runners: Sequence[tuple[str, int | None]], *, instance: str) -> list[int]:
-        """Tells all replicas which runners are connected at one of them.
+        """Notifies all replicas that these runners are connected to `instance`.
 
         Args:
-            runners: their ids, with the order of a hello that was told before; None: it was found good just now.
-            instance: the replica.
+            runners: (runner id, order) pairs. The order is None for a new hello, and is then assigned by the database.
+            instance: This replica's name.
 
-        Returns: the order of each, in the order of `runners`.
+        Returns:
+            The order of each runner's hello.
         """
         ids, orders = [runner_id for runner_id, _ in runners], [order for _, order in runners]
         return [row["place"] for row in await self._fetch("announce.sql", ids, orders, instance)]
@@ -372,7 +381,7 @@ def _assigned(row: Mapping[str, Any]) -> Assigned:
     lease = Lease(JobId(values.pop("id")), values.pop("epoch"))
     accepted = values.pop("accepted_at") is not None
     cancel_asked = values.pop("cancel_asked_at") is not None
-    values.pop("told", None)
+    values.pop("notified", None)
     values.pop("runner_id", None)
     values["spec"] = msgspec.json.decode(values["spec"])
     return Assigned(lease=lease, accepted=accepted, cancel_asked=cancel_asked, **values)

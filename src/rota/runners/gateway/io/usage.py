@@ -1,4 +1,4 @@
-"""Records what runner jobs have used, after they have ended. Any replica may do so, and each job is recorded once."""
+"""Writes the usage records of ended runner jobs. Any replica may do so, and each job is recorded once."""
 
 from datetime import datetime
 from typing import Final
@@ -9,7 +9,7 @@ from rota.runners.gateway.io.store import GatewayTables
 from rota.runners.gateway.usage import Rates, usage_of
 
 RECORDED_MAX: Final = 500
-"""Jobs in one pass."""
+"""The most jobs per pass."""
 
 
 class UsageRecorder(GatewayTables):
@@ -18,16 +18,18 @@ class UsageRecorder(GatewayTables):
     async def record(
         self, rates: Rates | None = None, *, limit: int = RECORDED_MAX, now: datetime | None = None
     ) -> int:
-        """Records the jobs that have ended and are not recorded yet.
+        """Records the usage of ended jobs that have no record yet.
 
         Args:
-            rates: what is charged; None: the defaults.
-            limit: how many jobs at most.
-            now: for tests.
+            rates: The price list. Defaults to `Rates()`.
+            limit: The most jobs to process.
+            now: Overrides the database's clock in tests.
 
-        Returns: how many jobs were looked at; `limit` means that there may be more.
+        Returns:
+            The number of jobs processed. If it equals `limit`, there may be more.
 
-        Raises: DatabaseAway.
+        Raises:
+            DatabaseAway: The database is unavailable.
         """
         charged = rates if rates is not None else Rates()
         due = await self._fetch("usage_due.sql", limit)
@@ -48,6 +50,6 @@ class UsageRecorder(GatewayTables):
             units.append(msgspec.json.encode(used.units).decode())
             credits.append(str(used.credits))
         columns = [[row[name] for row in due] for name in ("id", "org_id", "target", "job_type")]
-        ends = [[row[name] for row in due] for name in ("outcome", "failure_class")]
-        await self._fetch("record_usage.sql", *columns, units, credits, *ends, now)
+        outcomes = [[row[name] for row in due] for name in ("outcome", "failure_class")]
+        await self._fetch("record_usage.sql", *columns, units, credits, *outcomes, now)
         return len(due)

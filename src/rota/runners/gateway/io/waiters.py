@@ -1,5 +1,4 @@
-"""Who waits for the start or the end of runner jobs: woken by the database's notifications, with a look now and
-then in case one was lost."""
+"""Long polling: waits for runner jobs to start or end, woken by notifications, with polling as a fallback."""
 
 import asyncio
 from typing import Final
@@ -8,23 +7,19 @@ from uuid import UUID
 from rota.runners.gateway.io.store import RunnerStore
 from rota.runners.records import RunnerJob
 
-LOOK_S: Final = 5.0
-"""Between two looks while somebody waits: a lost notification costs that long."""
+POLL_S: Final = 5.0
+"""The polling interval during a wait, and so the delay after a lost notification."""
 
 
 class Waiters:
-    """The waits of one replica.
-
-    Args:
-        store: where jobs are read.
-    """
+    """The pending waits of one replica."""
 
     def __init__(self, store: RunnerStore) -> None:
         self._store = store
         self._waiting: dict[UUID, set[asyncio.Event]] = {}
 
-    def told(self, job_id: str) -> None:
-        """A job was accepted, or has ended, on whatever replica."""
+    def wake(self, job_id: str) -> None:
+        """Wakes the waits for a job that was accepted or has ended, on any replica."""
         try:
             waiting = self._waiting.get(UUID(job_id), ())
         except ValueError:
@@ -32,21 +27,19 @@ class Waiters:
         for event in waiting:
             event.set()
 
-    def look(self) -> None:
-        """Notifications may have been lost: all who wait look anew."""
+    def wake_all(self) -> None:
+        """Wakes all waits, because notifications may have been lost."""
         for waiting in self._waiting.values():
             for event in waiting:
                 event.set()
 
     async def job(self, job_id: UUID, wait_s: float, *, running: bool = False) -> RunnerJob:
-        """The job, once it has ended or the time is up.
+        """Returns a job once it has ended or `wait_s` seconds have passed.
 
-        Args:
-            job_id: of the job.
-            wait_s: for how long to wait.
-            running: whether it is enough that a runner has accepted it.
+        If `running` is true, also returns as soon as a runner has accepted the job.
 
-        Raises: JobNotFound.
+        Raises:
+            JobNotFound: The job does not exist.
         """
         loop = asyncio.get_running_loop()
         until = loop.time() + wait_s
@@ -60,7 +53,7 @@ class Waiters:
                 if job.ended or left_s <= 0 or (running and job.shown_state == "Running"):
                     return job
                 try:
-                    async with asyncio.timeout(min(left_s, LOOK_S)):
+                    async with asyncio.timeout(min(left_s, POLL_S)):
                         await event.wait()
                 except TimeoutError:
                     continue

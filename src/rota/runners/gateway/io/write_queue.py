@@ -1,8 +1,7 @@
-"""Runs what has to be written, in order within a lane, lanes beside each other.
+"""Orders and batches the gateway's database writes.
 
-What concerns one job, or one connection, is written in the order in which the gateway said it; nothing waits for what
-concerns another. What thousands of connections ask alike is gathered: as many as come while one statement is under way
-go with the next.
+`WriteQueue` runs the writes for one key, such as a job, in order, and different keys concurrently. `Batcher` combines
+similar requests from many connections: all that arrive while one statement runs go into the next.
 """
 
 import asyncio
@@ -14,7 +13,7 @@ from rota.io.cancellation import cancel_and_wait
 from rota.io.logs.log import get_logger
 
 STOP_S: Final = 5.0
-"""What a stopping gateway gives what is still to be written."""
+"""How long a stopping gateway waits for its pending writes."""
 
 Item = TypeVar("Item")
 
@@ -22,68 +21,68 @@ log = get_logger("rota.gateway")
 
 
 class WriteQueue:
-    """Work in lanes."""
+    """Runs work sequentially per key, and concurrently across keys."""
 
     def __init__(self) -> None:
-        self._lanes: dict[Hashable, deque[Callable[[], Awaitable[None]]]] = {}
+        self._pending: dict[Hashable, deque[Callable[[], Awaitable[None]]]] = {}
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def put(self, lane: Hashable, work: Callable[[], Awaitable[None]]) -> None:
-        """Adds work at the end of a lane. What it raises is logged, and the lane goes on."""
-        line = self._lanes.get(lane)
-        if line is not None:
-            line.append(work)
+    def put(self, key: Hashable, work: Callable[[], Awaitable[None]]) -> None:
+        """Queues work behind earlier work with the same key. An exception is logged, and the queue continues."""
+        pending = self._pending.get(key)
+        if pending is not None:
+            pending.append(work)
             return
-        self._lanes[lane] = deque((work,))
-        task = asyncio.create_task(self._run(lane))
+        self._pending[key] = deque((work,))
+        task = asyncio.create_task(self._run(key))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _run(self, lane: Hashable) -> None:
-        line = self._lanes[lane]
-        while line:
+    async def _run(self, key: Hashable) -> None:
+        pending = self._pending[key]
+        while pending:
             try:
-                await line.popleft()()
+                await pending.popleft()()
             except Exception:
                 log.exception("a write of the gateway failed")
-        del self._lanes[lane]
+        del self._pending[key]
 
     async def stop(self) -> None:
-        """Waits a little for what is to be written, then drops the rest."""
+        """Waits up to `STOP_S` for the pending work, then cancels the rest."""
         if self._tasks:
             _, late = await asyncio.wait(set(self._tasks), timeout=STOP_S)
             await cancel_and_wait(late)
 
 
 class Batcher(Generic[Item]):
-    """Work for many at once, in a lane of its own.
+    """Collects items and processes them in batches, one batch at a time.
 
     Args:
-        lanes: where it runs.
-        work: takes what was put, in order.
-        most: how many it takes in one go.
-        gather_s: how long the first waits for others.
+        queue: The write queue to run in.
+        work: Processes one batch. Items keep their order.
+        most: The most items per batch.
+        gather_s: How long the first item waits for others.
     """
 
     def __init__(
-        self, lanes: WriteQueue, work: Callable[[list[Item]], Awaitable[None]], *, most: int, gather_s: float
+        self, queue: WriteQueue, work: Callable[[list[Item]], Awaitable[None]], *, most: int, gather_s: float
     ) -> None:
-        self._lanes = lanes
+        self._queue = queue
         self._work = work
         self._most = most
         self._gather_s = gather_s
         self._items: list[Item] = []
 
     def put(self, item: Item) -> None:
-        """Adds one."""
+        """Adds an item to the next batch."""
         self._items.append(item)
         if len(self._items) == 1:
-            self._lanes.put(self, self._run)
+            self._queue.put(self, self._run)
 
     async def _run(self) -> None:
         if len(self._items) < self._most:
             await asyncio.sleep(self._gather_s)
         batch, self._items = self._items[: self._most], self._items[self._most :]
         if self._items:
-            self._lanes.put(self, self._run)
+            self._queue.put(self, self._run)
         await self._work(batch)

@@ -1,7 +1,7 @@
-"""Reads what `rota jobs why` and `rota doctor` say of runners: the database first, then every gateway that runs.
+"""Collects the runner data for `rota jobs why` and `rota doctor` from the database and every live gateway.
 
-Who is connected stands in the memory of each gateway and nowhere else, so each is asked; one that does not answer is
-named. Nothing is written.
+Connections exist only in each gateway's memory, so every gateway is queried. One that does not respond is reported.
+Nothing is written.
 """
 
 import asyncio
@@ -19,31 +19,34 @@ from rota.io.postgres.database import Database
 from rota.queue.monitor.facts import AHEAD_MAX, PauseFacts
 from rota.runners.gateway import api
 from rota.runners.gateway.io.store import GatewayTables, RunnerStore
-from rota.runners.monitor.explain import GatewaySeen, RunnerFacts
+from rota.runners.monitor.explain import GatewayStatus, RunnerFacts
 from rota.runners.monitor.health import RunnerHealth
 from rota.runners.records import RunnerJob
 from rota.settings import Settings
 
 LIVE_S: Final = 60.0
-"""Each gateway says every 10 seconds that it is there."""
-ANSWER_S: Final = 5.0
-"""How long a gateway may take to say who is connected; what it does not say, the explanation says."""
+"""A gateway counts as live if it registered within this time. It does so every 10 seconds."""
+QUERY_TIMEOUT_S: Final = 5.0
+"""The timeout for querying a gateway."""
 
 
 async def read_runners(database: Database, settings: Settings) -> RunnerHealth:
-    """How gateways and runner jobs are, for the doctor.
+    """Returns the state of the gateways and runner jobs, for `rota doctor`.
 
-    Raises: DatabaseAway, DatabaseError, SettingsError.
+    Raises:
+        DatabaseAway: The database is unavailable.
+        DatabaseError: A query failed.
+        SettingsError: The trusted certificates cannot be read.
     """
     return await RunnerStatus(database, settings).health()
 
 
 class RunnerStatus(GatewayTables):
-    """What is looked at.
+    """Read-only queries about gateways, runners and runner jobs.
 
     Args:
-        database: where the jobs are.
-        settings: the token of the internal API, and what its certificates are trusted by.
+        database: The database.
+        settings: Provides the internal API's token and the trusted certificates.
     """
 
     def __init__(self, database: Database, settings: Settings) -> None:
@@ -51,49 +54,48 @@ class RunnerStatus(GatewayTables):
         self._settings = settings
 
     async def facts(self, job_id: Any, *, now: datetime | None = None) -> tuple[RunnerJob, RunnerFacts]:
-        """A runner job and what surrounds it.
-
-        Raises: JobNotFound.
-        """
+        """Returns a runner job and everything that can block it. Raises `JobNotFound` if there is no such job."""
         job = await RunnerStore(self.database).job(job_id)
         (row,) = await self._fetch("why_runner_job.sql", job_id, LIVE_S, AHEAD_MAX, now)
         values = dict(row)
         facts = RunnerFacts(
-            gateways=await self._asked(values.pop("gateways")), asked=self._settings.gateway_token is not None,
+            gateways=await self._query_gateways(values.pop("gateways")), asked=self._settings.gateway_token is not None,
             pauses=[PauseFacts(**pause) for pause in json.loads(values.pop("pauses"))],
             cap=self._settings.gateway_org_slots, declined=json.loads(values.pop("declined")), **values,
         )  # fmt: skip
         return job, facts
 
     async def health(self, *, now: datetime | None = None) -> RunnerHealth:
-        """How gateways and runner jobs are."""
+        """Returns the state of the gateways and runner jobs."""
         (row,) = await self._fetch("runner_health.sql", LIVE_S, now)
         values = dict(row)
         return RunnerHealth(
-            gateways=await self._asked(values.pop("gateways")), asked=self._settings.gateway_token is not None,
+            gateways=await self._query_gateways(values.pop("gateways")), asked=self._settings.gateway_token is not None,
             groups=await RunnerStore(self.database).demand(), disabled=json.loads(values.pop("disabled")),
             held_by=json.loads(values.pop("held_by")), cap=self._settings.gateway_org_slots, **values,
         )  # fmt: skip
 
-    async def _asked(self, text: str) -> list[GatewaySeen]:
-        gateways = [GatewaySeen(**one) for one in json.loads(text)]
+    async def _query_gateways(self, text: str) -> list[GatewayStatus]:
+        gateways = [GatewayStatus(**one) for one in json.loads(text)]
         token = self._settings.gateway_token
         if token is None or not gateways:
             return gateways
-        timeout = aiohttp.ClientTimeout(total=ANSWER_S)
+        timeout = aiohttp.ClientTimeout(total=QUERY_TIMEOUT_S)
         headers = {"Authorization": f"Bearer {token}"}
         tls = trusted_gateways(self._settings.gateway_ca)
         async with aiohttp.ClientSession(timeout=timeout, headers=headers) as http:
-            return list(await asyncio.gather(*(self._ask(http, gateway, tls) for gateway in gateways)))
+            return list(await asyncio.gather(*(self._query_gateway(http, gateway, tls) for gateway in gateways)))
 
-    async def _ask(self, http: aiohttp.ClientSession, gateway: GatewaySeen, tls: ssl.SSLContext | None) -> GatewaySeen:
+    async def _query_gateway(
+        self, http: aiohttp.ClientSession, gateway: GatewayStatus, tls: ssl.SSLContext | None
+    ) -> GatewayStatus:
         try:
             async with http.get(
                 gateway.address + "/internal/v1/runners", allow_redirects=False, ssl=tls or True
-            ) as answer:
-                body = await answer.read()
-                if answer.status != 200:
-                    return replace(gateway, error=f"it answered with status {answer.status}")
+            ) as response:
+                body = await response.read()
+                if response.status != 200:
+                    return replace(gateway, error=f"it answered with status {response.status}")
                 return replace(gateway, runners=msgspec.json.decode(body, type=api.Runners).runners)
         except (aiohttp.ClientError, OSError, TimeoutError, msgspec.DecodeError) as error:
             return replace(gateway, error=str(error)[:200] or type(error).__name__)

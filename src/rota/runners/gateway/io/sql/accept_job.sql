@@ -1,8 +1,7 @@
--- The runner takes the job: it is Running, and whoever waits for that is told. Fenced by epoch (I3); saying it again
--- changes nothing.
+-- Marks a job as accepted (Running) and notifies the requests that wait for that. Fenced by epoch. Idempotent.
 -- Parameters: $1 id uuid, $2 epoch bigint, $3 now timestamptz or null.
 -- Rows: id; none if the lease is lost.
--- Locks: the job's rows, the one of the jobs table first.
+-- Locks: the open_jobs row, then the runner_jobs row.
 -- Index: open_jobs_pkey, runner_jobs_pkey.
 WITH held AS MATERIALIZED (
     SELECT o.id FROM :"schema".open_jobs AS o
@@ -12,4 +11,4 @@ WITH held AS MATERIALIZED (
 )
 UPDATE :"schema".runner_jobs AS r SET accepted_at = coalesce(r.accepted_at, $3::timestamptz, now())
 FROM held WHERE r.job_id = held.id
-RETURNING r.job_id AS id, pg_notify(:'schema' || '_runners', 'accepted:' || r.job_id)::text AS told
+RETURNING r.job_id AS id, pg_notify(:'schema' || '_runners', 'accepted:' || r.job_id)::text AS notified

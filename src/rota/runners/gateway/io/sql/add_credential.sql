@@ -1,4 +1,5 @@
--- Adds a secret of the pool; those before are good for a while longer. The gateways look at who is connected with which.
+-- Adds a pool secret and makes the earlier ones expire after the overlap. Notifies the gateways, which recheck their
+-- pool runners.
 -- Parameters: $1 hash bytea, $2 overlap_s float8, $3 now timestamptz or null.
 -- Rows: none.
 -- Locks: all rows of the table.
@@ -9,12 +10,12 @@ WITH clock AS MATERIALIZED (
     UPDATE :"schema".pool_credentials AS p
     SET expires_at = least(p.expires_at, clock.now + make_interval(secs => $2))
     FROM clock WHERE p.credential_hash <> $1
-), noted AS (
+), audited AS (
     INSERT INTO :"schema".runner_audit (at, event, detail)
     SELECT clock.now, 'pool credential made', 'those before end in ' || $2::bigint || ' s' FROM clock
-), told AS (
+), notified AS (
     SELECT pg_notify(:'schema' || '_runners', 'credential:') FROM clock
 )
 INSERT INTO :"schema".pool_credentials (credential_hash, created_at) SELECT $1, clock.now FROM clock
-WHERE (SELECT count(*) FROM told) > 0
+WHERE (SELECT count(*) FROM notified) > 0
 ON CONFLICT DO NOTHING

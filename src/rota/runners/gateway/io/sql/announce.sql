@@ -1,7 +1,7 @@
--- Tells all replicas which runners are connected at one of them. The order of a hello that was found good just now is
--- the number of this transaction: a later one has a higher number, whatever the replica.
--- Parameters: $1 runner ids text[], $2 orders bigint[], of each null: just now; $3 gateway instance text.
--- Rows: place: the order of each, in the order of the parameters.
+-- Notifies all replicas that these runners are connected to one of them. A new hello's order is this transaction's id,
+-- so a later hello has a higher order on any replica.
+-- Parameters: $1 runner ids text[], $2 orders bigint[] (null for a new hello), $3 gateway instance text.
+-- Rows: place (the hello's order) for each runner, in parameter order.
 -- Locks: none.
 -- Index: none.
 WITH given AS MATERIALIZED (
@@ -9,5 +9,5 @@ WITH given AS MATERIALIZED (
     FROM unnest($1::text[], $2::bigint[]) WITH ORDINALITY AS g(runner_id, place, row)
 )
 SELECT given.place, pg_notify(:'schema' || '_runners', 'connected:' || json_build_array(
-    given.runner_id, $3::text, given.place))::text AS told
+    given.runner_id, $3::text, given.place))::text AS notified
 FROM given ORDER BY given.row

@@ -1,5 +1,5 @@
--- What happened to an organisation's devices and jobs, newest first.
--- Parameters: $1 org_id text or null (the pool), $2 below this id bigint or null, $3 how many at most integer.
+-- Returns a page of an organisation's audit trail, newest first.
+-- Parameters: $1 org_id text or null (the pool), $2 below this id bigint or null, $3 limit integer.
 -- Rows: id, at, org_id, event, runner_id, job_id, detail.
 -- Locks: none.
 -- Index: runner_audit_org.

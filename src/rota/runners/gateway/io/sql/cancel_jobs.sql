@@ -1,9 +1,9 @@
--- Asks runner jobs that run to stop, once: the gateway that holds the runner is told, and so is whoever waits. A job
--- that is still queued is only named: end it.
--- Parameters: $1 ids uuid[] (ascending; null: all of the execution), $2 execution_id text or null, $3 reason text (of
---   the protocol's cancel), $4 text for people, $5 now timestamptz or null.
+-- Requests the cancellation of leased runner jobs and notifies the gateways. The first request's reason is kept. Queued
+-- jobs are only returned; the caller ends them.
+-- Parameters: $1 ids uuid[] (ascending; null for all jobs of the execution), $2 execution_id text or null, $3 the
+--   protocol's cancel reason text, $4 message text, $5 now timestamptz or null.
 -- Rows: id, state (queued or leased), epoch of each open job among them.
--- Locks: the rows of the jobs table, in the order of the ids, then those of the facts.
+-- Locks: the open_jobs rows in id order, then the runner_jobs rows.
 -- Index: runner_jobs_pkey, runner_jobs_execution, open_jobs_pkey.
 WITH asked AS MATERIALIZED (
     SELECT r.job_id AS id FROM :"schema".runner_jobs AS r WHERE r.job_id = ANY ($1::uuid[])
@@ -24,7 +24,7 @@ WITH asked AS MATERIALIZED (
 ), facts AS (
     UPDATE :"schema".runner_jobs AS r SET cancel_reason = coalesce(r.cancel_reason, $3::text)
     FROM held WHERE r.job_id = held.id AND held.state = 'leased'
-), told AS (
+), notified AS (
     SELECT pg_notify(:'schema' || '_runners', 'cancel:' || held.id) FROM held WHERE held.state = 'leased'
 )
-SELECT held.id, held.state, held.lease_epoch AS epoch, (SELECT count(*) FROM told) AS told FROM held
+SELECT held.id, held.state, held.lease_epoch AS epoch, (SELECT count(*) FROM notified) AS notified FROM held

@@ -1,6 +1,6 @@
--- Runner jobs that somebody wants to stop: what a gateway looks at now and then, in case a notification was lost.
+-- Returns a gateway's jobs whose cancellation was requested. Polled in case a notification was lost.
 -- Parameters: $1 gateway instance text.
--- Rows: id, epoch, reason of each that this gateway assigned or resumed last.
+-- Rows: id, epoch, reason of each job that this gateway was the last to assign or resume.
 -- Locks: none.
 -- Index: open_jobs_cancel, runner_jobs_pkey.
 SELECT o.id, o.lease_epoch AS epoch, coalesce(r.cancel_reason, 'user') AS reason

@@ -1,12 +1,13 @@
--- Takes the next jobs that one runner can do, one lease each (I2, I3), and opens their sessions. Order: priority; in the
--- pool the organisation that holds fewest slots; creation. Nothing crosses from one target to another. A job whose
--- execution has an open session already gets none of its own, and runs; its id stands for it.
--- Parameters: $1 runner_id text, $2 target text, $3 org_id text (null for the pool: all), $4 job types text[],
---   $5 runtime digest text or null, $6 parts of its fontset version numeric[], $7 max output bytes bigint, $8 free slots
---   integer, $9 lease_s float8, $10 slots of one organisation in the pool integer or null, $11 gateway instance text,
---   $12 jobs that it is not given uuid[], $13 now timestamptz or null.
--- Rows: the claimed jobs with their sessions, in no order.
--- Locks: the claimed rows, FOR UPDATE SKIP LOCKED; for the pool the caller holds lock_pool.sql's.
+-- Leases the next jobs that one runner can run, increments their epochs and opens their sessions. Jobs are ordered by
+-- priority, then (in the pool) by how few slots their organisation holds, then by age. A job never moves to another
+-- target. If a job's execution already has an open session, the job runs without a session row and its id serves as the
+-- session id.
+-- Parameters: $1 runner_id text, $2 target text, $3 org_id text (null for the pool: any), $4 job types text[], $5
+--   runtime digest text or null, $6 font-set version key numeric[], $7 max output bytes bigint, $8 free slots integer,
+--   $9 lease_s float8, $10 pool slots per organisation integer or null, $11 gateway instance text, $12 jobs to skip
+--   uuid[], $13 now timestamptz or null.
+-- Rows: the claimed jobs with their sessions, unordered.
+-- Locks: the claimed rows, FOR UPDATE SKIP LOCKED. For the pool, the caller holds the lock of lock_pool.sql.
 -- Index: open_jobs_runner_next, open_jobs_runner_held, runner_jobs_pkey, runner_rejections_pkey, open_jobs_pkey,
 --   disabled_organisations_pkey.
 WITH clock AS MATERIALIZED (
@@ -62,7 +63,7 @@ WITH clock AS MATERIALIZED (
         deadline_at = leased.now + make_interval(secs => r.timeout_s)
     FROM leased WHERE r.job_id = leased.id
     RETURNING r.*
-), noted AS (
+), audited AS (
     INSERT INTO :"schema".runner_audit (at, org_id, event, runner_id, job_id, detail)
     SELECT leased.now, leased.tenant, 'job assigned', $1, leased.id, 'epoch ' || leased.lease_epoch FROM leased
 )

@@ -1,6 +1,6 @@
--- Closes a session while its job goes on to its end: no op is served in it any more.
+-- Closes a session before its job ends, so that it serves no more ops.
 -- Parameters: $1 session_id uuid, $2 reason text, $3 now timestamptz or null.
--- Rows: session_id; none if it is closed, or unknown.
+-- Rows: session_id; none if the session is unknown or already closed.
 -- Locks: the row.
 -- Index: runner_sessions_pkey.
 UPDATE :"schema".runner_sessions AS s SET closed_at = coalesce($3::timestamptz, now()), closed_reason = $2

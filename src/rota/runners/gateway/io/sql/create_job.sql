@@ -1,13 +1,13 @@
--- Creates a runner job, once for each idempotency key, and tells the gateways that something waits. An execution that is
--- a queue job is noted with the epoch of its try: the job is cancelled when that is over, also where it is over already,
--- as for a request that was on its way when the try ended.
--- Parameters: $1 id uuid, $2 idempotency key text, $3 target text, $4 org_id text, $5 job type text, $6 priority integer,
---   $7 spec jsonb, $8 execution_id text, $9 runtime digest text or null, $10 least fontset version text or null,
---   $11 its parts numeric[] or null, $12 output_bytes_max bigint, $13 timeout_s integer, $14 idle_s integer,
---   $15 one_shot boolean, $16 max_tries integer, $17 trace text or null, $18 now timestamptz or null.
--- Rows: id, if it was created; none if another job holds the key: read that one by key; if there is none either, the
---   organisation is disabled.
--- Locks: an insert that meets an uncommitted twin waits for its fate (S91).
+-- Creates a runner job unless its idempotency key exists, and notifies the gateways. If the execution is a queue job,
+-- the epoch of its current try is recorded, and the reaper cancels the runner job when that try has ended. This
+-- includes a try that ended while the request was in flight.
+-- Parameters: $1 id uuid, $2 idempotency key text, $3 target text, $4 org_id text, $5 job type text, $6 priority
+--   integer, $7 spec jsonb, $8 execution_id text, $9 runtime digest text or null, $10 minimum font-set version text or
+--   null, $11 its version key numeric[] or null, $12 output_bytes_max bigint, $13 timeout_s integer, $14 idle_s
+--   integer, $15 one_shot boolean, $16 max_tries integer, $17 trace text or null, $18 now timestamptz or null.
+-- Rows: id, if the job was created. Otherwise read the existing job by key; if there is none, the organisation is
+--   disabled.
+-- Locks: an insert that conflicts with an uncommitted one waits for that transaction.
 -- Index: runner_jobs_key, open_jobs_pkey, ended_jobs_pkey, disabled_organisations_pkey.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($18::timestamptz, now()) AS now
@@ -28,7 +28,7 @@ WITH clock AS MATERIALIZED (
     INSERT INTO :"schema".open_jobs
         (id, kind, payload, priority, tenant, run_after, max_tries, trace, place, execution_id, created_at)
     SELECT made.job_id, $5, $7, $6, $4, clock.now, $16, $17, $3, $8, clock.now FROM made CROSS JOIN clock
-), noted AS (
+), audited AS (
     INSERT INTO :"schema".runner_audit (at, org_id, event, job_id, detail)
     SELECT clock.now, $4, 'job created', made.job_id, $5 || ' for ' || $3 FROM made CROSS JOIN clock
 )

@@ -1,6 +1,6 @@
--- Which of these are secrets of the pool that are good now.
+-- Returns those of the given hashes that belong to a valid pool secret.
 -- Parameters: $1 hashes bytea[], $2 now timestamptz or null.
--- Rows: credential_hash of each that is.
+-- Rows: credential_hash of each.
 -- Locks: none.
 -- Index: pool_credentials_pkey.
 SELECT p.credential_hash FROM :"schema".pool_credentials AS p

@@ -1,6 +1,6 @@
--- What waits, in groups of equal needs: the look that makes up for lost notifications. What waits for a disabled
--- organisation is not asked for.
--- Parameters: $1 how many groups at most integer.
+-- Counts the queued runner jobs, grouped by their requirements. Polled in case a notification was lost. Jobs of
+-- disabled organisations are excluded.
+-- Parameters: $1 limit of groups integer.
 -- Rows: target, org_id, job_type, runtime_digest, fontset_version, output_bytes_max, jobs.
 -- Locks: none.
 -- Index: open_jobs_runner_next, runner_jobs_pkey, disabled_organisations_pkey.

@@ -1,4 +1,4 @@
--- How many runner jobs wait and run, by target and job type: the scaling signal, and a metric.
+-- Counts the queued and leased runner jobs by target and job type, for autoscaling and metrics.
 -- Parameters: none.
 -- Rows: target, job_type, state (queued or leased), jobs.
 -- Locks: none.

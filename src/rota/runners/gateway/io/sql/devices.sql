@@ -1,5 +1,5 @@
--- Devices, oldest first.
--- Parameters: $1 org_id text or null (all), $2 device_id text or null (all), $3 how many at most integer.
+-- Lists devices, oldest first.
+-- Parameters: $1 org_id text or null (all), $2 device_id text or null (all), $3 limit integer.
 -- Rows: the devices' columns, and org_disabled of each.
 -- Locks: none.
 -- Index: runner_devices_pkey, runner_devices_org, disabled_organisations_pkey.

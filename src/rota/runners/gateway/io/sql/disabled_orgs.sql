@@ -1,6 +1,6 @@
--- Which organisations are disabled.
--- Parameters: $1 org_ids text[] or null (all), $2 how many at most integer.
--- Rows: org_id, disabled_at, reason of each, in the order of their ids.
+-- Lists disabled organisations.
+-- Parameters: $1 org_ids text[] or null (all), $2 limit integer.
+-- Rows: org_id, disabled_at, reason of each, ordered by org_id.
 -- Locks: none.
 -- Index: disabled_organisations_pkey.
 SELECT d.org_id, d.disabled_at, d.reason FROM :"schema".disabled_organisations AS d

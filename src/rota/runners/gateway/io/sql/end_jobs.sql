@@ -1,10 +1,10 @@
--- Writes the end of runner jobs: done, failed, cancelled or expired. Fenced by epoch (I3), and what ended is told to
--- whoever waits for it. The failure class is the platform's own finding; what a runner claims stands beside it (I11).
--- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[] (null: a queued job), $3 states text[], $4 errors text[],
---   $5 results jsonb[], $6 failure classes text[], $7 failure codes text[], $8 retryable boolean[], $9 classes as claimed
---   text[], $10 boolean: only where the lease has run out, $11 now timestamptz or null.
--- Rows: id, state of each job that was written; one that does not come back was refused: its lease is lost, or holds.
--- Locks: the rows of the jobs table, in the order of the ids, then those of the facts and the sessions.
+-- Ends runner jobs as done, failed, cancelled or expired, and notifies the gateways. Fenced by epoch. The failure class
+-- is the one that the platform determined; the class that the runner reported is stored separately.
+-- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[] (null for a queued job), $3 states text[], $4 errors
+--   text[], $5 results jsonb[], $6 failure classes text[], $7 failure codes text[], $8 retryable boolean[], $9 reported
+--   classes text[], $10 only if the lease has expired boolean, $11 now timestamptz or null.
+-- Rows: id, state of each ended job. A job is missing if its lease is lost or, with $10, still valid.
+-- Locks: the open_jobs rows in id order, then the runner_jobs and runner_sessions rows.
 -- Index: open_jobs_pkey (BETWEEN: see finish.sql of the queue), runner_jobs_pkey, runner_sessions_job.
 WITH given AS MATERIALIZED (
     SELECT g.*, coalesce($11::timestamptz, now()) AS now
@@ -36,10 +36,10 @@ WITH given AS MATERIALIZED (
 ), closed AS (
     UPDATE :"schema".runner_sessions AS s SET closed_at = ended.now, closed_reason = coalesce(ended.code, ended.outcome)
     FROM ended WHERE s.job_id = ended.id AND s.closed_at IS NULL
-), noted AS (
+), audited AS (
     INSERT INTO :"schema".runner_audit (at, org_id, event, runner_id, job_id, detail)
     SELECT now, tenant, 'job ' || outcome, substr(leased_by, 8), id, coalesce(code, failure_class) FROM ended
-), told AS (
+), notified AS (
     SELECT pg_notify(:'schema' || '_runners', 'ended:' || ended.id) FROM ended
 )
-SELECT ended.id, ended.outcome AS state, (SELECT count(*) FROM told) AS told FROM ended
+SELECT ended.id, ended.outcome AS state, (SELECT count(*) FROM notified) AS notified FROM ended

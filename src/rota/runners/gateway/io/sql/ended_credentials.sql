@@ -1,4 +1,4 @@
--- Which of these secrets of the pool are not good any more: replaced longer ago than their overlap, or removed.
+-- Returns those of the given hashes whose pool secret has expired or was deleted.
 -- Parameters: $1 hashes bytea[], $2 now timestamptz or null.
 -- Rows: credential_hash of each.
 -- Locks: none.

@@ -1,6 +1,6 @@
--- Some devices by their ids, for what they prove.
+-- Loads devices by id, for authentication.
 -- Parameters: $1 device ids text[].
--- Rows: of each that is known: the device's columns, and org_disabled: whether its organisation is.
+-- Rows: the columns of each known device, and org_disabled.
 -- Locks: none.
 -- Index: runner_devices_pkey, disabled_organisations_pkey.
 SELECT d.device_id, d.org_id, d.name, d.public_key, d.previous_key, d.previous_until, d.capabilities, d.created_at,

@@ -1,6 +1,6 @@
--- One runner job, open or ended, by its id or by its idempotency key.
+-- Returns one open or ended runner job, by id or by idempotency key.
 -- Parameters: $1 id uuid or null, $2 idempotency key text or null.
--- Rows: one or none: the job's columns, and session_id of its session of this or the last try.
+-- Rows: one or none: the job's columns, with the session_id of its current or last try.
 -- Locks: none.
 -- Index: runner_jobs_pkey, runner_jobs_key, open_jobs_pkey, ended_jobs_pkey.
 SELECT j.id, j.place AS target, j.tenant AS org_id, j.kind AS job_type, j.payload AS spec, j.state, j.priority,

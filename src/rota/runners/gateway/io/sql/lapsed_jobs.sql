@@ -1,6 +1,6 @@
--- Runner jobs whose time is over, for the reaper: leases that ran out, cancels that were not answered within the grace,
--- and jobs whose execution is over. It writes nothing; what is written afterwards is fenced by the epoch.
--- Parameters: $1 cancel grace_s float8, $2 how many of each at most integer, $3 now timestamptz or null.
+-- Finds the runner jobs for the reaper: expired leases, cancellations not confirmed within the grace period, and jobs
+-- whose execution has ended. Read-only; the writes that follow are fenced by epoch.
+-- Parameters: $1 cancel grace_s float8, $2 limit per category integer, $3 now timestamptz or null.
 -- Rows: id, epoch, why (lease, cancel or execution), state, one_shot, cancel_asked, tries, max_tries.
 -- Locks: none.
 -- Index: open_jobs_lease, open_jobs_cancel, open_jobs_runner_next, open_jobs_runner_held, runner_jobs_pkey,

@@ -1,6 +1,6 @@
--- One claim for the pool after the other until the transaction ends, so that each counts what the one before took.
+-- Serialises pool claims until the transaction ends, so that each claim counts the slots that the previous one took.
 -- Parameters: none.
--- Rows: one, of nothing.
--- Locks: an advisory lock of the transaction.
+-- Rows: one, without a value.
+-- Locks: a transaction-level advisory lock.
 -- Index: none.
 SELECT pg_advisory_xact_lock(hashtext(:'schema' || ' runner pool'))

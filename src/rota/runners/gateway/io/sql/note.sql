@@ -1,6 +1,6 @@
--- Keeps events for organisations' audit trails, in the order in which they are given.
--- Parameters: $1 org ids text[] (null: the pool), $2 events text[], $3 runner ids text[] (of nulls too), $4 job ids uuid[]
---   (of nulls too), $5 details text[] (of nulls too), $6 now timestamptz or null.
+-- Appends events to the audit trail, in the given order.
+-- Parameters: $1 org ids text[] (null for the pool), $2 events text[], $3 runner ids text[], $4 job ids uuid[], $5
+--   details text[], $6 now timestamptz or null. Elements of $3 to $5 may be null.
 -- Rows: none.
 -- Locks: none.
 -- Index: none.

@@ -1,8 +1,8 @@
--- Pairs a device with a one-time code: counts the attempt, and if the code is right, unused, in time and has attempts
--- left, registers the key. A code is used once, whoever comes at the same moment; the device that used it, known by its
--- key, may ask again, so that one whose answer was lost is not lost itself.
--- Parameters: $1 selector text, $2 hash bytea, $3 device_id text, $4 public key bytea, $5 name text or null (the code's),
---   $6 attempts that a code allows integer, $7 now timestamptz or null.
+-- Pairs a device with a one-time code. Counts the attempt, and registers the key if the code is correct, unused,
+-- unexpired and has attempts left. A code is used once, even under concurrent requests. The device that used it may
+-- repeat the request with the same key, in case the response was lost.
+-- Parameters: $1 selector text, $2 hash bytea, $3 device_id text, $4 public key bytea, $5 name text or null (use the
+--   code's), $6 max attempts integer, $7 now timestamptz or null.
 -- Rows: one if there is such a code: device_id, verdict (paired, again, wrong, used, expired or locked).
 -- Locks: the code's row.
 -- Index: pairing_codes_pkey, runner_devices_pkey.
@@ -26,7 +26,7 @@ WITH code AS MATERIALIZED (
 ), device AS (
     INSERT INTO :"schema".runner_devices (device_id, org_id, name, public_key, created_at)
     SELECT $3, code.org_id, code.name, $4, code.now FROM code WHERE code.verdict = 'paired'
-), noted AS (
+), audited AS (
     INSERT INTO :"schema".runner_audit (at, org_id, event, runner_id, detail)
     SELECT code.now, code.org_id, CASE code.verdict WHEN 'paired' THEN 'device paired' ELSE 'pairing refused' END,
            CASE code.verdict WHEN 'paired' THEN $3 END, CASE code.verdict WHEN 'paired' THEN code.name ELSE code.verdict END

@@ -1,4 +1,4 @@
--- Keeps what a runner says of its progress, for people. Fenced by epoch (I3). It moves no lease.
+-- Stores a runner's progress report, for display. Fenced by epoch. Does not renew the lease.
 -- Parameters: $1 id uuid, $2 epoch bigint, $3 progress jsonb.
 -- Rows: id; none if the lease is lost.
 -- Locks: the row.

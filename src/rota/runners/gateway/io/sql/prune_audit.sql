@@ -1,8 +1,8 @@
--- Removes events of the audit trail after their retention, the oldest first, a piece at a time.
--- Parameters: $1 how long an event stays, seconds float8, $2 how many at most integer, $3 now timestamptz or null.
--- Rows: one: removed: how many events went.
--- Locks: the rows that go.
--- Index: runner_audit_pkey, whose order is that of time.
+-- Deletes a batch of audit events whose retention has passed, oldest first.
+-- Parameters: $1 retention in seconds float8, $2 limit integer, $3 now timestamptz or null.
+-- Rows: one: removed (the number of deleted events).
+-- Locks: the deleted rows.
+-- Index: runner_audit_pkey, which is in time order.
 WITH removed AS (
     DELETE FROM :"schema".runner_audit AS a
     WHERE a.id = ANY (ARRAY(

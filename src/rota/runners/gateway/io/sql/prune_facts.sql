@@ -1,7 +1,7 @@
--- Removes the facts and sessions of runner jobs that somebody else has removed, as workers do, a piece at a time.
--- Parameters: $1 how many at most integer, $2 now timestamptz or null.
--- Rows: one: removed: how many jobs' facts went.
--- Locks: the rows that go.
+-- Deletes a batch of runner_jobs and runner_sessions rows whose job was deleted elsewhere, for example by a worker.
+-- Parameters: $1 limit integer, $2 now timestamptz or null.
+-- Rows: one: removed (the number of deleted runner_jobs rows).
+-- Locks: the deleted rows.
 -- Index: runner_jobs_pkey, runner_sessions_job, open_jobs_pkey, ended_jobs_pkey.
 WITH gone AS MATERIALIZED (
     SELECT r.job_id FROM :"schema".runner_jobs AS r

@@ -1,11 +1,11 @@
--- Removes ended runner jobs after their retention, with their facts and sessions, a piece at a time. One whose usage is
--- not recorded stays, and kinds with a rule of their own are the workers' to remove.
--- Parameters: $1 how long a job stays after it ended, seconds float8, $2 the same for failed ones float8, $3 how many at
---   most integer, $4 now timestamptz or null.
--- Rows: one: removed: how many jobs went.
--- Locks: the removed rows, FOR UPDATE SKIP LOCKED, so that no two replicas work on the same ones.
--- Index: runner_jobs_pkey (ids are in the order of time: none that was made later is looked at), ended_jobs_pkey,
---   runner_sessions_job, retention_pkey.
+-- Deletes a batch of ended runner jobs whose retention has passed, with their runner_jobs and runner_sessions rows.
+-- Keeps jobs whose usage is not recorded yet, and leaves kinds with their own retention rule to the workers.
+-- Parameters: $1 retention in seconds float8, $2 retention of failed jobs float8, $3 limit integer, $4 now timestamptz
+--   or null.
+-- Rows: one: removed (the number of deleted jobs).
+-- Locks: the deleted rows, FOR UPDATE SKIP LOCKED, so that replicas work on different rows.
+-- Index: runner_jobs_pkey (ids are in time order, so newer jobs are not scanned), ended_jobs_pkey, runner_sessions_job,
+--   retention_pkey.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($4::timestamptz, now()) AS now
 ), before AS MATERIALIZED (

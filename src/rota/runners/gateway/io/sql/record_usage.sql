@@ -1,8 +1,8 @@
--- Records what jobs have used, each job once; one without units has used nothing, and is only marked.
--- Parameters: $1 ids uuid[], $2 org_ids text[], $3 targets text[], $4 job types text[], $5 units text[] (json, or null),
---     $6 credits text[], $7 outcomes text[], $8 failure classes text[], $9 now timestamptz or null.
+-- Inserts one usage record per job. A job whose units are null never ran, and is only marked as recorded.
+-- Parameters: $1 ids uuid[], $2 org_ids text[], $3 targets text[], $4 job types text[], $5 units text[] (json, or
+--   null), $6 credits text[], $7 outcomes text[], $8 failure classes text[], $9 now timestamptz or null.
 -- Rows: none.
--- Locks: the facts of these jobs, in the order of their ids.
+-- Locks: the runner_jobs rows, in id order.
 -- Index: usage_records_pkey, runner_jobs_pkey.
 WITH given AS MATERIALIZED (
     SELECT * FROM unnest($1::uuid[], $2::text[], $3::text[], $4::text[], $5::text[], $6::text[], $7::text[], $8::text[])

@@ -1,11 +1,11 @@
--- Returns runner jobs to the queue: rejected or not accepted in time, which counts no try, or a one-shot job whose try
--- failed. Who rejected one is not offered it again for a while. Fenced by epoch (I3). One that somebody wants cancelled
--- does not come back: end it.
--- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 counted boolean[], $4 reasons text[],
---   $5 rejected by text[] (null: nobody did), $6 how long that is remembered, seconds float8, $7 boolean: only where the
---   lease has run out, $8 now timestamptz or null.
--- Rows: id of each job that was returned.
--- Locks: the rows of the jobs table, in the order of the ids, then those of the facts and the sessions.
+-- Requeues runner jobs: after a rejected or unanswered offer, which does not use up a try, or after a failed try of a
+-- one-shot job. The job is withheld for a while from the runner that rejected it. Fenced by epoch. A job whose
+-- cancellation was requested is skipped; the caller ends it.
+-- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 counted boolean[], $4 reasons text[], $5 rejecting
+--   runners text[] (null if none), $6 seconds to withhold float8, $7 only if the lease has expired boolean, $8 now
+--   timestamptz or null.
+-- Rows: id of each requeued job.
+-- Locks: the open_jobs rows in id order, then the runner_jobs and runner_sessions rows.
 -- Index: open_jobs_pkey (BETWEEN: see finish.sql of the queue), runner_jobs_pkey, runner_sessions_job.
 WITH given AS MATERIALIZED (
     SELECT g.*, coalesce($8::timestamptz, now()) AS now
@@ -36,12 +36,12 @@ WITH given AS MATERIALIZED (
     SELECT held.id, held.rejected_by, held.now + make_interval(secs => $6)
     FROM held WHERE held.rejected_by IS NOT NULL
     ON CONFLICT (job_id, runner_id) DO UPDATE SET until = EXCLUDED.until
-), noted AS (
+), audited AS (
     INSERT INTO :"schema".runner_audit (at, org_id, event, runner_id, job_id, detail)
     SELECT held.now, held.tenant, 'job returned', held.rejected_by, held.id, held.reason FROM held
-), told AS (
+), notified AS (
     SELECT pg_notify(:'schema' || '_runners', 'job:' || json_build_array(
         f.place, f.tenant, f.kind, f.runtime_digest, f.fontset_version, f.output_bytes_max, 1))
     FROM facts AS f
 )
-SELECT held.id, (SELECT count(*) FROM told) AS told FROM held
+SELECT held.id, (SELECT count(*) FROM notified) AS notified FROM held

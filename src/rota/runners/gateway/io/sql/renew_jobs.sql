@@ -1,11 +1,11 @@
--- Extends the leases that a runner lists in its heartbeat and that still hold (I3) and have not run out (I2).
--- It waits for no row: one that somebody's transaction holds must not keep the heartbeats of other runners waiting.
--- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 runners text[], $4 lease_s float8, $5 now timestamptz or
---   null.
--- Rows: id, cancel_asked of each lease that was extended; cancel_asked is null where a lease held when the statement
---   began, and a transaction holds its row: ask again. One that does not come back is lost.
+-- Renews the leases listed in heartbeats, if their epoch is current and they have not expired. Never waits for a row
+-- lock, so that one locked job cannot delay the heartbeats of other runners.
+-- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 runners text[], $4 lease_s float8, $5 now timestamptz
+--   or null.
+-- Rows: id, cancel_asked of each renewed lease. cancel_asked is null if the lease was valid when the statement began
+--   but another transaction has locked its row: try again. Leases that are missing from the result are lost.
 -- Locks: the rows, FOR UPDATE SKIP LOCKED.
--- Index: open_jobs_pkey, one look for each id whatever the statistics say (BETWEEN: see finish.sql of the queue).
+-- Index: open_jobs_pkey, one lookup per id regardless of statistics (BETWEEN: see finish.sql of the queue).
 WITH given AS MATERIALIZED (
     SELECT g.id, g.epoch, 'runner:' || g.runner_id AS holder
     FROM unnest($1::uuid[], $2::bigint[], $3::text[]) AS g(id, epoch, runner_id)
@@ -34,5 +34,5 @@ CROSS JOIN LATERAL (
     WHERE o.id = passed.id AND o.lease_epoch = passed.epoch AND o.state || '' = 'leased'
       AND o.leased_by = passed.holder
       AND o.lease_until > coalesce($5::timestamptz, clock_timestamp())
-    LIMIT 1  -- one look for each; as a join it might walk the table
+    LIMIT 1  -- forces one lookup per id; a join might scan the table
 ) AS there

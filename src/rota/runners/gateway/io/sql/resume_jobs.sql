@@ -1,10 +1,10 @@
--- Runners that connected anew say which jobs they still hold: those whose leases hold are renewed, and their ops go to
--- this replica from now on. No lease that ran out comes back (I2).
--- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 their runners text[], $4 gateway instance text, $5 lease_s
---   float8, $6 now timestamptz or null.
--- Rows: as claim_jobs.sql, of each job that was kept, with its runner_id; accepted_at is null of one that was not
---   accepted yet.
--- Locks: the rows of the jobs table, in the order of the ids, then those of the facts and the sessions.
+-- Renews the valid leases that reconnected runners list, and makes this replica the owner of their sessions. An expired
+-- lease is never revived.
+-- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 their runners text[], $4 gateway instance text, $5
+--   lease_s float8, $6 now timestamptz or null.
+-- Rows: as in claim_jobs.sql, plus runner_id, for each resumed job. accepted_at is null if the job was not accepted
+--   yet.
+-- Locks: the open_jobs rows in id order, then the runner_jobs and runner_sessions rows.
 -- Index: open_jobs_pkey (BETWEEN: see finish.sql of the queue), runner_jobs_pkey, runner_sessions_job.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($6::timestamptz, now()) AS now
@@ -35,5 +35,5 @@ SELECT substr(kept.leased_by, length('runner:') + 1) AS runner_id, kept.id, kept
        facts.runtime_digest, facts.fontset_version, facts.output_bytes_max, facts.timeout_s, facts.idle_s,
        facts.one_shot, coalesce(facts.session_id, facts.job_id) AS session_id, facts.accepted_at,
        extract(epoch FROM facts.deadline_at - kept.now)::double precision AS left_s,
-       pg_notify(:'schema' || '_runners', 'moved:' || json_build_array(kept.id, kept.lease_epoch, $4::text))::text AS told
+       pg_notify(:'schema' || '_runners', 'moved:' || json_build_array(kept.id, kept.lease_epoch, $4::text))::text AS notified
 FROM kept JOIN facts ON facts.job_id = kept.id

@@ -1,4 +1,4 @@
--- Which of these devices are revoked, or unknown.
+-- Returns those of the given devices that are revoked or unknown.
 -- Parameters: $1 device ids text[].
 -- Rows: device_id of each.
 -- Locks: none.

@@ -1,9 +1,9 @@
--- Registers a device's new key; the one before is good for a while longer. Asking again for the same one changes nothing,
--- so that a device whose answer was lost may ask again. A key that is on its way out cannot bring in another.
--- Parameters: $1 device_id text, $2 public key bytea, $3 overlap_s float8, $4 the key that asked bytea or null (an
---   operator did), $5 now timestamptz or null.
--- Rows: device_id, org_id, previous_until; none if it is unknown or revoked, or the key that asked is not good.
--- Locks: its row.
+-- Registers a device's new key. The previous key stays valid for the overlap, but cannot authorise another rotation.
+-- Idempotent, so a device can repeat the request if the response was lost.
+-- Parameters: $1 device_id text, $2 public key bytea, $3 overlap_s float8, $4 signing key bytea or null (for an
+--   operator), $5 now timestamptz or null.
+-- Rows: device_id, org_id, previous_until; none if the device is unknown or revoked, or the signing key is not valid.
+-- Locks: the row.
 -- Index: runner_devices_pkey.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($5::timestamptz, now()) AS now
@@ -19,7 +19,7 @@ WITH clock AS MATERIALIZED (
         previous_until = clock.now + make_interval(secs => $3)
     FROM held CROSS JOIN clock WHERE d.device_id = held.device_id AND held.public_key <> $2
     RETURNING d.device_id, d.org_id, d.previous_until
-), noted AS (
+), audited AS (
     INSERT INTO :"schema".runner_audit (at, org_id, event, runner_id, detail)
     SELECT clock.now, rotated.org_id, 'key rotated', rotated.device_id,
            CASE WHEN $4::bytea IS NULL THEN 'by an operator' ELSE 'by the device' END

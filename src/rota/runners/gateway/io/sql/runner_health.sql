@@ -1,9 +1,9 @@
--- How the gateways and the runner jobs are, for rota doctor.
--- Parameters: $1 live_s float8 (how long ago a gateway that runs was seen at most), $2 now timestamptz or null.
--- Rows: one: gateways jsonb (those that run, by instance), devices bigint (paired and not revoked), waiting and held
---   bigint (queued and leased runner jobs), overdue bigint (leases that ran out more than a minute ago), disabled jsonb
---   (queued jobs of disabled organisations, by organisation), held_by jsonb (jobs in the pool of each organisation that
---   has more waiting there).
+-- Summarises the gateways and runner jobs for rota doctor.
+-- Parameters: $1 live_s float8 (a gateway is live if it registered within this time), $2 now timestamptz or null.
+-- Rows: one: gateways jsonb (the live ones, ordered by instance), devices bigint (paired and not revoked), waiting and
+--   held bigint (queued and leased runner jobs), overdue bigint (leases that expired more than a minute ago), disabled
+--   jsonb (queued jobs per disabled organisation), held_by jsonb (pool slots in use per organisation that has more pool
+--   jobs queued).
 -- Locks: none.
 -- Index: runner_devices_pkey, open_jobs_runner_next, open_jobs_runner_held, open_jobs_lease.
 WITH clock AS MATERIALIZED (

@@ -1,7 +1,7 @@
--- Devices connected: what they say they can do, and when.
--- Parameters: $1 device ids text[], each once, $2 capabilities jsonb[], $3 now timestamptz or null.
--- Rows: device_id of each that is known.
--- Locks: their rows, in the order of the ids.
+-- Records that devices connected, with the time and the capabilities that they reported.
+-- Parameters: $1 distinct device ids text[], $2 capabilities jsonb[], $3 now timestamptz or null.
+-- Rows: device_id of each known device.
+-- Locks: the devices' rows, in id order.
 -- Index: runner_devices_pkey.
 WITH known AS MATERIALIZED (
     SELECT d.device_id FROM :"schema".runner_devices AS d

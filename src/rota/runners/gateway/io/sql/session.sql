@@ -1,8 +1,8 @@
--- One session with its job, for whoever wants to run an op in it.
+-- Returns a session with its job and its owning replica, for routing an op.
 -- Parameters: $1 session_id uuid, $2 now timestamptz or null.
 -- Rows: one or none: session_id, job_id, epoch, execution_id, runner_id, gateway_instance, closed_at, closed_reason,
---   state (of the job; null if it is gone), job_type, cancel_asked, held (its lease holds), timeout_s, and the address of
---   the replica (null: it was not heard of).
+--   state (of the job; null if it was deleted), job_type, cancel_asked, held (the lease is valid), timeout_s, address
+--   (of the replica; null if it is not registered).
 -- Locks: none.
 -- Index: runner_sessions_pkey, open_jobs_pkey, ended_jobs_pkey, runner_jobs_pkey, gateways_pkey.
 SELECT s.session_id, s.job_id, s.lease_epoch AS epoch, s.execution_id, s.runner_id, s.gateway_instance, s.closed_at,

@@ -1,8 +1,8 @@
--- Removes what no one needs any more: old nonces, a piece at a time, codes long over, rejections, credentials out of use,
--- and replicas that were not seen for a day.
--- Parameters: $1 how long a nonce is kept, seconds float8, $2 how many nonces at most integer, $3 now timestamptz or null.
--- Rows: one: removed: how many nonces went.
--- Locks: the rows that go.
+-- Deletes a batch of old nonces, expired rejections and pool secrets, pairing codes that expired a day ago, and
+-- replicas that have not registered for a day.
+-- Parameters: $1 nonce retention in seconds float8, $2 limit of nonces integer, $3 now timestamptz or null.
+-- Rows: one: removed (the number of deleted nonces).
+-- Locks: the deleted rows.
 -- Index: runner_nonces_seen.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($3::timestamptz, now()) AS now

@@ -1,6 +1,6 @@
--- Runner jobs that have ended and whose usage is not recorded.
--- Parameters: $1 how many at most integer.
--- Rows: id, org_id, target, job_type, spec, outcome, failure_class, ran: whether a runner had accepted it.
+-- Returns ended runner jobs whose usage is not recorded yet.
+-- Parameters: $1 limit integer.
+-- Rows: id, org_id, target, job_type, spec, outcome, failure_class, ran (whether a runner had accepted the job).
 -- Locks: none.
 -- Index: runner_jobs_unrecorded, ended_jobs_pkey.
 SELECT e.id, e.tenant AS org_id, e.place AS target, e.kind AS job_type, e.payload::text AS spec, e.state AS outcome,

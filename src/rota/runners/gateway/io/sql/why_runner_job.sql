@@ -1,10 +1,10 @@
--- What holds a runner job, beside the runners themselves: its surroundings at one moment, for rota.runners.monitor.explain.
--- Parameters: $1 job uuid, $2 live_s float8 (how long ago a gateway that runs was seen at most), $3 jobs ahead that are
---   counted at most integer, $4 now timestamptz or null.
--- Rows: one, none if it is no runner job: gateways jsonb (those that run, by instance), pauses jsonb (what holds it back),
---   disabled_s float8 and disabled_reason (since when its organisation is), held bigint (what its organisation has in the
---   pool), ahead bigint (due jobs before it in its line), declined jsonb (seconds for which a runner is not offered it
---   again, by runner).
+-- Returns what the database knows about the blockers of a runner job, for rota.runners.monitor.explain.
+-- Parameters: $1 job uuid, $2 live_s float8 (a gateway is live if it registered within this time), $3 limit for
+--   counting the jobs ahead integer, $4 now timestamptz or null.
+-- Rows: one, or none if this is not a runner job: gateways jsonb (the live ones, ordered by instance), pauses jsonb
+--   (those that apply), disabled_s float8 and disabled_reason (if the organisation is disabled), held bigint (its pool
+--   slots in use), ahead bigint (queued jobs ahead of this one), declined jsonb (seconds for which the job is withheld,
+--   per runner).
 -- Locks: none.
 -- Index: the primary keys, open_jobs_runner_held, open_jobs_runner_next.
 WITH clock AS MATERIALIZED (
