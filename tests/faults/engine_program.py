@@ -1,8 +1,8 @@
-"""An engine as a process of its own, and the object store that its runners stage from: both do what a test says.
+"""An engine and an object store in their own process, controlled by a test.
 
-The test speaks to it through a socket in its folder, which works from any network namespace. The engine speaks to the
-gateways as handlers do, with `GatewayClient`. Each op is a `stage` of an object of its own, so how often the store was
-asked for it is how often the op was carried out; the store may hold an answer back for as long as the test likes.
+The test sends commands over a Unix socket, which works from any network namespace. The engine calls the gateways with
+`GatewayClient`, as handlers do. Every op stages a different object, so an object's download count is the number of
+times that its op ran. The store can delay a response for as long as the test wants.
 """
 
 import argparse
@@ -24,17 +24,17 @@ SOCKET = "engine.sock"
 
 
 class Store:
-    """Objects that are there whatever their name is, and how often each was asked for."""
+    """Serves any object name and counts the requests for each."""
 
     def __init__(self) -> None:
-        self.asked: Counter[str] = Counter()
-        self._came: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
+        self.requests: Counter[str] = Counter()
+        self._requested: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
         self._held: dict[str, asyncio.Event] = {}
 
     async def get(self, request: web.Request) -> web.Response:
         key = request.match_info["key"]
-        self.asked[key] += 1
-        self._came[key].set()
+        self.requests[key] += 1
+        self._requested[key].set()
         held = self._held.get(key)
         if held is not None:
             await held.wait()
@@ -48,28 +48,28 @@ class Store:
             case "go":
                 self._held[key].set()
             case "came":
-                await self._came[key].wait()
-        return web.json_response(self.asked)
+                await self._requested[key].wait()
+        return web.json_response(self.requests)
 
 
 class Engine:
-    """Calls of gateways, by way of whichever balancer the test names."""
+    """Calls `GatewayClient` methods through the load balancer that the test names."""
 
     def __init__(self, token: str) -> None:
         self._token = token
         self._clients: dict[str, GatewayClient] = {}
 
     async def call(self, request: web.Request) -> web.Response:
-        asked = await request.json()
-        url = asked["url"]
+        body = await request.json()
+        url = body["url"]
         client = self._clients.setdefault(url, GatewayClient(url, token=self._token))
         try:
-            found = await getattr(client, asked["method"])(*asked["args"], **asked["options"])
+            found = await getattr(client, body["method"])(*body["args"], **body["options"])
         except RotaError as error:
-            said: dict[str, Any] = {
+            failure: dict[str, Any] = {
                 "error": type(error).__name__, "text": str(error), "reason": getattr(error, "reason", None),
             }  # fmt: skip
-            return web.json_response(said)
+            return web.json_response(failure)
         return web.json_response({"value": msgspec.to_builtins(found)})
 
     async def close(self) -> None:
@@ -78,7 +78,7 @@ class Engine:
 
 
 async def serve(folder: Path, host: str, token: str) -> None:
-    """Serves until a signal; says at which port the store is."""
+    """Prints the store's port and serves until SIGTERM."""
     store, engine = Store(), Engine(token)
     objects, control = web.Application(), web.Application()
     objects.add_routes([web.get("/objects/{key}", store.get)])
@@ -102,6 +102,6 @@ if __name__ == "__main__":
     parser.add_argument("folder", type=Path)
     parser.add_argument("host")
     parser.add_argument("token")
-    told = parser.parse_args()
+    options = parser.parse_args()
     with suppress(KeyboardInterrupt):
-        asyncio.run(serve(told.folder, told.host, told.token))
+        asyncio.run(serve(options.folder, options.host, options.token))

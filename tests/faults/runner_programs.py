@@ -1,4 +1,4 @@
-"""Gateways and runners of a test as processes: started, killed, put to sleep, and asked what they have logged."""
+"""Gateway and runner processes for fault tests: start, kill and suspend them, and read their logs."""
 
 import asyncio
 import json
@@ -21,17 +21,17 @@ TOKEN = "engine-token-of-tests"
 KEY = "a key for job tokens of the fault tests"
 
 Place = Callable[[Sequence[str]], list[str]]
-"""Makes of a command line one that runs somewhere."""
+"""Wraps a command line so that it runs in a particular network namespace."""
 
 
 def here(argv: Sequence[str]) -> list[str]:
-    """In the namespace of the tests."""
+    """Runs the command in the tests' own namespace."""
     return list(argv)
 
 
 @dataclass
 class Gateway:
-    """One replica, and where it is started again after it was killed."""
+    """A replica process, which can be restarted on the same port."""
 
     site: "RunnerSite"
     port: int
@@ -49,52 +49,52 @@ class Gateway:
         return self.program
 
     async def start(self) -> None:
-        """Starts it, and waits until it listens."""
-        self.program = self._begin({})
+        """Starts the replica and waits until it listens."""
+        self.program = self._launch({})
         await asyncio.to_thread(self.program.says, "gateway at")
 
     async def spare(self, gate: Path) -> Program:
-        """Another start of it, which waits for this file."""
-        program = self._begin({"FAULTS_GATE": str(gate)})
+        """Starts a standby process, which takes over the port once the file `gate` exists."""
+        program = self._launch({"FAULTS_GATE": str(gate)})
         await asyncio.to_thread(program.says, "waits at the gate")
         return program
 
-    async def is_now(self, program: Program) -> None:
-        """A spare one has taken its place."""
+    async def promote(self, program: Program) -> None:
+        """Makes a standby process the current one, and waits until it listens."""
         self.program = program
         await asyncio.to_thread(program.says, "gateway at")
 
-    def _begin(self, more: dict[str, str]) -> Program:
+    def _launch(self, more: dict[str, str]) -> Program:
         environ = {
             "ROTA_DSN": self.site.dsn, "ROTA_GATEWAY_TOKEN": TOKEN, "ROTA_GATEWAY_KEY": KEY,
             "ROTA_GATEWAY_NAMES": self.names, "ROTA_LOG_FORMAT": "json",
         }  # fmt: skip
-        words = ("gateway", "--port", str(self.port))
-        return self.site.start(words, name="gateway", place=self.place, environ=environ | more)
+        args = ("gateway", "--port", str(self.port))
+        return self.site.start(args, name="gateway", place=self.place, environ=environ | more)
 
     async def instance(self) -> str:
-        """The name of this start of it."""
+        """Returns the instance name of the current process."""
         (started,) = await eventually(lambda: self.events("gateway started"), "it has a name")
         return str(started["instance"])
 
     def events(self, event: str) -> list[dict[str, Any]]:
-        """The events of the log of this start that have this name."""
+        """Returns the current process's log events with this name."""
         return _events(self.running.errors, event)
 
     async def kill(self) -> None:
-        """Ends it with SIGKILL."""
+        """Kills the process with SIGKILL."""
         self.running.signal(signal.SIGKILL)
         await asyncio.to_thread(self.running.status)
 
     async def stop(self) -> None:
-        """SIGTERM, and its end with 0."""
+        """Sends SIGTERM and asserts exit status 0."""
         self.running.signal(signal.SIGTERM)
         assert await asyncio.to_thread(self.running.status) == 0, self.running.err
 
 
 @dataclass
 class Agent:
-    """One runner. `runner_id` is its name at the gateways."""
+    """A runner process. `runner_id` is its id at the gateways."""
 
     site: "RunnerSite"
     runner_id: str
@@ -108,7 +108,7 @@ class Agent:
 
     @property
     def target(self) -> str:
-        """What it takes."""
+        """The target that the runner serves."""
         return "CloudPool" if self.options else "OrgRunner"
 
     @property
@@ -117,46 +117,46 @@ class Agent:
         return self.program
 
     async def start(self) -> None:
-        """Starts it, and waits until a gateway has welcomed it."""
-        before = len(self.told("connected"))
-        words = ("runner", "run", *self.options)
-        self.program = self.site.start(words, name=self.folder.name, place=self.place, environ=self.environ)
-        await self.tells("connected", count=before + 1)
+        """Starts the runner and waits until a gateway has welcomed it."""
+        before = len(self.logged("connected"))
+        args = ("runner", "run", *self.options)
+        self.program = self.site.start(args, name=self.folder.name, place=self.place, environ=self.environ)
+        await self.wait_for_log("connected", count=before + 1)
 
-    def told(self, event: str) -> list[dict[str, Any]]:
-        """The events of its own log that have this name."""
+    def logged(self, event: str) -> list[dict[str, Any]]:
+        """Returns the runner's log events with this name."""
         return _events(self.folder / "log" / FILE_NAME, event)
 
-    async def tells(self, event: str, *, count: int = 1) -> list[dict[str, Any]]:
-        """Waits until its log has this event so often."""
+    async def wait_for_log(self, event: str, *, count: int = 1) -> list[dict[str, Any]]:
+        """Waits until the runner has logged this event `count` times."""
         return list(
             await eventually(
-                lambda: len(found := self.told(event)) >= count and found, f"{self.folder.name} tells of {event}"
+                lambda: len(found := self.logged(event)) >= count and found, f"{self.folder.name} logs {event}"
             )
         )
 
     def sessions(self) -> list[Path]:
-        """The folders of its sessions."""
+        """Returns the runner's session folders."""
         return [path for path in (self.folder / "scratch").glob("runner-*/*") if path.is_dir()]
 
     async def kill(self) -> None:
-        """Ends it with SIGKILL."""
+        """Kills the process with SIGKILL."""
         self.running.signal(signal.SIGKILL)
         await asyncio.to_thread(self.running.status)
 
     async def sleep(self) -> None:
-        """Makes it stand still (SIGSTOP), and returns when all of it does."""
+        """Suspends the process with SIGSTOP and waits until it has stopped."""
         process = psutil.Process(self.running.pid)
         self.running.signal(signal.SIGSTOP)
-        await eventually(lambda: process.status() == psutil.STATUS_STOPPED, "it stands still")
+        await eventually(lambda: process.status() == psutil.STATUS_STOPPED, "the runner is suspended")
 
     def wake(self) -> None:
-        """Ends what `sleep` began."""
+        """Resumes the process."""
         self.running.signal(signal.SIGCONT)
 
 
 def _events(path: Path, event: str) -> list[dict[str, Any]]:
-    """The lines of JSON with this name; the last may be half written."""
+    """Returns the JSON log lines with this event name, skipping a partly written last line."""
     text = path.read_text(encoding="utf-8", errors="replace") if path.exists() else ""
     lines = [line for line in text.splitlines() if line.startswith("{") and line.endswith("}")]
-    return [told for line in lines if (told := json.loads(line))["event"] == event]
+    return [entry for line in lines if (entry := json.loads(line))["event"] == event]

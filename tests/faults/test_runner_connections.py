@@ -1,7 +1,7 @@
-"""The link between a runner and the gateways' balancer is cut in each way that there is, in network namespaces.
+"""Network faults between a runner and the gateways' load balancer, simulated with network namespaces.
 
-A gateway, nginx and the engine are on one side, each runner on a side of its own. All cuts go on at the same time; see
-`tests.faults.together`. Without heartbeats, TCP would find out after a quarter of an hour, or never.
+The gateway, nginx and the engine share one namespace, and each runner has its own. The cases run concurrently; see
+`tests.faults.together`. Without heartbeats, TCP would notice these faults after 15 minutes or never.
 """
 
 import asyncio
@@ -28,30 +28,30 @@ CASES: "Cases[Site]" = Cases()
 
 @dataclass
 class Site(RunnerSite):
-    """One side, and links to the others that are not used yet."""
+    """The server namespace, and the unused network links to runner namespaces."""
 
     free: list[Link] = field(default_factory=list)
     here: Place = here
     gateways: list[Gateway] = field(default_factory=list)
     front_port: int = 0
 
-    async def at_work(self, org: str, **body: bool) -> "Remote":
-        """A runner on a link of its own, in a session whose lease was renewed."""
+    async def busy_runner(self, org: str, **body: bool) -> "Remote":
+        """Starts a runner on its own link, in a session whose lease has been renewed."""
         link = self.free.pop()
         url = f"http://{link.address('server')}:{self.front_port}"
         agent = await self.desktop(org, f"{org}-1", url=url, place=lambda argv: link.argv("client", argv))
         session = await self.session(org, store_host=link.address("server"), **body)
-        await session.works()
+        await session.assert_usable()
         await session.renewed()
         return Remote(link, agent, session)
 
-    def left(self, agent: Agent) -> list[str]:
-        """Why the gateway gave up connections of this runner."""
+    def disconnect_reasons(self, agent: Agent) -> list[str]:
+        """Returns the reasons that the gateway logged for this runner's disconnections."""
         return [
-            str(told["reason"])
+            str(entry["reason"])
             for gateway in self.gateways
-            for told in gateway.events("runner left")
-            if told["runner_id"] == agent.runner_id
+            for entry in gateway.events("runner left")
+            if entry["runner_id"] == agent.runner_id
         ]
 
 
@@ -63,16 +63,16 @@ class Remote:
     agent: Agent
     session: Session
 
-    async def goes_on(self) -> None:
-        """It is connected again, and its lease was not lost."""
-        await self.agent.tells("connected", count=2)
-        await self.session.works()
+    async def assert_recovers(self) -> None:
+        """Asserts that the runner reconnects and keeps its lease."""
+        await self.agent.wait_for_log("connected", count=2)
+        await self.session.assert_usable()
         job = await self.session.job()
         assert (job["state"], job["tries"], job["lease_epoch"]) == ("leased", 1, 1)
         await self.session.close()
 
 
-class OnOneSide(Balancer):
+class NamespacedNginx(Balancer):
     """nginx in the namespace of the servers."""
 
     def __init__(self, link: Link, folder: Path, servers: Sequence[str]) -> None:
@@ -99,7 +99,7 @@ async def site_of(dsn: str, folder: Path) -> AsyncIterator[Site]:
             names = ",".join(["127.0.0.1", *(link.address("server") for link in free)])
             gateway = site.gateway(place=site.here, names=names)
             site.gateways = [gateway]
-            front = stack.enter_context(OnOneSide(side, folder / "nginx", [f"127.0.0.1:{gateway.port}"]))
+            front = stack.enter_context(NamespacedNginx(side, folder / "nginx", [f"127.0.0.1:{gateway.port}"]))
             site.front_port, site.url = front.port, f"http://127.0.0.1:{front.port}"
             await asyncio.gather(gateway.start(), site.engine(host="0.0.0.0", place=site.here))
             yield site
@@ -120,64 +120,64 @@ def outcomes(
 
 
 @CASES.case()
-async def test_a_link_that_drops_everything_is_noticed_by_silence_and_the_session_goes_on(site: Site) -> None:
-    remote = await site.at_work("both")
+async def test_a_session_survives_total_packet_loss_that_is_detected_by_silence(site: Site) -> None:
+    remote = await site.busy_runner("both")
     op = await remote.session.op(hold=True)
     await op.began()
     remote.link.drop("client", "server")
-    await remote.agent.tells("silence")
+    await remote.agent.wait_for_log("silence")
     remote.link.heal()
-    await op.go()
+    await op.release()
     await op.done()
-    await remote.goes_on()
+    await remote.assert_recovers()
 
 
 @CASES.case()
-async def test_a_link_on_which_only_one_side_is_heard_is_noticed_and_the_session_goes_on(site: Site) -> None:
-    to_server, to_client = await asyncio.gather(site.at_work("to-server"), site.at_work("to-client"))
+async def test_a_session_survives_one_way_packet_loss(site: Site) -> None:
+    to_server, to_client = await asyncio.gather(site.busy_runner("to-server"), site.busy_runner("to-client"))
     to_server.link.drop("server")
     to_client.link.drop("client")
     for remote in (to_server, to_client):
-        await remote.agent.tells("silence")
+        await remote.agent.wait_for_log("silence")
         remote.link.heal()
-    await asyncio.gather(to_server.goes_on(), to_client.goes_on())
+    await asyncio.gather(to_server.assert_recovers(), to_client.assert_recovers())
 
 
 @CASES.case()
-async def test_a_connection_that_is_reset_is_dialled_anew_at_once(site: Site) -> None:
-    remote = await site.at_work("reset")
-    remote.link.reset("server")  # what it sends is answered so; on both sides, the resets would be dropped as well
-    await remote.agent.tells("disconnected")
+async def test_a_runner_reconnects_at_once_after_a_connection_reset(site: Site) -> None:
+    remote = await site.busy_runner("reset")
+    remote.link.reset("server")  # on one side only, because a rule on both sides would drop the resets too
+    await remote.agent.wait_for_log("disconnected")
     remote.link.heal()
-    await remote.goes_on()
-    assert not remote.agent.told("silence")
+    await remote.assert_recovers()
+    assert not remote.agent.logged("silence")
 
 
 @CASES.case()
-async def test_a_runner_that_leaves_the_network_stops_by_itself_and_another_takes_its_job_s25_s62(site: Site) -> None:
-    remote = await site.at_work("gone", oneShot=True)
+async def test_a_partitioned_runner_stops_its_job_and_another_runner_takes_it(site: Site) -> None:
+    remote = await site.busy_runner("gone", oneShot=True)
     op = await remote.session.op(hold=True)
     await op.began()
     remote.link.drop("client", "server")
-    # Nobody can tell it to stop.
-    await remote.agent.tells("lease_over")
+    # No cancel can reach it, so its own deadline must stop the job.
+    await remote.agent.wait_for_log("lease_over")
     await eventually(lambda: not remote.agent.sessions(), "its folder is gone")
     assert (await op.fails()).name == "SessionLost"
-    said = f"nothing came for {LEASE_S:g} s"
-    await eventually(lambda: said in site.left(remote.agent), "the gateway noticed by silence, too")
-    # It is still away when another one of its organisation takes the job.
+    reason = f"nothing came for {LEASE_S:g} s"
+    await eventually(lambda: reason in site.disconnect_reasons(remote.agent), "the gateway noticed by silence, too")
+    # Another runner of the organisation takes the job while the first is still partitioned.
     await site.desktop("gone", "gone-2", place=site.here)
     again = await site.taken(remote.session.job_id, attempt=2)
-    await again.works()
+    await again.assert_usable()
     await again.close()
     remote.link.heal()
-    await remote.agent.tells("connected", count=2)
-    assert len(remote.agent.told("session begins")) == 1, "what it held before is forgotten"
+    await remote.agent.wait_for_log("connected", count=2)
+    assert len(remote.agent.logged("session begins")) == 1, "it does not resume the old session"
 
 
 @CASES.case(turn=9)
-async def test_no_op_is_carried_out_twice_across_broken_links(site: Site) -> None:
-    """Whatever happened in the cases before."""
-    counts = await site.store("asked", "none")
+async def test_no_op_runs_twice_across_network_faults(site: Site) -> None:
+    """Covers the ops of all earlier cases."""
+    counts = await site.store("counts", "none")
     assert counts, "they were counted"
     assert {key: count for key, count in counts.items() if count > 1} == {}

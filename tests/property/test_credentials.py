@@ -1,7 +1,4 @@
-"""Nothing that looks like a credential is found to be harmless, wherever it stands; and what people really send passes.
-
-Spec: runners, "Security invariants": "fuzzing assigned jobs and ops for credential-shaped material".
-"""
+"""The secret scanner finds a credential anywhere in a JSON value, and lets realistic requests pass."""
 
 import base64
 import json
@@ -39,7 +36,7 @@ CREDENTIALS = st.one_of(
     st.builds("ghp_{}".format, TOKEN), st.builds("hf_{}".format, TOKEN), st.builds("xoxb-{}".format, TOKEN),
     st.builds("https://s3.example/b/k?X-Amz-Signature={}".format, HEX), st.builds("password={}{}".format, HEX, WORD),
 )  # fmt: skip
-"""Each made by what it is in the world, and not by the patterns that look for it."""
+"""Built from the real formats of these credentials, independently of the scanner's patterns."""
 
 LEAVES = st.one_of(st.none(), st.booleans(), st.integers(), st.floats(allow_nan=False), st.text(max_size=10))
 JSON = st.recursive(
@@ -50,7 +47,7 @@ JSON = st.recursive(
 
 
 def planted(value: Any, draw: Any, secret: str) -> Any:
-    """The value, with the secret somewhere in it."""
+    """Returns `value` with the secret inserted at a random position."""
     if isinstance(value, list):
         at = draw(st.integers(0, len(value)))
         deeper = at < len(value) and draw(st.booleans())
@@ -64,17 +61,17 @@ def planted(value: Any, draw: Any, secret: str) -> Any:
 
 
 @given(data=st.data(), spec=JSON, secret=CREDENTIALS, before=st.sampled_from(["", "x ", "\n", '"', "="]), after=WORD)
-def test_a_credential_is_found_wherever_it_stands(data: Any, spec: Any, secret: str, before: str, after: str) -> None:
+def test_a_credential_is_found_at_any_position(data: Any, spec: Any, secret: str, before: str, after: str) -> None:
     text = f"{before}{secret} {after}"
     value = planted(spec, data.draw, text)
     found = find_credential(value, own=OWN)
     assert found is not None
-    # What is said of it tells nobody what it is.
+    # The finding does not reveal the secret.
     assert secret not in found.what
 
 
 @given(secret=CREDENTIALS, extra=st.text(max_size=20))
-def test_it_is_found_in_the_content_of_a_file_also_in_base64(secret: str, extra: str) -> None:
+def test_a_credential_is_found_in_base64_content_and_in_argv(secret: str, extra: str) -> None:
     content = base64.b64encode(f"{extra}\n{secret}\n".encode()).decode()
     assert find_credential({"path": "a", "content": content, "encoding": "base64"}, own=OWN)
     assert find_credential(
@@ -92,17 +89,17 @@ def test_a_field_that_is_named_as_a_credential_is_refused(name: str, dash: str, 
 URL = "https://s3.example/bucket/runner-staging/j/1?X-Amz-Credential=AKIAABCDEFGHIJKLMNOP&X-Amz-Signature=0123"
 
 
-def test_an_op_may_carry_a_url_for_one_object_where_it_belongs_and_a_spec_none() -> None:
+def test_a_presigned_url_is_allowed_only_in_the_url_fields_of_an_op() -> None:
     for args in ({"url": URL}, {"putUrl": URL}, {"manifest": [{"path": "a", "url": URL}]}):
         assert find_credential({"op": "stage", "args": args}, urls=True) is None
         assert find_credential({"spec": args}) is not None
     assert find_credential({"args": {"argv": ["-i", URL]}}, urls=True) is not None
-    # Also there, a URL opens that object alone.
+    # Even in those fields, a URL may not contain any other credential.
     for url in (URL.replace("//", "//user:word@"), f"{URL}&x=Bearer%20 Bearer {'a' * 30}", f"{URL}&t={OWN[1]}"):
         assert find_credential({"args": {"url": url}}, own=OWN, urls=True) is not None
 
 
-def test_what_people_really_send_passes() -> None:
+def test_realistic_requests_pass() -> None:
     corpus = Path(__file__).parents[1] / "runners" / "argv-corpus.jsonl"
     lines = [json.loads(line) for line in corpus.read_text().splitlines()]
     for line in lines:
@@ -119,17 +116,17 @@ def test_what_people_really_send_passes() -> None:
 @pytest.mark.parametrize(
     "text", ["a." * 10**6, "eyJ-" * 10**6, "sk-" * 10**6, "://" * 10**6, "bearer " * 10**5, "?&" * 10**6]
 )
-def test_long_texts_cost_no_more_than_their_length(text: str) -> None:
+def test_long_adversarial_texts_do_not_stall_the_scan(text: str) -> None:
     assert find_credential({"content": text * (4_000_000 // len(text)) + "://"}) is None
 
 
-def test_letters_that_grow_in_lower_case_hide_nothing() -> None:
+def test_long_texts_and_expanding_letters_do_not_hide_a_credential() -> None:
     assert find_credential({"content": "İ" * 50_000 + " Bearer " + "a1" * 20})
     assert find_credential({"content": "x" * 50_000 + " Bearer " + "a1" * 20 + " y" * 50_000})
     assert find_credential({"content": "bearer " * 1000 + "Bearer " + "a1" * 20})
 
 
-def test_a_deep_value_needs_no_deep_stack() -> None:
+def test_deep_nesting_does_not_overflow_the_stack() -> None:
     value: Any = "AKIAABCDEFGHIJKLMNOP"
     for _ in range(20_000):
         value = [value]

@@ -1,4 +1,4 @@
-"""Properties of the runner fabric's pure parts, against naive models and against noise."""
+"""Property tests for the pure runner modules, against simple models and random input."""
 
 import json
 from collections import OrderedDict
@@ -16,7 +16,7 @@ from rota.runners.gateway.core.admission import Rules
 from rota.runners.gateway.core.events import Garbled, Opened, Received, Tick, Verified
 from rota.runners.gateway.core.machine import Gateway
 from rota.runners.gateway.core.timers import Timers
-from rota.runners.matching import Queued, RunnerKind, Target, belongs, choose, lacks
+from rota.runners.matching import Queued, RunnerKind, Target, choose, is_eligible, lacks
 from rota.runners.token import TokenKeys
 from tests.protocol.test_runners_messages import FIXTURES, of_gateway, read
 from tests.simulation.runner_store import capabilities_of, identity_of, needs_of
@@ -31,8 +31,8 @@ anything = st.recursive(
 
 @given(st.sampled_from(FIXTURES), st.data())
 @settings(max_examples=300, deadline=None)
-def test_a_frame_with_anything_in_it_is_read_or_refused(path: Any, data: st.DataObject) -> None:
-    """Each field of each message, replaced by anything: nothing but a `ProtocolError` comes of it."""
+def test_a_frame_with_an_arbitrary_field_is_decoded_or_refused(path: Any, data: st.DataObject) -> None:
+    """Replacing any field of any message with any value raises nothing but `ProtocolError`."""
     content = json.loads(path.read_text())
     where = data.draw(st.sampled_from([content, content["payload"]]))
     if where:
@@ -58,11 +58,11 @@ def test_noise_is_refused(noise: bytes | str) -> None:
 
 @given(st.lists(st.integers(0, 600) | st.just(-1), max_size=900))
 @settings(max_examples=60, deadline=None)
-def test_ops_are_known_as_by_a_model(asked: list[int]) -> None:
-    """-1 ends the op that runs."""
+def test_the_op_log_matches_a_model(steps: list[int]) -> None:
+    """A step of -1 ends the running op."""
     log, kept, seen = OpLog(), OrderedDict[str, None](), set[str]()
     running: str | None = None
-    for number in asked:
+    for number in steps:
         if number < 0:
             if running is not None:
                 kept[running] = None
@@ -87,11 +87,11 @@ def test_ops_are_known_as_by_a_model(asked: list[int]) -> None:
 @given(st.lists(st.tuples(st.sampled_from(["set", "drop", "due"]), st.integers(0, 4), st.integers(0, 20))))
 def test_timers_fire_as_in_a_model(steps: list[tuple[str, int, int]]) -> None:
     timers, model = Timers[int](), dict[int, float]()
-    for what, key, at in steps:
-        if what == "set":
+    for action, key, at in steps:
+        if action == "set":
             timers.set(key, at)
             model[key] = min(at, model.get(key, at))
-        elif what == "drop":
+        elif action == "drop":
             timers.drop(key)
             model.pop(key, None)
         else:
@@ -113,7 +113,7 @@ jobs = st.lists(
 
 
 @given(jobs, st.sampled_from([None, "a", "b"]), st.integers(0, 5), st.none() | st.integers(1, 3), st.integers(0, 2))
-def test_what_is_dealt_may_go_there_and_nobody_is_over_his_cap(
+def test_chosen_jobs_suit_the_runner_and_respect_order_and_caps(
     made: list[Any], org_id: str | None, slots: int, cap: int | None, busy: int
 ) -> None:
     identity, capabilities = identity_of("r", org_id), capabilities_of()
@@ -129,7 +129,7 @@ def test_what_is_dealt_may_go_there_and_nobody_is_over_his_cap(
     assert len({job.job_id for job in chosen}) == len(chosen)
     fits = [
         job for job in queued
-        if belongs(job.needs, kind=identity.kind, org_id=org_id) and lacks(job.needs, capabilities) is None
+        if is_eligible(job.needs, kind=identity.kind, org_id=org_id) and lacks(job.needs, capabilities) is None
         and job.job_id != "j0"
     ]  # fmt: skip
     assert set(chosen) <= set(fits)
@@ -152,7 +152,7 @@ def test_what_is_dealt_may_go_there_and_nobody_is_over_his_cap(
 @given(st.lists(st.sampled_from(FROM_RUNNERS) | st.just("garbled") | st.just("tick"), max_size=30), st.integers(0, 99))
 @settings(max_examples=300, deadline=None)
 def test_no_order_of_messages_breaks_a_gateway(script: list[Any], seed: int) -> None:
-    """Out of order, repeated, before and after the welcome, about jobs that were never assigned."""
+    """Sends messages out of order, repeated, before and after the welcome, and about unassigned jobs."""
     gateway = Gateway(Rules("g"), TokenKeys([b"k" * 32]), Random(seed))
     gateway.handle(Opened(1, "h"), 0.0, 0.0)
     gateway.handle(Verified(1, identity_of("r", None)), 0.0, 0.0)
@@ -171,7 +171,7 @@ def test_no_order_of_messages_breaks_a_gateway(script: list[Any], seed: int) -> 
 
 
 @given(st.text(max_size=30))
-def test_versions_of_any_text_are_compared(text: str) -> None:
+def test_any_text_can_be_compared_as_a_version(text: str) -> None:
     handshake.negotiate(text)
     assert not handshake.is_older("1.2", "1.2")
     handshake.is_older(text, "1.0")

@@ -1,7 +1,7 @@
-"""The frames of the runner protocol against golden files, and the rules that the seed has for such files.
+"""Checks the runner protocol's frames against golden files, and the conventions for those files.
 
-A gateway's own frames are read as a runner reads them and the other way round; both sides may say heartbeat, drain and
-bye, and a file says whose it is by its variant.
+Gateway frames are decoded as a runner would decode them, and vice versa. Both sides send heartbeat, drain and bye; for
+these, the file name's variant identifies the sender.
 """
 
 import json
@@ -46,7 +46,7 @@ def read(path: Path, content: Any = None) -> Frame:
     return frame
 
 
-def as_it_travels(part: messages.Part) -> Any:
+def wire_form(part: messages.Part) -> Any:
     return json.loads(msgspec.json.encode(ops.plain(part)))
 
 
@@ -78,7 +78,7 @@ def test_a_golden_file_holds_obviously_fake_values(path: Path) -> None:
 
 
 @each_fixture
-def test_each_golden_frame_is_read_and_written_alike(path: Path) -> None:
+def test_each_golden_frame_round_trips(path: Path) -> None:
     frame = read(path)
     assert type(frame.message) is (FROM_GATEWAY if of_gateway(path) else FROM_RUNNER)[type_of(path)]
     assert json.loads(encode(frame)) == json.loads(path.read_text())
@@ -99,7 +99,7 @@ def test_unknown_fields_are_ignored_at_every_depth(path: Path) -> None:
 
 
 @each_fixture
-def test_each_field_that_must_be_there_is_missed_by_name(path: Path) -> None:
+def test_a_missing_required_field_is_named_in_the_error(path: Path) -> None:
     content = json.loads(path.read_text())
     kind = (FROM_GATEWAY if of_gateway(path) else FROM_RUNNER)[content["type"]]
     for field in (field for field in msgspec.structs.fields(kind) if field.required):
@@ -112,7 +112,7 @@ def test_each_field_that_must_be_there_is_missed_by_name(path: Path) -> None:
 
 
 @each_fixture
-def test_no_secret_is_in_how_a_message_is_shown(path: Path) -> None:
+def test_repr_hides_secrets(path: Path) -> None:
     shown = repr(read(path))
     assert "FIXTURE" not in shown.replace("FIXTURE-nonce-0123456789", "")
 
@@ -123,7 +123,7 @@ def test_the_arguments_of_each_op_have_a_type(path: Path) -> None:
     assert isinstance(request, messages.OpRequest)
     types = [job_type for job_type, known in ops.OPS.items() if request.op in known]
     for job_type in types:
-        assert as_it_travels(ops.args_of(job_type, request.op, request.args)) == request.args
+        assert wire_form(ops.args_of(job_type, request.op, request.args)) == request.args
     if not types:
         assert request.op == "teleport"
 
@@ -139,7 +139,7 @@ def test_the_result_of_each_op_has_a_type(path: Path) -> None:
     assert response.result is not None
     op = path.stem.removeprefix("op.response.").split("-")[0]
     for job_type in (job_type for job_type, known in ops.OPS.items() if op in known):
-        assert as_it_travels(ops.result_of(job_type, op, response.result)) == response.result
+        assert wire_form(ops.result_of(job_type, op, response.result)) == response.result
 
 
 def test_each_op_has_golden_frames_of_both_directions() -> None:
@@ -148,14 +148,14 @@ def test_each_op_has_golden_frames_of_both_directions() -> None:
         assert {f"op.request.{op}", f"op.response.{op}"} <= names
 
 
-def test_each_word_of_the_seeds_lists_has_a_golden_frame() -> None:
-    told = " ".join(path.read_text() for path in FIXTURES)
-    for words in (
+def test_each_known_enum_value_has_a_golden_frame() -> None:
+    all_text = " ".join(path.read_text() for path in FIXTURES)
+    for enum in (
         RejectReason, CancelReason, FailureClass, Outcome, JobType,
         OpCode,
     ):  # fmt: skip
-        for word in words:
-            assert f'"{word}"' in told
+        for value in enum:
+            assert f'"{value}"' in all_text
 
 
 def test_unknown_types_are_ignored_by_both_sides() -> None:
@@ -163,11 +163,11 @@ def test_unknown_types_are_ignored_by_both_sides() -> None:
     assert from_runner(news) is None
     assert from_gateway(news) is None
     welcome = next(path for path in FIXTURES if path.stem == "welcome.pool")
-    assert from_runner(welcome.read_text()) is None, "a gateway's word only"
+    assert from_runner(welcome.read_text()) is None, "only a gateway sends this type"
 
 
 @pytest.mark.parametrize(
-    ("frame", "says"),
+    ("frame", "expected"),
     [
         ("", "truncated"),
         ("hello", "malformed"),
@@ -186,20 +186,19 @@ def test_unknown_types_are_ignored_by_both_sides() -> None:
             f'{{"v":1,"type":"accept","id":"1","jobId":"{JOB}","payload":{{"leaseEpoch":{2**63},"jobToken":""}}}}',
             "Epoch",
         ),
-        ("[" * 100_000, "no good"),
-        (b"\xff\xfe{}", "no good"),
-        (b'{"v":1,"type":"bye","id":"1","payload":{"reason":"\xff"}}', "no good"),
+        ("[" * 100_000, "is invalid"),
+        (b"\xff\xfe{}", "is invalid"),
+        (b'{"v":1,"type":"bye","id":"1","payload":{"reason":"\xff"}}', "is invalid"),
     ],
 )
-def test_a_bad_frame_is_refused_with_its_place(frame: str | bytes, says: str) -> None:
-    with pytest.raises(ProtocolError, match=says) as caught:
+def test_an_invalid_frame_is_refused_with_the_cause(frame: str | bytes, expected: str) -> None:
+    with pytest.raises(ProtocolError, match=expected) as caught:
         from_runner(frame)
     assert caught.value.code == "bad_message"
 
 
 @pytest.mark.parametrize("version", [0, 2, 99])
-def test_another_envelope_version_is_told_apart(version: int) -> None:
-    """S55"""
+def test_an_unknown_envelope_version_has_its_own_error_code(version: int) -> None:
     with pytest.raises(ProtocolError, match=f"version {version}; supported is 1") as caught:
         from_runner(f'{{"v":{version},"kind":"something else"}}')
     assert caught.value.code == "unsupported_version"
@@ -216,22 +215,21 @@ def test_a_response_has_either_a_result_or_an_error(ok: str, extra: str) -> None
     assert caught.value.job_id == JOB
 
 
-def progress_of(size: int) -> bytes:
-    """A complete whose payload has exactly this size."""
+def complete_of(size: int) -> bytes:
+    """Returns a `complete` frame whose payload has exactly this size."""
     head, tail = b'{"leaseEpoch":1,"jobToken":"t","outcome":"succeeded","result":{"x":"', b'"}}'
     payload = head + b"x" * (size - len(head) - len(tail)) + tail
     return f'{{"v":1,"type":"complete","id":"1","payload":{payload.decode()},"jobId":"{JOB}"}}'.encode()
 
 
 def test_the_payload_limit_is_exact_in_both_directions() -> None:
-    """S48"""
-    allowed = progress_of(PAYLOAD_BYTES_MAX)
+    allowed = complete_of(PAYLOAD_BYTES_MAX)
     frame = from_runner(allowed)
     assert frame is not None
     assert encode(frame) == allowed
     assert len(allowed) < READ_BYTES_MAX
     with pytest.raises(ProtocolError, match="4,194,305 bytes") as caught:
-        from_runner(progress_of(PAYLOAD_BYTES_MAX + 1))
+        from_runner(complete_of(PAYLOAD_BYTES_MAX + 1))
     assert (caught.value.code, caught.value.job_id) == ("message_too_large", JOB)
     message = frame.message
     assert isinstance(message, messages.Complete)
@@ -241,11 +239,11 @@ def test_the_payload_limit_is_exact_in_both_directions() -> None:
         encode(Frame("1", larger, JOB))
 
 
-def test_the_close_codes_are_the_seeds() -> None:
+def test_the_close_codes_match_the_protocol() -> None:
     assert {int(code) for code in CloseCode} == {1000, 1001, 1009, 4400, 4401, 4403, 4408, 4409, 4429}
 
 
-def test_arguments_that_are_no_good_say_which() -> None:
+def test_invalid_op_arguments_and_results_name_the_op() -> None:
     with pytest.raises(ProtocolError, match="no op 'teleport', only: stage, ffmpeg") as caught:
         ops.args_of("video.compile", "teleport", {})
     assert caught.value.code == "unsupported_op"
@@ -260,8 +258,8 @@ def test_arguments_that_are_no_good_say_which() -> None:
 
 
 @pytest.mark.parametrize("of", [str, str.encode])
-def test_a_nul_in_what_is_written_down_is_shown_and_stops_nothing(of: Callable[[str], str | bytes]) -> None:
-    def said(kind: str, **fields: Any) -> Any:
+def test_nul_in_stored_messages_is_replaced(of: Callable[[str], str | bytes]) -> None:
+    def decoded(kind: str, **fields: Any) -> Any:
         payload = {"leaseEpoch": 1, "jobToken": "t"} | fields
         job = "0197c7a0-0000-7000-8000-0000000000a1"
         envelope = {"v": 1, "type": kind, "id": "1", "jobId": job, "sessionId": job, "payload": payload}
@@ -270,15 +268,15 @@ def test_a_nul_in_what_is_written_down_is_shown_and_stops_nothing(of: Callable[[
         return frame.message
 
     fail = {"class": "input", "code": "bad", "message": "a\0b", "retryable": False}
-    assert said("fail", **fail).message == "a\ufffdb"
+    assert decoded("fail", **fail).message == "a\ufffdb"
     deep = {"x\0": ["\0", {"y": "\0z", "n": 1, "no": None}]}
     clean = {"x\ufffd": ["\ufffd", {"y": "\ufffdz", "n": 1, "no": None}]}
-    assert said("complete", outcome="succeeded", result=deep, metrics=deep).result == clean
-    assert said("progress", stage="s", percent=1.5, detail="\0").detail == "\ufffd"
-    # What a file holds is not changed on its way, and words that look like an escape are none.
+    assert decoded("complete", outcome="succeeded", result=deep, metrics=deep).result == clean
+    assert decoded("progress", stage="s", percent=1.5, detail="\0").detail == "\ufffd"
+    # Op results are passed on unchanged, and text that only looks like an escape is kept.
     read = {"content": "a\0b", "encoding": "utf8", "bytes": 3}
-    assert said("op.response", opId="1", ok=True, result=read).result == read
-    assert said("complete", outcome="succeeded", result={"x": "\\u0000"}).result == {"x": "\\u0000"}
+    assert decoded("op.response", opId="1", ok=True, result=read).result == read
+    assert decoded("complete", outcome="succeeded", result={"x": "\\u0000"}).result == {"x": "\\u0000"}
 
 
 @pytest.mark.parametrize(
@@ -289,20 +287,20 @@ def test_a_nul_in_what_is_written_down_is_shown_and_stops_nothing(of: Callable[[
         ("reject", "message", {"reason": "busy"}),
     ],
 )
-def test_a_long_text_is_cut_and_its_message_counts(kind: str, field: str, payload: dict[str, Any]) -> None:
-    """The end of a job is not lost because a program had much to say."""
+def test_a_long_text_is_truncated_and_its_message_accepted(kind: str, field: str, payload: dict[str, Any]) -> None:
+    """A job's outcome must not be lost because a program wrote a lot of output."""
 
-    def said(text: str) -> Any:
+    def decoded(text: str) -> Any:
         job = "0197c7a0-0000-7000-8000-0000000000a1"
         whole = {"leaseEpoch": 1, "jobToken": "t", field: text} | payload
         frame = from_runner(json.dumps({"v": 1, "type": kind, "id": "1", "jobId": job, "payload": whole}))
         assert frame is not None
         return getattr(frame.message, field)
 
-    assert said("é" * TEXT_MAX) == "é" * TEXT_MAX
-    assert said("é" * (TEXT_MAX + 1)) == "é" * (TEXT_MAX - 1) + "…"
-    assert said("x" * 3_000_000) == "x" * (TEXT_MAX - 1) + "…"
+    assert decoded("é" * TEXT_MAX) == "é" * TEXT_MAX
+    assert decoded("é" * (TEXT_MAX + 1)) == "é" * (TEXT_MAX - 1) + "…"
+    assert decoded("x" * 3_000_000) == "x" * (TEXT_MAX - 1) + "…"
 
 
-def test_every_message_is_of_one_of_both_sides() -> None:
+def test_every_message_type_belongs_to_a_side() -> None:
     assert set(AnyMessage.__args__) == set(RunnerMessage.__args__) | set(GatewayMessage.__args__)

@@ -1,9 +1,8 @@
-"""The runner fabric in virtual time: gateways and runners with their real rules, and everything between them bad.
+"""A deterministic simulation of gateways, runners and engines in virtual time, with injected faults.
 
-The cores are the program's own: `Gateway` on one side, `Agent` on the other. Simulated are the database (`RunnerStore`,
-with delays and outages), links that are slow, cut, half open, or that say things twice or in another order, machines
-that sleep, processes that die, clocks that are wrong, engines that ask, repeat, cancel and give up. One seed gives one
-history.
+The state machines `Gateway` and `Agent` are the real ones. Everything else is simulated: a database with delays and
+outages; links that are slow, cut or half-open, or that duplicate and reorder frames; suspended machines, crashes and
+clock skew; and engines that request, retry, cancel and give up. A seed determines the whole run.
 """
 
 from collections.abc import Callable
@@ -11,12 +10,12 @@ from random import Random
 from typing import Any, Final
 from uuid import UUID
 
-from rota.runners import handshake, messages
-from rota.runners.agent import events as at_agent
+from rota.runners import handshake, messages, timestamps
+from rota.runners.agent import events as agent_events
 from rota.runners.agent.events import Answer
 from rota.runners.agent.machine import Agent
 from rota.runners.frames import Frame
-from rota.runners.gateway.core import events as at_gateway
+from rota.runners.gateway.core import events as gateway_events
 from rota.runners.gateway.core.admission import Rules
 from rota.runners.gateway.core.events import Identity
 from rota.runners.gateway.core.machine import Gateway
@@ -30,15 +29,15 @@ LIMIT_S: Final = 4000.0
 WALL: Final = 1_800_000_000.0
 KEYS: Final = TokenKeys([b"simulated key of thirty-two bytes"])
 HALF_OPEN_S: Final = 2000.0
-"""When the operating system notices by itself: both sides have to be earlier."""
+"""When the operating system would notice a half-open connection. Both sides must notice earlier."""
 
 
 class Link:
-    """One connection."""
+    """A simulated connection between a runner and a gateway."""
 
     def __init__(self, fabric: "Fabric", runner: "Runner", number: int, gateway: "GatewayHost") -> None:
         self.fabric, self.runner, self.number, self.gateway = fabric, runner, number, gateway
-        self.there = 0  # its number at the gateway
+        self.remote = 0  # the connection's number at the gateway
         self.made_at = fabric.time.now
         self.settled = False
         self.delay_s = fabric.random.choice([0.001, 0.01, 0.05, 0.6])
@@ -48,10 +47,10 @@ class Link:
         self._to_gateway: list[Callable[[], None]] = []
 
     def to_gateway(self, frame: Frame) -> None:
-        self._carry(self._to_gateway, lambda: self.gateway.hear(self, frame), frame)
+        self._carry(self._to_gateway, lambda: self.gateway.receive(self, frame), frame)
 
     def to_runner(self, frame: Frame) -> None:
-        self._carry(self._to_runner, lambda: self.runner.happens(at_agent.Received(self.number, frame)), frame)
+        self._carry(self._to_runner, lambda: self.runner.post(agent_events.Received(self.number, frame)), frame)
 
     def close_from_gateway(self, code: int, reason: str) -> None:
         self.closed_there = True
@@ -66,11 +65,11 @@ class Link:
             self._carry(self._to_gateway, lambda: self.gateway.lost(self))
             if not at_once:
                 self.fabric.time.after(
-                    self.delay_s, lambda: self.runner.happens(at_agent.Dropped(self.number, 1000, ""))
+                    self.delay_s, lambda: self.runner.post(agent_events.Dropped(self.number, 1000, ""))
                 )
 
     def cut(self) -> None:
-        """Nothing goes through any more; each side notices at once, or only by silence."""
+        """Drops all further traffic. Both sides notice either within seconds or only by silence."""
         if not self.up:
             return
         self.up = False
@@ -83,7 +82,7 @@ class Link:
     def end_here(self, code: int, reason: str) -> None:
         if not self.closed_here:
             self.closed_here = True
-            self.runner.happens(at_agent.Dropped(self.number, code, reason))
+            self.runner.post(agent_events.Dropped(self.number, code, reason))
 
     def _carry(self, queue: list[Callable[[], None]], arrive: Callable[[], None], frame: Frame | None = None) -> None:
         if not self.up:
@@ -92,16 +91,16 @@ class Link:
         random = self.fabric.random
         queue.append(arrive)
         if frame is not None and frame.message.type == "ready":
-            self.settled = True  # nothing of the handshake is on its way any more
+            self.settled = True  # the handshake is complete, so frames may be reordered
         faulty = frame is not None and self.fabric.faulty and frame.message.type not in ("hello", "welcome", "bye")
-        if faulty and random.random() < self.fabric.strange_share:
+        if faulty and random.random() < self.fabric.disorder_probability:
             if random.random() < 0.5 and frame is not None and not isinstance(frame.message, messages.RunnerHeartbeat):
                 queue.append(arrive)
                 self.fabric.time.after(self.delay_s * 1.01, lambda: self._arrive(queue))
             elif len(queue) > 1 and self.settled:
                 queue[-1], queue[-2] = queue[-2], queue[-1]
         self.fabric.time.after(self.delay_s, lambda: self._arrive(queue))
-        if faulty and random.random() < self.fabric.strike_share:
+        if faulty and random.random() < self.fabric.cut_probability:
             self.fabric.faults += 1
             self.cut()
 
@@ -111,7 +110,7 @@ class Link:
 
 
 class Host:
-    """What drives one core: its timer."""
+    """The timer of a simulated process."""
 
     def __init__(self, fabric: "Fabric") -> None:
         self.fabric = fabric
@@ -130,150 +129,152 @@ class Host:
             self.tick()
 
     def tick(self) -> None:
-        """Tells the core."""
+        """Passes a `Tick` to the state machine."""
 
 
 class GatewayHost(Host):
-    """One start of one replica."""
+    """One gateway process."""
 
     def __init__(self, fabric: "Fabric", name: str) -> None:
         super().__init__(fabric)
         self.name = name
         self.core = Gateway(Rules(name), KEYS, Random(fabric.random.random()))
         self.links: dict[int, Link] = {}
-        self.asks: dict[int, Callable[[Any], None]] = {}
+        self.waiters: dict[int, Callable[[Any], None]] = {}
         self.barred: set[str] = set()
-        """Organisations that are disabled, as this replica was told."""
+        """The organisations that this replica knows to be disabled."""
         self._numbers = 0
 
     def bar(self, org_id: str) -> None:
         if self.up and org_id in self.fabric.store.disabled:
             self.barred.add(org_id)
-            self.happens(at_gateway.Forbidden(org_id))
+            self.post(gateway_events.Forbidden(org_id))
 
     def tick(self) -> None:
-        self.happens(at_gateway.Tick())
+        self.post(gateway_events.Tick())
 
     def accept(self, link: Link) -> None:
         self._numbers += 1
-        link.there = self._numbers
-        self.links[link.there] = link
-        self.happens(at_gateway.Opened(link.there, "gateway.invalid"))
+        link.remote = self._numbers
+        self.links[link.remote] = link
+        self.post(gateway_events.Opened(link.remote, "gateway.invalid"))
 
-    def hear(self, link: Link, frame: Frame) -> None:
+    def receive(self, link: Link, frame: Frame) -> None:
         if not link.closed_there:
-            self.happens(at_gateway.Received(link.there, frame))
+            self.post(gateway_events.Received(link.remote, frame))
 
     def lost(self, link: Link) -> None:
-        if self.links.pop(link.there, None) is not None:
-            self.happens(at_gateway.Lost(link.there))
+        if self.links.pop(link.remote, None) is not None:
+            self.post(gateway_events.Lost(link.remote))
 
-    def ask(self, event_of: Callable[[int], at_gateway.OpRequested], answered: Callable[[Any], None]) -> int:
+    def ask(self, event_of: Callable[[int], gateway_events.OpRequested], answered: Callable[[Any], None]) -> int:
         self._numbers += 1
         number = self._numbers
-        self.asks[number] = answered
-        self.happens(event_of(number))
+        self.waiters[number] = answered
+        self.post(event_of(number))
         return number
 
-    def happens(self, event: Any) -> None:
+    def post(self, event: Any) -> None:
         if not self.up:
             return
         now = self.fabric.time.now
         commands = self.core.handle(event, now, WALL + now)
         self.fabric.checks.gateway(self, event, commands)
         for command in commands:
-            self._do(command)
+            self._execute(command)
         self.tick_by(self.core.next_at())
 
-    def _do(self, command: Any) -> None:  # noqa: PLR0912  one case for each command
+    def _execute(self, command: Any) -> None:  # noqa: PLR0912  one case for each command
         store, time = self.fabric.store, self.fabric.time
         match command:
-            case at_gateway.Send(connection, frame):
+            case gateway_events.Send(connection, frame):
                 link = self.links.get(connection)
                 if link is not None:
                     link.to_runner(frame)
-            case at_gateway.Close(connection, code, reason):
+            case gateway_events.Close(connection, code, reason):
                 link = self.links.get(connection)
                 if link is not None:
                     link.close_from_gateway(code, reason)
-            case at_gateway.Authenticate(connection, hello):
-                self._store(lambda: self._verify(connection, hello), self.happens)
-            case at_gateway.CheckHeld(connection, identity, held):
+            case gateway_events.Authenticate(connection, hello):
+                self._store(lambda: self._verify(connection, hello), self.post)
+            case gateway_events.CheckHeld(connection, identity, held):
                 self._store(
-                    lambda: at_gateway.Kept(connection, tuple(store.held(identity, held, self.name, time.now))),
-                    self.happens,
+                    lambda: gateway_events.Kept(connection, tuple(store.held(identity, held, self.name, time.now))),
+                    self.post,
                 )
-            case at_gateway.Claim(connection, identity, _, _, capabilities, slots, without):
+            case gateway_events.Claim(connection, identity, _, _, capabilities, slots, without):
 
                 def claim() -> Any:
                     jobs = store.claim(identity, capabilities, slots, without=without, instance=self.name, now=time.now)
-                    return at_gateway.Claimed(connection, tuple(jobs))
+                    return gateway_events.Claimed(connection, tuple(jobs))
 
-                self._store(claim, self.happens)
-            case at_gateway.Renew(connection, leases):
+                self._store(claim, self.post)
+            case gateway_events.Renew(connection, leases):
                 if self.fabric.store_down:
-                    time.after(5, lambda: self.happens(at_gateway.Renewed(connection, None)))
+                    time.after(5, lambda: self.post(gateway_events.Renewed(connection, None)))
                 else:
                     self._store(
-                        lambda: at_gateway.Renewed(connection, tuple(store.renew(leases, time.now))), self.happens
+                        lambda: gateway_events.Renewed(connection, tuple(store.renew(leases, time.now))), self.post
                     )
-            case at_gateway.StoreAccept(lease):
+            case gateway_events.StoreAccept(lease):
                 self._fenced(lease, lambda: store.accept(lease, time.now))
-            case at_gateway.Release(lease):
+            case gateway_events.Release(lease):
                 self._store(lambda: store.release(lease), lambda _: self.fabric.demand())
-            case at_gateway.Succeed(lease):
+            case gateway_events.Succeed(lease):
                 self._store(lambda: store.end(lease, "done", time.now), lambda _: None)
-            case at_gateway.FailJob(lease):
+            case gateway_events.FailJob(lease):
                 self._store(lambda: store.end(lease, "failed", time.now, command.code), lambda _: None)
-            case at_gateway.EndCancelled(lease):
+            case gateway_events.EndCancelled(lease):
                 self._store(lambda: store.end(lease, "cancelled", time.now), lambda _: None)
-            case at_gateway.Expire(lease):
+            case gateway_events.Expire(lease):
                 self._store(lambda: store.expire(lease, time.now), lambda _: self.fabric.demand())
-            case at_gateway.AnswerOp(ask) | at_gateway.RefuseOp(ask) | at_gateway.SeekOp(ask):
-                self.asks.pop(ask)(command)
-            case at_gateway.Seen() | at_gateway.NoteProgress():
+            case gateway_events.AnswerOp(ask) | gateway_events.RefuseOp(ask) | gateway_events.SeekOp(ask):
+                self.waiters.pop(ask)(command)
+            case gateway_events.Seen() | gateway_events.NoteProgress():
                 return
             case _:
-                raise AssertionError(f"nobody carries out {command}")
+                raise AssertionError(f"unhandled command: {command}")
 
     def _verify(self, connection: int, hello: messages.Hello) -> Any:
         assert isinstance(hello.auth, messages.DeviceAuth)
         refusal = handshake.check_time(hello.auth, wall=WALL + self.fabric.time.now)
         if refusal is not None:
-            return at_gateway.Refused(connection, refusal.code, refusal.reason, tells_time=refusal.tells_time)
+            return gateway_events.Refused(
+                connection, refusal.code, refusal.reason, include_server_time=refusal.include_server_time
+            )
         identity = self.fabric.runners[hello.auth.device_id].identity
         if identity.org_id in self.fabric.store.disabled:
-            return at_gateway.Refused(connection, 4403, "disabled")
-        return at_gateway.Verified(connection, identity)
+            return gateway_events.Refused(connection, 4403, "disabled")
+        return gateway_events.Verified(connection, identity)
 
-    def _fenced(self, lease: at_gateway.Lease, write: Callable[[], bool]) -> None:
-        self._store(write, lambda kept: None if kept else self.happens(at_gateway.LeaseLost(lease)))
+    def _fenced(self, lease: gateway_events.Lease, write: Callable[[], bool]) -> None:
+        self._store(write, lambda kept: None if kept else self.post(gateway_events.LeaseLost(lease)))
 
     def _store(self, work: Callable[[], Any], then: Callable[[Any], None]) -> None:
-        """A statement takes its way there and back; while the database is down it waits."""
+        """Runs a statement with network delays. While the database is down, the statement waits."""
         random, time = self.fabric.random, self.fabric.time
 
-        def there() -> None:
+        def remote() -> None:
             if self.fabric.store_down:
-                time.after(random.uniform(0.5, 2), there)
+                time.after(random.uniform(0.5, 2), remote)
                 return
             result = work()
             time.after(random.uniform(0, 0.02), lambda: then(result) if self.up else None)
 
-        time.after(random.uniform(0, 0.02), there)
+        time.after(random.uniform(0, 0.02), remote)
 
     def crash(self) -> None:
         self.up = False
         for link in list(self.links.values()):
             link.closed_there = True
             link.cut()
-        for answered in list(self.asks.values()):
+        for answered in list(self.waiters.values()):
             self.fabric.time.after(0.1, lambda answered=answered: answered(None))
-        self.asks.clear()
+        self.waiters.clear()
 
 
 class Runner(Host):
-    """One runner: the machine, and one start after the other of its agent."""
+    """A runner machine, whose agent is restarted after it exits."""
 
     def __init__(self, fabric: "Fabric", name: str, org_id: str | None) -> None:
         super().__init__(fabric)
@@ -289,22 +290,22 @@ class Runner(Host):
         self.up, self.asleep = True, False
         self.core = Agent(self.capabilities, Random(self.fabric.random.random()))
         self.links: dict[int, Link] = {}
-        self.sessions: dict[tuple[str, int], str | None] = {}  # what each one's programs are at
+        self.sessions: dict[tuple[str, int], str | None] = {}  # the op that each session is running
         self.kept: dict[tuple[str, int, str], Answer] = {}
         self._waiting: list[Any] = []
         self._tick_at = None
         start = self.starts
-        self.fabric.time.after(0.01, lambda: self.happens(at_agent.Start()) if self.starts == start else None)
+        self.fabric.time.after(0.01, lambda: self.post(agent_events.Start()) if self.starts == start else None)
 
     def tick(self) -> None:
-        self.happens(at_agent.Tick())
+        self.post(agent_events.Tick())
 
-    def happens(self, event: Any) -> None:
+    def post(self, event: Any) -> None:
         if not self.up:
             return
         if self.asleep:
-            if not isinstance(event, at_agent.Tick) or not any(
-                isinstance(each, at_agent.Tick) for each in self._waiting
+            if not isinstance(event, agent_events.Tick) or not any(
+                isinstance(each, agent_events.Tick) for each in self._waiting
             ):
                 self._waiting.append(event)
             return
@@ -312,10 +313,10 @@ class Runner(Host):
         commands = self.core.handle(event, now, WALL + now + self.skew_s)
         self.fabric.checks.agent(self, event, commands)
         for command in commands:
-            self._do(command)
+            self._execute(command)
         self.tick_by(self.core.next_at())
 
-    def _do(self, command: Any) -> None:  # noqa: PLR0912  one case for each command
+    def _execute(self, command: Any) -> None:  # noqa: PLR0912  one case for each command
         random, time = self.fabric.random, self.fabric.time
         start = self.starts
 
@@ -323,52 +324,52 @@ class Runner(Host):
             def come() -> None:
                 if self.starts == start and (if_at is None or self.sessions.get(if_at[:2]) == if_at[2]):
                     if self.asleep:
-                        time.after(1.0, come)  # its programs sleep as well
+                        time.after(1.0, come)  # its child processes are suspended too
                         return
                     if if_at is not None:
                         self.sessions[if_at[:2]] = None
-                    self.happens(event)
+                    self.post(event)
 
             time.after(delay_s, come)
 
         match command:
-            case at_agent.Dial(number):
+            case agent_events.Dial(number):
                 self._dial(number)
-            case at_agent.SendHello(number, frame_id, capabilities, running, offset_s):
-                ts = handshake.timestamps.stamp(WALL + time.now + self.skew_s + offset_s)
+            case agent_events.SendHello(number, frame_id, capabilities, running, offset_s):
+                ts = timestamps.stamp(WALL + time.now + self.skew_s + offset_s)
                 auth = messages.DeviceAuth(
                     device_id=self.name, ts=ts, nonce=handshake.encoded(b"n" * 16), sig=handshake.encoded(b"s" * 64)
                 )
                 hello = messages.Hello(protocol_version="1.0", auth=auth, capabilities=capabilities, running=running)
                 self.links[number].to_gateway(Frame(frame_id, hello))
-            case at_agent.Send(number, frame):
+            case agent_events.Send(number, frame):
                 if number in self.links and not self.links[number].closed_here:
                     self.links[number].to_gateway(frame)
-            case at_agent.Disconnect(number, _, _, at_once):
+            case agent_events.Disconnect(number, _, _, at_once):
                 link = self.links.pop(number, None)
                 if link is not None:
                     link.close_from_runner(at_once=at_once)
-            case at_agent.OpenSession(job_id, assign):
+            case agent_events.OpenSession(job_id, assign):
                 self.fabric.checks.opens(self, job_id, assign)
                 self.sessions[job_id, assign.lease_epoch] = None
                 if random.random() < 0.02:
-                    later(0.5, at_agent.SessionBroke(job_id, assign.lease_epoch, "disk_full", "no space"))
-            case at_agent.RunOp(job_id, epoch, _, op_id):
+                    later(0.5, agent_events.SessionBroke(job_id, assign.lease_epoch, "disk_full", "no space"))
+            case agent_events.RunOp(job_id, epoch, _, op_id):
                 self.fabric.checks.runs(self, job_id, epoch, op_id)
                 self.sessions[job_id, epoch] = op_id
                 result = {"exists": True, "bytes": 1, "by": self.name, "epoch": epoch, "op": op_id}
                 answer = Answer(result)
                 took_s = random.expovariate(1 / 3) if random.random() < 0.97 else 80.0
                 if random.random() < 0.3:
-                    later(took_s / 2, at_agent.OpProgressed(job_id, epoch, op_id, "ffmpeg", 50.0))
-                later(took_s, at_agent.OpEnded(job_id, epoch, op_id, answer), if_at=(job_id, epoch, op_id))
-            case at_agent.KeepAnswer(job_id, epoch, op_id, answer):
+                    later(took_s / 2, agent_events.OpProgressed(job_id, epoch, op_id, "ffmpeg", 50.0))
+                later(took_s, agent_events.OpEnded(job_id, epoch, op_id, answer), if_at=(job_id, epoch, op_id))
+            case agent_events.KeepAnswer(job_id, epoch, op_id, answer):
                 self.kept[job_id, epoch, op_id] = answer
-            case at_agent.ForgetAnswer(job_id, epoch, op_id):
+            case agent_events.ForgetAnswer(job_id, epoch, op_id):
                 del self.kept[job_id, epoch, op_id]
-            case at_agent.Recall(job_id, epoch, op_id):
-                later(0.01, at_agent.Recalled(job_id, epoch, op_id, self.kept.get((job_id, epoch, op_id))))
-            case at_agent.EndSession(job_id, epoch, grace_s):
+            case agent_events.Recall(job_id, epoch, op_id):
+                later(0.01, agent_events.Recalled(job_id, epoch, op_id, self.kept.get((job_id, epoch, op_id))))
+            case agent_events.EndSession(job_id, epoch, grace_s):
                 takes_s = random.uniform(0, min(grace_s, 0.9))
 
                 def ended() -> None:
@@ -378,22 +379,24 @@ class Runner(Host):
                         time.after(1.0, ended)
                         return
                     self.sessions.pop((job_id, epoch), None)
-                    self.happens(at_agent.SessionEnded(job_id, epoch))
+                    self.post(agent_events.SessionEnded(job_id, epoch))
 
                 time.after(takes_s, ended)
-            case at_agent.Exit():
+            case agent_events.Exit():
                 self._end()
-            case at_agent.Notify():
+            case agent_events.Notify():
                 return
             case _:
-                raise AssertionError(f"nobody carries out {command}")
+                raise AssertionError(f"unhandled command: {command}")
 
     def _dial(self, number: int) -> None:
         gateway = self.fabric.balance()
         if gateway is None or self.name in self.fabric.partitioned:
             self.fabric.time.after(
                 0.5,
-                lambda start=self.starts: self.starts == start and self.happens(at_agent.DialFailed(number, "refused")),
+                lambda start=self.starts: (
+                    self.starts == start and self.post(agent_events.DialFailed(number, "refused"))
+                ),
             )
             return
         link = self.links[number] = Link(self.fabric, self, number, gateway)
@@ -402,9 +405,9 @@ class Runner(Host):
         def arrives() -> None:
             if gateway.up and link.up and not link.closed_here:
                 gateway.accept(link)
-                self.happens(at_agent.Connected(number))
+                self.post(agent_events.Connected(number))
             elif not link.closed_here:
-                self.happens(at_agent.DialFailed(number, "refused"))
+                self.post(agent_events.DialFailed(number, "refused"))
 
         self.fabric.time.after(link.delay_s, arrives)
 
@@ -417,22 +420,22 @@ class Runner(Host):
                 return
             self.asleep, self.awake_since = False, self.fabric.time.now
             waiting, self._waiting = self._waiting, []
-            if not any(isinstance(event, at_agent.Start) for event in waiting):
-                self.tick()  # a timer that is late is the first thing that a process sees
+            if not any(isinstance(event, agent_events.Start) for event in waiting):
+                self.tick()  # an overdue timer is the first thing that a resumed process sees
             for event in waiting:
-                self.happens(event)
+                self.post(event)
 
         self.fabric.time.after(for_s, wake)
 
     def crash(self, *, back_after_s: float) -> None:
-        """Killed; a supervisor starts it again, and its folders are cleaned."""
+        """Kills the agent. A supervisor restarts it, with its sessions removed."""
         if not self.up:
             return
         self._end()
         self.fabric.time.after(back_after_s, self.start)
 
     def drain(self, deadline_s: float | None) -> None:
-        self.happens(at_agent.Drain("sigterm", deadline_s))
+        self.post(agent_events.Drain("sigterm", deadline_s))
 
     def _end(self) -> None:
         self.up = False
@@ -446,7 +449,7 @@ class Runner(Host):
 
 
 class Engine:
-    """One execution: opens a session, runs its ops one after the other, closes it; again, if it is lost."""
+    """One execution: opens a session, runs its ops in order and closes it. Starts over if the session is lost."""
 
     def __init__(self, fabric: "Fabric", name: str, target: str, org_id: str) -> None:
         self.fabric, self.name, self.target, self.org_id = fabric, name, target, org_id
@@ -459,7 +462,7 @@ class Engine:
         self.asked_at: dict[str, float] = {}
 
     def begin(self) -> None:
-        """Creates the job, under a new purpose each time."""
+        """Creates a new job for the next attempt."""
         self.tries += 1
         self.done_ops = 0
         fabric = self.fabric
@@ -515,7 +518,7 @@ class Engine:
                 self._answered(op_id, op, session_id, command)
 
         self.fabric.ask(gateway, session_id, op_id, op, answer)
-        if self.fabric.random.random() < 0.05:  # somebody else asks at the same time
+        if self.fabric.random.random() < 0.05:  # a concurrent request for another op
             self.fabric.ask(gateway, session_id, op_id + "-x", "stat", lambda _command: None)
         if self.cancels and self.fabric.random.random() < 0.3:
             self.fabric.time.after(self.fabric.random.uniform(0, 3), self._cancel)
@@ -523,20 +526,20 @@ class Engine:
     def _answered(self, op_id: str, op: str, session_id: str, command: Any) -> None:
         again_s = self.fabric.random.uniform(0.1, 1)
         match command:
-            case at_gateway.AnswerOp(_, _, _, error):
+            case gateway_events.AnswerOp(_, _, _, error):
                 self.fabric.checks.answered(self, op_id, op, session_id, command)
                 if error is None or error.code not in ("op_in_flight", "op_expired"):
                     self.done_ops += 1
                 elif error.code == "op_expired":
                     self._cancel()
                 self.fabric.time.after(again_s, self._wait)
-            case at_gateway.RefuseOp(_, status, code) if status in (404, 410) or code == "op_cancelled":
+            case gateway_events.RefuseOp(_, status, code) if status in (404, 410) or code == "op_cancelled":
                 self.fabric.time.after(again_s, self._wait_for_the_end)
-            case _:  # 409, 502, 504: again with the same op id
+            case _:  # 409, 502 or 504: retry with the same op id
                 self.fabric.time.after(again_s, lambda: self._op(op_id))
 
     def _wait_for_the_end(self) -> None:
-        """The session is lost: its row ends soon, or the session is found again."""
+        """Waits after a lost session, until its job ends or the session becomes reachable again."""
         row = self.row
         assert row is not None
         if row.ended_at is None and row.leased:
@@ -546,7 +549,7 @@ class Engine:
 
 
 class Fabric:
-    """One history."""
+    """One simulation run."""
 
     def __init__(self, seed: int, checks: Any) -> None:
         self.random = random = Random(seed)
@@ -558,9 +561,9 @@ class Fabric:
         self.partitioned: set[str] = set()
         self.store_down = False
         self.gentle = random.random() < 0.3
-        """Only links break, and both sides notice soon: no session may be lost by that."""
-        self.strike_share = random.choice([0.0, 0.01, 0.04])
-        self.strange_share = random.choice([0.0, 0.0, 0.05])
+        """If true, the only faults are broken links that both sides notice soon, and no session may be lost."""
+        self.cut_probability = random.choice([0.0, 0.01, 0.04])
+        self.disorder_probability = random.choice([0.0, 0.0, 0.05])
         self.store = RunnerStore(pool_cap=random.choice([None, 2]))
         self._gateways_made = 0
         self.gateways = [self._gateway() for _ in range(random.choice([1, 2, 3]))]
@@ -580,8 +583,8 @@ class Fabric:
         for _ in range(random.randint(0, 12)):
             self.time.after(random.uniform(0, FAULTS_UNTIL_S), self._fault)
         self._reap()
-        self._look()
-        self._look_for_barred()
+        self._poll()
+        self._poll_disabled()
 
     @property
     def faulty(self) -> bool:
@@ -592,44 +595,44 @@ class Fabric:
         return self.random.choice(up) if up else None
 
     def demand(self, *, surely: bool = False) -> None:
-        """Something is queued: each replica may hear of it."""
+        """Notifies the replicas of queued jobs. Unless `surely`, some notifications are lost."""
         for row in [row for row in self.store.rows.values() if row.state == "queued"]:
             for gateway in self.gateways:
                 if surely or self.random.random() < 0.8:
-                    self.time.after(0.005, lambda g=gateway, needs=row.needs: g.happens(at_gateway.Demand(needs)))
+                    self.time.after(0.005, lambda g=gateway, needs=row.needs: g.post(gateway_events.Demand(needs)))
 
     def cancel(self, job_id: str, reason: str) -> None:
         if self.store.cancel(job_id, self.time.now):
             for gateway in self.gateways:
-                self.time.after(0.01, lambda g=gateway: g.happens(at_gateway.CancelJob(job_id, reason)))
+                self.time.after(0.01, lambda g=gateway: g.post(gateway_events.CancelJob(job_id, reason)))
 
     def ask(
         self, gateway: GatewayHost, session_id: str, op_id: str, op: str, answer: Callable[[Any], None], *,
         forwarded: bool = False,
     ) -> None:  # fmt: skip
-        """An op at a replica; forwarded once to the one that the session's row names."""
+        """Requests an op at a replica, and forwards it at most once to the session's owner."""
 
         def answered(command: Any) -> None:
-            if not isinstance(command, at_gateway.SeekOp):
+            if not isinstance(command, gateway_events.SeekOp):
                 answer(command)
                 return
             row = self.store.rows.get(self.store.sessions.get(session_id, ""))
             if row is None:
-                answer(at_gateway.RefuseOp(0, 404, "session_not_found", ""))
+                answer(gateway_events.RefuseOp(0, 404, "session_not_found", ""))
             elif row.session_id != session_id or not row.leased or row.instance == gateway.name or forwarded:
-                answer(at_gateway.RefuseOp(0, 410, "session_lost", ""))
+                answer(gateway_events.RefuseOp(0, 410, "session_lost", ""))
             else:
                 owner = next((each for each in self.gateways if each.name == row.instance and each.up), None)
                 if owner is None:
-                    answer(at_gateway.RefuseOp(0, 502, "session_owner_unreachable", ""))
+                    answer(gateway_events.RefuseOp(0, 502, "session_owner_unreachable", ""))
                 else:
                     self.ask(owner, session_id, op_id, op, answer, forwarded=True)
 
         args = {"path": "a"} if op == "stat" else {}
-        gateway.ask(lambda ask: at_gateway.OpRequested(ask, session_id, op_id, op, args, 30), answered)
+        gateway.ask(lambda ask: gateway_events.OpRequested(ask, session_id, op_id, op, args, 30), answered)
 
     def ended(self, runner: Runner) -> None:
-        """A runner's process is over; one that drained comes back as well."""
+        """Handles a runner's exit. A drained runner is restarted too."""
         self.checks.gone(runner)
         if runner.core.draining is not None:
             self.time.after(self.random.uniform(1, 30), lambda: None if runner.up else runner.start())
@@ -644,20 +647,20 @@ class Fabric:
             for row in self.store.rows.values():
                 for gateway in self.gateways:
                     if row.leased and row.instance != gateway.name and row.job_id in gateway.core.jobs:
-                        gateway.happens(at_gateway.RunnerReconnectedElsewhere(row.lease))
+                        gateway.post(gateway_events.RunnerReconnectedElsewhere(row.lease))
         self.time.after(10, self._reap)
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         if not self.store_down:
             self.demand(surely=True)
-        self.time.after(1, self._look)
+        self.time.after(1, self._poll)
 
-    def _look_for_barred(self) -> None:
+    def _poll_disabled(self) -> None:
         if not self.store_down:
             for gateway in self.gateways:
                 for org_id in sorted(self.store.disabled):
                     gateway.bar(org_id)
-        self.time.after(30, self._look_for_barred)
+        self.time.after(30, self._poll_disabled)
 
     def _disable(self, org_id: str) -> None:
         self.store.disabled.add(org_id)
@@ -671,11 +674,11 @@ class Fabric:
             gateway.barred.discard(org_id)
 
     def _verdict(self, row: Row) -> None:
-        """An engine refuses an output: whoever has the runner may hear of it, or finds out at its next heartbeat."""
+        """Fails a job's verification. Its gateway learns of it by notification, or at the next heartbeat."""
         if self.store.end(row.lease, "failed", self.time.now, "verification_failed"):
             for gateway in self.gateways:
                 if self.random.random() < 0.8:
-                    self.time.after(0.01, lambda g=gateway: g.happens(at_gateway.JobEnded(row.job_id)))
+                    self.time.after(0.01, lambda g=gateway: g.post(gateway_events.JobEnded(row.job_id)))
 
     def _fault(self) -> None:  # noqa: PLR0912  one case for each fault
         random = self.random
@@ -720,7 +723,7 @@ class Fabric:
                 runner.drain(random.choice([0.0, 20.0, None]))
             case "stop" if self.gateways:
                 gateway = random.choice(self.gateways)
-                gateway.happens(at_gateway.Stop("deploy"))
+                gateway.post(gateway_events.Stop("deploy"))
                 self.gateways.remove(gateway)
                 self.time.after(1, gateway.crash)
                 self.time.after(random.uniform(0.1, 5), lambda: self.gateways.append(self._gateway()))

@@ -1,7 +1,6 @@
-"""The database of the runner fabric, in memory: what the gateways' commands do to jobs and sessions.
+"""An in-memory model of the gateway's database, for the simulation.
 
-Every change is fenced by job id and epoch, every lease is compared with this store's own time. It is the oracle for the
-statements of the program, and what the simulation stands on.
+Every change is fenced by job id and epoch, and leases expire by the store's own time, as in the real SQL statements.
 """
 
 from collections import Counter
@@ -14,7 +13,7 @@ from rota.runners.messages import Capabilities, Limits, Requires
 
 LEASE_S: Final = 45.0
 CANCEL_AFTER_S: Final = 15.0
-"""The reaper ends a cancelled job that its gateway did not: the grace, and the way there."""
+"""When the reaper ends a cancelled job that its gateway has not ended: the grace period plus network delays."""
 TRIES_MAX: Final = 2
 ENDED: Final = frozenset({"done", "failed", "cancelled", "expired"})
 
@@ -31,7 +30,7 @@ class Row:
     one_shot: bool = False
     timeout_s: int = 600
     idle_s: int = 120
-    state: str = "queued"  # queued, assigned, running, or ended
+    state: str = "queued"  # queued, assigned, running, or one of ENDED
     epoch: int = 0
     tries: int = 0
     lease_until: float = 0.0
@@ -46,23 +45,23 @@ class Row:
 
     @property
     def leased(self) -> bool:
-        """Whether somebody holds it."""
+        """Whether a runner holds the job."""
         return self.state in ("assigned", "running")
 
     @property
     def lease(self) -> Lease:
-        """Its newest lease."""
+        """The job's latest lease."""
         return Lease(self.job_id, self.epoch)
 
 
 @dataclass(slots=True)
 class RunnerStore:
-    """All rows.
+    """The simulated tables.
 
     Attributes:
-        pool_cap: how many pool slots an organisation may have at once.
-        disabled: organisations that may not use runners now.
-        sessions: which job each session is of, for ever.
+        pool_cap: The most pool slots per organisation.
+        sessions: The job of every session that was ever opened.
+        disabled: The disabled organisations.
     """
 
     pool_cap: int | None = None
@@ -71,7 +70,7 @@ class RunnerStore:
     disabled: set[str] = field(default_factory=set)
 
     def job(self, row: Row, now: float) -> Job:
-        """The row as a gateway is told of it."""
+        """Converts a row to the value that a gateway receives."""
         assert row.session_id is not None
         return Job(
             row.lease, row.session_id, row.needs.org_id, row.needs.target, row.needs.job_type, row.tries, row.timeout_s,
@@ -90,7 +89,7 @@ class RunnerStore:
         instance: str,
         now: float,
     ) -> list[Job]:
-        """Leases what fits."""
+        """Leases the next matching jobs to a runner."""
         running = Counter(
             row.needs.org_id for row in self.rows.values() if row.leased and row.needs.target == Target.CLOUD_POOL
         )
@@ -116,7 +115,7 @@ class RunnerStore:
         return jobs
 
     def held(self, identity: Identity, leases: tuple[Lease, ...], instance: str, now: float) -> list[Job]:
-        """Renews what is this runner's still, and notes where it is now."""
+        """Renews the leases that this runner still holds, and records their new replica."""
         jobs = []
         for lease in leases:
             row = self._current(lease)
@@ -126,7 +125,7 @@ class RunnerStore:
         return jobs
 
     def renew(self, leases: tuple[Lease, ...], now: float) -> list[Lease]:
-        """Renews; returns those that do not hold."""
+        """Renews leases and returns those that are lost."""
         lost = []
         for lease in leases:
             row = self._current(lease)
@@ -137,7 +136,7 @@ class RunnerStore:
         return lost
 
     def accept(self, lease: Lease, now: float) -> bool:
-        """The job runs."""
+        """Marks the job as running. Returns False if the lease is lost."""
         row = self._current(lease)
         if row is None or row.lease_until <= now:
             return False
@@ -145,7 +144,7 @@ class RunnerStore:
         return True
 
     def release(self, lease: Lease) -> bool:
-        """Back to the queue; no try counts."""
+        """Requeues the job without using up a try."""
         row = self._current(lease)
         if row is None:
             return False
@@ -158,7 +157,7 @@ class RunnerStore:
         return True
 
     def end(self, lease: Lease, state: str, now: float, error: str = "") -> bool:
-        """Ends the job, if the lease is its own."""
+        """Ends the job if this lease is current."""
         row = self._current(lease)
         if row is None:
             return False
@@ -166,7 +165,7 @@ class RunnerStore:
         return True
 
     def expire(self, lease: Lease, now: float) -> bool:
-        """As if the lease had run out."""
+        """Treats the lease as expired."""
         row = self._current(lease)
         if row is None:
             return False
@@ -174,7 +173,7 @@ class RunnerStore:
         return True
 
     def cancel(self, job_id: str, now: float) -> bool:
-        """Cancels; returns whether a runner has to be told."""
+        """Cancels a job. Returns whether a runner must be notified."""
         row = self.rows[job_id]
         if row.state == "queued":
             self._close(row, "cancelled", now, "")
@@ -183,7 +182,7 @@ class RunnerStore:
         return row.leased
 
     def reap(self, now: float) -> None:
-        """Leases that ran out, and cancels that nobody carried out."""
+        """Handles expired leases and unconfirmed cancellations."""
         for row in self.rows.values():
             if row.leased and row.lease_until <= now:
                 self._run_out(row, now)
@@ -210,12 +209,12 @@ class RunnerStore:
 
 
 def needs_of(target: str, org_id: str, job_type: str = "video.compile", output_bytes_max: int = 1000) -> Needs:
-    """What an ordinary job asks."""
+    """Returns a typical job's requirements."""
     return Needs(target, org_id, job_type, Requires(), output_bytes_max)
 
 
 def capabilities_of(*, slots: int = 2, job_types: tuple[str, ...] = ("video.compile",)) -> Capabilities:
-    """What an ordinary runner says of itself."""
+    """Returns a typical runner's capabilities."""
     return Capabilities(
         protocol_version="1.0", agent_version="1.0.0", os="linux", arch="amd64", slots=slots, container="none",
         runtime_image_digest=None, ffmpeg_version="8.0", fontset_version="1", job_types=job_types,
@@ -224,5 +223,5 @@ def capabilities_of(*, slots: int = 2, job_types: tuple[str, ...] = ("video.comp
 
 
 def identity_of(name: str, org_id: str | None) -> Identity:
-    """A worker of the pool, or a device of an organisation."""
+    """Returns the identity of a device, or of a pool runner if `org_id` is None."""
     return Identity(name, RunnerKind.CLOUD_POOL if org_id is None else RunnerKind.DESKTOP, org_id)

@@ -1,6 +1,6 @@
-"""Seeded histories of gateways, runners and engines: a fixed set, and fresh ones; and every rule broken once.
+"""Runs the runner simulation with fixed and random seeds, and checks that it catches deliberate bugs.
 
-`./dev sim runners SEED` replays one.
+`./dev sim runners SEED` replays one run.
 """
 
 import pytest
@@ -12,21 +12,21 @@ from tests.simulation.runner_mutations import MUTATIONS
 FIXED = 150
 FRESH = 60
 CATCHES_WITHIN = 150
-"""Histories in which a broken rule must show."""
+"""The number of runs within which a deliberate bug must be caught."""
 
 
-def test_the_rules_hold_in_the_fixed_histories() -> None:
+def test_invariants_hold_for_fixed_seeds() -> None:
     RUNNERS.holds(range(FIXED))
 
 
-def test_the_rules_hold_in_fresh_histories() -> None:
+def test_invariants_hold_for_random_seeds() -> None:
     RUNNERS.holds_afresh(FRESH)
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=name_of)
-def test_a_broken_rule_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_deliberate_bug_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
     RUNNERS.shows_broken(mutation, monkeypatch, within=CATCHES_WITHIN)
 
 
-def test_a_history_repeats() -> None:
+def test_a_seed_gives_the_same_run_twice() -> None:
     RUNNERS.repeats()

@@ -1,4 +1,7 @@
-"""Gateways in the test's own event loop, runners written from the protocol's page alone, and an engine over HTTP."""
+"""Test helpers: gateways on the test's event loop, a scripted runner, and an engine that uses plain HTTP.
+
+The runner and the engine follow docs/protocol/runners.md and use none of Rota's protocol code.
+"""
 
 import asyncio
 import base64
@@ -25,37 +28,39 @@ from rota.settings import Settings
 TOKEN = "engine token of the tests"
 KEY = "a key for job tokens that is long enough"
 WAIT_S = 60.0
-"""How long anything that must come is awaited."""
+"""The timeout for anything that is expected to happen."""
 ACME = "acme"
 _instances = count(1)
 
 
 class LateReplica(Replica):
-    """One that hears late, or never, what the others say through the database: when the test says so."""
+    """A replica that receives database notifications only when the test delivers them."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        self.unheard: list[str] = []
+        self.pending: list[str] = []
 
-    def _heard(self, said: str) -> None:
-        self.unheard.append(said)
+    def _on_notification(self, notification: str) -> None:
+        self.pending.append(notification)
 
-    async def told_by(self, other: Replica) -> None:
-        """Waits until the other has said that a runner is connected there."""
+    async def wait_for_announcement(self, other: Replica) -> None:
+        """Waits until a notification that a runner connected to `other` is pending."""
         name = other.exchange.gateway.rules.instance
         async with asyncio.timeout(WAIT_S):
-            while not any(said.startswith("connected:") and name in said for said in self.unheard):
+            while not any(
+                notification.startswith("connected:") and name in notification for notification in self.pending
+            ):
                 await asyncio.sleep(0.01)
 
-    def hear(self) -> None:
-        """Hears all, in order."""
-        words, self.unheard = self.unheard, []
-        for said in words:
-            super()._heard(said)
+    def deliver_pending(self) -> None:
+        """Delivers the pending notifications in order."""
+        payloads, self.pending = self.pending, []
+        for notification in payloads:
+            super()._on_notification(notification)
 
-    def listen_anew(self) -> None:
-        """As after a connection that broke: what was said meanwhile is lost."""
-        self.unheard.clear()
+    def reconnect_listener(self) -> None:
+        """Simulates a reconnect of the LISTEN connection, which loses the pending notifications."""
+        self.pending.clear()
         self._connected()
 
 
@@ -64,11 +69,11 @@ async def gateway(
     dsn: str, *, pace: Pace | None = None, clock: Callable[[], float] | None = None, of: type[Replica] = Replica,
     **settings: Any,
 ) -> AsyncIterator[Replica]:  # fmt: skip
-    """One replica on a free port."""
+    """Runs a replica on a free port."""
     values: dict[str, Any] = {"gateway_port": 0, "gateway_token": TOKEN, "gateway_key": KEY}
     replica = of(
         Settings(**(values | settings)), Target(dsn), instance=f"gateway-{next(_instances)}",
-        pace=pace or Pace(look_s=0.2, reap_s=0.2, tidy_s=60, barred_s=60), clock=clock,
+        pace=pace or Pace(poll_s=0.2, reap_s=0.2, tidy_s=60, revocation_check_s=60), clock=clock,
     )  # fmt: skip
     await replica.start()
     try:
@@ -77,12 +82,12 @@ async def gateway(
         await replica.stop()
 
 
-STILL = Pace(look_s=3600, reap_s=3600, tidy_s=3600, barred_s=3600)
-"""A replica that does nothing by the clock: what happens in time happens by event."""
+STILL = Pace(poll_s=3600, reap_s=3600, tidy_s=3600, revocation_check_s=3600)
+"""Disables the periodic tasks, so that only notifications have an effect."""
 
 
 class Engine:
-    """An engine in some language: nothing but HTTP."""
+    """An engine that uses only HTTP, as one in another language would."""
 
     def __init__(self, replica: Replica, *, token: str | None = TOKEN, tls: ssl.SSLContext | None = None) -> None:
         self.base = replica.server.serving.address
@@ -96,7 +101,7 @@ class Engine:
         await self._http.close()
 
     async def ask(self, method: str, path: str, *, headers: Any = None, **options: Any) -> tuple[int, Any]:
-        """One request: its status and its body, if that is JSON."""
+        """Sends a request and returns its status and body, decoded if it is JSON."""
         async with self._http.request(
             method, self.base + path, headers=self._headers | (headers or {}), **options
         ) as answer:
@@ -104,12 +109,12 @@ class Engine:
             return answer.status, json.loads(text) if answer.content_type == "application/json" else text
 
     async def create(self, execution: str | None = None, **body: Any) -> dict[str, Any]:
-        """A job that was created."""
-        asked = {
+        """Creates a job and returns it."""
+        defaults = {
             "target": "OrgRunner", "orgId": ACME, "jobType": "video.compile", "executionId": execution or str(uuid4()),
             "stepId": "s", "iteration": 0, "purpose": "compile", "spec": {"mode": "Reencode"},
         }  # fmt: skip
-        status, job = await self.ask("POST", "/internal/v1/jobs", json=asked | body)
+        status, job = await self.ask("POST", "/internal/v1/jobs", json=defaults | body)
         assert status == 201, job
         return dict(job)
 
@@ -121,7 +126,7 @@ class Engine:
         return dict(found)
 
     async def until(self, job: dict[str, Any], state: str) -> dict[str, Any]:
-        """The job, once it is in this state."""
+        """Waits until the job is in this state and returns it."""
         async with asyncio.timeout(WAIT_S):
             while (found := await self.job(job))["state"] != state:
                 await asyncio.sleep(0.02)
@@ -142,13 +147,13 @@ CAPABILITIES = {
 
 @dataclass
 class Device:
-    """A desktop that was paired: its id, and its key, which never left it."""
+    """A paired device: its id and its private key."""
 
     device_id: str
     key: Ed25519PrivateKey
 
     def auth(self, *, host: str = "127.0.0.1", ahead_s: float = 0, **changes: Any) -> dict[str, Any]:
-        """A proof for one hello."""
+        """Returns the `auth` object for one hello."""
         ts = (datetime.now(UTC) + timedelta(seconds=ahead_s)).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         proof = {"kind": "device", "deviceId": self.device_id, "ts": ts, "nonce": b64(os.urandom(16))} | changes
         text = f"reelbolt-runner-hello-v1|{proof['deviceId']}|{proof['ts']}|{proof['nonce']}|{host}"
@@ -160,7 +165,7 @@ def b64(data: bytes) -> str:
 
 
 async def pair(replica: Replica, engine: Engine, *, org: str = ACME) -> Device:
-    """Pairs a new device, over HTTP as any runner does."""
+    """Pairs a new device over HTTP."""
     code = await replica.exchange.devices.new_code(org, "a desktop")
     key = Ed25519PrivateKey.generate()
     status, paired = await engine.ask(
@@ -172,7 +177,7 @@ async def pair(replica: Replica, engine: Engine, *, org: str = ACME) -> Device:
 
 @dataclass
 class Runner:
-    """One connection of a runner that answers what it is told to."""
+    """A runner's connection, driven by the test."""
 
     socket: ClientConnection
     seen: list[dict[str, Any]] = field(default_factory=list)
@@ -183,7 +188,7 @@ class Runner:
         )
 
     async def hear(self, kind: str) -> dict[str, Any]:
-        """The next message of this type; others that come before it are kept in `seen`."""
+        """Returns the next message of this type. Skipped messages are appended to `seen`."""
         async with asyncio.timeout(WAIT_S):
             while True:
                 message = json.loads(await self.socket.recv())
@@ -192,7 +197,7 @@ class Runner:
                 self.seen.append(message)
 
     async def closed(self) -> tuple[int, str]:
-        """The code and reason with which the gateway closes."""
+        """Waits until the gateway closes the connection, and returns the code and reason."""
         async with asyncio.timeout(WAIT_S):
             while True:
                 try:
@@ -206,7 +211,7 @@ class Runner:
         await self.say("hello", {"protocolVersion": "1.0", "auth": auth, "capabilities": capabilities} | changes)
 
     async def take(self, *, free: int = 1) -> dict[str, Any]:
-        """Says that it is free, and accepts the next job."""
+        """Sends `ready` and accepts the next job."""
         await self.say("ready", {"freeSlots": free})
         return await self.accept()
 
@@ -230,7 +235,7 @@ class Runner:
 
 @asynccontextmanager
 async def dialled(replica: Replica, **options: Any) -> AsyncIterator[Runner]:
-    """A connection on which nothing was said yet; `port`: of what stands in between; `ssl`: whom it trusts."""
+    """Opens a connection without sending a hello. Pass `port` to go through a proxy, and `ssl` to use TLS."""
     port = options.pop("port", None) or replica.server.serving.port
     url = f"{'wss' if options.get('ssl') else 'ws'}://{options.pop('name', '127.0.0.1')}:{port}/v1/connect"
     options = {
@@ -249,7 +254,7 @@ async def connected(
     tls: ssl.SSLContext | None = None,
     **hello: Any,
 ) -> AsyncIterator[Runner]:
-    """A runner that was welcomed; its welcome is the first that it has `seen`."""
+    """Connects a runner and waits for its welcome, which is stored in `seen[0]`."""
     async with dialled(replica, port=port, ssl=tls) as runner:
         await runner.hello(auth, **hello)
         runner.seen.append(await runner.hear("welcome"))

@@ -1,4 +1,4 @@
-// A runner that knows the protocol page and nothing of Rota: pairs, connects, takes one job, answers ops.
+// A runner written only from docs/protocol/runners.md. It pairs, connects, takes one job and answers its ops.
 // Usage: node --experimental-websocket minimal_runner.mjs HTTP_URL CODE
 import { createHash, generateKeyPairSync, randomBytes, randomUUID, sign } from "node:crypto";
 
@@ -23,7 +23,7 @@ const answers = new Map();
 let job = null;
 
 const socket = new WebSocket(`${base.replace(/^http/, "ws")}/v1/connect`, "reelbolt.runner.v1");
-const say = (type, payload, ids = {}) => socket.send(JSON.stringify({ v: 1, type, id: randomUUID(), ...ids, payload }));
+const send = (type, payload, ids = {}) => socket.send(JSON.stringify({ v: 1, type, id: randomUUID(), ...ids, payload }));
 const proof = () => ({ leaseEpoch: job.leaseEpoch, jobToken: job.jobToken });
 
 socket.onopen = () => {
@@ -31,7 +31,7 @@ socket.onopen = () => {
   const nonce = randomBytes(16).toString("base64url");
   const text = `reelbolt-runner-hello-v1|${deviceId}|${ts}|${nonce}|${host}`;
   const sig = sign(null, Buffer.from(text), privateKey).toString("base64url");
-  say("hello", {
+  send("hello", {
     protocolVersion: "1.0",
     auth: { kind: "device", deviceId, ts, nonce, sig },
     capabilities: {
@@ -68,21 +68,21 @@ async function answer({ opId, op, args }, sessionId) {
       if (!Object.hasOwn(ops, op)) throw { code: "unsupported_op", message: `no op ${op}`, retryable: false };
       answers.set(opId, { ok: true, result: await ops[op](args) });
     } catch (error) {
-      const told = error.code ? error : { code: "internal_error", message: String(error), retryable: false };
-      answers.set(opId, { ok: false, error: told });
+      const failure = error.code ? error : { code: "internal_error", message: String(error), retryable: false };
+      answers.set(opId, { ok: false, error: failure });
     }
   }
-  say("op.response", { ...proof(), opId, ...answers.get(opId) }, { jobId: job.jobId, sessionId });
+  send("op.response", { ...proof(), opId, ...answers.get(opId) }, { jobId: job.jobId, sessionId });
   if (op === "close") {
-    say("complete", { ...proof(), outcome: "succeeded" }, { jobId: job.jobId });
+    send("complete", { ...proof(), outcome: "succeeded" }, { jobId: job.jobId });
     job = null;
-    say("bye", { reason: "done" });
+    send("bye", { reason: "done" });
     socket.close(1000);
   }
 }
 
-const beat = () =>
-  say("heartbeat", {
+const sendHeartbeat = () =>
+  send("heartbeat", {
     freeSlots: job ? 0 : 1,
     running: job ? [{ jobId: job.jobId, leaseEpoch: job.leaseEpoch }] : [],
   });
@@ -90,16 +90,16 @@ const beat = () =>
 socket.onmessage = async ({ data }) => {
   const { type, jobId, sessionId, payload } = JSON.parse(data);
   if (type === "welcome") {
-    const beating = setInterval(beat, payload.heartbeatSec * 1000);
-    socket.addEventListener("close", () => clearInterval(beating));
-    say("ready", { freeSlots: 1 });
+    const heartbeats = setInterval(sendHeartbeat, payload.heartbeatSec * 1000);
+    socket.addEventListener("close", () => clearInterval(heartbeats));
+    send("ready", { freeSlots: 1 });
   } else if (type === "assign") {
     job = { jobId, leaseEpoch: payload.leaseEpoch, jobToken: payload.jobToken };
-    say("accept", proof(), { jobId });
+    send("accept", proof(), { jobId });
   } else if (type === "op.request" && job?.jobId === jobId) {
     await answer(payload, sessionId);
   } else if (type === "cancel" && job?.jobId === jobId) {
-    say("complete", { ...proof(), outcome: "cancelled" }, { jobId });
+    send("complete", { ...proof(), outcome: "cancelled" }, { jobId });
     job = null;
   }
 };

@@ -1,4 +1,4 @@
-"""Starts the runner that is written in another language: `minimal_runner.mjs`, with Node's own websockets."""
+"""Starts `minimal_runner.mjs`, a runner in JavaScript that uses Node's built-in WebSocket client."""
 
 import asyncio
 import re
@@ -12,11 +12,11 @@ from tests.postgres_servers import unavailable
 
 SCRIPT = Path(__file__).with_name("minimal_runner.mjs")
 NODE_MIN = 20
-"""The first with websockets, behind a flag that later ones take too."""
+"""The first version with a WebSocket client, behind a flag that later versions also accept."""
 
 
 def node() -> str:
-    """The program, if it has websockets."""
+    """Returns the path of a recent enough Node."""
     found = shutil.which("node")
     version = found and subprocess.run([found, "--version"], capture_output=True, text=True, check=True).stdout
     if not found or not version or int(re.findall(r"\d+", version)[0]) < NODE_MIN:
@@ -26,7 +26,7 @@ def node() -> str:
 
 @asynccontextmanager
 async def minimal_runner(base: str, code: str) -> AsyncIterator[asyncio.subprocess.Process]:
-    """Runs it for the gateway at this `http://…`; it ends by itself when its one session was closed."""
+    """Runs the script against the gateway at `base`. It exits when its only session is closed."""
     process = await asyncio.create_subprocess_exec(
         node(), "--no-warnings", "--experimental-websocket", SCRIPT, base, code,
         stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,

@@ -1,4 +1,4 @@
-"""The whole fabric as real programs: a gateway, runners of the pool and of an organisation, and a folder of objects."""
+"""A deployment of real processes: a gateway, pool and desktop runners, and a folder-backed object store."""
 
 import asyncio
 import socket
@@ -17,7 +17,7 @@ ORG = "acme"
 
 @dataclass(slots=True)
 class Fabric:
-    """What runs, and how to get more of it."""
+    """The running gateway, with methods to start runners."""
 
     dsn: str
     folder: Path
@@ -27,14 +27,14 @@ class Fabric:
 
     @property
     def settings(self) -> Settings:
-        """What a program needs to use the fabric."""
+        """The settings with which a program uses this deployment."""
         return Settings(
             dsn=self.dsn, gateway_url=f"http://127.0.0.1:{self.port}", gateway_token=TOKEN, gateway_wait_s=60,
             objects=f"folder:{self.folder / 'objects'}", objects_url=f"http://127.0.0.1:{self.port}/objects",
         )  # fmt: skip
 
     async def pool_runner(self, devices: Devices, name: str = "pool-1") -> Program:
-        """Starts a worker of the pool."""
+        """Starts a pool runner."""
         credential = str(await devices.new_credential())
         return self._runner(name, ("--pool",), {"ROTA_RUNNER_CREDENTIAL": credential})
 
@@ -64,7 +64,7 @@ class Fabric:
 
 @contextmanager
 def fabric_of(dsn: str, folder: Path) -> Iterator[Fabric]:
-    """A gateway that serves a folder of objects; runners are started on it."""
+    """Runs a gateway that also serves a folder of objects."""
     folder.mkdir(exist_ok=True)
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))

@@ -1,4 +1,4 @@
-"""`rota jobs retry`, `cancel` and `move` on the jobs of runners."""
+"""`rota jobs retry` and `rota jobs cancel` on runner jobs."""
 
 import asyncio
 from uuid import UUID
@@ -17,7 +17,7 @@ from tests.integration.worker.test_worker import made_bench, until
 
 
 async def ended(replica, engine, outcome: str) -> UUID:
-    """A runner job that a runner has taken, and that has ended."""
+    """Creates a runner job that runs and then ends with this outcome."""
     device = await pair(replica, engine)
     job = await engine.create()
     async with connected(replica, device.auth()) as runner:
@@ -39,9 +39,9 @@ async def test_an_ended_runner_job_is_not_retried(migrated_dsn: str, outcome: st
 
 
 async def test_a_retry_of_all_failed_jobs_skips_those_of_runners(migrated_dsn: str, tmp_path) -> None:
-    async def rota_jobs_retry(*words: str):
+    async def rota_jobs_retry(*args: str):
         environ = {"ROTA_DSN": migrated_dsn}
-        return await asyncio.to_thread(run_rota, ["jobs", "retry", *words], folder=tmp_path, environ=environ)
+        return await asyncio.to_thread(run_rota, ["jobs", "retry", *args], folder=tmp_path, environ=environ)
 
     async with gateway(migrated_dsn) as replica, Engine(replica) as engine, made_bench(migrated_dsn) as bench:
         job_id = await ended(replica, engine, "failed")
@@ -60,10 +60,10 @@ async def test_a_retry_of_all_failed_jobs_skips_those_of_runners(migrated_dsn: s
         assert (await bench.row(job_id)).state is State.FAILED
 
 
-async def test_a_cancel_tells_the_gateways_at_once(migrated_dsn: str) -> None:
-    heard = []
+async def test_a_cancel_notifies_the_gateways_at_once(migrated_dsn: str) -> None:
+    notifications = []
     listener = await asyncpg.connect(migrated_dsn)
-    await listener.add_listener("rota_runners", lambda *notice: heard.append(notice[-1]))
+    await listener.add_listener("rota_runners", lambda *notice: notifications.append(notice[-1]))
     async with gateway(migrated_dsn) as replica, Engine(replica) as engine:
         device = await pair(replica, engine)
         running = await engine.create()
@@ -73,7 +73,7 @@ async def test_a_cancel_tells_the_gateways_at_once(migrated_dsn: str) -> None:
             queued = await engine.create(target="CloudPool")
             await told(migrated_dsn, "jobs", "cancel", running["jobId"], queued["jobId"])
             wanted = {f"cancel:{running['jobId']}", f"ended:{queued['jobId']}"}
-            await until(lambda: wanted <= set(heard), what="the gateways are told")
+            await until(lambda: wanted <= set(notifications), what="the gateways are told")
             await runner.hear("cancel")
             await engine.until(queued, "Cancelled")
     await listener.close()

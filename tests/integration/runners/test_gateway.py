@@ -1,4 +1,4 @@
-"""The gateway over real sockets and a real database: a runner and an engine, each written from the protocol alone."""
+"""Job life cycles at a gateway with real sockets and a real database, driven by a scripted runner and engine."""
 
 import asyncio
 import contextlib
@@ -45,20 +45,20 @@ async def device(replica: Replica, engine: Engine) -> Device:
     return await pair(replica, engine)
 
 
-async def test_a_job_from_its_creation_to_its_end(replica: Replica, engine: Engine, device: Device) -> None:
+async def test_a_job_runs_from_creation_to_success(replica: Replica, engine: Engine, device: Device) -> None:
     async with connected(replica, device.auth()) as runner:
         welcome = runner.seen[0]["payload"]
         assert (welcome["kind"], welcome["orgId"], welcome["resumed"]) == ("Desktop", "acme", [])
         await runner.say("ready", {"freeSlots": 1})
         job = await engine.create()
-        assert job["state"] in ("Queued", "Assigned")  # a runner waits for it
+        assert job["state"] in ("Queued", "Assigned")  # a runner is already waiting
         assign = await runner.accept()
         assert assign["jobId"] == job["jobId"] and assign["payload"]["spec"] == {"mode": "Reencode"}
         running = await engine.until(job, "Running")
-        asked = asyncio.create_task(engine.op(running["sessionId"], "stat", {"path": "a"}))
+        requested = asyncio.create_task(engine.op(running["sessionId"], "stat", {"path": "a"}))
         request = await runner.answer(assign, {"exists": True, "bytes": 3})
         assert request["payload"]["args"] == {"path": "a"}
-        status, answer = await asked
+        status, answer = await requested
         assert (status, answer["ok"], answer["result"]) == (200, True, {"exists": True, "bytes": 3})
         await runner.of_job("progress", assign, stage="encode", percent=40)
         await runner.of_job("complete", assign, outcome="succeeded", result={"claims": 1})
@@ -68,20 +68,20 @@ async def test_a_job_from_its_creation_to_its_end(replica: Replica, engine: Engi
         assert (status, lost["code"]) == (410, "session_lost") and lost["reason"]
 
 
-async def test_an_op_that_fails_is_a_round_trip_that_went_well(
+async def test_a_failed_op_has_status_200_and_leaves_the_session_usable(
     replica: Replica, engine: Engine, device: Device
 ) -> None:
     job = await engine.create()
     async with connected(replica, device.auth()) as runner:
         assign = await runner.take()
         session = (await engine.until(job, "Running"))["sessionId"]
-        asked = asyncio.create_task(engine.op(session, "ffmpeg", {"argv": ["-i", "http://x"]}, opId="op-1"))
+        requested = asyncio.create_task(engine.op(session, "ffmpeg", {"argv": ["-i", "http://x"]}, opId="op-1"))
         request = await runner.hear("op.request")
         status, busy = await engine.op(session, "stat", {"path": "a"})
         assert (status, busy["code"]) == (409, "op_in_flight")
         error = {"code": "argv_not_allowed", "message": "a URL", "retryable": False}
         await runner.of_job("op.response", assign, request["sessionId"], opId="op-1", ok=False, error=error)
-        assert await asked == (200, {"opId": "op-1", "ok": False, "error": error})
+        assert await requested == (200, {"opId": "op-1", "ok": False, "error": error})
         closing = asyncio.create_task(engine.op(session, "close"))
         await runner.answer(assign, {})
         assert (await closing)[0] == 200
@@ -101,26 +101,26 @@ async def test_a_reject_costs_no_try_and_the_job_goes_elsewhere(
             again = await second.take()
             assert (again["jobId"], again["payload"]["attempt"]) == (job["jobId"], 1)
             assert again["payload"]["leaseEpoch"] == 2
-            # What the first one says late changes nothing, and it is told to stop (S54).
+            # The first runner's late message changes nothing, and is answered with a cancel.
             await first.of_job("complete", assign, outcome="succeeded")
-            # S54: nor does the second one's token, shown on another connection.
+            # The second runner's token is not valid on another connection either.
             await first.of_job("complete", again, outcome="succeeded")
             assert (await first.hear("cancel"))["payload"]["reason"] == "lease_lost"
             assert (await engine.until(job, "Running"))["attempt"] == 1
 
 
-async def test_cancelling_releases_the_op_at_once_and_waits_for_the_runner(
+async def test_cancelling_fails_the_op_at_once_and_waits_for_the_runner(
     replica: Replica, engine: Engine, device: Device
 ) -> None:
     job = await engine.create()
     async with connected(replica, device.auth()) as runner:
         assign = await runner.take()
         session = (await engine.until(job, "Running"))["sessionId"]
-        asked = asyncio.create_task(engine.op(session, "ffmpeg", {"argv": []}))
+        requested = asyncio.create_task(engine.op(session, "ffmpeg", {"argv": []}))
         await runner.hear("op.request")
         status, _ = await engine.ask("DELETE", f"/internal/v1/jobs/{job['jobId']}")
         assert status == 202
-        status, answer = await asked
+        status, answer = await requested
         assert (status, answer["code"]) == (409, "op_cancelled")
         cancel = await runner.hear("cancel")
         assert cancel["payload"] == {"reason": "user", "graceSec": 10}
@@ -131,25 +131,25 @@ async def test_cancelling_releases_the_op_at_once_and_waits_for_the_runner(
 
 
 @pytest.mark.parametrize("moment", ["claim", "resume"])
-async def test_a_cancel_that_is_seen_before_its_job_is_here_is_not_forgotten(
+async def test_a_cancel_polled_before_the_job_is_live_is_not_lost(
     migrated_dsn: str, monkeypatch: pytest.MonkeyPatch, moment: str
 ) -> None:
-    # Only the look tells of a cancel here: the reaper does not come to end the job.
-    pace = Pace(look_s=0.1, reap_s=3600, tidy_s=3600, barred_s=3600)
+    # Disable the reaper, so that only the poll can deliver the cancel.
+    pace = Pace(poll_s=0.1, reap_s=3600, tidy_s=3600, revocation_check_s=3600)
     async with AsyncExitStack() as stack:
         replica = await stack.enter_async_context(gateway(migrated_dsn, pace=pace))
         engine = await stack.enter_async_context(Engine(replica))
         device, store = await pair(replica, engine), replica.exchange.store
         busy = await stack.enter_async_context(connected(replica, (await pair(replica, engine)).auth()))
         await engine.create()
-        await busy.take()  # a replica without jobs does not look for cancels
+        await busy.take()  # a replica without jobs does not poll for cancels
         job = await engine.create()
         original = getattr(store, moment)
 
         async def cancelled_meanwhile(*args: Any, **options: Any) -> Any:
             found = await original(*args, **options)
             await store.cancel([UUID(job["jobId"])])
-            await replica._look()
+            await replica._poll()
             return found
 
         if moment == "claim":
@@ -167,7 +167,7 @@ async def test_a_cancel_that_is_seen_before_its_job_is_here_is_not_forgotten(
         assert (await runner.hear("cancel"))["payload"]["reason"] == "user"
 
 
-async def test_a_failure_has_the_platforms_class(replica: Replica, engine: Engine, device: Device) -> None:
+async def test_the_platform_decides_the_failure_class(replica: Replica, engine: Engine, device: Device) -> None:
     job = await engine.create()
     async with connected(replica, device.auth()) as runner:
         assign = await runner.take()
@@ -178,7 +178,9 @@ async def test_a_failure_has_the_platforms_class(replica: Replica, engine: Engin
     assert (failed["error"]["class"], failed["error"]["claimedClass"]) == ("runner", "platform")
 
 
-async def test_heartbeats_renew_and_say_what_is_lost(replica: Replica, engine: Engine, device: Device) -> None:
+async def test_a_heartbeat_renews_valid_leases_and_reports_lost_ones(
+    replica: Replica, engine: Engine, device: Device
+) -> None:
     await engine.create()
     async with connected(replica, device.auth()) as runner:
         assign = await runner.take()
@@ -189,7 +191,7 @@ async def test_heartbeats_renew_and_say_what_is_lost(replica: Replica, engine: E
         assert {one["jobId"]: one["ok"] for one in leases} == {held["jobId"]: True, foreign["jobId"]: False}
 
 
-async def test_s57_a_runner_that_comes_back_at_another_replica_is_served_there(
+async def test_a_runner_that_reconnects_to_another_replica_is_served_there(
     migrated_dsn: str, replica: Replica, engine: Engine, device: Device
 ) -> None:
     job = await engine.create()
@@ -200,10 +202,10 @@ async def test_s57_a_runner_that_comes_back_at_another_replica_is_served_there(
     ):
         assign = await runner.take()
         session = (await engine.until(job, "Running"))["sessionId"]
-        # Asked at the other replica, the op is forwarded once to the one that holds the socket.
-        asked = asyncio.create_task(their_engine.op(session, "stat", {"path": "a"}))
+        # An op sent to the other replica is forwarded to the one that has the connection.
+        requested = asyncio.create_task(their_engine.op(session, "stat", {"path": "a"}))
         await runner.answer(assign, {"exists": False, "bytes": 0})
-        assert (await asked)[0] == 200
+        assert (await requested)[0] == 200
         pending = asyncio.create_task(engine.op(session, "stat", {"path": "b"}, opId="op-b"))
         await runner.hear("op.request")
         held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
@@ -219,38 +221,38 @@ async def test_s57_a_runner_that_comes_back_at_another_replica_is_served_there(
 
 
 @pytest.mark.parametrize(("address", "count"), [(None, 1), ("http://10.0.0.5:8760", 0)])
-async def test_a_gateway_that_others_cannot_reach_says_so(
+async def test_a_gateway_without_a_reachable_address_logs_a_warning(
     migrated_dsn: str, address: str | None, count: int, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Whoever passes an op on to `http://0.0.0.0` asks itself."""
-    told = {"gateway_host": "0.0.0.0", "gateway_names": "localhost", "gateway_address": address}
-    async with gateway(migrated_dsn, **told):
+    """A replica that forwards an op to `http://0.0.0.0` would reach itself."""
+    settings = {"gateway_host": "0.0.0.0", "gateway_names": "localhost", "gateway_address": address}
+    async with gateway(migrated_dsn, **settings):
         assert caplog.text.count("other gateways cannot reach this one: set gateway_address") == count
 
 
 @pytest.mark.parametrize("moment", ["claim", "resume"])
-async def test_an_op_that_is_faster_than_its_session_waits_for_it(
+async def test_an_op_that_arrives_before_its_session_waits_for_it(
     migrated_dsn: str, monkeypatch: pytest.MonkeyPatch, moment: str
 ) -> None:
-    """Who reads in the database where a session is may be there before the answer of the statement that says so."""
+    """Another connection can read a session's new owner before that owner has its statement's result."""
     async with AsyncExitStack() as stack:
         replica = await stack.enter_async_context(gateway(migrated_dsn))
-        there = await stack.enter_async_context(gateway(migrated_dsn))
+        remote = await stack.enter_async_context(gateway(migrated_dsn))
         engine = await stack.enter_async_context(Engine(replica))
         device, job = await pair(replica, engine), await engine.create()
-        store, exchange, asked = there.exchange.store, there.exchange, asyncio.Event()
+        store, exchange, requested = remote.exchange.store, remote.exchange, asyncio.Event()
         original, run_op, held = getattr(store, moment), exchange.op, list[dict[str, Any]]()
 
         async def slow(*args: Any, **options: Any) -> Any:
             found = await original(*args, **options)
-            await asked.wait()
+            await requested.wait()
             return found
 
         async def op(*args: Any, **options: Any) -> Any:
-            asking = asyncio.ensure_future(run_op(*args, **options))
-            await asyncio.wait({asking}, timeout=0)
-            asked.set()
-            return await asking
+            op_task = asyncio.ensure_future(run_op(*args, **options))
+            await asyncio.wait({op_task}, timeout=0)
+            requested.set()
+            return await op_task
 
         if moment == "resume":
             assign = await (await stack.enter_async_context(connected(replica, device.auth()))).take()
@@ -258,7 +260,7 @@ async def test_an_op_that_is_faster_than_its_session_waits_for_it(
             held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
         monkeypatch.setattr(store, moment, slow)
         monkeypatch.setattr(exchange, "op", op)
-        runner = await stack.enter_async_context(dialled(there))
+        runner = await stack.enter_async_context(dialled(remote))
         await runner.hello(device.auth(), running=held)
         if moment == "claim":
             await runner.hear("welcome")
@@ -267,60 +269,60 @@ async def test_an_op_that_is_faster_than_its_session_waits_for_it(
         async with asyncio.timeout(WAIT_S):
             while (found := await engine.job(job)).get("gatewayInstance") != name:
                 await asyncio.sleep(0.01)
-        asking = asyncio.create_task(engine.op(found["sessionId"], "stat", {"path": "a"}))
+        op_task = asyncio.create_task(engine.op(found["sessionId"], "stat", {"path": "a"}))
         if moment == "claim":
             assign = await runner.accept()
         await runner.answer(assign, {"exists": False, "bytes": 0})
-        assert (await asking)[0] == 200
+        assert (await op_task)[0] == 200
 
 
-async def test_the_newest_connection_wins_also_where_the_word_of_an_older_one_is_late(
+async def test_a_late_notification_of_an_older_connection_does_not_close_the_newest(
     migrated_dsn: str, replica: Replica, device: Device
 ) -> None:
     async with gateway(migrated_dsn, of=LateReplica) as late, connected(replica, device.auth()) as first:
         assert isinstance(late, LateReplica)
         async with connected(late, device.auth()) as second:
             assert (await first.closed())[0] == 4409
-            await late.told_by(replica)
-            late.hear()
+            await late.wait_for_announcement(replica)
+            late.deliver_pending()
             await second.say("heartbeat", {"freeSlots": 0, "running": []})
             await second.hear("heartbeat")
 
 
-async def test_a_hello_whose_sender_has_gone_replaces_no_connection_elsewhere(
+async def test_an_abandoned_hello_does_not_replace_a_connection_elsewhere(
     migrated_dsn: str, replica: Replica, engine: Engine, device: Device
 ) -> None:
-    """As of a replica that stood still while a runner lost patience with it, and reads its hello afterwards."""
-    async with gateway(migrated_dsn, of=LateReplica) as there, connected(there, device.auth()) as runner:
-        assert isinstance(there, LateReplica)
-        there.unheard.clear()
+    """This happens when a runner gives up on a frozen replica, which reads the hello later."""
+    async with gateway(migrated_dsn, of=LateReplica) as remote, connected(remote, device.auth()) as runner:
+        assert isinstance(remote, LateReplica)
+        remote.pending.clear()
         async with dialled(replica) as impatient:
             await impatient.hello(device.auth())
             impatient.socket.transport.abort()
-        # Hellos are looked at in turn: once this one is welcome, nothing more comes of the other.
+        # Hellos are authenticated in order, so the abandoned one is finished once this one is welcomed.
         async with connected(replica, (await pair(replica, engine)).auth()):
-            await there.told_by(replica)
-            there.hear()
+            await remote.wait_for_announcement(replica)
+            remote.deliver_pending()
             await runner.say("heartbeat", {"freeSlots": 0, "running": []})
             await runner.hear("heartbeat")
 
 
-async def test_a_replica_that_was_deaf_finds_out_who_has_gone_elsewhere(
+async def test_a_replica_that_missed_notifications_closes_superseded_connections(
     migrated_dsn: str, replica: Replica, device: Device
 ) -> None:
-    async with gateway(migrated_dsn, of=LateReplica) as deaf, connected(deaf, device.auth()) as first:
-        assert isinstance(deaf, LateReplica)
+    async with gateway(migrated_dsn, of=LateReplica) as stale, connected(stale, device.auth()) as first:
+        assert isinstance(stale, LateReplica)
         async with connected(replica, device.auth()) as second:
-            await deaf.told_by(replica)
-            deaf.listen_anew()
-            await deaf.told_by(replica)
-            deaf.hear()
+            await stale.wait_for_announcement(replica)
+            stale.reconnect_listener()
+            await stale.wait_for_announcement(replica)
+            stale.deliver_pending()
             assert (await first.closed())[0] == 4409
             await second.say("heartbeat", {"freeSlots": 0, "running": []})
             await second.hear("heartbeat")
 
 
-async def test_an_owner_that_is_not_reached_is_a_502(replica: Replica, engine: Engine, device: Device) -> None:
+async def test_an_unreachable_owner_gives_502(replica: Replica, engine: Engine, device: Device) -> None:
     job = await engine.create()
     async with connected(replica, device.auth()) as runner:
         await runner.take()
@@ -333,42 +335,42 @@ async def test_an_owner_that_is_not_reached_is_a_502(replica: Replica, engine: E
             await asyncio.sleep(0.01)
     status, answer = await engine.op(session, "stat", {"path": "a"})
     assert (status, answer["code"]) == (502, "session_owner_unreachable")
-    # S58: a request that was forwarded is never forwarded again, whatever the row says.
+    # A forwarded request is never forwarded again, whatever the row says.
     status, answer = await engine.ask(
         "POST", f"/internal/v1/sessions/{session}/ops", json={"op": "stat"}, headers={"x-rota-forwarded": "somebody"}
     )
     assert (status, answer["code"]) == (502, "session_owner_unreachable")
 
 
-async def test_an_op_that_was_passed_on_to_a_gateway_that_stands_still_follows_its_runner(
+async def test_an_op_forwarded_to_a_frozen_replica_follows_its_runner(
     replica: Replica, engine: Engine, device: Device, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(internal_api, "FORWARD_LOOK_S", 0.05)
-    monkeypatch.setattr(ops, "AWAY_S", 0.0)
+    monkeypatch.setattr(internal_api, "FORWARD_CHECK_S", 0.05)
+    monkeypatch.setattr(ops, "RECONNECT_WAIT_S", 0.0)
     taken = asyncio.Event()
 
-    async def stands_still(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def never_responds(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         taken.set()
-        await reader.read()  # until who asks gives up
+        await reader.read()  # until the client gives up
         writer.close()
 
     job = await engine.create()
     async with connected(replica, device.auth()) as runner:
         assign = await runner.take()
         session = (await engine.until(job, "Running"))["sessionId"]
-    async with await asyncio.start_server(stands_still, "127.0.0.1", 0) as still, asyncio.timeout(60):
+    async with await asyncio.start_server(never_responds, "127.0.0.1", 0) as still, asyncio.timeout(60):
         while replica.exchange.gateway.registry.links:
             await asyncio.sleep(0.01)
         store = replica.exchange.store
         await store.see_gateway("still", f"http://127.0.0.1:{still.sockets[0].getsockname()[1]}")
         await store.database.fetch("UPDATE rota.runner_sessions SET gateway_instance = 'still'")
-        asked = asyncio.create_task(engine.op(session, "stat", {"path": "a"}, opId="op-a"))
+        requested = asyncio.create_task(engine.op(session, "stat", {"path": "a"}, opId="op-a"))
         await taken.wait()
         held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
         async with connected(replica, device.auth(), running=held) as back:
             request = await back.answer(assign, {"exists": False, "bytes": 0})
             assert request["payload"]["opId"] == "op-a"
-            assert (await asked)[0] == 200
+            assert (await requested)[0] == 200
 
 
 async def test_revocation_ends_connection_and_jobs_at_once(replica: Replica, engine: Engine, device: Device) -> None:
@@ -385,9 +387,11 @@ async def test_revocation_ends_connection_and_jobs_at_once(replica: Replica, eng
         assert (await again.closed())[0] == 4401
 
 
-async def test_a_pool_worker_takes_jobs_of_any_organisation_and_no_desktops(replica: Replica, engine: Engine) -> None:
+async def test_a_pool_runner_takes_pool_jobs_of_any_organisation_but_no_desktop_jobs(
+    replica: Replica, engine: Engine
+) -> None:
     credential = await replica.exchange.devices.new_credential()
-    desk = await engine.create()
+    desktop_job = await engine.create()
     job = await engine.create(target="CloudPool", orgId="other")
     auth = {"kind": "pool", "credential": credential, "workerName": "w1"}
     async with connected(replica, auth) as runner:
@@ -400,29 +404,29 @@ async def test_a_pool_worker_takes_jobs_of_any_organisation_and_no_desktops(repl
         status, text = await engine.ask("GET", "/metrics")
         assert 'reelbolt_runner_connected{kind="CloudPool"} 1.0' in text
         assert 'reelbolt_runner_free_slots{target="OrgRunner"} 0.0' in text and TOKEN not in text
-    assert (await engine.job(desk))["state"] == "Queued"
+    assert (await engine.job(desktop_job))["state"] == "Queued"
     async with dialled(replica) as wrong:
         await wrong.hello(auth | {"credential": "rpool_wrong"})
         assert (await wrong.closed())[0] == 4401
 
 
-async def test_a_gateway_stops_although_a_task_of_its_own_misses_that(migrated_dsn: str) -> None:
-    """So it may be while the database is away."""
+async def test_a_gateway_stops_even_if_a_periodic_task_swallows_its_cancellation(migrated_dsn: str) -> None:
+    """This can happen while the database is unavailable."""
     begun = asyncio.Event()
 
-    class Deaf(Replica):
-        async def _look(self) -> None:
+    class Stubborn(Replica):
+        async def _poll(self) -> None:
             if begun.is_set():
                 return
             begun.set()
             with contextlib.suppress(asyncio.CancelledError):
                 await asyncio.sleep(3600)
 
-    async with asyncio.timeout(60), gateway(migrated_dsn, of=Deaf):
+    async with asyncio.timeout(60), gateway(migrated_dsn, of=Stubborn):
         await begun.wait()
 
 
-async def test_a_gateway_that_cannot_listen_leaves_no_connection(migrated_dsn: str) -> None:
+async def test_a_gateway_that_cannot_listen_closes_its_database_connections(migrated_dsn: str) -> None:
     conn = await asyncpg.connect(migrated_dsn)
     with (
         socket.create_server(("127.0.0.1", 0)) as taken,

@@ -1,4 +1,4 @@
-"""The internal API over HTTP: codes, bodies, waits, and what an engine may do wrong."""
+"""The internal API over HTTP: status codes, bodies, long polling and invalid requests."""
 
 import asyncio
 import io
@@ -34,22 +34,22 @@ async def engine(replica: Replica) -> AsyncIterator[Engine]:
         yield made
 
 
-async def test_without_a_token_all_routes_are_off_and_with_a_wrong_one_closed(
+async def test_routes_give_503_without_a_configured_token_and_401_for_a_wrong_one(
     migrated_dsn: str, replica: Replica
 ) -> None:
-    async with gateway(migrated_dsn, gateway_token=None) as off, Engine(off) as asks:
+    async with gateway(migrated_dsn, gateway_token=None) as off, Engine(off) as client:
         for method, path in ROUTES:
-            status, answer = await asks.ask(method, "/internal/v1" + path)
+            status, answer = await client.ask(method, "/internal/v1" + path)
             assert (status, answer["code"]) == (503, "internal_api_disabled")
-        assert (await asks.ask("GET", "/metrics"))[0] == 503
-        assert (await asks.ask("GET", "/healthz"))[0] == 200
+        assert (await client.ask("GET", "/metrics"))[0] == 503
+        assert (await client.ask("GET", "/healthz"))[0] == 200
     for token in (None, "wrong", "ängström"):
-        async with Engine(replica, token=token) as asks:
+        async with Engine(replica, token=token) as client:
             for method, path in ROUTES:
-                assert (await asks.ask(method, "/internal/v1" + path))[0] == 401
+                assert (await client.ask(method, "/internal/v1" + path))[0] == 401
 
 
-async def test_s91_twenty_creates_at_two_replicas_make_one_job(
+async def test_concurrent_creates_at_two_replicas_make_one_job(
     migrated_dsn: str, replica: Replica, engine: Engine
 ) -> None:
     body = {
@@ -62,13 +62,13 @@ async def test_s91_twenty_creates_at_two_replicas_make_one_job(
         )
     assert sorted(status for status, _ in answers) == [200] * 19 + [201]
     assert len({job["jobId"] for _, job in answers}) == 1
-    # S92: the same key with another spec: the first job, unchanged. Without a key the gateway makes the same one.
+    # The same key with another spec returns the first job unchanged. Without a key, the gateway derives the same one.
     del body["idempotencyKey"]
     status, job = await engine.ask("POST", "/internal/v1/jobs", json=body | {"spec": {"other": 1}, "priority": 9})
     assert (status, job["jobId"], job["priority"]) == (200, answers[0][1]["jobId"], 0)
 
 
-async def test_s96_waits(replica: Replica, engine: Engine) -> None:
+async def test_long_polling_validates_wait_and_drops_disconnected_clients(replica: Replica, engine: Engine) -> None:
     job = await engine.create()
     path = f"/internal/v1/jobs/{job['jobId']}"
     for wait in ("0", "0s", "1"):
@@ -84,13 +84,13 @@ async def test_s96_waits(replica: Replica, engine: Engine) -> None:
         while sum(map(len, waiting.values())) < 2:
             await asyncio.sleep(0.01)
         gone.cancel()
-        while sum(map(len, waiting.values())) > 1:  # who went away is not waited for
+        while sum(map(len, waiting.values())) > 1:  # the disconnected client's wait is removed
             await asyncio.sleep(0.01)
     await engine.ask("DELETE", path)
     assert (await long)[1]["state"] == "Cancelled" and not waiting
 
 
-async def test_bad_bodies(engine: Engine) -> None:
+async def test_malformed_and_oversized_bodies_are_refused(engine: Engine) -> None:
     bodies = (b"", b"{", b"[]", b"null", b'{"target": "CloudPool"}', b'"\xff"', b"[" * 100_000)
     for path in ("/internal/v1/jobs", f"/internal/v1/sessions/{uuid4()}/ops", "/v1/pair"):
         found, answer = await engine.ask("POST", path, data=io.BytesIO(b" " * (5 * 1024 * 1024)))
@@ -101,7 +101,7 @@ async def test_bad_bodies(engine: Engine) -> None:
             assert found == 400 and answer["code"] and answer["message"], (path, body[:40])
 
 
-async def test_bad_values(engine: Engine) -> None:
+async def test_invalid_field_values_are_refused(engine: Engine) -> None:
     good = {"target": "CloudPool", "orgId": "a", "jobType": "video.compile", "executionId": "e"}
     changes: tuple[dict[str, Any], ...] = (
         {"target": "Moon"}, {"orgId": ""}, {"orgId": 5}, {"jobType": None}, {"executionId": "x" * 201},
@@ -114,25 +114,25 @@ async def test_bad_values(engine: Engine) -> None:
         assert (status, answer["code"]) == (400, "invalid_request"), change
 
 
-async def test_what_may_be_left_out_may_be_null(engine: Engine) -> None:
-    must = {"target": "CloudPool", "orgId": "a", "jobType": "video.compile", "executionId": "e"}
-    optional = set(api.CreateJob.__struct_encode_fields__) - set(must)
-    status, job = await engine.ask("POST", "/internal/v1/jobs", json=must | dict.fromkeys(optional))
+async def test_optional_fields_may_be_null(engine: Engine) -> None:
+    required = {"target": "CloudPool", "orgId": "a", "jobType": "video.compile", "executionId": "e"}
+    optional = set(api.CreateJob.__struct_encode_fields__) - set(required)
+    status, job = await engine.ask("POST", "/internal/v1/jobs", json=required | dict.fromkeys(optional))
     assert status == 201, job
-    assert (await engine.ask("POST", "/internal/v1/jobs", json=must))[1]["jobId"] == job["jobId"]
+    assert (await engine.ask("POST", "/internal/v1/jobs", json=required))[1]["jobId"] == job["jobId"]
     nulls = {"limits": {"maxOutputBytes": None}, "requires": {"fontsetVersion": None}, "purpose": "another"}
-    assert (await engine.ask("POST", "/internal/v1/jobs", json=must | nulls))[0] == 201
-    # A null within a spec is the engine's own.
+    assert (await engine.ask("POST", "/internal/v1/jobs", json=required | nulls))[0] == 201
+    # A null inside a spec is the engine's data, and is allowed.
     spec = {"spec": {"a": None}, "iteration": None, "purpose": "a third"}
-    assert (await engine.ask("POST", "/internal/v1/jobs", json=must | spec))[0] == 201
+    assert (await engine.ask("POST", "/internal/v1/jobs", json=required | spec))[0] == 201
     nothing = {"op": "stat", "args": None, "opId": None, "timeoutSec": None}
     status, answer = await engine.ask("POST", f"/internal/v1/sessions/{uuid4()}/ops", json=nothing)
     assert (status, answer["code"]) == (404, "session_not_found")
-    for name in must:
-        assert (await engine.ask("POST", "/internal/v1/jobs", json=must | {name: None}))[0] == 400
+    for name in required:
+        assert (await engine.ask("POST", "/internal/v1/jobs", json=required | {name: None}))[0] == 400
 
 
-async def test_unknown_ids(engine: Engine) -> None:
+async def test_unknown_ids_give_404(engine: Engine) -> None:
     for job_id in (str(uuid4()), "x", "1"):
         for method in ("GET", "DELETE"):
             status, answer = await engine.ask(method, f"/internal/v1/jobs/{job_id}")
@@ -150,14 +150,14 @@ async def test_a_queued_job_is_cancelled_at_once_and_an_execution_ends_all_of_it
     assert (await engine.job(second))["state"] == "Cancelled"
 
 
-async def test_staging_numbers(engine: Engine) -> None:
+async def test_staging_numbers_count_up(engine: Engine) -> None:
     job = await engine.create()
     path = f"/internal/v1/jobs/{job['jobId']}/staging"
     assert [(await engine.ask("POST", path))[1] for _ in range(3)] == [{"n": 0}, {"n": 1}, {"n": 2}]
     assert (await engine.ask("POST", f"/internal/v1/jobs/{uuid4()}/staging"))[0] == 404
 
 
-async def test_scaling_tells_who_could_work(migrated_dsn: str) -> None:
+async def test_scaling_counts_the_runners_that_can_take_jobs(migrated_dsn: str) -> None:
     async with gateway(migrated_dsn, gateway_buffer_slots=3) as replica, Engine(replica) as engine:
         credential = await replica.exchange.devices.new_credential()
         await engine.create(target="CloudPool", jobType="remotion.workspace-session")
@@ -170,10 +170,10 @@ async def test_scaling_tells_who_could_work(migrated_dsn: str) -> None:
             for runner in (works, idle, drains):
                 await runner.say("ready", {"freeSlots": 2})
             await drains.say("drain", {"reason": "spot"})
-            for runner in (works, idle, drains):  # what was said before is known when this is answered
+            for runner in (works, idle, drains):  # the reply proves that the earlier messages were handled
                 await runner.say("heartbeat", {"freeSlots": 2, "running": []})
                 await runner.hear("heartbeat")
-            async with asyncio.timeout(30):  # a claim that finds nothing may be under way
+            async with asyncio.timeout(30):  # an empty claim may still be in flight
                 while (scaling := (await engine.ask("GET", "/internal/v1/scaling"))[1])["freeSlotsCloudPool"] != 2:
                     await asyncio.sleep(0.02)
         assert scaling == {
@@ -187,7 +187,7 @@ async def test_scaling_tells_who_could_work(migrated_dsn: str) -> None:
                 await asyncio.sleep(0.02)
 
 
-async def test_who_is_online(replica: Replica, engine: Engine) -> None:
+async def test_runners_are_filtered_by_organisation_and_job_type(replica: Replica, engine: Engine) -> None:
     device = await pair(replica, engine)
     async with connected(replica, device.auth()):
         for query, count in (
@@ -200,22 +200,22 @@ async def test_who_is_online(replica: Replica, engine: Engine) -> None:
 
 async def test_pairing_over_http(replica: Replica, engine: Engine) -> None:
     code = str(await replica.exchange.devices.new_code("acme", "d"))
-    for body, status, word in (
+    for body, status, error_code in (
         ({"code": code, "publicKey": "AAAA"}, 400, "invalid_key"),
         ({"code": "nonsense", "publicKey": "A" * 43}, 400, "invalid_code"),
         ({"code": code[:5] + "ZZZZ-ZZZZ", "publicKey": "A" * 43}, 403, "wrong"),
         ({"code": code, "publicKey": "A" * 43, "name": "mine", "os": "linux"}, 201, None),
     ):
         found, answer = await engine.ask("POST", "/v1/pair", json=body)
-        assert (found, answer.get("code")) == (status, word), body
+        assert (found, answer.get("code")) == (status, error_code), body
         assert code not in json.dumps(answer)
     assert (answer["orgId"], answer["name"]) == ("acme", "mine")
     other = {"code": code, "publicKey": "E" * 42 + "A"}
     statuses = [(await engine.ask("POST", "/v1/pair", json=other))[0] for _ in range(8)]
-    assert statuses[0] in (403, 429) and statuses[-1] == 429  # nobody can try codes in a hurry
+    assert statuses[0] in (403, 429) and statuses[-1] == 429  # the rate limit prevents guessing codes
 
 
-async def test_the_document_names_every_route(engine: Engine) -> None:
+async def test_the_openapi_document_lists_every_route(engine: Engine) -> None:
     status, found = await engine.ask("GET", "/openapi.json")
     assert status == 200 and found["openapi"].startswith("3.1")
     for method, path in ROUTES:

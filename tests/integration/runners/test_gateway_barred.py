@@ -1,4 +1,4 @@
-"""Who may not be connected any more is cut off at once by event, and by the look of the clock where one is lost."""
+"""Revoked runners and disabled organisations are disconnected by notification, or by polling if that is lost."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from rota.io.postgres.database import Database, Target
-from rota.runners.gateway.io.main import BARRED_S, Replica
+from rota.runners.gateway.io.main import REVOCATION_CHECK_S, Replica
 from tests.integration.runners.gateways import ACME, STILL, Device, Engine, Runner, connected, dialled, gateway, pair
 
 WAIT_S = 60.0
@@ -31,23 +31,25 @@ async def refused(replica: Replica, device: Device) -> int:
 
 
 async def taken(engine: Engine, runner: Runner, **job: object) -> dict[str, object]:
-    """A job that this runner has accepted."""
+    """Creates a job and has this runner accept it."""
     made = await engine.create(**job)
     await runner.take()
     return await engine.until(made, "Running")
 
 
-async def test_a_disabled_organisation_is_cut_off_at_once_and_comes_back(replica: Replica, engine: Engine) -> None:
+async def test_a_disabled_organisation_is_disconnected_at_once_and_can_be_enabled_again(
+    replica: Replica, engine: Engine
+) -> None:
     ours, other = await pair(replica, engine), await pair(replica, engine, org="other")
     async with connected(replica, ours.auth()) as runner, connected(replica, other.auth()) as stranger:
         job = await taken(engine, runner)
         queued = await engine.create()
         op = asyncio.create_task(engine.op(str(job["sessionId"]), "stat", {"path": "a"}))
         await runner.hear("op.request")
-        status, told = await engine.ask(
+        status, organisation = await engine.ask(
             "PUT", f"/internal/v1/organisations/{ACME}", json={"disabled": True, "reason": "unpaid"}
         )
-        assert (status, told["disabled"], told["reason"]) == (200, True, "unpaid")
+        assert (status, organisation["disabled"], organisation["reason"]) == (200, True, "unpaid")
         assert await runner.closed() == (4403, "this organisation may not use runners now")
         assert [(one["type"], one["payload"]["reason"]) for one in runner.seen[-2:]] == [
             ("cancel", "revoked"), ("bye", "this organisation may not use runners now"),
@@ -55,7 +57,7 @@ async def test_a_disabled_organisation_is_cut_off_at_once_and_comes_back(replica
         status, problem = await asyncio.wait_for(op, WAIT_S)
         assert (status, problem["code"]) == (410, "session_lost")
         assert (await engine.until(job, "Expired"))["error"]["class"] == "platform"
-        # What waits, waits; nothing new is taken; what is there already is still answered.
+        # Queued jobs stay queued and new jobs are refused, but an existing idempotency key still returns its job.
         assert (await engine.job(queued))["state"] == "Queued"
         body = {"target": "OrgRunner", "orgId": ACME, "jobType": "video.compile", "executionId": "new"}
         status, problem = await engine.ask("POST", "/internal/v1/jobs", json=body)
@@ -65,8 +67,8 @@ async def test_a_disabled_organisation_is_cut_off_at_once_and_comes_back(replica
         assert await refused(replica, ours) == 4403
         await stranger.say("heartbeat", {"freeSlots": 0, "running": []})
         await stranger.hear("heartbeat")
-    status, told = await engine.ask("PUT", f"/internal/v1/organisations/{ACME}", json={"disabled": False})
-    assert (status, told) == (200, {"orgId": ACME, "disabled": False})
+    status, organisation = await engine.ask("PUT", f"/internal/v1/organisations/{ACME}", json={"disabled": False})
+    assert (status, organisation) == (200, {"orgId": ACME, "disabled": False})
     async with connected(replica, ours.auth()) as runner:
         assign = await runner.take()
         assert assign["jobId"] == queued["jobId"]
@@ -74,7 +76,7 @@ async def test_a_disabled_organisation_is_cut_off_at_once_and_comes_back(replica
     assert events.count("organisation disabled") == events.count("organisation enabled") == 1
 
 
-async def test_the_pool_does_nothing_new_for_a_disabled_organisation(replica: Replica, engine: Engine) -> None:
+async def test_the_pool_starts_no_job_of_a_disabled_organisation(replica: Replica, engine: Engine) -> None:
     credential = await replica.exchange.devices.new_credential()
     auth = {"kind": "pool", "credential": credential, "workerName": "vm-1"}
     waits = await engine.create(target="CloudPool")
@@ -87,8 +89,8 @@ async def test_the_pool_does_nothing_new_for_a_disabled_organisation(replica: Re
         assert (await runner.accept())["jobId"] == waits["jobId"]
 
 
-async def test_the_look_of_the_clock_finds_what_no_event_told(replica: Replica, engine: Engine) -> None:
-    assert BARRED_S <= 60
+async def test_polling_finds_revocations_without_a_notification(replica: Replica, engine: Engine) -> None:
+    assert REVOCATION_CHECK_S <= 60
     device, other = await pair(replica, engine), await pair(replica, engine, org="other")
     credential = await replica.exchange.devices.new_credential()
     auth = {"kind": "pool", "credential": credential, "workerName": "vm-1"}
@@ -108,7 +110,7 @@ async def test_the_look_of_the_clock_finds_what_no_event_told(replica: Replica, 
         assert await pooled.closed() == (4401, "the pool's secret was replaced")
 
 
-async def test_a_gateway_that_listens_again_looks_at_once(replica: Replica, engine: Engine) -> None:
+async def test_a_gateway_checks_for_revocations_when_its_listener_reconnects(replica: Replica, engine: Engine) -> None:
     device = await pair(replica, engine)
     async with connected(replica, device.auth()) as runner:
         fetch = replica.exchange.devices.database.fetch
@@ -122,26 +124,26 @@ async def test_a_gateway_that_listens_again_looks_at_once(replica: Replica, engi
         assert (await runner.closed())[0] == 4401
 
 
-async def test_a_replaced_secret_cuts_off_who_came_with_it_at_once(replica: Replica) -> None:
+async def test_an_expired_secret_disconnects_its_runners_at_once(replica: Replica) -> None:
     devices = replica.exchange.devices
     old, new = await devices.new_credential(), await devices.new_credential()
     auths = [
         {"kind": "pool", "credential": one, "workerName": name} for one, name in ((old, "vm-1"), (new, "vm-2"))
     ]  # fmt: skip
     async with connected(replica, auths[0]) as first, connected(replica, auths[1]) as second:
-        await devices.new_credential(overlap_s=3600)  # both are good for another hour
+        await devices.new_credential(overlap_s=3600)  # both stay valid for another hour
         newest = await devices.new_credential(overlap_s=0)
         assert (await first.closed())[0] == (await second.closed())[0] == 4401
     async with connected(replica, {"kind": "pool", "credential": newest, "workerName": "vm-1"}):
         assert [row.event for row in await devices.audit(None)].count("pool credential made") == 4
 
 
-async def test_a_revoked_device_is_cut_off_on_the_replica_that_has_it(migrated_dsn: str) -> None:
+async def test_a_revocation_by_another_process_disconnects_the_device(migrated_dsn: str) -> None:
     async with gateway(migrated_dsn, pace=STILL) as one, Engine(one) as engine:
         device = await pair(one, engine)
         async with connected(one, device.auth()) as runner:
             job = await taken(engine, runner)
-            database = Database(Target(migrated_dsn))  # as rota runner revoke does, in a process of its own
+            database = Database(Target(migrated_dsn))  # a separate connection, as `rota runner revoke` uses
             try:
                 await type(one.exchange.devices)(database).revoke(device.device_id)
             finally:

@@ -1,4 +1,4 @@
-"""`rota gateway` as a process, and the commands by which an operator looks after devices."""
+"""`rota gateway` as a process, and the operator's commands for devices."""
 
 import asyncio
 import json
@@ -30,16 +30,16 @@ def environment(dsn: str, **more: str) -> dict[str, str]:
     return {**kept, "ROTA_DSN": dsn, **more}
 
 
-def rota(dsn: str, words: Sequence[str]) -> str:
-    """Runs a command in this process, and gives what it wrote."""
+def rota(dsn: str, args: Sequence[str]) -> str:
+    """Runs a command in this process and returns its output."""
     kept = {name: None for name in os.environ if name.startswith("ROTA_")}
-    ran = CliRunner().invoke(app, list(words), env={**kept, "ROTA_DSN": dsn})
+    ran = CliRunner().invoke(app, list(args), env={**kept, "ROTA_DSN": dsn})
     if ran.exception is not None:
         raise ran.exception
     return ran.output
 
 
-def test_a_gateway_says_where_it_is_and_ends_on_sigterm(migrated_dsn: str, tmp_path: Path) -> None:
+def test_a_gateway_writes_its_address_and_exits_on_sigterm(migrated_dsn: str, tmp_path: Path) -> None:
     where = tmp_path / "address"
     gateway = subprocess.Popen(
         [sys.executable, "-m", "rota.cli.main", "gateway", "--port", "0", "--address-file", str(where)],
@@ -59,7 +59,7 @@ def test_a_gateway_says_where_it_is_and_ends_on_sigterm(migrated_dsn: str, tmp_p
         gateway.wait()
 
 
-def test_what_a_gateway_needs_is_said_in_one_line() -> None:
+def test_missing_gateway_settings_are_named_in_the_error() -> None:
     for key in (None, "short", ", ,"):
         with pytest.raises(SettingsError, match="ROTA_GATEWAY_KEY") as caught:
             keys_of(Settings(gateway_key=key))
@@ -70,7 +70,7 @@ def test_what_a_gateway_needs_is_said_in_one_line() -> None:
     assert names_of(Settings(gateway_host="0.0.0.0", gateway_names="A.example., [::1]")) == {"a.example", "::1"}
 
 
-def test_an_operator_looks_after_devices(migrated_dsn: str) -> None:
+def test_device_commands_take_effect_and_are_audited(migrated_dsn: str) -> None:
     assert "No device" in rota(migrated_dsn, ["runner", "list"])
     code = rota(migrated_dsn, ["runner", "code", "--org", "acme", "--name", "Ada"]).strip()
     assert len(code) == 14 and code.count("-") == 2
@@ -93,35 +93,35 @@ def test_an_operator_looks_after_devices(migrated_dsn: str) -> None:
     ]  # fmt: skip
     assert audit[2]["detail"] == "unpaid"
     assert "pool credential made" in rota(migrated_dsn, ["runner", "audit"])
-    for words in (["revoke", "nobody"], ["rename", "nobody", "x"]):
+    for args in (["revoke", "nobody"], ["rename", "nobody", "x"]):
         with pytest.raises(DeviceNotFound, match="rota runner list"):
-            rota(migrated_dsn, ["runner", *words])
+            rota(migrated_dsn, ["runner", *args])
 
 
-def test_what_an_operator_does_is_told_as_json_too(migrated_dsn: str) -> None:
-    def told(*words: str) -> dict[str, Any]:
-        answer: dict[str, Any] = json.loads(rota(migrated_dsn, ["runner", *words, "--json"]))
+def test_device_commands_print_json(migrated_dsn: str) -> None:
+    def run_json(*args: str) -> dict[str, Any]:
+        answer: dict[str, Any] = json.loads(rota(migrated_dsn, ["runner", *args, "--json"]))
         return answer
 
-    made = told("code", "--org", "acme", "--name", "Ada", "--minutes", "2")
+    made = run_json("code", "--org", "acme", "--name", "Ada", "--minutes", "2")
     code = made.pop("code")
     assert made == {"org_id": "acme", "name": "Ada", "valid_s": 120.0}
     device = asyncio.run(_pair(migrated_dsn, code))
-    assert told("rename", device, "studio") == {"device_id": device, "name": "studio"}
-    assert told("disable", "acme") == {"org_id": "acme", "disabled": True}
-    assert told("enable", "acme") == {"org_id": "acme", "disabled": False, "was_disabled": True}
-    assert not told("enable", "acme")["was_disabled"]
-    assert told("revoke", device) == {"device_id": device, "revoked": True}
-    made = told("credential", "--overlap-minutes", "1")
+    assert run_json("rename", device, "studio") == {"device_id": device, "name": "studio"}
+    assert run_json("disable", "acme") == {"org_id": "acme", "disabled": True}
+    assert run_json("enable", "acme") == {"org_id": "acme", "disabled": False, "was_disabled": True}
+    assert not run_json("enable", "acme")["was_disabled"]
+    assert run_json("revoke", device) == {"device_id": device, "revoked": True}
+    made = run_json("credential", "--overlap-minutes", "1")
     assert made["credential"].startswith("rpool_") and made["overlap_s"] == 60
 
 
-def test_a_name_is_kept_whole_or_refused(migrated_dsn: str) -> None:
+def test_a_name_is_stored_in_full_or_refused(migrated_dsn: str) -> None:
     device = asyncio.run(_pair(migrated_dsn, rota(migrated_dsn, ["runner", "code", "--org", "acme"]).strip()))
-    assert rota(migrated_dsn, ["runner", "rename", device, "n" * 200]) == f"{device} is {'n' * 200} now\n"
+    assert rota(migrated_dsn, ["runner", "rename", device, "n" * 200]) == f"renamed {device} to {'n' * 200}\n"
     with pytest.raises(PairingError, match="1 to 200"):
         rota(migrated_dsn, ["runner", "rename", device, "n" * 201])
-    assert rota(migrated_dsn, ["runner", "audit", "--org", "nobody"]) == "Nothing has happened to nobody.\n"
+    assert rota(migrated_dsn, ["runner", "audit", "--org", "nobody"]) == "No audit events for nobody.\n"
 
 
 async def _pair(dsn: str, code: str) -> str:

@@ -1,7 +1,4 @@
-"""No credential reaches a runner, whatever an engine sends; what was refused is neither stored nor logged.
-
-Spec: runners, "Security invariants".
-"""
+"""A credential in an engine's request never reaches a runner, and is neither stored nor logged."""
 
 import asyncio
 import json
@@ -37,27 +34,27 @@ async def test_specs_and_ops_with_credentials_are_refused(
                     assert (status, problem["code"]) == (400, "credential_not_allowed"), spec
                     assert secret not in json.dumps(problem["message"].partition(" holds ")[2])
             job = await engine.create()
-            await runner.accept()  # this one, and none before it
+            await runner.accept()  # the first job offered is the clean one
             running = await engine.until(job, "Running")
             for secret in SECRETS:
                 args = {"argv": ["-i", "a.mp4", "-metadata", f"comment={secret}", "b.mp4"]}
                 status, problem = await engine.op(running["sessionId"], "ffmpeg", args)
                 assert (status, problem["code"]) == (400, "credential_not_allowed"), secret
-            asked = asyncio.create_task(
+            op_task = asyncio.create_task(
                 engine.op(running["sessionId"], "stage", {"url": SECRETS[-1], "path": "a.mp4", "maxBytes": 1})
             )
             request = await runner.hear("op.request")
             assert request["payload"]["op"] == "stage"
             assert [message["type"] for message in runner.seen] == ["welcome"]
-            asked.cancel()
+            op_task.cancel()
         stored = await replica.exchange.store.database.fetch("SELECT payload::text AS spec FROM rota.jobs")
         assert [json.loads(row["spec"]) for row in stored] == [{"mode": "Reencode"}]
-    said = caplog.text + "".join(capsys.readouterr())
-    assert "a credential was not sent to a runner" in said
-    assert not [secret for secret in SECRETS if secret in said]
+    output = caplog.text + "".join(capsys.readouterr())
+    assert "a credential was not sent to a runner" in output
+    assert not [secret for secret in SECRETS if secret in output]
 
 
-def test_all_secrets_of_a_program_are_looked_for() -> None:
+def test_all_of_a_programs_secrets_are_scanned_for() -> None:
     settings = Settings(
         dsn="postgresql://rota:p%40ss-word-of-rota@db/rota",
         gateway_key="a" * 32 + ", " + "b" * 32,

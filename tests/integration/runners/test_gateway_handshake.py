@@ -1,4 +1,4 @@
-"""How connections begin, and what is refused: each close code as the protocol gives it."""
+"""The handshake over a real WebSocket, and the close code for each kind of refusal."""
 
 import asyncio
 import json
@@ -30,24 +30,25 @@ async def device(replica: Replica) -> Device:
 
 
 async def refusal(replica: Replica, auth: dict[str, Any], **hello: Any) -> tuple[int, str, dict[str, Any]]:
-    """Code and reason of the close, and the bye before it."""
+    """Sends a hello and returns the close code, the close reason and the `bye` payload."""
     async with dialled(replica) as runner:
         await runner.hello(auth, **hello)
         code, reason = await runner.closed()
         return code, reason, next((m["payload"] for m in runner.seen if m["type"] == "bye"), {})
 
 
-async def test_s51_clocks_may_differ_by_two_minutes(replica: Replica, device: Device) -> None:
+async def test_clocks_may_differ_by_two_minutes(replica: Replica, device: Device) -> None:
     for ahead_s in (315_360_000, 121.5, -121.5):
         code, _, bye = await refusal(replica, device.auth(ahead_s=ahead_s))
-        assert code == 4401 and "clock" in bye["reason"] and bye["serverTime"]  # S52: it says why, and the time
+        # it includes the reason and the gateway's time
+        assert code == 4401 and "clock" in bye["reason"] and bye["serverTime"]
     for ts in ("2026-01-02T03:04:05", "2026-01-02T03:04:05+02:00", "yesterday", ""):
         assert (await refusal(replica, device.auth(ts=ts)))[0] == 4400
     async with connected(replica, device.auth(ahead_s=118)):
         pass
 
 
-async def test_a_hello_is_good_once_also_at_another_replica(
+async def test_a_hello_cannot_be_replayed_at_another_replica(
     migrated_dsn: str, replica: Replica, device: Device
 ) -> None:
     auth = device.auth()
@@ -57,7 +58,7 @@ async def test_a_hello_is_good_once_also_at_another_replica(
         assert (await refusal(other, auth))[0] == 4401
 
 
-async def test_what_a_device_cannot_prove(replica: Replica, device: Device) -> None:
+async def test_invalid_device_proofs_are_refused(replica: Replica, device: Device) -> None:
     for changes, code in (
         ({"deviceId": "00000000-0000-4000-8000-000000000000"}, 4401), ({"sig": b64(bytes(64))}, 4401),
         ({"sig": "short"}, 4400), ({"nonce": b64(b"short")}, 4400), ({"kind": "letter"}, 4400),
@@ -67,7 +68,7 @@ async def test_what_a_device_cannot_prove(replica: Replica, device: Device) -> N
     assert (await refusal(replica, device.auth(host="elsewhere.example")))[0] == 4401
 
 
-async def test_a_rotated_key_overlaps_with_the_one_before(replica: Replica, device: Device) -> None:
+async def test_the_previous_key_is_valid_during_the_overlap(replica: Replica, device: Device) -> None:
     old = device.key
     next_device = Device(device.device_id, Ed25519PrivateKey.generate())
     public = next_device.key.public_key().public_bytes_raw()
@@ -79,14 +80,14 @@ async def test_a_rotated_key_overlaps_with_the_one_before(replica: Replica, devi
     assert (await refusal(replica, next_device.auth()))[0] == 4401
 
 
-async def test_versions(replica: Replica, device: Device) -> None:
+async def test_the_protocol_version_is_negotiated(replica: Replica, device: Device) -> None:
     code, _, bye = await refusal(replica, device.auth(), protocolVersion="2.0")
     assert code == 4400 and "1.0" in bye["reason"]
     async with connected(replica, device.auth(), protocolVersion="1.7") as runner:
         assert runner.seen[0]["payload"]["protocolVersion"] == "1.0"
 
 
-async def test_an_old_agent_is_told_and_gets_no_jobs(migrated_dsn: str) -> None:
+async def test_an_outdated_agent_learns_the_minimum_version_and_gets_no_jobs(migrated_dsn: str) -> None:
     async with gateway(migrated_dsn, gateway_min_agent="1.1") as replica, Engine(replica) as engine:
         device = await pair(replica, engine)
         async with connected(replica, device.auth()) as runner:
@@ -100,7 +101,7 @@ async def test_an_old_agent_is_told_and_gets_no_jobs(migrated_dsn: str) -> None:
             assert (await runner.take())["jobId"] == job["jobId"]
 
 
-async def test_s55_nothing_but_a_hello_may_come_first(replica: Replica) -> None:
+async def test_the_first_frame_must_be_a_valid_hello(replica: Replica) -> None:
     frames: tuple[str | bytes, ...] = (
         json.dumps({"v": 1, "type": "ready", "id": "1", "payload": {"freeSlots": 1}}),
         json.dumps({"v": 2, "type": "hello", "id": "1", "payload": {}}),
@@ -114,19 +115,19 @@ async def test_s55_nothing_but_a_hello_may_come_first(replica: Replica) -> None:
             assert (await runner.closed())[0] == 4400, frame
 
 
-async def test_s55_after_the_welcome_what_is_unknown_is_ignored(replica: Replica, device: Device) -> None:
+async def test_unknown_and_invalid_frames_are_ignored_after_the_welcome(replica: Replica, device: Device) -> None:
     async with connected(replica, device.auth()) as runner:
         await runner.say("novelty", {"x": 1})
         await runner.socket.send(b"\x00")
         await runner.say("ready", {"freeSlots": -1})
         await runner.say("heartbeat", {"freeSlots": 1, "running": [], "later": True}, extra=1)
         assert (await runner.hear("heartbeat"))["payload"]["leases"] == []
-        await runner.say("hello", {})  # no good: ignored, as a hello that is good is not
+        await runner.say("hello", {})  # an invalid hello is ignored, but a second valid one closes the connection
         await runner.hello(device.auth())
         assert (await runner.closed())[0] == 4400
 
 
-async def test_s54_what_proves_nothing_is_answered_with_a_cancel(replica: Replica, device: Device) -> None:
+async def test_a_message_with_an_invalid_token_is_answered_with_a_cancel(replica: Replica, device: Device) -> None:
     async with connected(replica, device.auth()) as runner:
         payload = {"leaseEpoch": 1, "jobToken": "FIXTURE.job.token", "outcome": "succeeded"}
         await runner.say("complete", payload, jobId=JOB)
@@ -134,7 +135,7 @@ async def test_s54_what_proves_nothing_is_answered_with_a_cancel(replica: Replic
         assert (cancel["jobId"], cancel["payload"]["reason"]) == (JOB, "lease_lost")
 
 
-async def test_s48_sizes(replica: Replica, device: Device) -> None:
+async def test_size_limits_for_payloads_and_frames(replica: Replica, device: Device) -> None:
     async with connected(replica, device.auth()) as runner:
         base = {"freeSlots": 1, "running": [], "pad": ""}
         pad = 4 * 1024 * 1024 - len(json.dumps(base, separators=(",", ":")))
@@ -143,10 +144,10 @@ async def test_s48_sizes(replica: Replica, device: Device) -> None:
             payload = json.dumps(base | {"pad": "x" * size}, separators=(",", ":"))
             await runner.socket.send(f'{{"v":1,"type":"heartbeat","id":"1","payload":{payload}}}')
 
-        await send(pad + 1)  # refused, and nothing else happens
+        await send(pad + 1)  # ignored; the connection stays open
         await send(pad)
         await runner.hear("heartbeat")
-        await runner.socket.send(["x" * 1024 * 1024] * 5)  # also in many frames
+        await runner.socket.send(["x" * 1024 * 1024] * 5)  # the limit also applies to a fragmented message
         assert (await runner.closed())[0] == 1009
 
 
@@ -155,7 +156,7 @@ async def test_the_newest_connection_wins(replica: Replica, device: Device) -> N
         assert (await first.closed())[0] == 4409
 
 
-async def test_who_does_not_offer_the_subprotocol_or_dials_another_name_gets_no_socket(replica: Replica) -> None:
+async def test_a_missing_subprotocol_or_unknown_host_is_refused_before_the_upgrade(replica: Replica) -> None:
     for options, status in (({"subprotocols": None}, 400), ({"name": "evil.example"}, 421)):
         with pytest.raises(InvalidStatus) as caught:
             async with dialled(replica, **options):
@@ -163,8 +164,10 @@ async def test_who_does_not_offer_the_subprotocol_or_dials_another_name_gets_no_
         assert caught.value.response.status_code == status
 
 
-async def test_no_more_are_let_in_than_files_may_be_open(migrated_dsn: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "limit", lambda: 2)  # half of them are for others
+async def test_connections_are_limited_by_the_open_file_limit(
+    migrated_dsn: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(server, "limit", lambda: 2)  # half are reserved for other uses
     async with gateway(migrated_dsn) as replica, dialled(replica) as first:
         with pytest.raises(InvalidStatus) as caught:
             async with dialled(replica):
@@ -174,7 +177,7 @@ async def test_no_more_are_let_in_than_files_may_be_open(migrated_dsn: str, monk
         assert (await first.closed())[0] == 4401
 
 
-async def test_a_storm_is_let_in_by_and_by(migrated_dsn: str) -> None:
+async def test_hellos_over_the_rate_limit_get_increasing_retry_delays(migrated_dsn: str) -> None:
     async with gateway(migrated_dsn, gateway_hellos_per_s=1) as replica, Engine(replica) as engine:
         device = await pair(replica, engine)
         async with connected(replica, device.auth()):
@@ -182,13 +185,13 @@ async def test_a_storm_is_let_in_by_and_by(migrated_dsn: str) -> None:
             for _ in range(3):
                 async with dialled(replica) as runner:
                     await runner.hello({"kind": "pool", "credential": "anything", "workerName": "w"})
-                    code, _ = await runner.closed()  # before what its hello shows is looked at
+                    code, _ = await runner.closed()  # refused before the credential is checked
                     assert code == 4429
                     hints += [m["payload"]["retryAfterSec"] for m in runner.seen if m["type"] == "bye"]
             assert len(hints) == 3 and hints[0] >= 1 and hints == sorted(hints)
 
 
-async def test_goodbye_of_a_gateway_that_ends(migrated_dsn: str) -> None:
+async def test_a_stopping_gateway_sends_drain_and_closes_with_1001(migrated_dsn: str) -> None:
     async with gateway(migrated_dsn) as replica:
         async with Engine(replica) as engine:
             device = await pair(replica, engine)
@@ -200,7 +203,7 @@ async def test_goodbye_of_a_gateway_that_ends(migrated_dsn: str) -> None:
             await stopping
 
 
-async def test_i10_no_secret_is_logged(
+async def test_no_secret_is_logged(
     migrated_dsn: str, caplog: pytest.LogCaptureFixture, capsys: pytest.CaptureFixture[str]
 ) -> None:
     caplog.set_level(logging.DEBUG)
@@ -215,10 +218,10 @@ async def test_i10_no_secret_is_logged(
         async with dialled(replica) as pool:
             await pool.hello({"kind": "pool", "credential": credential + "x", "workerName": "w"})
             await pool.closed()
-    said = caplog.text + "".join(capsys.readouterr())
-    assert "runner connected" in said and "runner refused" in said
+    output = caplog.text + "".join(capsys.readouterr())
+    assert "runner connected" in output and "runner refused" in output
     for secret in (auth["sig"], auth["nonce"], assign["payload"]["jobToken"], credential, "canary"):
-        assert secret not in said
+        assert secret not in output
 
 
 async def _garbage(runner: Runner, assign: dict[str, Any]) -> None:

@@ -1,7 +1,8 @@
-"""The served OpenAPI document against the gateway that serves it: requests that fit it and requests that do not.
+"""Checks the gateway against its own OpenAPI document with Schemathesis.
 
-`schemathesis` makes them, each operation alone and in chains, and looks at what comes back: no 5xx that is not told of,
-answers as in the document, what is wrong refused and what is right taken. The same requests come in each run.
+Schemathesis generates valid and invalid requests, for single operations and for sequences. It checks that there is no
+undocumented 5xx, that responses match the document, and that exactly the valid requests are accepted. Generation is
+deterministic.
 """
 
 import asyncio
@@ -17,13 +18,13 @@ from rota.runners.gateway.io import device_api
 from tests.integration.runners.gateways import TOKEN, WAIT_S, Engine, Runner, connected, gateway, pair
 
 EXAMPLES = 5
-"""Requests of each operation and phase, beside those at the borders of what the document allows."""
-OFF = "use_after_free"
-"""To delete a job is to cancel it, and one that was cancelled can be read: the protocol says so."""
+"""The random requests per operation and phase, in addition to the boundary cases."""
+EXCLUDED_CHECK = "use_after_free"
+"""This check does not apply: DELETE cancels a job, and a cancelled job can still be read."""
 
 CONFIG = """
 [generation]
-# PostgreSQL stores none, and JSON Schema cannot say so of all that is within a spec.
+# PostgreSQL cannot store NUL, and JSON Schema cannot express that for everything inside a spec.
 allow-x00 = false
 
 [[operations]]
@@ -36,16 +37,16 @@ parameters = {{ "path.id" = "{judged}" }}
 """
 
 
-async def beats(runner: Runner, assigns: dict[str, dict[str, Any]]) -> None:
-    """It lives, and so do its jobs, however long the checks take."""
+async def send_heartbeats(runner: Runner, assigns: dict[str, dict[str, Any]]) -> None:
+    """Keeps the runner and its leases alive while the checks run."""
     while True:
         held = [{"jobId": job_id, "leaseEpoch": one["payload"]["leaseEpoch"]} for job_id, one in assigns.items()]
         await runner.say("heartbeat", {"freeSlots": 0, "running": held})
         await asyncio.sleep(5)
 
 
-async def answers(runner: Runner, assigns: dict[str, dict[str, Any]]) -> None:
-    """A runner that refuses each op that it is asked for."""
+async def refuse_ops(runner: Runner, assigns: dict[str, dict[str, Any]]) -> None:
+    """Answers every op with an error."""
     while True:
         request = json.loads(await runner.socket.recv())
         if request["type"] != "op.request":
@@ -56,10 +57,10 @@ async def answers(runner: Runner, assigns: dict[str, dict[str, Any]]) -> None:
         await runner.of_job("op.response", assign, request["sessionId"], opId=op_id, ok=False, error=error)
 
 
-async def test_the_document_and_the_gateway_are_of_one_mind(
+async def test_the_gateway_conforms_to_its_openapi_document(
     migrated_dsn: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(api, "WAIT_S_MAX", 0)  # whoever waits for a job that nobody does would wait for a minute
+    monkeypatch.setattr(api, "WAIT_S_MAX", 0)  # a long poll for a job that never runs would take a minute
     monkeypatch.setattr(device_api, "PAIRS_PER_S", 1e6)
     monkeypatch.setattr(device_api, "ROTATIONS_PER_S", 1e6)
     async with gateway(migrated_dsn) as replica, Engine(replica) as engine:
@@ -72,22 +73,23 @@ async def test_the_document_and_the_gateway_are_of_one_mind(
             await engine.until(judged, "Running")
             config = tmp_path / "schemathesis.toml"
             config.write_text(CONFIG.format(session=running["sessionId"], judged=judged["jobId"]))
-            living = [asyncio.create_task(work(runner, assigns)) for work in (beats, answers)]
+            runner_tasks = [asyncio.create_task(work(runner, assigns)) for work in (send_heartbeats, refuse_ops)]
             checking = await asyncio.create_subprocess_exec(
                 sys.executable, "-m", "schemathesis.cli", "--config-file", str(config), "run",
                 engine.base + "/openapi.json", "--header", f"Authorization: Bearer {TOKEN}", "--checks", "all",
-                "--exclude-checks", OFF, "--max-examples", str(EXAMPLES), "--generation-deterministic", "--no-color",
+                "--exclude-checks", EXCLUDED_CHECK, "--max-examples", str(EXAMPLES),
+                "--generation-deterministic", "--no-color",
                 stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT, cwd=tmp_path,
             )  # fmt: skip
             try:
-                said, _ = await asyncio.wait_for(checking.communicate(), 8 * WAIT_S)
+                output, _ = await asyncio.wait_for(checking.communicate(), 8 * WAIT_S)
             finally:
                 if checking.returncode is None:
                     checking.kill()
                     await checking.wait()
-                for task in living:
+                for task in runner_tasks:
                     task.cancel()
-                await asyncio.wait(living)
-            report = said.decode()
+                await asyncio.wait(runner_tasks)
+            report = output.decode()
             assert checking.returncode == 0, report
             assert "Tested: 13" in report and "Missing test data" not in report, report

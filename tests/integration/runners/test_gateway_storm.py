@@ -1,5 +1,7 @@
-"""Some hundred runners on one gateway: what they cost it, and that a storm takes no lease from them. The bench does the
-same with thousands."""
+"""Hundreds of runners on one gateway: their cost, and that a reconnect storm loses no lease.
+
+The benchmark in bench/runners does the same with thousands.
+"""
 
 import asyncio
 import time
@@ -21,14 +23,14 @@ from tests.integration.runners.gateways import WAIT_S, gateway
 RUNNERS = 300
 JOBS = 60
 MEMORY_KIB_MAX = 150.0
-"""An idle runner takes about 35. Two contexts of a compressor alone would take it past this."""
+"""An idle runner uses about 35 KiB. Two compression contexts alone would exceed this limit."""
 RENEWALS_MAX = 12
-"""Statements for the heartbeats of all that hold a job, sent at the same moment: two or three, and some to spare."""
+"""The most statements for simultaneous heartbeats of all runners. Two or three are typical."""
 REFUSED = 100
 
 
-class Full(RateLimiter):
-    """Has no room for the first hundred, whatever the time is."""
+class RefusingLimiter(RateLimiter):
+    """Refuses the first `REFUSED` hellos, regardless of the time."""
 
     refused = 0
 
@@ -39,103 +41,103 @@ class Full(RateLimiter):
 
 @asynccontextmanager
 async def crowd(port: int, secrets: tuple[str, str]) -> AsyncIterator[Crowd]:
-    """The runners, in this loop. They beat when they are told to, unless a test takes very long."""
+    """Runs the runners on this event loop. Unless a test is very slow, they send heartbeats only on request."""
     credential, key = secrets
-    made = Crowd(Told(port, 0, RUNNERS, key, credential, beat_s=storm.BEAT_S), Random(1))
-    made.come(0.5)
+    fleet = Crowd(Told(port, 0, RUNNERS, key, credential, beat_s=storm.BEAT_S), Random(1))
+    fleet.come(0.5)
     try:
-        await until(lambda: made.facts.connected == RUNNERS, made)
-        yield made
+        await until(lambda: fleet.facts.connected == RUNNERS, fleet)
+        yield fleet
     finally:
-        await made.stop()
+        await fleet.stop()
 
 
-async def until(good: Callable[[], bool], made: Crowd) -> None:
-    """Waits until something is so, and tells what is instead if it never is."""
+async def until(condition: Callable[[], bool], fleet: Crowd) -> None:
+    """Waits for a condition, and reports the runners' counters on a timeout."""
     try:
         async with asyncio.timeout(2 * WAIT_S):
-            while not good():
+            while not condition():
                 await asyncio.sleep(0.02)
     except TimeoutError:
-        raise AssertionError(f"it did not come to pass: {made.facts}") from None
+        raise AssertionError(f"timed out: {fleet.facts}") from None
 
 
-async def back(made: Crowd) -> None:
-    """Waits until all were welcomed once more."""
-    await until(lambda: made.facts.welcomes >= 2 * RUNNERS and made.facts.connected == RUNNERS, made)
+async def all_reconnected(fleet: Crowd) -> None:
+    """Waits until every runner has reconnected."""
+    await until(lambda: fleet.facts.welcomes >= 2 * RUNNERS and fleet.facts.connected == RUNNERS, fleet)
 
 
-async def deal(port: int, made: Crowd) -> None:
-    """Gives jobs to some of them."""
+async def assign_jobs(port: int, fleet: Crowd) -> None:
+    """Creates jobs and waits until runners hold them."""
     await storm.create(port, JOBS)
-    await until(lambda: made.facts.held == JOBS, made)
+    await until(lambda: fleet.facts.held == JOBS, fleet)
 
 
-async def lost(dsn: str, made: Crowd) -> tuple[int, int]:
-    """Leases that the runners and the database know to be lost."""
-    return made.facts.lost, await storm.lost_in_database(dsn, JOBS)
+async def lost(dsn: str, fleet: Crowd) -> tuple[int, int]:
+    """Returns the number of lost leases according to the runners and according to the database."""
+    return fleet.facts.lost, await storm.lost_in_database(dsn, JOBS)
 
 
 @pytest.mark.timeout(180)
-async def test_all_lines_cut_at_once_cost_no_lease_and_few_statements(
+async def test_a_reconnect_storm_loses_no_lease_and_needs_few_statements(
     migrated_dsn: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    asked: Counter[str] = Counter()
+    statements: Counter[str] = Counter()
     fetch = Database.fetch
 
     async def counted(self: Database, text: str, *args: Any, **options: Any) -> list[Any]:
-        asked[text.partition("\n")[0]] += 1
+        statements[text.partition("\n")[0]] += 1
         return await fetch(self, text, *args, **options)
 
     secrets = await storm.prepare(migrated_dsn, RUNNERS)
     async with (
         gateway(migrated_dsn, gateway_token=storm.TOKEN) as replica,
-        crowd(replica.server.serving.port, secrets) as made,
+        crowd(replica.server.serving.port, secrets) as fleet,
     ):
         monkeypatch.setattr(Database, "fetch", counted)
-        await deal(replica.server.serving.port, made)
+        await assign_jobs(replica.server.serving.port, fleet)
         links = replica.exchange.gateway.registry.links
-        await until(lambda: not any(link.claiming for link in links.values()), made)  # some asked in vain
-        made.facts.answered = 0
-        asked.clear()
-        for runner in made.runners:
+        await until(lambda: not any(link.claiming for link in links.values()), fleet)  # wait for the empty claims
+        fleet.facts.answered = 0
+        statements.clear()
+        for runner in fleet.runners:
             runner.beat()
-        await until(lambda: made.facts.answered >= RUNNERS, made)
-        renewals = sum(count for text, count in asked.items() if text.startswith("-- Extends the leases"))
-        assert 1 <= renewals <= RENEWALS_MAX, asked
-        asked.clear()
+        await until(lambda: fleet.facts.answered >= RUNNERS, fleet)
+        renewals = sum(count for text, count in statements.items() if text.startswith("-- Renews the leases"))
+        assert 1 <= renewals <= RENEWALS_MAX, statements
+        statements.clear()
         begun = time.monotonic()
-        replica.exchange.gateway._admission._ramp = Full(1.0)
-        made.cut()
-        await back(made)
-        assert made.facts.refused == REFUSED
-        # Who holds a job that this gateway knows does not stand in line with the others.
-        assert made.facts.refused_holding == 0
-        assert await lost(migrated_dsn, made) == (0, 0)
-        # There are two sorts of runners, and of each sort one asks for all, once a second at most.
-        claims = sum(count for text, count in asked.items() if text.startswith("-- Takes the next jobs"))
-        assert claims <= RUNNERS // 3 + 4 * (time.monotonic() - begun), asked
+        replica.exchange.gateway._admission._idle_limiter = RefusingLimiter(1.0)
+        fleet.cut()
+        await all_reconnected(fleet)
+        assert fleet.facts.refused == REFUSED
+        # Runners with a job that this gateway knows bypass the rate limit.
+        assert fleet.facts.refused_holding == 0
+        assert await lost(migrated_dsn, fleet) == (0, 0)
+        # There are two groups of equivalent runners, and each group claims at most once per second.
+        claims = sum(count for text, count in statements.items() if text.startswith("-- Leases the next jobs"))
+        assert claims <= RUNNERS // 3 + 4 * (time.monotonic() - begun), statements
 
 
 @pytest.mark.timeout(180)
-async def test_a_gateway_that_is_killed_loses_no_lease_and_each_runner_takes_little_memory(dsn: str) -> None:
+async def test_killing_a_gateway_loses_no_lease_and_runners_use_little_memory(dsn: str) -> None:
     secrets = await storm.prepare(dsn, RUNNERS)
     async with (
         child("gateway", {"dsn": dsn, "instance": "first"}) as first,
         child("gateway", {"dsn": dsn, "instance": "second"}) as second,
     ):
         before = await first.ask("memory")
-        async with crowd(first.says["port"], secrets) as made:
+        async with crowd(first.says["port"], secrets) as fleet:
             assert await memory_kib(first, before) < MEMORY_KIB_MAX
-            await deal(first.says["port"], made)
-            made.told.port = second.says["port"]  # as a balancer would
+            await assign_jobs(first.says["port"], fleet)
+            fleet.told.port = second.says["port"]  # as a load balancer would
             await first.kill()
-            await back(made)
-            assert await lost(dsn, made) == (0, 0)
+            await all_reconnected(fleet)
+            assert await lost(dsn, fleet) == (0, 0)
             assert (await second.ask())["connected"] == RUNNERS
 
 
 async def memory_kib(server: Child, before: dict[str, Any]) -> float:
-    """What each runner takes of a gateway's process."""
+    """Returns the gateway's memory use per runner."""
     taken: float = (await server.ask("memory"))["rss_bytes"] - before["rss_bytes"]
     return taken / RUNNERS / 1024

@@ -1,5 +1,4 @@
-"""Gateways that end TLS themselves, with certificates of an authority of their own: runners, engines, operators and
-other replicas reach them."""
+"""Gateways that terminate TLS themselves, with certificates from a private authority."""
 
 import asyncio
 from pathlib import Path
@@ -17,7 +16,9 @@ from tests.integration.certificates import make_authority
 from tests.integration.runners.gateways import TOKEN, Engine, connected, gateway, pair
 
 
-async def test_all_who_reach_a_gateway_trust_the_authority_that_is_set(migrated_dsn: str, tmp_path: Path) -> None:
+async def test_runners_engines_operators_and_replicas_trust_the_configured_authority(
+    migrated_dsn: str, tmp_path: Path
+) -> None:
     make_authority(tmp_path)
     ca, tls = str(tmp_path / "ca.pem"), trusted(str(tmp_path / "ca.pem"))
     files: dict[str, Any] = {
@@ -35,9 +36,9 @@ async def test_all_who_reach_a_gateway_trust_the_authority_that_is_set(migrated_
         async with connected(here, device.auth(), tls=tls) as runner:
             assign = await runner.take()
             session = (await engine.until(job, "Running"))["sessionId"]
-            passed_on = asyncio.create_task(elsewhere.op(session, "stat", {"path": "a"}))
+            forwarded = asyncio.create_task(elsewhere.op(session, "stat", {"path": "a"}))
             await runner.answer(assign, {"exists": False, "bytes": 0})
-            assert (await passed_on)[0] == 200
+            assert (await forwarded)[0] == 200
         settings = Settings(dsn=migrated_dsn, gateway_token=TOKEN, gateway_ca=ca)
         database = Database(Target(migrated_dsn))
         await database.start()
@@ -52,7 +53,7 @@ async def test_all_who_reach_a_gateway_trust_the_authority_that_is_set(migrated_
             await client.close()
 
 
-async def test_an_authority_that_cannot_be_read_is_named(tmp_path: Path) -> None:
+async def test_an_unreadable_ca_file_is_named_in_the_error(tmp_path: Path) -> None:
     (tmp_path / "ca.pem").write_text("no certificate")
     for name in ("ca.pem", "none.pem"):
         with pytest.raises(SettingsError, match="gateway_ca = "):

@@ -1,4 +1,4 @@
-"""Whoever waits for a runner job is woken by what happens, on whatever replica it happens, and not by a look."""
+"""Long polls for a runner job are woken by notifications from any replica, without polling the database."""
 
 import asyncio
 import time
@@ -14,8 +14,8 @@ from tests.integration.runners.gateways import STILL, WAIT_S, Engine, connected,
 
 
 @pytest.fixture(autouse=True)
-def _no_looks(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(waiters, "LOOK_S", 3600.0)
+def _no_polling(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(waiters, "POLL_S", 3600.0)
 
 
 @pytest.fixture
@@ -25,7 +25,7 @@ async def replicas(migrated_dsn: str) -> AsyncIterator[tuple[Replica, Replica]]:
 
 
 async def waiting(replica: Replica, engine: Engine, job: dict[str, Any], **query: str) -> "asyncio.Task[Any]":
-    """A read that waits for a minute, and does so when this returns."""
+    """Starts a 60-second long poll, and returns its task once the gateway has registered it."""
     path = f"/internal/v1/jobs/{job['jobId']}"
     task = asyncio.create_task(engine.ask("GET", path, params={"wait": "60s"} | query))
     async with asyncio.timeout(WAIT_S):
@@ -34,7 +34,7 @@ async def waiting(replica: Replica, engine: Engine, job: dict[str, Any], **query
     return task
 
 
-async def test_an_end_on_another_replica_ends_a_wait(replicas: tuple[Replica, Replica]) -> None:
+async def test_a_state_change_on_another_replica_wakes_a_wait(replicas: tuple[Replica, Replica]) -> None:
     one, two = replicas
     async with Engine(one) as engine, Engine(two) as other:
         device = await pair(one, engine)
@@ -47,22 +47,22 @@ async def test_an_end_on_another_replica_ends_a_wait(replicas: tuple[Replica, Re
             ended = await waiting(two, other, job)
             await runner.of_job("complete", assign, outcome="succeeded")
             assert (await asyncio.wait_for(ended, WAIT_S))[1]["state"] == "Succeeded"
-        # What has happened already is not waited for, and neither is a start that cannot come any more.
+        # For an ended job, both kinds of wait return at once.
         for query in ({}, {"until": "running"}):
             path, params = f"/internal/v1/jobs/{job['jobId']}", {"wait": "60s"} | query
             assert (await asyncio.wait_for(other.ask("GET", path, params=params), WAIT_S))[1]["state"] == "Succeeded"
 
 
-async def test_a_cancel_ends_a_wait_for_a_runner(replicas: tuple[Replica, Replica]) -> None:
+async def test_a_cancel_wakes_a_wait_for_running(replicas: tuple[Replica, Replica]) -> None:
     one, two = replicas
     async with Engine(one) as engine, Engine(two) as other:
         job = await engine.create()
-        asked = await waiting(one, engine, job, until="running")
+        wait_task = await waiting(one, engine, job, until="running")
         assert (await other.ask("DELETE", f"/internal/v1/jobs/{job['jobId']}"))[0] == 200
-        assert (await asyncio.wait_for(asked, WAIT_S))[1]["state"] == "Cancelled"
+        assert (await asyncio.wait_for(wait_task, WAIT_S))[1]["state"] == "Cancelled"
 
 
-async def test_a_window_that_ends_is_a_normal_answer_and_words_are_checked(replicas: tuple[Replica, Replica]) -> None:
+async def test_an_expired_wait_returns_the_job_and_until_is_validated(replicas: tuple[Replica, Replica]) -> None:
     one, _ = replicas
     async with Engine(one) as engine:
         job = await engine.create()
@@ -79,13 +79,13 @@ async def test_a_refused_output_fails_the_job_with_class_runner(replicas: tuple[
         device = await pair(one, engine)
         job = await engine.create(spec={"requested": {"durationSec": 60}})
         verdict = f"/internal/v1/jobs/{job['jobId']}/verdict"
-        assert (await engine.ask("POST", verdict, json={}))[0] == 409  # nobody has worked on it yet
+        assert (await engine.ask("POST", verdict, json={}))[0] == 409  # the job has not started
         async with connected(one, device.auth()) as runner:
             await runner.take()
             running = await engine.until(job, "Running")
             op = asyncio.create_task(engine.op(running["sessionId"], "stat", {"path": "a"}))
             await runner.hear("op.request")
-            # On the other replica, as a balancer has it: the one with the runner hears of it.
+            # Send it to the other replica, as a load balancer might. The runner's replica is notified.
             status, failed = await other.ask(
                 "POST", verdict, json={"message": "The output lasts 3 s, and 60 were asked."}
             )
@@ -96,8 +96,8 @@ async def test_a_refused_output_fails_the_job_with_class_runner(replicas: tuple[
             }  # fmt: skip
             assert (await runner.hear("cancel"))["payload"]["reason"] == "execution_ended"
             assert (await asyncio.wait_for(op, WAIT_S))[0] == 410
-            assert (await engine.op(running["sessionId"], "close"))[0] == 410  # it can succeed no more
-            # Said again, because its answer was lost.
+            assert (await engine.op(running["sessionId"], "close"))[0] == 410  # closing cannot make it succeed
+            # The verdict can be repeated, in case the response was lost.
             assert (await engine.ask("POST", verdict, json={}))[0] == 200
         fetch = one.exchange.store.database.fetch
         await UsageRecorder(one.exchange.store.database).record()

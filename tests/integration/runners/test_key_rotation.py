@@ -1,4 +1,4 @@
-"""A paired device gets a new key by itself, and is never without one that its gateway knows."""
+"""A paired device rotates its key, and always has a key that the gateway accepts."""
 
 import asyncio
 import base64
@@ -35,13 +35,13 @@ async def replica(migrated_dsn: str) -> AsyncIterator[Replica]:
 
 @pytest.fixture
 async def paired(replica: Replica, tmp_path: Path) -> Identity:
-    """A device whose key is kept in `tmp_path`."""
+    """Pairs a device whose key is stored in `tmp_path`."""
     code = str(await replica.exchange.devices.new_code(ACME, "d"))
     at = parse_gateway(f"ws://127.0.0.1:{replica.server.serving.port}")
     return await pairing.pair(at, code, tmp_path, name="d", os="linux", arch="amd64", tls=trusted(None))
 
 
-def kept(folder: Path, name: str = "device.json") -> Identity:
+def stored_identity(folder: Path, name: str = "device.json") -> Identity:
     found = read_identity(folder, name=name)
     assert found is not None
     return found
@@ -52,7 +52,7 @@ async def rotate(replica: Replica, folder: Path, **options: Any) -> None:
     await pairing.rotate(at, folder, tls=trusted(None), **options)
 
 
-async def lets_in(replica: Replica, identity: Identity) -> bool:
+async def is_accepted(replica: Replica, identity: Identity) -> bool:
     async with dialled(replica) as runner:
         await runner.hello(Device(identity.device_id, identity.key).auth())
         try:
@@ -62,22 +62,20 @@ async def lets_in(replica: Replica, identity: Identity) -> bool:
         return True
 
 
-async def test_a_person_rotates_the_key_while_the_runner_runs(
-    replica: Replica, paired: Identity, tmp_path: Path
-) -> None:
+async def test_the_key_can_be_rotated_while_the_runner_runs(replica: Replica, paired: Identity, tmp_path: Path) -> None:
     settings = Settings(runner_state=str(tmp_path), runner_gateway=paired.gateway)
     prove = who(settings, pool=False).prove
-    words = ["runner", "rotate"]
+    args = ["runner", "rotate"]
     env = {"ROTA_RUNNER_STATE": str(tmp_path), "ROTA_RUNNER_GATEWAY": paired.gateway}
     kept_env = {name: None for name in os.environ if name.startswith("ROTA_")}
-    ran = await asyncio.to_thread(CliRunner().invoke, app, words, env=kept_env | env)
+    ran = await asyncio.to_thread(CliRunner().invoke, app, args, env=kept_env | env)
     assert ran.exit_code == 0 and "rotated" in ran.output, ran
-    after = kept(tmp_path)
+    after = stored_identity(tmp_path)
     assert (after.device_id, after.org_id, after.name) == (paired.device_id, paired.org_id, paired.name)
     assert after.private_key != paired.private_key and paired.private_key not in ran.output
     assert stat.S_IMODE((tmp_path / "device.json").stat().st_mode) == 0o600 and not (tmp_path / NEXT_NAME).exists()
-    # Both are good, and the runner that runs here signs with the new one without being started anew.
-    assert await lets_in(replica, paired) and await lets_in(replica, after)
+    # Both keys are valid, and the running runner signs with the new one without a restart.
+    assert await is_accepted(replica, paired) and await is_accepted(replica, after)
     at = parse_gateway(paired.gateway)
     proof = prove(0.0)
     assert proof == sign_hello(
@@ -92,14 +90,16 @@ def decoded(text: str) -> bytes:
     return base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
 
 
-async def test_without_an_overlap_the_key_before_ends_now(replica: Replica, paired: Identity, tmp_path: Path) -> None:
+async def test_without_an_overlap_the_previous_key_expires_at_once(
+    replica: Replica, paired: Identity, tmp_path: Path
+) -> None:
     await rotate(replica, tmp_path, overlap_s=0)
-    assert not await lets_in(replica, paired)
-    assert await lets_in(replica, kept(tmp_path))
+    assert not await is_accepted(replica, paired)
+    assert await is_accepted(replica, stored_identity(tmp_path))
 
 
 @pytest.mark.parametrize("overlap_s", [0, 3600])
-async def test_a_rotation_whose_answer_was_lost_is_completed(
+async def test_a_rotation_whose_response_was_lost_can_be_completed(
     replica: Replica, paired: Identity, tmp_path: Path, overlap_s: int
 ) -> None:
     pending = msgspec.structs.replace(paired, private_key=new_key()[0])
@@ -107,20 +107,22 @@ async def test_a_rotation_whose_answer_was_lost_is_completed(
     public = pending.key.public_key().public_bytes_raw()
     await replica.exchange.devices.rotate_key(paired.device_id, public, overlap_s=overlap_s)
     await rotate(replica, tmp_path)
-    assert kept(tmp_path) == pending and await lets_in(replica, pending)
+    assert stored_identity(tmp_path) == pending and await is_accepted(replica, pending)
 
 
-async def test_a_gateway_that_is_away_costs_nothing(replica: Replica, paired: Identity, tmp_path: Path) -> None:
+async def test_an_unreachable_gateway_leaves_the_current_key_in_place(
+    replica: Replica, paired: Identity, tmp_path: Path
+) -> None:
     nowhere = parse_gateway("ws://127.0.0.1:1")
     with pytest.raises(RunnerError, match="was not reached"):
         await pairing.rotate(nowhere, tmp_path, tls=trusted(None))
-    tried = kept(tmp_path, NEXT_NAME)
-    assert kept(tmp_path) == paired
+    tried = stored_identity(tmp_path, NEXT_NAME)
+    assert stored_identity(tmp_path) == paired
     await rotate(replica, tmp_path)
-    assert kept(tmp_path) == tried
+    assert stored_identity(tmp_path) == tried
 
 
-async def test_who_may_not_rotate(replica: Replica, paired: Identity, tmp_path: Path) -> None:
+async def test_unauthorised_rotations_are_refused(replica: Replica, paired: Identity, tmp_path: Path) -> None:
     async with Engine(replica) as engine:
         device = Device(paired.device_id, paired.key)
         key = b64(Ed25519PrivateKey.generate().public_key().public_bytes_raw())
@@ -129,17 +131,17 @@ async def test_who_may_not_rotate(replica: Replica, paired: Identity, tmp_path: 
             status, body = await engine.ask("POST", "/v1/rotate", json={"auth": auth, "publicKey": public_key} | more)
             return status, body.get("code", "")
 
-        # A hello says nothing of the next key, so none can be used to bring one in; and neither can another's.
+        # A hello's signature does not cover a new key, so it cannot authorise one. Neither can a foreign key's.
         assert await ask(device.auth()) == (403, "unauthenticated")
         assert await ask(Device(paired.device_id, Ed25519PrivateKey.generate()).auth()) == (403, "unauthenticated")
         assert await ask(device.auth(nonce="short")) == (400, "invalid_request")
         assert await ask(device.auth(), "no key") == (400, "invalid_key")
         assert await ask(device.auth(), overlapSec=10**9) == (400, "invalid_request")
-        # A key that is on its way out brings in none.
+        # A replaced key cannot authorise another rotation.
         await rotate(replica, tmp_path)
         other = tmp_path / "thief"
         write_identity(other, paired)
-        with pytest.raises(RunnerError, match="on its way out"):
+        with pytest.raises(RunnerError, match="already replaced"):
             await rotate(replica, other)
         await replica.exchange.devices.disable_org(ACME)
         with pytest.raises(RunnerError, match="may not use runners"):
@@ -154,11 +156,11 @@ async def test_who_may_not_rotate(replica: Replica, paired: Identity, tmp_path: 
     assert isinstance(ran.exception, SettingsError) and "rota runner pair CODE" in str(ran.exception)
 
 
-async def test_a_request_is_good_once(replica: Replica, paired: Identity) -> None:
+async def test_a_rotation_request_cannot_be_replayed(replica: Replica, paired: Identity) -> None:
     async with Engine(replica) as engine:
         at = parse_gateway(paired.gateway)
         key = b64(Ed25519PrivateKey.generate().public_key().public_bytes_raw())
-        asked = pairing.RotateRequest(pairing.sign(paired, at, time.time(), next_key=key), key)
-        body = msgspec.json.decode(msgspec.json.encode(asked))
+        request = pairing.RotateRequest(pairing.sign(paired, at, time.time(), next_key=key), key)
+        body = msgspec.json.decode(msgspec.json.encode(request))
         assert (await engine.ask("POST", "/v1/rotate", json=body))[0] == 200
         assert (await engine.ask("POST", "/v1/rotate", json=body))[0] == 403

@@ -1,4 +1,4 @@
-"""A runner in another language, written from the protocol page alone: a Node script that knows none of our code."""
+"""A Node script written only from docs/protocol/runners.md works as a runner."""
 
 import asyncio
 import re
@@ -36,12 +36,12 @@ async def test_it_pairs_connects_takes_a_job_and_answers_ops() -> None:
             assert (await connection.expect("complete"))["payload"]["outcome"] == "succeeded"
             await connection.expect("bye")
             async with asyncio.timeout(WAIT_S):
-                said, _ = await process.communicate()
-            assert (process.returncode, said.decode().strip()) == (0, "closed 1000")
+                output, _ = await process.communicate()
+            assert (process.returncode, output.decode().strip()) == (0, "closed 1000")
 
 
-async def test_without_a_good_code_it_is_not_paired() -> None:
+async def test_pairing_fails_with_an_unknown_code() -> None:
     async with stand_in() as gateway, minimal_runner(f"http://127.0.0.1:{gateway.port}", "ABCD-EFGH-ZZZZ") as process:
         async with asyncio.timeout(WAIT_S):
-            said, _ = await process.communicate()
-        assert (process.returncode, said.decode().strip()) == (1, "not paired: 404")
+            output, _ = await process.communicate()
+        assert (process.returncode, output.decode().strip()) == (1, "not paired: 404")

@@ -1,4 +1,4 @@
-"""Pairing that is cut off on its way: a code and a key that have met are a device, whoever heard of it."""
+"""An interrupted pairing can be completed, even if the gateway registered the device and its response was lost."""
 
 import asyncio
 import contextlib
@@ -26,35 +26,36 @@ async def replica(migrated_dsn: str) -> AsyncIterator[Replica]:
 
 
 @contextlib.asynccontextmanager
-async def deaf_line(port: int, *, cuts: bool) -> AsyncIterator[tuple[int, asyncio.Event]]:
-    """A line on which the gateway is told and not heard: its answer is cut off, or never comes.
+async def lossy_proxy(port: int, *, cuts: bool) -> AsyncIterator[tuple[int, asyncio.Event]]:
+    """A proxy that forwards the request and drops the response. If `cuts`, it then closes the connection.
 
-    Yields: its port, and the event that the gateway has answered."""
+    Yields its port, and an event that is set when the gateway has responded.
+    """
     answered = asyncio.Event()
 
     async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        there, back = await asyncio.open_connection("127.0.0.1", port)
-        with contextlib.closing(back), contextlib.closing(writer):
-            back.write(await reader.read(65_536))
-            await there.read(65_536)
+        upstream_reader, upstream_writer = await asyncio.open_connection("127.0.0.1", port)
+        with contextlib.closing(upstream_writer), contextlib.closing(writer):
+            upstream_writer.write(await reader.read(65_536))
+            await upstream_reader.read(65_536)
             answered.set()
             if not cuts:
-                await reader.read()  # until the other side has gone
+                await reader.read()  # until the client disconnects
 
     server = await asyncio.start_server(carry, "127.0.0.1", 0)
     async with server:
         yield server.sockets[0].getsockname()[1], answered
 
 
-async def test_a_pairing_whose_answer_was_lost_is_completed_with_the_same_code(
+async def test_a_pairing_whose_response_was_lost_is_completed_with_the_same_code(
     replica: Replica, tmp_path: Path
 ) -> None:
     devices, port = replica.exchange.devices, replica.server.serving.port
     code = str(await devices.new_code(ACME, "d"))
-    async with deaf_line(port, cuts=True) as (line, _):
+    async with lossy_proxy(port, cuts=True) as (proxy_port, _):
         with pytest.raises(RunnerError, match="was not reached"):
             await pair(
-                parse_gateway(f"ws://127.0.0.1:{line}"), code, tmp_path, name="n", os="linux", arch="amd64",
+                parse_gateway(f"ws://127.0.0.1:{proxy_port}"), code, tmp_path, name="n", os="linux", arch="amd64",
                 tls=trusted(None),
             )  # fmt: skip
     (registered,) = await devices.devices(ACME)
@@ -69,20 +70,20 @@ async def test_a_pairing_whose_answer_was_lost_is_completed_with_the_same_code(
         pass
 
 
-async def test_a_pairing_that_is_terminated_is_completed_by_the_next(replica: Replica, tmp_path: Path) -> None:
+async def test_a_terminated_pairing_is_completed_by_the_next_run(replica: Replica, tmp_path: Path) -> None:
     devices, port = replica.exchange.devices, replica.server.serving.port
     code, state = str(await devices.new_code(ACME, "d")), tmp_path / "state"
     environ = {"ROTA_RUNNER_STATE": str(state), "PYTHONPATH": os.environ.get("PYTHONPATH", "")}
-    async with deaf_line(port, cuts=False) as (line, answered):
-        words = [*ROTA, "runner", "pair", code, "--gateway", f"ws://127.0.0.1:{line}"]
-        with running(words, folder=tmp_path, environ=environ) as program:
+    async with lossy_proxy(port, cuts=False) as (proxy_port, answered):
+        argv = [*ROTA, "runner", "pair", code, "--gateway", f"ws://127.0.0.1:{proxy_port}"]
+        with running(argv, folder=tmp_path, environ=environ) as program:
             async with asyncio.timeout(WAIT_S):
                 await answered.wait()
             program.signal(signal.SIGTERM)
             assert await asyncio.to_thread(program.status) != 0
             assert not (state / FILE_NAME).exists()
-    words[-1] = f"ws://127.0.0.1:{port}"
-    with running(words, folder=tmp_path, environ=environ) as program:
+    argv[-1] = f"ws://127.0.0.1:{port}"
+    with running(argv, folder=tmp_path, environ=environ) as program:
         assert await asyncio.to_thread(program.status) == 0, program.err
         (registered,) = await devices.devices(ACME)
         assert registered.device_id in program.out

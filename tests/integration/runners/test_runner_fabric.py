@@ -1,4 +1,4 @@
-"""Gateway, engine and runners as they meet: our runner and one in another language, against a real gateway."""
+"""Rota's runner and the JavaScript runner against a real gateway."""
 
 import asyncio
 import hashlib
@@ -31,7 +31,7 @@ CAPABILITIES = Capabilities(
 )  # fmt: skip
 
 
-def at(replica: Replica) -> GatewayAddress:
+def address_of(replica: Replica) -> GatewayAddress:
     return parse_gateway(replica.server.serving.address)
 
 
@@ -44,15 +44,17 @@ class Silent:
 async def our_runner(
     replica: Replica, folder: Path, *, port: int | None = None, clock: Callable[[], float] = lease_clock
 ) -> AsyncIterator[tuple[Runner, Made, "asyncio.Task[int]"]]:
-    """Pairs with a code, and runs; `port`: of what stands in between."""
-    there = at(replica) if port is None else parse_gateway(f"ws://127.0.0.1:{port}")
+    """Pairs and runs Rota's runner. Pass `port` to connect through a proxy."""
+    address = address_of(replica) if port is None else parse_gateway(f"ws://127.0.0.1:{port}")
     code = await replica.exchange.devices.new_code(ACME, "a desktop")
-    kept = folder.with_name(f"{folder.name}-state")
-    identity = await pair(at(replica), str(code).lower(), kept, name="n", os="linux", arch="amd64", tls=trusted(None))
+    state_folder = folder.with_name(f"{folder.name}-state")
+    identity = await pair(
+        address_of(replica), str(code).lower(), state_folder, name="n", os="linux", arch="amd64", tls=trusted(None)
+    )
     scratch, made = Scratch(folder, prefix="runner-"), Made()
     runner = Runner(
-        agent=Agent(CAPABILITIES, Random(1)), gateway=there, tls=trusted(None),
-        prove=auth.of_device(lambda: identity, there), capabilities=CAPABILITIES, scratch=scratch, make_media=made,
+        agent=Agent(CAPABILITIES, Random(1)), gateway=address, tls=trusted(None),
+        prove=auth.of_device(lambda: identity, address), capabilities=CAPABILITIES, scratch=scratch, make_media=made,
         room=DiskQuota(0, 1 << 40), ring=RotatingLog(None), shown=Silent(), clock=clock,
     )  # fmt: skip
     task = asyncio.create_task(runner.run())
@@ -67,7 +69,7 @@ async def session_of(engine: Engine, job: dict[str, object]) -> str:
     return str((await engine.until(job, "Running"))["sessionId"])
 
 
-async def test_our_runner_carries_a_session_and_drains(migrated_dsn: str, tmp_path: Path) -> None:
+async def test_our_runner_executes_a_session_and_drains(migrated_dsn: str, tmp_path: Path) -> None:
     async with (
         gateway(migrated_dsn) as replica,
         Engine(replica) as engine,
@@ -89,7 +91,7 @@ async def test_our_runner_carries_a_session_and_drains(migrated_dsn: str, tmp_pa
         assert not list(tmp_path.iterdir())
 
 
-async def test_cancel_reaches_the_op_that_runs(migrated_dsn: str, tmp_path: Path) -> None:
+async def test_a_cancel_stops_the_running_op(migrated_dsn: str, tmp_path: Path) -> None:
     async with (
         gateway(migrated_dsn) as replica,
         Engine(replica) as engine,
@@ -108,7 +110,7 @@ async def test_cancel_reaches_the_op_that_runs(migrated_dsn: str, tmp_path: Path
         assert made.sessions[0].closed
 
 
-async def test_a_runner_written_from_the_page_alone_works_with_our_gateway(migrated_dsn: str) -> None:
+async def test_a_runner_written_from_the_protocol_page_works_with_our_gateway(migrated_dsn: str) -> None:
     async with stand_in() as store, gateway(migrated_dsn) as replica, Engine(replica) as engine:
         store.objects["a.mp4"] = b"not really a film"
         code = await replica.exchange.devices.new_code(ACME, "a desktop")
@@ -124,6 +126,6 @@ async def test_a_runner_written_from_the_page_alone_works_with_our_gateway(migra
             assert (await engine.op(session, "close"))[1]["ok"]
             await engine.until(job, "Succeeded")
             async with asyncio.timeout(WAIT_S):
-                said, _ = await process.communicate()
-            # The gateway answers a bye with a close of its own; which of the two closes is first is open.
-            assert (process.returncode, said.decode().split()[:2]) == (0, ["closed", "1000"])
+                output, _ = await process.communicate()
+            # The gateway also closes after a bye. Either side may be first, so the reason is not checked.
+            assert (process.returncode, output.decode().split()[:2]) == (0, ["closed", "1000"])

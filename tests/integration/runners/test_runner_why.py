@@ -1,4 +1,4 @@
-"""`rota jobs why` and `rota doctor` about runner jobs, beside a gateway that is asked who is connected."""
+"""`rota jobs why` and `rota doctor` for runner jobs, with a real gateway to query."""
 
 import asyncio
 import json
@@ -13,7 +13,7 @@ from tests.integration.runners.gateways import ACME, TOKEN, WAIT_S, Engine, conn
 
 
 async def told(dsn: str, *words: str, token: str | None = TOKEN) -> Any:
-    """What a command says, in a thread of its own: the gateway that it asks is in this loop."""
+    """Returns a command's JSON output. It runs in a thread, because the gateway that it queries uses this loop."""
     kept = {name: None for name in os.environ if name.startswith("ROTA_")}
     env = kept | {"ROTA_DSN": dsn, "ROTA_GATEWAY_TOKEN": token, "ROTA_GATEWAY_ORG_SLOTS": "1"}
     ran = await asyncio.to_thread(CliRunner().invoke, app, [*words, "--json"], env=env)
@@ -21,18 +21,18 @@ async def told(dsn: str, *words: str, token: str | None = TOKEN) -> Any:
     return json.loads(ran.stdout)
 
 
-async def gates(dsn: str, job: dict[str, Any], **options: Any) -> list[str]:
+async def blockers(dsn: str, job: dict[str, Any], **options: Any) -> list[str]:
     return [gate["code"] for gate in (await told(dsn, "jobs", "why", job["jobId"], **options))["gates"]]
 
 
-async def come_to(dsn: str, job: dict[str, Any], *codes: str) -> None:
-    """Waits for these gates: while a gateway claims for a runner, its slots do not count as free."""
+async def wait_for_blockers(dsn: str, job: dict[str, Any], *codes: str) -> None:
+    """Waits for these blockers. `slots_full` may appear meanwhile, because slots are not free during a claim."""
     async with asyncio.timeout(WAIT_S):
-        while (found := await gates(dsn, job)) != list(codes):
+        while (found := await blockers(dsn, job)) != list(codes):
             assert set(found) <= {*codes, "slots_full"}
 
 
-async def seen(replica: Replica) -> None:
+async def register(replica: Replica) -> None:
     await replica.exchange.store.see_gateway(replica._rules.instance, replica._address)
 
 
@@ -41,21 +41,21 @@ async def checks(dsn: str, about: str, **options: Any) -> list[tuple[str, str]]:
     return [(one["level"], one["words"]) for one in found if one["about"] == about]
 
 
-async def test_why_and_doctor_know_runners(migrated_dsn: str) -> None:
+async def test_why_and_doctor_explain_runner_jobs(migrated_dsn: str) -> None:
     assert await checks(migrated_dsn, "gateways") == []
     async with gateway(migrated_dsn, gateway_org_slots=1) as replica, Engine(replica) as engine:
-        await seen(replica)
+        await register(replica)
         device = await pair(replica, engine)
         job = await engine.create()
-        assert await gates(migrated_dsn, job) == ["no_runner"]
-        assert await gates(migrated_dsn, job, token=None) == ["unknown", "not_asked"]
-        assert await gates(migrated_dsn, job, token="another") == ["unknown", "gateway_silent"]
+        assert await blockers(migrated_dsn, job) == ["no_runner"]
+        assert await blockers(migrated_dsn, job, token=None) == ["unknown", "not_asked"]
+        assert await blockers(migrated_dsn, job, token="another") == ["unknown", "gateway_silent"]
         ((level, words),) = [one for one in await checks(migrated_dsn, "runners") if one[0] != "ok"]
         assert level == "warning" and "1 video.compile jobs wait for devices of acme" in words
         async with connected(replica, device.auth()) as runner:
             await runner.say("heartbeat", {"freeSlots": 0, "running": []})
             await runner.hear("heartbeat")
-            assert await gates(migrated_dsn, job) == ["slots_full"]
+            assert await blockers(migrated_dsn, job) == ["slots_full"]
             await runner.take()
             await engine.until(job, "Running")
             running = await told(migrated_dsn, "jobs", "why", job["jobId"])
@@ -66,16 +66,16 @@ async def test_why_and_doctor_know_runners(migrated_dsn: str) -> None:
                 first, second = await engine.create(target="CloudPool"), await engine.create(target="CloudPool")
                 await pooled.take(free=2)
                 await engine.until(first, "Running")
-                await come_to(migrated_dsn, second, "org_cap")
+                await wait_for_blockers(migrated_dsn, second, "org_cap")
                 assert [words for _, words in await checks(migrated_dsn, "organisations")] == [
-                    "acme uses all its 1 slots of the pool, and more waits"
+                    "acme uses all its 1 pool slots and has more jobs queued"
                 ]
                 await replica.exchange.devices.disable_org(ACME, reason="unpaid")
-                await come_to(migrated_dsn, second, "organisation_disabled", "org_cap")
+                await wait_for_blockers(migrated_dsn, second, "organisation_disabled", "org_cap")
                 assert any("acme is disabled" in words for _, words in await checks(migrated_dsn, "organisations"))
-    await engine_is_gone(migrated_dsn, second)
+    await assert_gateway_is_silent(migrated_dsn, second)
 
 
-async def engine_is_gone(dsn: str, job: dict[str, Any]) -> None:
-    """A gateway that has ended is asked in vain for a minute, and then it is known to be gone."""
-    assert "gateway_silent" in await gates(dsn, job)
+async def assert_gateway_is_silent(dsn: str, job: dict[str, Any]) -> None:
+    """A stopped gateway counts as live for a minute, and is reported as not responding."""
+    assert "gateway_silent" in await blockers(dsn, job)

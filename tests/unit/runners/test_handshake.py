@@ -1,4 +1,4 @@
-"""What is checked of a hello, and the text that a device signs."""
+"""Validation and signing of hellos."""
 
 import base64
 
@@ -26,13 +26,13 @@ def hello(auth: DeviceAuth | PoolAuth, version: str = "1.0") -> Hello:
     return Hello(protocol_version=version, auth=auth, capabilities=CAPABILITIES)
 
 
-def test_the_signed_text_is_the_seeds_to_the_letter() -> None:
+def test_the_signed_text_matches_the_protocol_exactly() -> None:
     text = handshake.signed_text(device_id="d", ts="2026-01-02T03:04:05Z", nonce="bm9uY2U", host="runner.example.com")
     assert text == b"reelbolt-runner-hello-v1|d|2026-01-02T03:04:05Z|bm9uY2U|runner.example.com"
 
 
-def test_a_signature_that_another_implementation_makes_is_good() -> None:
-    """A golden vector: key 00…1f. Ed25519 is deterministic, so every implementation makes these very bytes."""
+def test_a_signature_from_another_implementation_verifies() -> None:
+    """A test vector for the key 00…1f. Ed25519 is deterministic, so every implementation produces these bytes."""
     auth = DeviceAuth(
         device_id="device-1", ts="2026-01-02T03:04:05Z", nonce="MDEyMzQ1Njc4OWFiY2RlZg",
         sig="2GzfyqWRHXWkY8TGikjIQRmwVyKk8R7NZrfQ8npU3tWpFmYfPl3iXpH-G3_UCXGGRTqcpne7rblhqPdXm-1yDA",
@@ -43,7 +43,7 @@ def test_a_signature_that_another_implementation_makes_is_good() -> None:
     assert handshake.verify_device(auth, public_key=PUBLIC, host="runner.invalid")
 
 
-def test_what_a_device_signs_is_good_for_its_key_and_host_only() -> None:
+def test_a_signature_is_valid_only_for_its_key_and_host() -> None:
     auth = signed()
     assert handshake.check_hello(hello(auth)) is None
     assert handshake.check_time(auth, wall=NOW) is None
@@ -57,7 +57,7 @@ def test_what_a_device_signs_is_good_for_its_key_and_host_only() -> None:
 
 
 @pytest.mark.parametrize(
-    ("ahead_s", "says"),
+    ("ahead_s", "expected"),
     [
         (119.0, None),
         (-119.0, None),
@@ -66,15 +66,14 @@ def test_what_a_device_signs_is_good_for_its_key_and_host_only() -> None:
         (315_360_000.0, "315360000 s ahead"),
     ],
 )
-def test_the_absolute_difference_of_the_clocks_counts(ahead_s: float, says: str | None) -> None:
-    """S51, S52"""
+def test_clock_skew_is_limited_in_both_directions(ahead_s: float, expected: str | None) -> None:
     refusal = handshake.check_time(signed(wall=NOW + ahead_s), wall=NOW)
-    if says is None:
+    if expected is None:
         assert refusal is None
     else:
         assert refusal is not None
-        assert says in refusal.reason
-        assert (int(refusal.code), refusal.tells_time) == (4401, True)
+        assert expected in refusal.reason
+        assert (int(refusal.code), refusal.include_server_time) == (4401, True)
 
 
 @pytest.mark.parametrize(
@@ -89,7 +88,6 @@ def test_the_absolute_difference_of_the_clocks_counts(ahead_s: float, says: str 
     ],
 )
 def test_a_time_that_is_not_in_utc_is_malformed(ts: str) -> None:
-    """S51"""
     refusal = handshake.check_hello(hello(msgspec.structs.replace(signed(), ts=ts)))
     assert refusal is not None
     assert (int(refusal.code), "RFC 3339" in refusal.reason) == (4400, True)
@@ -103,14 +101,14 @@ def test_a_nonce_is_16_random_bytes_or_more(nonce: str) -> None:
 
 
 @pytest.mark.parametrize("sig", ["", "AAAA", "!" * 86, "A" * 200])
-def test_a_signature_has_its_length(sig: str) -> None:
+def test_a_signature_of_the_wrong_length_is_refused(sig: str) -> None:
     refusal = handshake.check_hello(hello(msgspec.structs.replace(signed(), sig=sig)))
     assert refusal is not None
     assert "sig" in refusal.reason
 
 
 @pytest.mark.parametrize(
-    ("version", "spoken"),
+    ("version", "agreed"),
     [
         ("1.0", "1.0"),
         ("1.7", "1.0"),
@@ -122,10 +120,10 @@ def test_a_signature_has_its_length(sig: str) -> None:
         ("1.0.0", None),
     ],
 )
-def test_the_highest_minor_of_both_is_spoken(version: str, spoken: str | None) -> None:
-    assert handshake.negotiate(version) == spoken
+def test_the_highest_common_version_is_negotiated(version: str, agreed: str | None) -> None:
+    assert handshake.negotiate(version) == agreed
     refusal = handshake.check_hello(hello(PoolAuth(credential="x", worker_name="w"), version))
-    assert (refusal is None) == (spoken is not None)
+    assert (refusal is None) == (agreed is not None)
     if refusal is not None:
         assert (int(refusal.code), refusal.reason) == (4400, "supported protocol versions: 1.0")
 
@@ -150,7 +148,7 @@ def test_versions_are_compared_by_their_numbers(version: str, minimum: str, *, o
     ],
 )  # fmt: skip
 def test_only_the_gateways_own_names_are_hosts(header: str, host: str | None) -> None:
-    """A replayed hello carries its own Host header: it must not choose what is verified."""
+    """An attacker who replays a hello controls the Host header, so the header must not decide what is verified."""
     assert handshake.dialled_host(header, {"runner.example.com", "::1"}) == host
 
 
@@ -164,11 +162,11 @@ def test_no_refusal_and_no_repr_shows_a_secret() -> None:
 
 
 @pytest.mark.parametrize("wall", [0.0, NOW, NOW + 0.123, 253_402_300_799.0])
-def test_a_time_is_read_as_it_was_written(wall: float) -> None:
+def test_timestamps_round_trip(wall: float) -> None:
     assert timestamps.parse(timestamps.stamp(wall)) == pytest.approx(wall, abs=0.001)
 
 
-def test_a_leap_second_and_fine_fractions_are_times() -> None:
+def test_leap_seconds_and_long_fractions_are_parsed() -> None:
     last = timestamps.parse("2026-12-31T23:59:59Z")
     assert last is not None
     assert timestamps.parse("2026-12-31T23:59:60Z") == pytest.approx(last + 1, abs=0.01)

@@ -3,7 +3,17 @@
 import msgspec
 import pytest
 
-from rota.runners.matching import Needs, Queued, belongs, choose, failure_class, lacks, offered, refuses, target_of
+from rota.runners.matching import (
+    Needs,
+    Queued,
+    choose,
+    failure_class,
+    is_eligible,
+    is_permanent,
+    lacks,
+    offered,
+    target_of,
+)
 from rota.runners.messages import Capabilities, Requires
 
 CAPABILITIES = Capabilities(
@@ -29,7 +39,7 @@ NEEDS = Needs("CloudPool", "org-1", "video.compile", Requires(), 1000)
 def test_no_job_crosses_to_another_target_or_organisation(
     target: str, kind: str, org_id: str | None, *, may: bool
 ) -> None:
-    assert belongs(Needs(target, "org-1", "video.compile", Requires(), 1), kind=kind, org_id=org_id) is may
+    assert is_eligible(Needs(target, "org-1", "video.compile", Requires(), 1), kind=kind, org_id=org_id) is may
 
 
 @pytest.mark.parametrize(
@@ -44,18 +54,18 @@ def test_no_job_crosses_to_another_target_or_organisation(
         (Needs("CloudPool", "o", "video.compile", Requires(runtime_image_digest="sha256:bb"), 1), "runtime image"),
     ],
 )
-def test_what_a_runner_lacks_is_named(needs: Needs, lacking: str | None) -> None:
+def test_an_unmet_requirement_is_named(needs: Needs, lacking: str | None) -> None:
     found = lacks(needs, CAPABILITIES)
     assert (found is None) if lacking is None else (found is not None and lacking in found)
 
 
-def test_without_a_container_there_is_no_workspace_whatever_is_claimed() -> None:
+def test_workspace_jobs_require_a_container() -> None:
     assert offered(msgspec.structs.replace(CAPABILITIES, container="none")) == ("video.compile",)
     assert offered(CAPABILITIES) == CAPABILITIES.job_types
 
 
 def test_on_the_pool_the_organisation_with_the_fewest_jobs_goes_first() -> None:
-    """Fair share, within a priority; then the oldest, then the id."""
+    """Fair share applies within a priority. Ties go to the oldest job, then by id."""
     queued = [
         Queued(job_id, Needs("CloudPool", org, "video.compile", Requires(), 1), priority, at)
         for job_id, org, priority, at in (
@@ -68,10 +78,10 @@ def test_on_the_pool_the_organisation_with_the_fewest_jobs_goes_first() -> None:
     assert [job.job_id for job in chosen] == ["c1", "b1", "a1"]
 
 
-def test_words_have_their_meaning() -> None:
+def test_runner_kinds_reject_reasons_and_failure_classes_are_mapped() -> None:
     assert target_of("CloudPool") == "CloudPool"
     assert target_of("Desktop") == "OrgRunner"
-    assert refuses("capability_mismatch") and not refuses("busy") and not refuses("on_battery")
+    assert is_permanent("capability_mismatch") and not is_permanent("busy") and not is_permanent("on_battery")
     assert [failure_class(word) for word in ("input", "runner", "platform", "")] == [
         "input",
         "runner",

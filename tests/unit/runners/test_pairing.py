@@ -1,4 +1,4 @@
-"""Names of organisations and devices, and pairing codes as people type them."""
+"""Validation of organisation and device names, and parsing of pairing codes."""
 
 import pytest
 
@@ -7,8 +7,8 @@ from rota.runners.pairing import NAME_MAX, Code, check_name, read_code
 
 
 @pytest.mark.parametrize("text", ["", " ", "a\0b", "a\nb", "x" * (NAME_MAX + 1), "\ud800"])
-def test_a_name_that_nobody_can_have_meant_is_refused(text: str) -> None:
-    with pytest.raises(PairingError, match="is no organisation: give 1 to 200 printable characters") as caught:
+def test_an_unusable_name_is_refused(text: str) -> None:
+    with pytest.raises(PairingError, match=r"Invalid organisation .*: use 1 to 200 printable characters") as caught:
         check_name("organisation", text)
     assert caught.value.code == "bad_name"
 
@@ -23,10 +23,10 @@ def test_a_code_is_read_however_it_is_typed(typed: str) -> None:
     assert read_code(typed) == Code("ABCD", "EFGHJKMN")
 
 
-NO_CODES = ["", "ABCD", "ABCD-EFGH-JKM0", "ABCD-EFGH-JKMNP", "ABCD-EFGH-JKM\N{FULLWIDTH LATIN CAPITAL LETTER N}"]
+INVALID_CODES = ["", "ABCD", "ABCD-EFGH-JKM0", "ABCD-EFGH-JKMNP", "ABCD-EFGH-JKM\N{FULLWIDTH LATIN CAPITAL LETTER N}"]
 
 
-@pytest.mark.parametrize("typed", NO_CODES)
-def test_what_is_no_code_says_how_one_looks(typed: str) -> None:
-    with pytest.raises(PairingError, match="it looks like ABCD-EFGH-JKMN"):
+@pytest.mark.parametrize("typed", INVALID_CODES)
+def test_an_invalid_code_is_refused_with_an_example(typed: str) -> None:
+    with pytest.raises(PairingError, match="A code looks like ABCD-EFGH-JKMN"):
         read_code(typed)

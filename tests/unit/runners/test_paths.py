@@ -1,4 +1,4 @@
-"""Names in a session (S70, S75, S76)."""
+"""Validation and normalisation of session paths."""
 
 import pytest
 
@@ -28,7 +28,7 @@ from rota.runners.paths import session_path
         ("\u212b/\u2126", "\u00c5/\u03a9"),
     ],
 )
-def test_a_path_has_one_spelling(given: str, spelt: str) -> None:
+def test_a_path_is_normalised(given: str, spelt: str) -> None:
     assert session_path(given) == spelt
 
 
@@ -69,6 +69,6 @@ def test_a_path_has_one_spelling(given: str, spelt: str) -> None:
         ("x/" * 600, "1024"),
     ],
 )
-def test_what_could_mean_something_else_is_refused(given: str, why: str) -> None:
+def test_an_unsafe_or_ambiguous_path_is_refused(given: str, why: str) -> None:
     with pytest.raises(PathNotAllowed, match=why):
         session_path(given)

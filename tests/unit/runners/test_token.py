@@ -1,4 +1,4 @@
-"""Job tokens: what is good, and everything that is not."""
+"""Signing and verification of job tokens."""
 
 import base64
 import hashlib
@@ -21,16 +21,16 @@ def part(value: Any) -> str:
     return base64.urlsafe_b64encode(json.dumps(value).encode()).decode().rstrip("=")
 
 
-def made(header: Any = HEADER, content: Any = CONTENT, *, key: bytes = KEY, digest: str = "sha256") -> str:
+def token_of(header: Any = HEADER, content: Any = CONTENT, *, key: bytes = KEY, digest: str = "sha256") -> str:
     text = f"{part(header)}.{part(content)}"
     signature = hmac.new(key, text.encode(), getattr(hashlib, digest)).digest()
     return f"{text}.{base64.urlsafe_b64encode(signature).decode().rstrip('=')}"
 
 
-def test_a_token_says_what_it_was_made_of() -> None:
+def test_a_token_round_trips_its_claims() -> None:
     keys = TokenKeys([KEY])
     assert keys.read(keys.mint(CLAIMS), wall=NOW) == CLAIMS
-    assert TokenKeys([KEY]).read(made(), wall=NOW) == Claims(CLAIMS.job_id, 3, "org-1", int(NOW) + 600)
+    assert TokenKeys([KEY]).read(token_of(), wall=NOW) == Claims(CLAIMS.job_id, 3, "org-1", int(NOW) + 600)
 
 
 def test_the_key_can_change_while_jobs_run() -> None:
@@ -39,7 +39,7 @@ def test_the_key_can_change_while_jobs_run() -> None:
     assert TokenKeys([KEY]).read(old, wall=NOW) is None
 
 
-def test_a_token_ends() -> None:
+def test_a_token_expires() -> None:
     token = TokenKeys([KEY]).mint(CLAIMS)
     assert TokenKeys([KEY]).read(token, wall=NOW + 599.9) is not None
     assert TokenKeys([KEY]).read(token, wall=NOW + 600) is None
@@ -49,34 +49,34 @@ def test_a_token_ends() -> None:
 @pytest.mark.parametrize(
     "token",
     [
-        made({"alg": "none"}),
-        made({"alg": "none"}).rsplit(".", 1)[0] + ".",
-        made({"alg": "RS256", "typ": "JWT"}),
-        made({"alg": "HS512"}, digest="sha512"),
-        made({"alg": "HS384"}, digest="sha384"),
-        made({"alg": "hs256"}),
-        made({"typ": "JWT"}),
-        made(HEADER).rsplit(".", 1)[0] + ".",
-        made(HEADER).rsplit(".", 1)[0],
-        made({**HEADER, "kid": "/dev/null"}, key=b""),
-        made({**HEADER, "crit": ["exp"]}),
-        made(key=OTHER),
-        made() + ".x",
-        made() + "x",
-        "." + made(),
-        made(content={name: value for name, value in CONTENT.items() if name != "exp"}),
-        made(content={name: value for name, value in CONTENT.items() if name != "epoch"}),
-        made(content={**CONTENT, "exp": str(int(NOW) + 600)}),
-        made(content={**CONTENT, "exp": NOW + 600.5}),
-        made(content={**CONTENT, "exp": True}),
-        made(content={**CONTENT, "exp": None}),
-        made(content={**CONTENT, "epoch": "3"}),
-        made(content={**CONTENT, "epoch": True}),
-        made(content={**CONTENT, "jobId": ["x"]}),
-        made(content={**CONTENT, "orgId": 7}),
-        made(content={**CONTENT, "sessionId": 7}),
-        made(content=[CONTENT]),
-        made(content="text"),
+        token_of({"alg": "none"}),
+        token_of({"alg": "none"}).rsplit(".", 1)[0] + ".",
+        token_of({"alg": "RS256", "typ": "JWT"}),
+        token_of({"alg": "HS512"}, digest="sha512"),
+        token_of({"alg": "HS384"}, digest="sha384"),
+        token_of({"alg": "hs256"}),
+        token_of({"typ": "JWT"}),
+        token_of(HEADER).rsplit(".", 1)[0] + ".",
+        token_of(HEADER).rsplit(".", 1)[0],
+        token_of({**HEADER, "kid": "/dev/null"}, key=b""),
+        token_of({**HEADER, "crit": ["exp"]}),
+        token_of(key=OTHER),
+        token_of() + ".x",
+        token_of() + "x",
+        "." + token_of(),
+        token_of(content={name: value for name, value in CONTENT.items() if name != "exp"}),
+        token_of(content={name: value for name, value in CONTENT.items() if name != "epoch"}),
+        token_of(content={**CONTENT, "exp": str(int(NOW) + 600)}),
+        token_of(content={**CONTENT, "exp": NOW + 600.5}),
+        token_of(content={**CONTENT, "exp": True}),
+        token_of(content={**CONTENT, "exp": None}),
+        token_of(content={**CONTENT, "epoch": "3"}),
+        token_of(content={**CONTENT, "epoch": True}),
+        token_of(content={**CONTENT, "jobId": ["x"]}),
+        token_of(content={**CONTENT, "orgId": 7}),
+        token_of(content={**CONTENT, "sessionId": 7}),
+        token_of(content=[CONTENT]),
+        token_of(content="text"),
         "",
         ".",
         "..",
@@ -88,14 +88,13 @@ def test_a_token_ends() -> None:
     ],
     ids=range(36),
 )
-def test_nothing_else_is_a_token(token: str) -> None:
-    """S53"""
+def test_malformed_and_forged_tokens_are_refused(token: str) -> None:
     assert TokenKeys([KEY]).read(token, wall=NOW) is None
 
 
-def test_claims_that_are_of_no_concern_are_not_looked_at() -> None:
+def test_unrelated_claims_cause_no_error() -> None:
     strange = {**CONTENT, "iat": int(NOW) + 10**9, "nbf": int(NOW) + 10**9, "aud": "x", "iss": "y", "news": 1}
-    read = TokenKeys([KEY]).read(made(content=strange), wall=NOW)
+    read = TokenKeys([KEY]).read(token_of(content=strange), wall=NOW)
     assert read is None or read.epoch == 3
 
 
@@ -105,5 +104,5 @@ def test_a_key_that_could_be_guessed_is_refused(keys: list[bytes]) -> None:
         TokenKeys(keys)
 
 
-def test_no_key_is_shown() -> None:
+def test_repr_hides_the_keys() -> None:
     assert "k" * 8 not in repr(TokenKeys([KEY]))

@@ -1,4 +1,4 @@
-"""Bodies and rules of the internal API."""
+"""The bodies and pure logic of the internal API."""
 
 import hashlib
 from dataclasses import replace
@@ -34,7 +34,7 @@ def session(**changes: Any) -> SessionRow:
         ("abc", None), ("", None), ("3.5", None), ("s", None), ("٣", None), ("1m", None),
     ],
 )  # fmt: skip
-def test_s96_waits_are_whole_seconds_and_clamped(text: str | None, wait: int | None) -> None:
+def test_waits_are_whole_seconds_and_capped(text: str | None, wait: int | None) -> None:
     assert api.wait_s(text) == wait
 
 
@@ -51,7 +51,9 @@ def test_s96_waits_are_whole_seconds_and_clamped(text: str | None, wait: int | N
         (session(gateway_instance="other", address=None), False, "session_owner_unreachable"),
     ],
 )
-def test_where_an_op_goes_that_has_no_session_here(row: SessionRow | None, forwarded: bool, where: str) -> None:
+def test_an_op_that_cannot_be_forwarded_gets_the_matching_error(
+    row: SessionRow | None, forwarded: bool, where: str
+) -> None:
     found = api.seek(row, instance="mine", forwarded=forwarded)
     assert isinstance(found, api.Problem) and found.code == where
     assert (found.reason is not None) == (where == "session_lost")
@@ -61,8 +63,8 @@ def test_an_op_is_forwarded_to_the_owner_of_its_session() -> None:
     assert api.seek(session(gateway_instance="other"), instance="mine", forwarded=False) == "http://a"
 
 
-def test_the_key_is_the_protocols_and_defaults_are_its_caps() -> None:
-    asked = api.CreateJob(
+def test_a_new_job_gets_the_protocols_default_key_and_limits() -> None:
+    request = api.CreateJob(
         target="CloudPool",
         org_id="o",
         job_type="video.compile",
@@ -71,7 +73,7 @@ def test_the_key_is_the_protocols_and_defaults_are_its_caps() -> None:
         iteration=2,
         purpose="p",
     )
-    new = api.new_job(asked)
+    new = api.new_job(request)
     assert new.idempotency_key == idempotency_key("e", "s", "2", "p")
     assert new.idempotency_key == hashlib.sha256(b"e|s|2|p").hexdigest()
     assert (new.output_bytes_max, new.timeout_s, new.idle_s) == (4 * 1024**3, 14_400, 1_800)
@@ -83,7 +85,7 @@ def test_versions_sort_as_numbers() -> None:
     assert version_key("none") is None and version_key("0.0") == ()
 
 
-def test_the_signal_counts_the_pool_alone() -> None:
+def test_scaling_counts_only_pool_jobs() -> None:
     depths = [Depth(records.POOL, "a", "queued", 2), Depth(records.POOL, "b", "leased", 3)]
     depths.append(Depth(records.DESKTOP, "a", "queued", 9))
     found = api.scaling(depths, GatewayStats(connected_cloud_pool=1), buffer=4)
@@ -91,7 +93,7 @@ def test_the_signal_counts_the_pool_alone() -> None:
     assert len(msgspec.to_builtins(found)) == 10
 
 
-def test_every_answer_of_the_document_is_described() -> None:
+def test_every_openapi_route_has_a_summary_and_responses() -> None:
     made = document()
     for path in made["paths"].values():
         for name, route in path.items():

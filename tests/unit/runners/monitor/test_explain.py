@@ -1,4 +1,4 @@
-"""Why a runner job is where it is, and what the doctor thinks: each gate by its facts."""
+"""The explanations of `rota jobs why` and the checks of `rota doctor` for runner jobs."""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -13,17 +13,17 @@ from rota.queue.job import JobRow, State
 from rota.queue.monitor.facts import PauseFacts
 from rota.queue.monitor.health import Level
 from rota.runners.gateway.api import RunnerBody
-from rota.runners.monitor.explain import Explanation, GatewaySeen, RunnerFacts, explain_runner
+from rota.runners.monitor.explain import Explanation, GatewayStatus, RunnerFacts, explain_runner
 from rota.runners.monitor.health import RunnerHealth, examine_runners
 from rota.runners.records import DESKTOP, POOL, RunnerJob, Waiting
 
 NOW = datetime(2026, 5, 4, 12, 0, tzinfo=UTC)
 ID = JobId(UUID("0197c7a0-0000-7000-8000-0000000000a1"))
-FITS = RunnerBody(
+POOL_RUNNER = RunnerBody(
     runner_id="pool:vm-1", kind="CloudPool", org_id=None, agent_version="1.0", job_types=("video.compile",), slots=2,
     free_slots=1, running=1, draining=False, available=True, fontset_version="2025.1", max_output_bytes=10**12,
 )  # fmt: skip
-DESK = RunnerBody(
+DESKTOP_RUNNER = RunnerBody(
     runner_id="desk-1", kind="Desktop", org_id="acme", agent_version="1.0", job_types=("video.compile",), slots=1,
     free_slots=1, running=0, draining=False, available=True, fontset_version="2025.1", max_output_bytes=10**12,
 )  # fmt: skip
@@ -33,11 +33,11 @@ def changed(runner: RunnerBody, **values: Any) -> RunnerBody:
     return msgspec.structs.replace(runner, **values)
 
 
-def seen(*runners: RunnerBody) -> RunnerFacts:
-    return RunnerFacts(gateways=[GatewaySeen("gateway-1", "http://g1", runners)], asked=True)
+def facts_with(*runners: RunnerBody) -> RunnerFacts:
+    return RunnerFacts(gateways=[GatewayStatus("gateway-1", "http://g1", runners)], asked=True)
 
 
-def said(facts: RunnerFacts, *, state: str = "queued", target: str = POOL, **more: Any) -> Explanation:
+def explained(facts: RunnerFacts, *, state: str = "queued", target: str = POOL, **more: Any) -> Explanation:
     leased = state == "leased"
     row = JobRow(
         id=ID, kind="video.compile", tenant="acme", priority=0, state=State(state), place=target, tries=1, max_tries=2,
@@ -60,110 +60,124 @@ def said(facts: RunnerFacts, *, state: str = "queued", target: str = POOL, **mor
 
 
 def codes(facts: RunnerFacts, **more: Any) -> list[str]:
-    return [gate.code for gate in said(facts, **more).gates]
+    return [blocker.code for blocker in explained(facts, **more).gates]
 
 
 @pytest.mark.parametrize(
     ("runners", "code", "words"),
     [
-        ((), "no_runner", "No worker of the pool is connected."),
-        ((DESK,), "no_runner", "No worker of the pool is connected."),
-        ((changed(FITS, fontset_version="2024.9"),), "no_fit", "pool:vm-1 has no font set 2025.1 or later"),
-        ((changed(FITS, job_types=("video.analyze.extract",)),), "no_fit", "has no job type video.compile"),
-        ((changed(FITS, max_output_bytes=5),), "no_fit", "has no outputs of 1,000,000,000 bytes"),
-        ((changed(FITS, draining=True, available=False),), "draining", "drains"),
-        ((changed(FITS, free_slots=0, running=2), changed(FITS, draining=True)), "slots_full", "2 of 2 slots"),
-        ((FITS,), "free", "a runner that fits is free"),
+        ((), "no_runner", "No pool runner is connected."),
+        ((DESKTOP_RUNNER,), "no_runner", "No pool runner is connected."),
+        ((changed(POOL_RUNNER, fontset_version="2024.9"),), "no_fit", "pool:vm-1 has no font set 2025.1 or later"),
+        ((changed(POOL_RUNNER, job_types=("video.analyze.extract",)),), "no_fit", "has no job type video.compile"),
+        ((changed(POOL_RUNNER, max_output_bytes=5),), "no_fit", "has no outputs of 1,000,000,000 bytes"),
+        ((changed(POOL_RUNNER, draining=True, available=False),), "draining", "is draining"),
+        ((changed(POOL_RUNNER, free_slots=0, running=2), changed(POOL_RUNNER, draining=True)),
+         "slots_full", "2 of 2 slots"),
+        ((POOL_RUNNER,), "free", "a suitable runner is free"),
     ],
 )  # fmt: skip
-def test_what_runners_there_are_decides(runners: tuple[RunnerBody, ...], code: str, words: str) -> None:
-    (gate,) = said(seen(*runners)).gates
-    assert gate.code == code and words in " ".join((gate.words, *gate.details))
+def test_the_connected_runners_decide_the_blocker(runners: tuple[RunnerBody, ...], code: str, words: str) -> None:
+    (blocker,) = explained(facts_with(*runners)).gates
+    assert blocker.code == code and words in " ".join((blocker.words, *blocker.details))
 
 
 def test_a_job_of_an_organisation_waits_for_its_own_devices() -> None:
-    assert codes(seen(FITS), target=DESKTOP) == ["no_runner"]
-    assert codes(seen(changed(DESK, org_id="other")), target=DESKTOP) == ["no_runner"]
-    assert codes(seen(DESK), target=DESKTOP) == ["free"]
-    assert "organisation acme" in said(seen(FITS), target=DESKTOP).gates[0].words
+    assert codes(facts_with(POOL_RUNNER), target=DESKTOP) == ["no_runner"]
+    assert codes(facts_with(changed(DESKTOP_RUNNER, org_id="other")), target=DESKTOP) == ["no_runner"]
+    assert codes(facts_with(DESKTOP_RUNNER), target=DESKTOP) == ["free"]
+    assert "organisation acme" in explained(facts_with(POOL_RUNNER), target=DESKTOP).gates[0].words
 
 
-def test_what_the_database_knows_is_named_beside_it() -> None:
+def test_blockers_from_the_database_are_listed_too() -> None:
     held = replace(
-        seen(), disabled_s=120.0, disabled_reason="unpaid", held=4, cap=4, ahead=7,
+        facts_with(), disabled_s=120.0, disabled_reason="unpaid", held=4, cap=4, ahead=7,
         pauses=[PauseFacts("tenant", "acme", None, "ada", 60.0, None)],
     )  # fmt: skip
-    told = said(held)
-    assert [gate.code for gate in told.gates] == ["paused", "organisation_disabled", "org_cap", "no_runner"]
-    assert "unpaid" in told.gates[1].words and told.gates[1].opens == "rota runner enable acme"
-    assert "4 of its 4 slots" in told.gates[2].words and told.line is not None and told.line.startswith("7 jobs")
-    assert codes(replace(seen(DESK), held=4, cap=4), target=DESKTOP) == ["free"]  # the cap is the pool's
-    assert codes(replace(seen(FITS), declined={"pool:vm-1": 12.0})) == ["declined"]
-    assert codes(replace(seen(FITS), declined={"pool:vm-2": 12.0})) == ["free"]
+    explanation = explained(held)
+    assert [blocker.code for blocker in explanation.gates] == [
+        "paused",
+        "organisation_disabled",
+        "org_cap",
+        "no_runner",
+    ]
+    assert "unpaid" in explanation.gates[1].words and explanation.gates[1].opens == "rota runner enable acme"
+    assert (
+        "4 of its 4 slots" in explanation.gates[2].words
+        and explanation.line is not None
+        and explanation.line.startswith("7 jobs")
+    )
+    assert codes(replace(facts_with(DESKTOP_RUNNER), held=4, cap=4), target=DESKTOP) == [
+        "free"
+    ]  # the cap applies only to the pool
+    assert codes(replace(facts_with(POOL_RUNNER), declined={"pool:vm-1": 12.0})) == ["declined"]
+    assert codes(replace(facts_with(POOL_RUNNER), declined={"pool:vm-2": 12.0})) == ["free"]
 
 
-def test_what_nobody_knows_is_not_guessed() -> None:
+def test_unknown_runners_are_reported_as_unknown() -> None:
     assert codes(RunnerFacts()) == ["no_gateway"]
-    quiet = RunnerFacts(gateways=[GatewaySeen("gateway-1", "http://g1")])
+    quiet = RunnerFacts(gateways=[GatewayStatus("gateway-1", "http://g1")])
     assert codes(quiet) == ["unknown", "not_asked"]
-    broken = RunnerFacts(gateways=[GatewaySeen("g", "http://g1", error="refused"), *seen().gateways], asked=True)
+    broken = RunnerFacts(
+        gateways=[GatewayStatus("g", "http://g1", error="refused"), *facts_with().gateways], asked=True
+    )
     assert codes(broken) == ["unknown", "gateway_silent"]
-    assert said(broken).gates[1].details == ["http://g1: refused"]
+    assert explained(broken).gates[1].details == ["http://g1: refused"]
 
 
-def test_a_leased_job_says_who_has_it_and_until_when() -> None:
-    (gate,) = said(seen(FITS), state="leased").gates
-    assert gate.code == "running" and gate.words == "It runs on pool:vm-1."
-    assert any("12:00:31 UTC, 31 s" in line for line in gate.details) and "gateway gateway-1" in gate.details[0]
-    (gate,) = said(seen(FITS), state="leased", accepted_at=None, cancel_asked_at=NOW).gates
-    assert gate.code == "assigned" and any("cancel" in line for line in gate.details)
-    (gate,) = said(seen(), state="leased").gates
-    assert any("not connected" in line for line in gate.details)
+def test_a_leased_job_shows_its_runner_and_lease() -> None:
+    (blocker,) = explained(facts_with(POOL_RUNNER), state="leased").gates
+    assert blocker.code == "running" and blocker.words == "It runs on pool:vm-1."
+    assert any("12:00:31 UTC, 31 s" in line for line in blocker.details) and "gateway gateway-1" in blocker.details[0]
+    (blocker,) = explained(facts_with(POOL_RUNNER), state="leased", accepted_at=None, cancel_asked_at=NOW).gates
+    assert blocker.code == "assigned" and any("Cancellation" in line for line in blocker.details)
+    (blocker,) = explained(facts_with(), state="leased").gates
+    assert any("not connected" in line for line in blocker.details)
     late = NOW - timedelta(seconds=5)
-    (gate,) = said(seen(), state="leased", lease_until=late).gates
-    assert gate.code == "overdue" and "10 s" in (gate.opens or "")
-    (gate,) = said(RunnerFacts(), state="leased", lease_until=late).gates
-    assert "rota gateway" in (gate.opens or "")
+    (blocker,) = explained(facts_with(), state="leased", lease_until=late).gates
+    assert blocker.code == "overdue" and "10 s" in (blocker.opens or "")
+    (blocker,) = explained(RunnerFacts(), state="leased", lease_until=late).gates
+    assert "rota gateway" in (blocker.opens or "")
 
 
-def test_an_ended_job_says_whose_fault_it_was() -> None:
+def test_a_failed_job_shows_its_failure_class() -> None:
     how = {"failure_class": "runner", "failure_code": "verification_failed", "claimed_class": "platform"}
-    (gate,) = said(seen(), state="failed", **how).gates
-    assert gate.details[-1] == "Class runner, code verification_failed; the runner claimed platform."
-    (gate,) = said(seen(), state="done").gates
-    assert gate.code == "done"
+    (blocker,) = explained(facts_with(), state="failed", **how).gates
+    assert blocker.details[-1] == "Class runner, code verification_failed; the runner claimed platform."
+    (blocker,) = explained(facts_with(), state="done").gates
+    assert blocker.code == "done"
 
 
 GROUP = Waiting(POOL, "acme", "video.compile", None, "2025.1", 10**9, 12)
 
 
-def test_the_doctor_says_nothing_where_runners_are_not_used() -> None:
+def test_the_doctor_has_no_checks_if_runners_are_not_used() -> None:
     assert examine_runners(RunnerHealth()) == []
 
 
-def test_the_doctor_names_what_waits_for_nobody() -> None:
-    well = RunnerHealth(gateways=seen(FITS).gateways, asked=True, waiting=12, groups=[GROUP])
-    assert {check.level for check in examine_runners(well)} == {Level.OK}
-    checks = examine_runners(replace(well, gateways=seen(DESK).gateways))
+def test_the_doctor_warns_of_jobs_without_a_suitable_runner() -> None:
+    healthy = RunnerHealth(gateways=facts_with(POOL_RUNNER).gateways, asked=True, waiting=12, groups=[GROUP])
+    assert {check.level for check in examine_runners(healthy)} == {Level.OK}
+    checks = examine_runners(replace(healthy, gateways=facts_with(DESKTOP_RUNNER).gateways))
     (bad,) = [check for check in checks if check.level is Level.WARNING]
     assert "12 video.compile jobs wait for the pool" in bad.words
-    # Who did not answer may have the runner.
-    silent = [*seen().gateways, GatewaySeen("gateway-2", "http://g2", error="refused")]
-    (bad,) = [check for check in examine_runners(replace(well, gateways=silent)) if check.level is Level.WARNING]
+    # A gateway that did not respond may have a suitable runner.
+    silent = [*facts_with().gateways, GatewayStatus("gateway-2", "http://g2", error="refused")]
+    (bad,) = [check for check in examine_runners(replace(healthy, gateways=silent)) if check.level is Level.WARNING]
     assert bad.about == "gateways" and "refused" in bad.words
-    unasked = replace(well, asked=False, gateways=[GatewaySeen("g", "http://g1")])
+    unasked = replace(healthy, asked=False, gateways=[GatewayStatus("g", "http://g1")])
     assert [check.level for check in examine_runners(unasked) if check.about == "runners"] == [Level.NOTE]
 
 
-def test_the_doctor_names_gateways_that_are_missing_leases_and_organisations() -> None:
+def test_the_doctor_reports_missing_gateways_overdue_leases_and_organisations() -> None:
     (missing, *_) = examine_runners(RunnerHealth(waiting=3))
     assert (missing.about, missing.level) == ("gateways", Level.PROBLEM)
     (idle, *_) = examine_runners(RunnerHealth(devices=1))
-    assert (idle.level, idle.words) == (Level.NOTE, "no gateway runs")
+    assert (idle.level, idle.words) == (Level.NOTE, "no gateway is running")
     (busy, *_) = examine_runners(RunnerHealth(waiting=3, held=1))
-    assert busy.words == "no gateway runs, and of the runner jobs 3 wait and 1 are held"
+    assert busy.words == "no gateway is running; runner jobs: 3 queued and 1 leased"
     found = RunnerHealth(
-        gateways=seen(FITS).gateways,
+        gateways=facts_with(POOL_RUNNER).gateways,
         asked=True,
         overdue=2,
         disabled={"acme": 3},
@@ -173,5 +187,5 @@ def test_the_doctor_names_gateways_that_are_missing_leases_and_organisations() -
     words = [check.words for check in examine_runners(found) if check.level is not Level.OK]
     assert words == [
         "2 leases ran out more than a minute ago", "acme is disabled, and 3 of its jobs wait",
-        "acme uses all its 4 slots of the pool, and more waits",
+        "acme uses all its 4 pool slots and has more jobs queued",
     ]  # fmt: skip

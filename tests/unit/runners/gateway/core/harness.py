@@ -1,4 +1,4 @@
-"""A gateway without sockets and database, for tests of its rules: its clock, and short ways to say what happens."""
+"""Drives the gateway's state machine in tests, with a manual clock and shortcuts for common event sequences."""
 
 from dataclasses import replace
 from random import Random
@@ -36,35 +36,40 @@ def job_of(job_id: str = JOB, epoch: int = 1, **options: Any) -> Job:
     return replace(job, **options)
 
 
-class Desk:
-    """A gateway, its clock, and what it said."""
+class Harness:
+    """A `Gateway` with a clock. Call it with an event; `commands` holds the latest output.
+
+    The `at` argument of its methods is a connection number.
+    """
 
     def __init__(self, **rules: Any) -> None:
         self.core = Gateway(Rules("gateway-0", **rules), KEYS, Random(1))
         self.now = 0.0
-        self.said: list[Any] = []
+        self.commands: list[Any] = []
 
     def __call__(self, event: Any) -> list[Any]:
-        self.said = self.core.handle(event, self.now, WALL + self.now)
-        return self.said
+        self.commands = self.core.handle(event, self.now, WALL + self.now)
+        return self.commands
 
-    def hear(self, message: Any, *, job_id: str | None = None, session_id: str | None = None, at: int = 1) -> list[Any]:
+    def receive(
+        self, message: Any, *, job_id: str | None = None, session_id: str | None = None, at: int = 1
+    ) -> list[Any]:
         return self(events.Received(at, Frame("m", message, job_id, session_id)))
 
     def wait(self, seconds: float) -> list[Any]:
-        """Lets time pass, with the ticks that are asked for."""
-        until, said = self.now + seconds, []
+        """Advances the clock, posting every tick that is due, and returns the resulting commands."""
+        until, commands = self.now + seconds, []
         while (at := self.core.next_at()) is not None and at <= until:
             self.now = max(self.now, at)
-            said += self(events.Tick())
-        self.now, self.said = until, said
-        return said
+            commands += self(events.Tick())
+        self.now, self.commands = until, commands
+        return commands
 
     def hello(self, at: int = 1, *, running: tuple[Held, ...] = (), **changes: Any) -> list[Any]:
         self(events.Opened(at, "gateway.invalid"))
         auth = messages.PoolAuth(credential="secret", worker_name="worker-1")
         capabilities = msgspec.structs.replace(CAPABILITIES, **changes)
-        return self.hear(
+        return self.receive(
             messages.Hello(protocol_version="1.0", auth=auth, capabilities=capabilities, running=running or None), at=at
         )
 
@@ -72,34 +77,37 @@ class Desk:
         self.hello(at, **changes)
         return self(events.Verified(at, identity))
 
-    def deal(self, job: Job | None = None, at: int = 1) -> str:
-        """One job, offered; returns its token."""
-        self.hear(messages.Ready(free_slots=1), at=at)
-        said = self(events.Claimed(at, (job or job_of(),)))
-        return str(messages_of(said)[0].job_token)
+    def offer(self, job: Job | None = None, at: int = 1) -> str:
+        """Offers a job to a runner and returns its token."""
+        self.receive(messages.Ready(free_slots=1), at=at)
+        commands = self(events.Claimed(at, (job or job_of(),)))
+        return str(messages_of(commands)[0].job_token)
 
     def run(self, job: Job | None = None) -> dict[str, Any]:
-        """One job, accepted; returns what its messages carry."""
-        token = self.deal(job)
+        """Offers a job and accepts it. Returns the epoch and token for later messages."""
+        token = self.offer(job)
         proof = {"lease_epoch": 1, "job_token": token}
-        self.hear(messages.Accept(**proof), job_id=JOB)
+        self.receive(messages.Accept(**proof), job_id=JOB)
         return proof
 
-    def ask(self, ask: int = 1, op_id: str | None = "op-1", op: str = "stat", timeout_s: int | None = 30) -> list[Any]:
-        return self(events.OpRequested(ask, SESSION[:-2] + "a1", op_id, op, {"path": "a"}, timeout_s))
+    def request_op(
+        self, request_id: int = 1, op_id: str | None = "op-1", op: str = "stat", timeout_s: int | None = 30
+    ) -> list[Any]:
+        return self(events.OpRequested(request_id, SESSION[:-2] + "a1", op_id, op, {"path": "a"}, timeout_s))
 
     def answer(self, proof: dict[str, Any], op_id: str = "op-1", **options: Any) -> list[Any]:
-        said = {"ok": True, "result": {"x": 1}, **options}
-        return self.hear(messages.OpResponse(op_id=op_id, **proof, **said), job_id=JOB, session_id=SESSION[:-2] + "a1")
+        fields = {"ok": True, "result": {"x": 1}, **options}
+        response = messages.OpResponse(op_id=op_id, **proof, **fields)
+        return self.receive(response, job_id=JOB, session_id=SESSION[:-2] + "a1")
 
 
-def messages_of(said: list[Any]) -> list[Any]:
-    return [command.frame.message for command in said if isinstance(command, events.Send)]
+def messages_of(commands: list[Any]) -> list[Any]:
+    return [command.frame.message for command in commands if isinstance(command, events.Send)]
 
 
-def of(kind: type, said: list[Any]) -> list[Any]:
-    return [command for command in said if isinstance(command, kind)]
+def of(kind: type, commands: list[Any]) -> list[Any]:
+    return [command for command in commands if isinstance(command, kind)]
 
 
-def closes(said: list[Any]) -> list[int]:
-    return [int(command.code) for command in of(events.Close, said)]
+def closes(commands: list[Any]) -> list[int]:
+    return [int(command.code) for command in of(events.Close, commands)]

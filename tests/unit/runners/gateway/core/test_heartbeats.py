@@ -1,40 +1,40 @@
-"""Heartbeats: which leases go on."""
+"""Renewing leases by heartbeat."""
 
 from rota.runners import messages
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.events import Lease
 from rota.runners.messages import Held
-from tests.unit.runners.gateway.core.harness import JOB, OTHER, Desk, messages_of
+from tests.unit.runners.gateway.core.harness import JOB, OTHER, Harness, messages_of
 
 
-def test_heartbeats_renew_what_is_held_and_tell_what_is_lost() -> None:
-    desk = Desk()
-    desk.connect()
-    desk.run()
+def test_a_heartbeat_renews_held_leases_and_reports_lost_ones() -> None:
+    gateway = Harness()
+    gateway.connect()
+    gateway.run()
     running = (Held(job_id=JOB, lease_epoch=1), Held(job_id=OTHER, lease_epoch=4))
-    said = desk.hear(messages.RunnerHeartbeat(free_slots=1, running=running))
-    assert said == [events.Renew(1, (Lease(JOB, 1),))]
-    (beat,) = messages_of(desk(events.Renewed(1, ())))
+    commands = gateway.receive(messages.RunnerHeartbeat(free_slots=1, running=running))
+    assert commands == [events.Renew(1, (Lease(JOB, 1),))]
+    (beat,) = messages_of(gateway(events.Renewed(1, ())))
     assert [(lease.job_id, lease.ok) for lease in beat.leases] == [(JOB, True), (OTHER, False)]
-    desk.hear(messages.RunnerHeartbeat(free_slots=1, running=running[:1]))
-    (beat,) = messages_of(desk(events.Renewed(1, None)))
-    assert beat.leases == (), "nobody knows: the runner's own deadline counts"
-    desk.hear(messages.RunnerHeartbeat(free_slots=1, running=running))
-    (beat,) = messages_of(desk(events.Renewed(1, (), unknown=(Lease(JOB, 1),))))
-    assert [(lease.job_id, lease.ok) for lease in beat.leases] == [(OTHER, False)], "of one of them nobody knows"
-    assert JOB in desk.core.jobs
-    desk.hear(messages.RunnerHeartbeat(free_slots=1, running=running[:1]))
-    (beat,) = messages_of(desk(events.Renewed(1, (Lease(JOB, 1),))))
+    gateway.receive(messages.RunnerHeartbeat(free_slots=1, running=running[:1]))
+    (beat,) = messages_of(gateway(events.Renewed(1, None)))
+    assert beat.leases == (), "the state is unknown, so the runner's own deadline applies"
+    gateway.receive(messages.RunnerHeartbeat(free_slots=1, running=running))
+    (beat,) = messages_of(gateway(events.Renewed(1, (), unknown=(Lease(JOB, 1),))))
+    assert [(lease.job_id, lease.ok) for lease in beat.leases] == [(OTHER, False)], "the locked lease is omitted"
+    assert JOB in gateway.core.jobs
+    gateway.receive(messages.RunnerHeartbeat(free_slots=1, running=running[:1]))
+    (beat,) = messages_of(gateway(events.Renewed(1, (Lease(JOB, 1),))))
     assert [lease.ok for lease in beat.leases] == [False]
-    assert desk.core.jobs == {}
+    assert gateway.core.jobs == {}
 
 
-def test_a_lease_that_is_not_renewed_is_lost_here_as_well() -> None:
-    desk = Desk()
-    desk.connect()
-    desk.run()
-    desk.now += 30
-    desk(events.BytesReceived(1))
-    said = desk.wait(16)
-    assert [message.reason for message in messages_of(said)] == ["lease_lost"]
-    assert desk.ask() == [events.SeekOp(1, "op-1")]
+def test_an_unrenewed_lease_also_expires_at_the_gateway() -> None:
+    gateway = Harness()
+    gateway.connect()
+    gateway.run()
+    gateway.now += 30
+    gateway(events.BytesReceived(1))
+    commands = gateway.wait(16)
+    assert [message.reason for message in messages_of(commands)] == ["lease_lost"]
+    assert gateway.request_op() == [events.SeekOp(1, "op-1")]

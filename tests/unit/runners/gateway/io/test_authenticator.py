@@ -1,4 +1,4 @@
-"""Hellos that are checked together: each has its own answer."""
+"""Authenticating hellos in batches."""
 
 from datetime import UTC, datetime, timedelta
 from typing import Any, cast
@@ -20,31 +20,31 @@ CAPABILITIES = messages.Capabilities(
 
 
 class Tables:
-    """What the database knows, and how often it was asked."""
+    """A fake database that records its queries."""
 
     def __init__(self, *devices: Device, credentials: frozenset[str] = frozenset()) -> None:
         self.known = {device.device_id: device for device in devices}
         self.credentials = credentials
         self.used: set[tuple[str, str]] = set()
-        self.asked: list[str] = []
+        self.queries: list[str] = []
 
     async def find(self, ids: set[str]) -> dict[str, Device]:
-        self.asked.append("find")
+        self.queries.append("find")
         return {device_id: self.known[device_id] for device_id in ids if device_id in self.known}
 
     async def good_credentials(self, credentials: set[str]) -> set[str]:
-        self.asked.append("credentials")
+        self.queries.append("credentials")
         return set(credentials & self.credentials)
 
     async def use_nonces(self, nonces: set[tuple[str, str]]) -> set[tuple[str, str]]:
-        self.asked.append("nonces")
+        self.queries.append("nonces")
         fresh = nonces - self.used
         self.used |= nonces
         return fresh
 
     async def announce(self, runners: list[tuple[str, None]], *, instance: str) -> list[int]:
-        self.asked.append(f"told {len(runners)} of {instance}")
-        return [100 + place for place in range(len(runners))]
+        self.queries.append(f"announce {len(runners)} at {instance}")
+        return [100 + position for position in range(len(runners))]
 
 
 def public(key: bytes) -> bytes:
@@ -65,15 +65,15 @@ def signed(connection: int, device_id: str, *, key: bytes = KEY, nonce: int = 0,
         private_key=key, device_id=device_id, host="gateway.invalid",
         wall=datetime.now(UTC).timestamp() + ahead_s, nonce=bytes([nonce or connection]) * 16,
     )  # fmt: skip
-    return asked(connection, auth)
+    return request_of(connection, auth)
 
 
-def asked(connection: int, auth: messages.DeviceAuth | messages.PoolAuth) -> events.Authenticate:
+def request_of(connection: int, auth: messages.DeviceAuth | messages.PoolAuth) -> events.Authenticate:
     hello = messages.Hello(protocol_version="1.0", auth=auth, capabilities=CAPABILITIES)
     return events.Authenticate(connection, hello, "gateway.invalid")
 
 
-async def test_each_of_many_has_its_own_answer_and_all_cost_four_statements() -> None:
+async def test_a_batch_costs_four_statements_and_each_hello_gets_its_own_result() -> None:
     tables = Tables(
         device("good"), device("revoked", revoked=True), device("rotated", previous_s=60),
         device("rotated long ago", previous_s=-60), credentials=frozenset({"secret"}),
@@ -82,31 +82,33 @@ async def test_each_of_many_has_its_own_answer_and_all_cost_four_statements() ->
     batch = [
         signed(1, "good"), signed(2, "good", key=OTHER), signed(3, "nobody"), signed(4, "revoked"),
         signed(5, "rotated", key=OLD), signed(6, "rotated long ago", key=OLD), signed(7, "good", ahead_s=300),
-        asked(8, messages.PoolAuth(credential="secret", worker_name="w")), copied,
-        copy_of(copied, 10), asked(11, messages.PoolAuth(credential="guess", worker_name="w")),
+        request_of(8, messages.PoolAuth(credential="secret", worker_name="w")), copied,
+        copy_of(copied, 10), request_of(11, messages.PoolAuth(credential="guess", worker_name="w")),
     ]  # fmt: skip
-    hellos = Authenticator(cast(Any, tables), cast(Any, tables), instance="gateway-0")
-    answers = await hellos.check(batch, waits=lambda connection: connection != 9)
+    authenticator = Authenticator(cast(Any, tables), cast(Any, tables), instance="gateway-0")
+    answers = await authenticator.check(batch, waits=lambda connection: connection != 9)
     assert [answer.connection for answer in answers] == list(range(1, 12))
     assert {one.connection: one.identity.runner_id for one in answers if isinstance(one, events.Verified)} == {
         1: "good", 5: "rotated", 8: "pool:w", 9: "good",
     }  # fmt: skip
     assert [one.order for one in answers if isinstance(one, events.Verified)] == [100, 101, 102, 0]
     assert all(one.code == 4401 for one in answers if isinstance(one, events.Refused))
-    assert [one.connection for one in answers if isinstance(one, events.Refused) and one.tells_time] == [7]
-    assert tables.asked == ["find", "credentials", "nonces", "told 3 of gateway-0"], "one has gone"
-    assert ("good", batch[1].hello.auth.nonce) not in tables.used, "a bad signature uses nothing up"
-    (again,) = await hellos.check([copy_of(copied, 12)], waits=lambda _: True)
+    assert [one.connection for one in answers if isinstance(one, events.Refused) and one.include_server_time] == [7]
+    assert tables.queries == ["find", "credentials", "nonces", "announce 3 at gateway-0"], "one has disconnected"
+    assert ("good", batch[1].hello.auth.nonce) not in tables.used, "a bad signature consumes no nonce"
+    (again,) = await authenticator.check([copy_of(copied, 12)], waits=lambda _: True)
     assert isinstance(again, events.Refused) and "used before" in again.reason
 
 
-async def test_a_crowd_of_the_pool_alone_asks_for_no_devices() -> None:
+async def test_a_batch_of_pool_runners_does_not_query_devices() -> None:
     tables = Tables(credentials=frozenset({"secret"}))
-    hellos = Authenticator(cast(Any, tables), cast(Any, tables), instance="gateway-0")
-    workers = [asked(number, messages.PoolAuth(credential="secret", worker_name=f"w{number}")) for number in range(40)]
-    answers = await hellos.check(workers, waits=lambda _: True)
+    authenticator = Authenticator(cast(Any, tables), cast(Any, tables), instance="gateway-0")
+    workers = [
+        request_of(number, messages.PoolAuth(credential="secret", worker_name=f"w{number}")) for number in range(40)
+    ]
+    answers = await authenticator.check(workers, waits=lambda _: True)
     assert all(isinstance(answer, events.Verified) for answer in answers)
-    assert tables.asked == ["credentials", "told 40 of gateway-0"]
+    assert tables.queries == ["credentials", "announce 40 at gateway-0"]
 
 
 def copy_of(one: events.Authenticate, connection: int) -> events.Authenticate:

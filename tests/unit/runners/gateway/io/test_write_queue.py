@@ -1,4 +1,4 @@
-"""What is gathered, and what keeps its order."""
+"""Batching and ordering of the gateway's writes."""
 
 import asyncio
 
@@ -7,34 +7,34 @@ import pytest
 from rota.runners.gateway.io.write_queue import Batcher, WriteQueue
 
 
-async def settle(lanes: WriteQueue) -> None:
-    """Until nothing is under way."""
-    while lanes._tasks:
+async def settle(queue: WriteQueue) -> None:
+    """Waits until the queue is empty."""
+    while queue._tasks:
         await asyncio.sleep(0)
 
 
-async def test_what_comes_while_work_is_under_way_goes_with_the_next() -> None:
-    lanes, done = WriteQueue(), asyncio.Event()
+async def test_items_that_arrive_during_a_batch_go_into_the_next() -> None:
+    queue, done = WriteQueue(), asyncio.Event()
     batches: list[list[int]] = []
 
     async def work(batch: list[int]) -> None:
         batches.append(batch)
         await done.wait()
 
-    gathered = Batcher(lanes, work, most=3, gather_s=0)
-    gathered.put(1)
-    gathered.put(2)
+    batcher = Batcher(queue, work, most=3, gather_s=0)
+    batcher.put(1)
+    batcher.put(2)
     while not batches:
         await asyncio.sleep(0)
     for number in range(3, 8):
-        gathered.put(number)
+        batcher.put(number)
     done.set()
-    await settle(lanes)
+    await settle(queue)
     assert batches == [[1, 2], [3, 4, 5], [6, 7]]
 
 
-async def test_work_that_fails_is_logged_and_the_next_is_done(capsys: pytest.CaptureFixture[str]) -> None:
-    lanes = WriteQueue()
+async def test_a_failed_batch_does_not_stop_the_next(capsys: pytest.CaptureFixture[str]) -> None:
+    queue = WriteQueue()
     batches: list[list[str]] = []
 
     async def work(batch: list[str]) -> None:
@@ -42,29 +42,29 @@ async def test_work_that_fails_is_logged_and_the_next_is_done(capsys: pytest.Cap
         if batch == ["bad"]:
             raise RuntimeError("of the test")
 
-    gathered = Batcher(lanes, work, most=1, gather_s=0)
+    batcher = Batcher(queue, work, most=1, gather_s=0)
     for word in ("bad", "good"):
-        gathered.put(word)
-    await settle(lanes)
+        batcher.put(word)
+    await settle(queue)
     assert batches == [["bad"], ["good"]]
 
 
-async def test_a_lane_keeps_its_order_and_others_do_not_wait() -> None:
-    lanes, done = WriteQueue(), asyncio.Event()
-    said: list[str] = []
+async def test_work_is_ordered_per_key_and_other_keys_do_not_wait() -> None:
+    queue, done = WriteQueue(), asyncio.Event()
+    order: list[str] = []
 
     async def slow() -> None:
         await done.wait()
-        said.append("slow")
+        order.append("slow")
 
-    async def say(word: str) -> None:
-        said.append(word)
+    async def record(word: str) -> None:
+        order.append(word)
 
-    lanes.put("a", slow)
-    lanes.put("a", lambda: say("after slow"))
-    lanes.put("b", lambda: say("beside"))
-    while not said:
+    queue.put("a", slow)
+    queue.put("a", lambda: record("after slow"))
+    queue.put("b", lambda: record("beside"))
+    while not order:
         await asyncio.sleep(0)
     done.set()
-    await settle(lanes)
-    assert said == ["beside", "slow", "after slow"]
+    await settle(queue)
+    assert order == ["beside", "slow", "after slow"]

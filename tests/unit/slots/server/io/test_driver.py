@@ -1,4 +1,4 @@
-"""The broker in an event loop, without sockets: cuts at any moment leave no slot in use (S31)."""
+"""The broker's driver on a real event loop, without sockets."""
 
 import asyncio
 import random
@@ -18,8 +18,8 @@ PROCESSES = 3
 CUTS = 1000
 
 
-class Crew:
-    """Commands that die some turns of the event loop after they are cancelled or done, as processes do."""
+class FakeCommands:
+    """Fake commands that, like processes, end a few loop iterations after they finish or are cancelled."""
 
     def __init__(self, ended: Callable[[str, Receipt], None], _moved: object) -> None:
         self.ended = ended
@@ -53,20 +53,20 @@ class Crew:
         pass
 
 
-class Line:
-    """A client that is cut off at a moment of its own: as its offer is made, after it, after its job, or never."""
+class FlakyClient:
+    """A client that disconnects at a random point: while queued, at its offer, after sending its job, or when done."""
 
-    def __init__(self, exchange: BrokerDriver, chance: random.Random, job_id: str) -> None:
-        self.exchange, self.chance, self.job_id = exchange, chance, job_id
-        self.cut_at = chance.choice(["want", "queued", "offer", "offer", "job", "later", "never"])
+    def __init__(self, driver: BrokerDriver, rng: random.Random, job_id: str) -> None:
+        self.driver, self.rng, self.job_id = driver, rng, job_id
+        self.cut_at = rng.choice(["want", "queued", "offer", "offer", "job", "later", "never"])
         self.over = asyncio.Event()
-        self.number = exchange.join(self)
-        exchange.say(self.number, Want(job_id, "cut", chance.randrange(3)))
+        self.number = driver.join(self)
+        driver.say(self.number, Want(job_id, "cut", rng.randrange(3)))
         if self.cut_at == "want":
             self.cut()
 
     def cut(self) -> None:
-        self.exchange.leave(self.number)
+        self.driver.leave(self.number)
         self.over.set()
 
     def deliver(self, message: ServerMessage) -> None:
@@ -74,15 +74,15 @@ class Line:
             case Queued() if self.cut_at == "queued":
                 self.cut()
             case Offer() if self.cut_at == "offer":
-                self.cut()  # the slot is reserved, and nothing was written yet
+                self.cut()  # the slot is reserved, but the offer is not sent yet
             case Offer():
                 asyncio.get_running_loop().call_soon(self.answer)
             case Done():
                 self.cut()
 
     def answer(self) -> None:
-        work = Work(args=["refused"] if self.chance.random() < 0.2 else [])
-        self.exchange.say(self.number, Job(self.job_id, work))
+        work = Work(args=["refused"] if self.rng.random() < 0.2 else [])
+        self.driver.say(self.number, Job(self.job_id, work))
         if self.cut_at == "job":
             self.cut()
         elif self.cut_at == "later":
@@ -92,37 +92,36 @@ class Line:
         self.cut()
 
 
-def exchange_of(**rules: Any) -> tuple[Broker, BrokerDriver, Crew]:
+def driver_of(**rules: Any) -> tuple[Broker, BrokerDriver, FakeCommands]:
     broker = Broker(Rules("box:1", {"cut": "cpu"}, {"cpu": PROCESSES}, **rules), Load(learns=False))
-    exchange = BrokerDriver(broker, Crew, ExecServerMetrics(broker))
-    crew = exchange.runner
-    assert isinstance(crew, Crew)
-    return broker, exchange, crew
+    driver = BrokerDriver(broker, FakeCommands, ExecServerMetrics(broker))
+    commands = driver.runner
+    assert isinstance(commands, FakeCommands)
+    return broker, driver, commands
 
 
-async def test_a_thousand_cuts_at_any_moment_leave_no_slot_in_use() -> None:
-    """S31."""
-    chance = random.Random(31)
-    broker, exchange, crew = exchange_of()
-    lines: list[Line] = []
+async def test_disconnects_at_any_moment_leak_no_slot() -> None:
+    rng = random.Random(31)
+    broker, driver, commands = driver_of()
+    clients: list[FlakyClient] = []
     for number in range(CUTS):
-        lines.append(Line(exchange, chance, f"j{number}"))
+        clients.append(FlakyClient(driver, rng, f"j{number}"))
         offered = sum(call.state == "offered" for call in broker.busy(broker.groups["cpu"]))
-        assert broker.in_use == len(crew.alive) + offered, "slots in use are live processes and open offers"
-        if chance.random() < 0.3:
+        assert broker.in_use == len(commands.alive) + offered, "slots in use are live processes and open offers"
+        if rng.random() < 0.3:
             await asyncio.sleep(0)
     async with asyncio.timeout(30):
-        for line in lines:
-            await line.over.wait()
-        while crew.alive:
+        for client in clients:
+            await client.over.wait()
+        while commands.alive:
             await asyncio.sleep(0)
     assert (broker.in_use, broker.waiting, broker.clients) == (0, 0, {})
-    assert crew.most == PROCESSES
-    exchange.stop()
+    assert commands.most == PROCESSES
+    driver.stop()
 
 
-async def test_offers_are_over_by_the_clock_of_the_loop_one_after_the_other() -> None:
-    broker, exchange, _ = exchange_of(offer_timeout_s=0.01)
+async def test_successive_offers_expire_on_the_loops_clock() -> None:
+    broker, driver, _ = driver_of(offer_timeout_s=0.01)
     over: asyncio.Queue[str] = asyncio.Queue()
 
     class Silent:
@@ -133,36 +132,36 @@ async def test_offers_are_over_by_the_clock_of_the_loop_one_after_the_other() ->
         def close(self, code: int, reason: str) -> None:
             pass
 
-    number = exchange.join(Silent())
+    number = driver.join(Silent())
     for _ in range(3):
-        exchange.say(number, Want("a", "cut"))
+        driver.say(number, Want("a", "cut"))
         assert broker.in_use == 1
-        assert exchange._timer_at <= asyncio.get_running_loop().time() + 0.01, "not when the next HELLO is due"
+        assert driver._timer_at <= asyncio.get_running_loop().time() + 0.01, "not when the next HELLO is due"
         assert await asyncio.wait_for(over.get(), 30) == "offer_expired"
         assert broker.in_use == 0
-    exchange.stop()
+    driver.stop()
 
 
-def test_a_time_that_has_come_already_is_no_trouble_on_uvloop() -> None:
-    """Its handle for such a time is of another class, which has no `when`."""
+def test_a_deadline_in_the_past_works_on_uvloop() -> None:
+    """uvloop's handle for such a deadline has a different class, without `when`."""
     uvloop = pytest.importorskip("uvloop")
 
     async def offers() -> None:
-        broker, exchange, _ = exchange_of(offer_timeout_s=0.0)
-        number = exchange.join(Line(exchange, random.Random(1), "other"))
+        broker, driver, _ = driver_of(offer_timeout_s=0.0)
+        number = driver.join(FlakyClient(driver, random.Random(1), "other"))
         for job in range(3):
-            exchange.say(number, Want(f"j{job}", "cut"))
+            driver.say(number, Want(f"j{job}", "cut"))
         assert broker.in_use == 3
         while broker.in_use:
             await asyncio.sleep(0)
-        exchange.stop()
+        driver.stop()
 
     uvloop.run(offers())
 
 
-async def test_what_ends_as_it_begins_can_go_on_for_long() -> None:
-    """A client in this process answers at once, and each job is refused at once: no call is deeper for it."""
-    broker, exchange, _ = exchange_of()
+async def test_a_long_chain_of_immediate_events_does_not_recurse() -> None:
+    """An in-process client answers each offer at once, and each job is refused at once."""
+    broker, driver, _ = driver_of()
 
     class Prompt:
         done = 0
@@ -170,18 +169,18 @@ async def test_what_ends_as_it_begins_can_go_on_for_long() -> None:
 
         def deliver(self, message: ServerMessage) -> None:
             if isinstance(message, Offer):
-                exchange.say(self.number, Job(message.job_id, Work(args=["refused"])))
+                driver.say(self.number, Job(message.job_id, Work(args=["refused"])))
             self.done += isinstance(message, Done)
 
         def close(self, code: int, reason: str) -> None:
             pass
 
     prompt = Prompt()
-    prompt.number = exchange.join(prompt)
-    broker.groups["cpu"].ledger.processes = 0  # nothing is dealt before all stand in line
+    prompt.number = driver.join(prompt)
+    broker.groups["cpu"].ledger.processes = 0  # grant nothing until all wants are queued
     for number in range(3000):
-        exchange.say(prompt.number, Want(f"j{number}", "cut"))
+        driver.say(prompt.number, Want(f"j{number}", "cut"))
     broker.groups["cpu"].ledger.processes = PROCESSES
-    exchange.say(prompt.number, Want("last", "cut"))
+    driver.say(prompt.number, Want("last", "cut"))
     assert (prompt.done, broker.in_use, broker.waiting) == (3001, 0, 0)
-    exchange.stop()
+    driver.stop()
