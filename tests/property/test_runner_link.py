@@ -419,7 +419,7 @@ class World(RuleBasedStateMachine):
     @rule(which=which)
     def a_gateway_dies(self, which: int) -> None:
         gone = self.gateways[which]
-        for ask in list(gone.core._ops._asks):
+        for ask in list(gone.core._ops._requests):
             self.op_requests.pop(ask, None)
         for wire in list(gone.wires.values()):
             wire.up_at_gateway = False
