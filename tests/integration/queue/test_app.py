@@ -357,7 +357,7 @@ async def test_enqueue_many_accepts_a_generator(app: rota.App) -> None:
     assert len(await app.enqueue_many(app.new("mail") for _ in range(3))) == 3  # type: ignore[arg-type]
 
 
-class Opaque:
+class Widget:
     """A class that JSON cannot represent."""
 
 
@@ -371,8 +371,8 @@ class Opaque:
         ({"a": {"b": math.nan}}, "$.a.b", "is nan, which JSON cannot hold"),
         ([1, math.inf], "$[1]", "is inf, which JSON cannot hold"),
         (Thumbnail("a\0b"), "$.path", "has the character U+0000"),
-        ({"parts": [0, Opaque()]}, "$.parts[1]", "is a Deep"),
-        ({"a": {1, 2, Opaque}}, "$.a", ""),
+        ({"parts": [0, Widget()]}, "$.parts[1]", "is a Widget"),
+        ({"a": {1, 2, Widget}}, "$.a", ""),
         ({"big": "x" * (16 * 1024 * 1024)}, "$", "bytes of JSON; at most 16,777,216 are allowed"),
     ],
 )
