@@ -74,7 +74,7 @@ class Gateway:
 
     async def instance(self) -> str:
         """Returns the instance name of the current process."""
-        (started,) = await eventually(lambda: self.events("gateway started"), "it has a name")
+        (started,) = await eventually(lambda: self.events("gateway started"), "the gateway logs its start")
         return str(started["instance"])
 
     def events(self, event: str) -> list[dict[str, Any]]:

@@ -142,12 +142,12 @@ async def test_a_killed_runner_loses_its_session_and_cleans_up_on_restart(fabric
     (left,) = agent.sessions()
     assert list(left.rglob("op-*")), "the staged files are left behind"
     await eventually(
-        lambda: fabric.sql("SELECT 1 FROM rota.usage_records WHERE job_id = $1", job["id"]), "it is priced"
+        lambda: fabric.sql("SELECT 1 FROM rota.usage_records WHERE job_id = $1", job["id"]), "its usage is recorded"
     )
     await agent.start()
     assert not left.exists()
     await (await fabric.session("killed")).close()
-    await eventually(lambda: not agent.sessions(), "its folder is gone")
+    await eventually(lambda: not agent.sessions(), "the session folder is removed")
 
 
 @CASES.case()
@@ -179,7 +179,7 @@ async def test_a_runner_suspended_beyond_its_lease_is_fenced_and_stops_its_work(
     agent.wake()
     await agent.wait_for_log("session ended")
     assert [logged["reason"] for logged in agent.logged("session ended")] == ["the lease was not confirmed in time"]
-    await eventually(lambda: not agent.sessions(), "its folder is gone")
+    await eventually(lambda: not agent.sessions(), "the session folder is removed")
     assert await session.job() == before, "its late messages change nothing"
     await (await fabric.session("sleeper")).close()
 
@@ -198,7 +198,7 @@ async def test_cancelling_a_suspended_runners_job_fails_its_op_at_once(fabric: F
     await op.release()
     agent.wake()
     await agent.wait_for_log("session ended")
-    await eventually(lambda: not agent.sessions(), "its folder is gone")
+    await eventually(lambda: not agent.sessions(), "the session folder is removed")
     assert await session.job() == before, "messages with the old epoch are ignored"
     await (await fabric.session("deaf")).close()
 
@@ -364,5 +364,5 @@ async def test_restarting_the_load_balancers_loses_no_session(fabric: Fabric) ->
 async def test_no_op_runs_twice(fabric: Fabric) -> None:
     """Covers the ops of all earlier cases."""
     counts = await fabric.store("counts", "none")
-    assert counts, "they were counted"
+    assert counts, "the store counted the ops"
     assert {key: count for key, count in counts.items() if count > 1} == {}

@@ -161,7 +161,7 @@ async def test_a_partitioned_runner_stops_its_job_and_another_runner_takes_it(si
     remote.link.drop("client", "server")
     # No cancel can reach it, so its own deadline must stop the job.
     await remote.agent.wait_for_log("lease_over")
-    await eventually(lambda: not remote.agent.sessions(), "its folder is gone")
+    await eventually(lambda: not remote.agent.sessions(), "the session folder is removed")
     assert (await op.fails()).name == "SessionLost"
     reason = f"nothing came for {LEASE_S:g} s"
     await eventually(lambda: reason in site.disconnect_reasons(remote.agent), "the gateway noticed by silence, too")
@@ -179,5 +179,5 @@ async def test_a_partitioned_runner_stops_its_job_and_another_runner_takes_it(si
 async def test_no_op_runs_twice_across_network_faults(site: Site) -> None:
     """Covers the ops of all earlier cases."""
     counts = await site.store("counts", "none")
-    assert counts, "they were counted"
+    assert counts, "the store counted the ops"
     assert {key: count for key, count in counts.items() if count > 1} == {}

@@ -188,7 +188,7 @@ async def test_a_heartbeat_renews_valid_leases_and_reports_lost_ones(
         foreign = {"jobId": "00000000-0000-7000-8000-000000000001", "leaseEpoch": 1}
         await runner.say("heartbeat", {"freeSlots": 0, "running": [held, foreign]})
         leases = (await runner.hear("heartbeat"))["payload"]["leases"]
-        assert {one["jobId"]: one["ok"] for one in leases} == {held["jobId"]: True, foreign["jobId"]: False}
+        assert {item["jobId"]: item["ok"] for item in leases} == {held["jobId"]: True, foreign["jobId"]: False}
 
 
 async def test_a_runner_that_reconnects_to_another_replica_is_served_there(
@@ -400,7 +400,7 @@ async def test_a_pool_runner_takes_pool_jobs_of_any_organisation_but_no_desktop_
         status, scaling = await engine.ask("GET", "/internal/v1/scaling")
         assert status == 200 and (scaling["running"], scaling["connectedCloudPool"]) == (1, 1)
         status, runners = await engine.ask("GET", "/internal/v1/runners", params={"caps": "video.compile"})
-        assert [one["runnerId"] for one in runners["runners"]] == ["pool:w1"]
+        assert [item["runnerId"] for item in runners["runners"]] == ["pool:w1"]
         status, text = await engine.ask("GET", "/metrics")
         assert 'reelbolt_runner_connected{kind="CloudPool"} 1.0' in text
         assert 'reelbolt_runner_free_slots{target="OrgRunner"} 0.0' in text and TOKEN not in text

@@ -148,7 +148,7 @@ async def test_a_runner_may_write_ids_in_upper_case(engine: Engine, replica: Rep
         assign["jobId"] = assign["jobId"].upper()
         held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
         await runner.say("heartbeat", {"freeSlots": 0, "running": held})
-        assert [one["ok"] for one in (await runner.hear("heartbeat"))["payload"]["leases"]] == [True]
+        assert [item["ok"] for item in (await runner.hear("heartbeat"))["payload"]["leases"]] == [True]
         op = asyncio.create_task(engine.op(session, "stat", {"path": "a"}))
         request = await runner.hear("op.request")
         await runner.of_job(

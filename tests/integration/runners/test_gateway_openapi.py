@@ -40,7 +40,7 @@ parameters = {{ "path.id" = "{judged}" }}
 async def send_heartbeats(runner: Runner, assigns: dict[str, dict[str, Any]]) -> None:
     """Keeps the runner and its leases alive while the checks run."""
     while True:
-        held = [{"jobId": job_id, "leaseEpoch": one["payload"]["leaseEpoch"]} for job_id, one in assigns.items()]
+        held = [{"jobId": job_id, "leaseEpoch": item["payload"]["leaseEpoch"]} for job_id, item in assigns.items()]
         await runner.say("heartbeat", {"freeSlots": 0, "running": held})
         await asyncio.sleep(5)
 

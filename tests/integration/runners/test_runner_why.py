@@ -38,7 +38,7 @@ async def register(replica: Replica) -> None:
 
 async def checks(dsn: str, about: str, **options: Any) -> list[tuple[str, str]]:
     found = (await told(dsn, "doctor", **options))["checks"]
-    return [(one["level"], one["words"]) for one in found if one["about"] == about]
+    return [(item["level"], item["words"]) for item in found if item["about"] == about]
 
 
 async def test_why_and_doctor_explain_runner_jobs(migrated_dsn: str) -> None:
@@ -50,7 +50,7 @@ async def test_why_and_doctor_explain_runner_jobs(migrated_dsn: str) -> None:
         assert await blockers(migrated_dsn, job) == ["no_runner"]
         assert await blockers(migrated_dsn, job, token=None) == ["unknown", "not_asked"]
         assert await blockers(migrated_dsn, job, token="another") == ["unknown", "gateway_silent"]
-        ((level, words),) = [one for one in await checks(migrated_dsn, "runners") if one[0] != "ok"]
+        ((level, words),) = [item for item in await checks(migrated_dsn, "runners") if item[0] != "ok"]
         assert level == "warning" and "1 video.compile jobs wait for devices of acme" in words
         async with connected(replica, device.auth()) as runner:
             await runner.say("heartbeat", {"freeSlots": 0, "running": []})

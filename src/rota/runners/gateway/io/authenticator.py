@@ -60,30 +60,32 @@ class Authenticator:
         if not valid:
             return answers
         # Announce before the jobs are resumed, so that the previous replica gets the two notifications in that order.
-        orders = await self._store.announce([(one.identity.runner_id, None) for one in valid], instance=self._instance)
-        order_of = {one.connection: order for one, order in zip(valid, orders, strict=True)}
+        orders = await self._store.announce(
+            [(item.identity.runner_id, None) for item in valid], instance=self._instance
+        )
+        order_of = {item.connection: order for item, order in zip(valid, orders, strict=True)}
         return [
-            replace(one, order=order_of[one.connection])
-            if isinstance(one, events.Verified) and one.connection in order_of
-            else one
-            for one in answers
+            replace(item, order=order_of[item.connection])
+            if isinstance(item, events.Verified) and item.connection in order_of
+            else item
+            for item in answers
         ]
 
     async def _identify(self, requests: Sequence[events.Authenticate]) -> list[Answer]:
-        ids = {one.hello.auth.device_id for one in requests if isinstance(one.hello.auth, DeviceAuth)}
-        secrets = {one.hello.auth.credential for one in requests if not isinstance(one.hello.auth, DeviceAuth)}
+        ids = {item.hello.auth.device_id for item in requests if isinstance(item.hello.auth, DeviceAuth)}
+        secrets = {item.hello.auth.credential for item in requests if not isinstance(item.hello.auth, DeviceAuth)}
         devices = await self._devices.find(ids) if ids else {}
         valid = await self._devices.good_credentials(secrets) if secrets else set()
         answers: list[Answer] = []
-        for position, one in enumerate(requests, 1):
-            auth = one.hello.auth
+        for position, item in enumerate(requests, 1):
+            auth = item.hello.auth
             if isinstance(auth, DeviceAuth):
-                answers.append(_check_device(one, auth, devices.get(auth.device_id)))
+                answers.append(_check_device(item, auth, devices.get(auth.device_id)))
             elif auth.credential in valid:
                 identity = events.Identity(f"pool:{auth.worker_name}", RunnerKind.CLOUD_POOL, None)
-                answers.append(events.Verified(one.connection, identity))
+                answers.append(events.Verified(item.connection, identity))
             else:
-                answers.append(_refused(one, UNKNOWN_CREDENTIAL))
+                answers.append(_refused(item, UNKNOWN_CREDENTIAL))
             if position % SIGNATURES_PER_YIELD == 0:
                 await asyncio.sleep(0)
         return await self._refuse_replays(requests, answers)
@@ -91,20 +93,20 @@ class Authenticator:
     async def _refuse_replays(self, requests: Sequence[events.Authenticate], answers: list[Answer]) -> list[Answer]:
         """Consumes the nonces, and refuses hellos whose nonce was already used on any replica."""
         presented = [
-            (one.hello.auth.device_id, one.hello.auth.nonce)
-            if isinstance(one.hello.auth, DeviceAuth) and isinstance(answer, events.Verified)
+            (item.hello.auth.device_id, item.hello.auth.nonce)
+            if isinstance(item.hello.auth, DeviceAuth) and isinstance(answer, events.Verified)
             else None
-            for one, answer in zip(requests, answers, strict=True)
+            for item, answer in zip(requests, answers, strict=True)
         ]
         nonces = {pair for pair in presented if pair is not None}
         fresh = await self._devices.use_nonces(nonces) if nonces else set()
         result: list[Answer] = []
-        for one, answer, pair in zip(requests, answers, presented, strict=True):
+        for item, answer, pair in zip(requests, answers, presented, strict=True):
             if pair is None or pair in fresh:
                 fresh.discard(pair or ("", ""))
                 result.append(answer)
             else:
-                result.append(_refused(one, replay_refusal()))
+                result.append(_refused(item, replay_refusal()))
         return result
 
 

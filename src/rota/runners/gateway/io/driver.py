@@ -234,10 +234,10 @@ class GatewayDriver(Driver[events.Event]):
         except DatabaseAway:
             reason = "this gateway's database does not answer; try again"
             results = [
-                events.Refused(one.connection, CloseCode.GOING_AWAY, reason, UNAVAILABLE_RETRY_S) for one in requests
+                events.Refused(item.connection, CloseCode.GOING_AWAY, reason, UNAVAILABLE_RETRY_S) for item in requests
             ]
-        for one, event in zip(requests, results, strict=True):
-            auth = one.hello.auth
+        for item, event in zip(requests, results, strict=True):
+            auth = item.hello.auth
             if isinstance(event, events.Verified) and not isinstance(auth, DeviceAuth):
                 self._pool_digests[event.identity.runner_id] = handshake.credential_digest(auth.credential)
             if isinstance(event, events.Refused):
@@ -245,19 +245,19 @@ class GatewayDriver(Driver[events.Event]):
             self.post(event)
 
     async def _announce(self, announcements: list[events.Announce]) -> None:
-        await self.store.announce([(one.runner_id, one.order) for one in announcements], instance=self._instance)
+        await self.store.announce([(item.runner_id, item.order) for item in announcements], instance=self._instance)
 
     async def _record_presence(self, seen: list[events.Seen]) -> None:
         desktops: dict[str, Any] = {}
         notes: list[AuditNote] = []
-        for one in seen:
-            runner_id, capabilities = one.identity.runner_id, one.capabilities
+        for item in seen:
+            runner_id, capabilities = item.identity.runner_id, item.capabilities
             event_name = "runner left" if capabilities is None else "runner connected"
-            log.info(event_name, runner_id=runner_id, reason=one.reason)
-            if capabilities is not None and one.identity.kind == RunnerKind.DESKTOP:
+            log.info(event_name, runner_id=runner_id, reason=item.reason)
+            if capabilities is not None and item.identity.kind == RunnerKind.DESKTOP:
                 desktops[runner_id] = msgspec.to_builtins(capabilities)
-            detail = one.reason or (capabilities.agent_version[:200] if capabilities is not None else None)
-            notes.append(AuditNote(one.identity.org_id, event_name, runner_id, detail=detail))
+            detail = item.reason or (capabilities.agent_version[:200] if capabilities is not None else None)
+            notes.append(AuditNote(item.identity.org_id, event_name, runner_id, detail=detail))
         if desktops:
             await self.devices.seen(desktops)
         await self.devices.note(notes)
@@ -279,7 +279,7 @@ class GatewayDriver(Driver[events.Event]):
                 conn.close(CloseCode.GOING_AWAY, "this gateway's database does not answer; try again")
             return
         for check in checks:
-            own = tuple(_job(one) for one in kept.get(check.identity.runner_id, ()))
+            own = tuple(_job(item) for item in kept.get(check.identity.runner_id, ()))
             self.post(events.Kept(check.connection, own))
 
     async def _claim(self, claim: events.Claim) -> None:
@@ -294,14 +294,14 @@ class GatewayDriver(Driver[events.Event]):
             if not isinstance(error, DatabaseAway):
                 log.exception("a claim failed", runner_id=claim.identity.runner_id)
             claimed = []
-        self.post(events.Claimed(claim.connection, tuple(_job(one) for one in claimed)))
+        self.post(events.Claimed(claim.connection, tuple(_job(item) for item in claimed)))
 
     async def _renew(self, batch: list[events.Renew]) -> None:
         held: dict[Lease, str] = {}
         for renew in batch:
             conn = self.gateway.registry.links.get(renew.connection)
             runner_id = "" if conn is None or conn.identity is None else conn.identity.runner_id
-            held |= {lease: runner_id for one in renew.leases if (lease := _store_lease(one)) is not None}
+            held |= {lease: runner_id for item in renew.leases if (lease := _store_lease(item)) is not None}
         try:
             renewed = await self.store.renew(held)
         except Exception as error:
@@ -385,11 +385,11 @@ def _store_lease(lease: events.Lease) -> Lease | None:
         return None
 
 
-def _job(one: Assigned) -> events.Job:
+def _job(item: Assigned) -> events.Job:
     return events.Job(
-        events.Lease(str(one.lease.job_id), one.lease.epoch), str(one.session_id), one.org_id, one.target,
-        one.job_type, one.tries, one.timeout_s,
-        Limits(max_output_bytes=one.output_bytes_max, idle_timeout_sec=one.idle_s),
-        Requires(runtime_image_digest=one.runtime_digest, fontset_version=one.fontset_version),
-        dict(one.spec), one.one_shot, max(0.0, one.timeout_s - one.left_s), one.accepted, one.cancel_asked,
+        events.Lease(str(item.lease.job_id), item.lease.epoch), str(item.session_id), item.org_id, item.target,
+        item.job_type, item.tries, item.timeout_s,
+        Limits(max_output_bytes=item.output_bytes_max, idle_timeout_sec=item.idle_s),
+        Requires(runtime_image_digest=item.runtime_digest, fontset_version=item.fontset_version),
+        dict(item.spec), item.one_shot, max(0.0, item.timeout_s - item.left_s), item.accepted, item.cancel_asked,
     )  # fmt: skip

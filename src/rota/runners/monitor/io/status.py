@@ -76,7 +76,7 @@ class RunnerStatus(GatewayTables):
         )  # fmt: skip
 
     async def _query_gateways(self, text: str) -> list[GatewayStatus]:
-        gateways = [GatewayStatus(**one) for one in json.loads(text)]
+        gateways = [GatewayStatus(**item) for item in json.loads(text)]
         token = self._settings.gateway_token
         if token is None or not gateways:
             return gateways

@@ -97,10 +97,10 @@ def test_stats_count_the_runners_that_can_take_jobs() -> None:
         gateway.receive(messages.Ready(free_slots=2), at=number)
         gateway(events.Claimed(number, ()))
     gateway.receive(messages.Drain(reason="x"), at=3)
-    figures = gateway.core.registry.figures()
-    assert (figures.connected_cloud_pool, figures.connected_org_runner) == (3, 1)
-    assert (figures.available_cloud_pool, figures.free_slots_cloud_pool, figures.free_slots_org_runner) == (1, 2, 2)
-    assert (figures.runners_without_job_types, figures.draining_runners) == (1, 1)
+    stats = gateway.core.registry.figures()
+    assert (stats.connected_cloud_pool, stats.connected_org_runner) == (3, 1)
+    assert (stats.available_cloud_pool, stats.free_slots_cloud_pool, stats.free_slots_org_runner) == (1, 2, 2)
+    assert (stats.runners_without_job_types, stats.draining_runners) == (1, 1)
 
 
 def test_no_state_is_left_after_all_jobs_and_connections_end() -> None:

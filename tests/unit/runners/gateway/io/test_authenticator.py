@@ -88,12 +88,12 @@ async def test_a_batch_costs_four_statements_and_each_hello_gets_its_own_result(
     authenticator = Authenticator(cast(Any, tables), cast(Any, tables), instance="gateway-0")
     answers = await authenticator.check(batch, waits=lambda connection: connection != 9)
     assert [answer.connection for answer in answers] == list(range(1, 12))
-    assert {one.connection: one.identity.runner_id for one in answers if isinstance(one, events.Verified)} == {
+    assert {item.connection: item.identity.runner_id for item in answers if isinstance(item, events.Verified)} == {
         1: "good", 5: "rotated", 8: "pool:w", 9: "good",
     }  # fmt: skip
-    assert [one.order for one in answers if isinstance(one, events.Verified)] == [100, 101, 102, 0]
-    assert all(one.code == 4401 for one in answers if isinstance(one, events.Refused))
-    assert [one.connection for one in answers if isinstance(one, events.Refused) and one.include_server_time] == [7]
+    assert [item.order for item in answers if isinstance(item, events.Verified)] == [100, 101, 102, 0]
+    assert all(item.code == 4401 for item in answers if isinstance(item, events.Refused))
+    assert [item.connection for item in answers if isinstance(item, events.Refused) and item.include_server_time] == [7]
     assert tables.queries == ["find", "credentials", "nonces", "announce 3 at gateway-0"], "one has disconnected"
     assert ("good", batch[1].hello.auth.nonce) not in tables.used, "a bad signature consumes no nonce"
     (again,) = await authenticator.check([copy_of(copied, 12)], waits=lambda _: True)
@@ -111,6 +111,6 @@ async def test_a_batch_of_pool_runners_does_not_query_devices() -> None:
     assert tables.queries == ["credentials", "announce 40 at gateway-0"]
 
 
-def copy_of(one: events.Authenticate, connection: int) -> events.Authenticate:
+def copy_of(item: events.Authenticate, connection: int) -> events.Authenticate:
     """The same hello on another connection."""
-    return events.Authenticate(connection, msgspec.structs.replace(one.hello), one.host)
+    return events.Authenticate(connection, msgspec.structs.replace(item.hello), item.host)
