@@ -402,7 +402,7 @@ def test_options_of_passes_are_checked() -> None:
 
 async def test_a_paused_kind_waits_while_others_run(bench: Bench) -> None:
     declare_recording(bench, "held", "free", "later")
-    await bench.app.pause("held", wait_until_ran="Provider is down", for_s=3600)
+    await bench.app.pause("held", note="Provider is down", for_s=3600)
     waits = await bench.app.enqueue("held", priority=9)
     async with working(bench.app) as worker:
         await bench.ends((await bench.app.enqueue("free")).id)
@@ -414,7 +414,7 @@ async def test_a_paused_kind_waits_while_others_run(bench: Bench) -> None:
         assert [(await bench.row(job.id)).state for job in (waits, also)] == [State.QUEUED] * 2
         assert [pause.name for pause in await bench.app.pauses()] == ["held", "later"]
         ended = await bench.app.resume("held")
-        assert ended is not None and ended.wait_until_ran == "Provider is down" and "@" in ended.paused_by
+        assert ended is not None and ended.note == "Provider is down" and "@" in ended.paused_by
         await bench.ends(waits.id)
         assert (await bench.row(also.id)).state is State.QUEUED
 
