@@ -583,7 +583,7 @@ class App(Declarations):
         )
         if metering is not None:
             # A handler may use exec servers although its kind declares no services.
-            metering.exec_tally = lambda: self._exec_stats(worker.loop)
+            metering.exec_stats = lambda: self._exec_stats(worker.loop)
         self._bind_to_exec_servers(worker)
         return worker
 

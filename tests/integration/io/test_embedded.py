@@ -750,7 +750,7 @@ def test_the_private_socket_folder_is_reused_after_a_kill_and_rejected_if_not_pr
 ) -> None:
     folder = root / ("long" * 30)
     program = run(folder).wait_for_start()
-    sockets = embedded_folder.Folder.caught(folder).socket_folder
+    sockets = embedded_folder.Folder.at(folder).socket_folder
     assert sockets.is_dir()
     program.kill()
     assert until(lambda: processes_in(root) == [])
@@ -773,7 +773,7 @@ def test_paths_may_be_relative_or_links(initialized: Path, root: Path, monkeypat
     monkeypatch.chdir(root)
     server = EmbeddedPostgres(Path("link"))
     monkeypatch.chdir("/")
-    assert embedded_folder.Folder.caught(root / "link") == embedded_folder.Folder.caught(initialized)
+    assert embedded_folder.Folder.at(root / "link") == embedded_folder.Folder.at(initialized)
     with server:
         attached = EmbeddedPostgres(initialized)
         assert attached.start() == server.dsn

@@ -25,7 +25,7 @@ class Listener:
 
     Args:
         target: The database.
-        heard: Called with each notification's payload. On the workers' channel that is a kind, or `!` followed by the
+        on_payload: Called with each notification. On the workers' channel that is a kind, or `!` followed by the
             name of a worker whose jobs were cancelled.
         connected: Called after each new connection, because notifications may have been missed before it.
         random: The source of jitter for the reconnect backoff.

@@ -43,12 +43,12 @@ class StatsRecorder:
 
     Attributes:
         meters: The statistics as of their last update.
-        exec_tally: Returns the statistics of the program's exec server client, or None if it has none.
+        exec_stats: Returns the statistics of the program's exec server client, or None if it has none.
     """
 
     def __init__(self, file: Path | None = None) -> None:
         self.meters = WorkerStats()
-        self.exec_tally: Callable[[], ExecStats | None] = _no_exec_stats
+        self.exec_stats: Callable[[], ExecStats | None] = _no_exec_stats
         self._file = file
         self._ahead_s = 0.0
         self._waits: dict[str, list[float]] = defaultdict(list)
@@ -111,7 +111,7 @@ class StatsRecorder:
                 for kind in list(lists):
                     record(kind, lists.pop(kind))
         self.meters.loop_lag_s = max(self._lags, default=0.0)
-        self.meters.exec = self.exec_tally()
+        self.meters.exec = self.exec_stats()
         return self.meters
 
     def write(self, *, last: bool = False) -> None:
@@ -139,4 +139,4 @@ class StatsRecorder:
 
 
 def _no_exec_stats() -> None:
-    """The default of `exec_tally`: there is no exec server client."""
+    """The default of `exec_stats`: there is no exec server client."""
