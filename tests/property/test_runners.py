@@ -129,7 +129,8 @@ def test_chosen_jobs_suit_the_runner_and_respect_order_and_caps(
     assert len({job.job_id for job in chosen}) == len(chosen)
     fits = [
         job for job in queued
-        if is_eligible(job.needs, kind=identity.kind, org_id=org_id) and lacks(job.needs, capabilities) is None
+        if is_eligible(job.needs, kind=identity.kind, org_id=org_id)
+        and lacks(job.needs, capabilities) is None
         and job.job_id != "j0"
     ]  # fmt: skip
     assert set(chosen) <= set(fits)
