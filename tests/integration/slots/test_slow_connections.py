@@ -37,7 +37,7 @@ class Clock:
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     for module in (server, connection):
-        monkeypatch.setattr(module, "HEARD_EVERY_S", 0.0)
+        monkeypatch.setattr(module, "ACTIVITY_INTERVAL_S", 0.0)
     return Clock()
 
 
