@@ -1,1 +1,1 @@
-"""Measures Rota on this machine as ratios within one run, never as bare seconds. See README.md."""
+"""Benchmarks that compare Rota with a baseline measured in the same run. Start with README.md."""

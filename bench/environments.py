@@ -1,4 +1,4 @@
-"""Python environments of peers, each installed once under the user's cache."""
+"""Virtual environments for peers (other systems to compare with), installed once in the user's cache directory."""
 
 import asyncio
 import json
@@ -13,57 +13,57 @@ from bench.queue.peers import NotInstalled
 from bench.report import NotMeasured
 
 
-async def answer(place: Path, program: Path, *args: str, what: str, within_s: float) -> Any:
-    """Runs a program in the environment of peers.
+async def run_program(venv: Path, program: Path, *args: str, name: str, timeout_s: float) -> Any:
+    """Runs a Python script in a peer's environment and returns its last line of output, parsed as JSON.
 
     Args:
-        place: the environment's folder.
-        program: what Python runs.
-        args: its arguments.
-        what: how a message calls the peer.
-        within_s: how long it may take.
+        venv: The directory of the virtual environment.
+        program: The script to run.
+        args: The script's arguments.
+        name: The peer's name, for error messages.
+        timeout_s: How long the script may run.
 
-    Returns: what it says in its last line, as JSON.
-
-    Raises: NotMeasured if it fails, or takes longer.
+    Raises:
+        NotMeasured: The script failed or timed out.
     """
-    # Peers leave folders among the temp files.
+    # Some peers do not remove their temporary files, so they get a TMPDIR that is deleted afterwards.
     with tempfile.TemporaryDirectory(prefix="rota-peer-") as folder:
         process = await asyncio.create_subprocess_exec(
-            place / "bin" / "python", program, *args, env={**os.environ, "TMPDIR": folder},
+            venv / "bin" / "python", program, *args, env={**os.environ, "TMPDIR": folder},
             stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
         )  # fmt: skip
         try:
-            out, err = await asyncio.wait_for(process.communicate(), within_s)
+            out, err = await asyncio.wait_for(process.communicate(), timeout_s)
         except TimeoutError:
-            raise NotMeasured(f"{what} took longer than {within_s:g} s") from None
+            raise NotMeasured(f"{name} took longer than {timeout_s:g} s") from None
         finally:
             if process.returncode is None:
                 process.kill()
                 await process.wait()
     if process.returncode:
-        raise NotMeasured(f"{what}: {err.decode(errors='replace').strip()[-300:]}")
+        raise NotMeasured(f"{name}: {err.decode(errors='replace').strip()[-300:]}")
     return json.loads(out.splitlines()[-1])
 
 
-def install(place: Path, wanted_file: Path, what: str) -> None:
-    """Makes an environment with the packages that a file names, or brings it up to date.
+def install(venv: Path, requirements_file: Path, name: str) -> None:
+    """Creates a virtual environment from a requirements file, or rebuilds it if the file has changed.
 
     Args:
-        place: the environment's folder.
-        wanted_file: what pip reads.
-        what: how a message calls the peers.
+        venv: The directory of the virtual environment.
+        requirements_file: The pip requirements file.
+        name: The names of the peers, for error messages.
 
-    Raises: NotInstalled.
+    Raises:
+        NotInstalled: The installation failed.
     """
-    wanted = wanted_file.read_text()
-    stamp = place / "peers.txt"
-    if stamp.exists() and stamp.read_text() == wanted:
+    requirements = requirements_file.read_text()
+    stamp = venv / "peers.txt"
+    if stamp.exists() and stamp.read_text() == requirements:
         return
     try:
-        subprocess.run([sys.executable, "-m", "venv", "--clear", place], check=True)
-        pip = [place / "bin" / "python", "-m", "pip", "install", "-q", "-r", wanted_file]
+        subprocess.run([sys.executable, "-m", "venv", "--clear", venv], check=True)
+        pip = [venv / "bin" / "python", "-m", "pip", "install", "-q", "-r", requirements_file]
         subprocess.run(pip, check=True, stdout=sys.stderr)
     except (OSError, subprocess.CalledProcessError) as error:
-        raise NotInstalled(f"{what} could not be installed: {error}") from error
-    stamp.write_text(wanted)
+        raise NotInstalled(f"{name} could not be installed: {error}") from error
+    stamp.write_text(requirements)

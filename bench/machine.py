@@ -1,7 +1,8 @@
-"""The machine that is measured on: what it is, and how much of it others use meanwhile.
+"""Describes the benchmark machine and measures its background load.
 
-Others are all processes but this one and what it started (the database server is its child). What the hypervisor took
-counts as theirs too. The reading is the whole machine's busy time less our own, so it needs no list of who they are.
+Background load is the CPU time used by every process other than this one and its descendants (the database server is a
+child of this process). Time stolen by the hypervisor counts as background load too. It is computed as the machine's
+total busy time minus our own, so the other processes need not be listed.
 """
 
 import asyncio
@@ -18,18 +19,18 @@ from typing import Any, Final
 
 import psutil
 
-LOOK_S: Final = 0.5
-"""How long one look at a waiting machine takes: 50 clock ticks, so its error is a few hundredths."""
-PATIENCE_IN_ALL_S: Final = 600.0
+SAMPLE_S: Final = 0.5
+"""The length of one load sample. It spans 50 clock ticks, which keeps the error to a few percent."""
+TOTAL_PATIENCE_S: Final = 600.0
 SYNCS: Final = 200
 LIBRARIES: Final = ("rota", "asyncpg", "uvloop", "msgspec")
 
 
 def facts(folder: Path) -> dict[str, Any]:
-    """What somebody needs to know to judge the figures.
+    """Returns the hardware and software details that a reader needs to interpret the results.
 
     Args:
-        folder: where the database lies; how long one sync to its disk takes is part of the answer.
+        folder: A directory on the database's disk. It is used to measure the fsync latency.
     """
     return {
         "date": datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
@@ -48,73 +49,74 @@ def _cpu() -> str:
         lines = Path("/proc/cpuinfo").read_text().splitlines()
     except OSError:
         return platform.processor()
-    named = (line.partition(":")[2].strip() for line in lines if line.startswith("model name"))
-    return next(named, platform.machine())
+    models = (line.partition(":")[2].strip() for line in lines if line.startswith("model name"))
+    return next(models, platform.machine())
 
 
 def _sync_ms(folder: Path) -> float:
-    """The median time to write one page and to have it on the disk: the least that a durable commit takes."""
-    block, taken = bytes(8192), []
+    """Returns the median time to write and fsync one page, which is the lower bound for a durable commit."""
+    block, durations = bytes(8192), []
     with tempfile.TemporaryFile(dir=folder) as file:
         for _ in range(SYNCS):
             start = time.perf_counter()
             os.pwrite(file.fileno(), block, 0)
             os.fsync(file.fileno())
-            taken.append(time.perf_counter() - start)
-    return 1000 * statistics.median(taken)
+            durations.append(time.perf_counter() - start)
+    return 1000 * statistics.median(durations)
 
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """A moment: seconds of the clock, and CPU seconds that others had used by then."""
+    """The monotonic time, and the total CPU seconds that other processes had used by then."""
 
     at: float
     others: float
 
 
 @dataclass(slots=True)
-class Bystanders:
-    """Watches what others use.
+class BackgroundLoad:
+    """Measures how much CPU other processes use.
 
     Attributes:
-        limit: the share of all cores (0 to 1) from which a measurement counts as disturbed.
-        patience_s: how long to wait for a quiet machine before measuring anyway.
-        patience_left_s: the same for the whole run; on a machine that is never quiet, waiting ends some time.
+        limit: The share of all cores (0 to 1) at which a measurement counts as disturbed.
+        patience_s: How long to wait for a quiet machine before measuring anyway.
+        patience_left_s: The waiting time left for the whole run. It lets a run finish on a machine that is never
+            quiet.
     """
 
     limit: float
     patience_s: float
-    patience_left_s: float = PATIENCE_IN_ALL_S
+    patience_left_s: float = TOTAL_PATIENCE_S
 
     def reading(self) -> Reading:
-        """Begins to watch; give it to `share` at the end."""
+        """Takes a reading to pass to `share()` at the end of a measurement."""
         return Reading(time.monotonic(), _busy_s() - _tree_s(psutil.Process()))
 
     def share(self, since: Reading) -> float:
-        """The share of all cores that others have used since then."""
+        """Returns the share of all cores that other processes have used since the given reading."""
         now = self.reading()
         return max(0.0, (now.others - since.others) / (now.at - since.at) / (os.cpu_count() or 1))
 
     async def wait(self) -> None:
-        """Waits until the machine is quiet, or patience ends."""
-        begun = time.monotonic()
-        while time.monotonic() - begun < min(self.patience_s, self.patience_left_s):
+        """Waits until the machine is quiet or the allowed waiting time is used up."""
+        started_at = time.monotonic()
+        while time.monotonic() - started_at < min(self.patience_s, self.patience_left_s):
             since = self.reading()
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(SAMPLE_S)
             if self.share(since) < self.limit:
                 break
-        self.patience_left_s -= time.monotonic() - begun
+        self.patience_left_s -= time.monotonic() - started_at
 
 
 def _busy_s() -> float:
     times = psutil.cpu_times()
-    # Guests are counted in user already.
+    # Guest time is already included in user time.
     idle = ("idle", "iowait", "guest", "guest_nice")
     return float(sum(spent for name, spent in times._asdict().items() if name not in idle))
 
 
 def _tree_s(process: psutil.Process) -> float:
-    """CPU seconds of a process, of its children that have ended, and of all that run below it."""
+    """Returns the CPU seconds used by a process and all of its descendants, running or exited."""
     try:
         times = process.cpu_times()
         own = times.user + times.system + times.children_user + times.children_system

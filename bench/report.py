@@ -1,7 +1,7 @@
-"""Samples to medians, ratios, bars and one table. Pure.
+"""Turns samples into medians, ratios, target checks and a table. This module performs no I/O.
 
-A sample is one measured value under a key such as `drain.rota`. A line of the report sets the median of one key
-against that of another, its base: the limit of raw SQL, or the same work without history.
+A sample is one measured value under a key such as `drain.rota`. Each line of the report compares the median of one key
+with the median of a baseline key, such as the same work in raw SQL or on an empty table.
 """
 
 import math
@@ -10,11 +10,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-HEADINGS: Final = ("", "work", "Rota", "base", "ratio", "bar", "ok", "others' CPU")
+HEADINGS: Final = ("", "measurement : baseline", "Rota", "baseline", "ratio", "target", "met", "other CPU")
 
 
 class NotMeasured(Exception):
-    """A measurement that did not come to its end, or lacks what it needs; its message says why."""
+    """A measurement did not finish, or a prerequisite is missing. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,10 +22,10 @@ class Sample:
     """One measured value.
 
     Attributes:
-        key: what was measured, and of whom.
-        value: in the unit of its line.
-        others: the share of all cores that others used meanwhile, 0 to 1.
-        tries: how often it was measured to get the least disturbed one.
+        key: The quantity and the system measured, such as `drain.rota`.
+        value: The value, in the unit of its report line.
+        others: The share of all cores (0 to 1) that other processes used during the measurement.
+        tries: The number of the attempt that produced this sample. The least disturbed attempt is kept.
     """
 
     key: str
@@ -35,14 +35,14 @@ class Sample:
 
 
 @dataclass(frozen=True, slots=True)
-class Bar:
-    """What a figure has to reach.
+class Target:
+    """A threshold that a result should meet.
 
     Attributes:
-        name: as it stands in the JSON.
-        bound: the number.
-        of_ratio: whether the ratio to the base has to reach it, or the value itself.
-        below: whether the figure has to stay under it, or reach it.
+        name: The target's identifier in the JSON output. Keep it stable, so that runs can be compared.
+        bound: The threshold.
+        of_ratio: If true, the threshold applies to the ratio to the baseline; otherwise to the value itself.
+        below: If true, the result must be less than the threshold; otherwise at least the threshold.
     """
 
     name: str
@@ -50,119 +50,120 @@ class Bar:
     of_ratio: bool = True
     below: bool = False
 
-    def ok(self, figure: float) -> bool:
-        """Whether this figure is good enough; no figure (NaN) never is."""
-        return figure < self.bound if self.below else figure >= self.bound
+    def ok(self, result: float) -> bool:
+        """Returns whether a result meets the target. NaN never does."""
+        return result < self.bound if self.below else result >= self.bound
 
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One line of the report: `key` against `base`."""
+    """One line of the report, which compares the samples of `key` with those of the baseline `base`."""
 
-    work: str
-    what: str
+    workload: str
+    label: str
     key: str
     base: str | None = None
     unit: str = "/s"
     digits: int = 0
-    bar: Bar | None = None
+    target: Target | None = None
 
 
 def quantile(values: Iterable[float], share: float) -> float:
-    """The smallest value that at least this share (over 0, up to 1) of all values do not exceed."""
+    """Returns the nearest-rank quantile. `share` must be greater than 0 and at most 1."""
     ordered = sorted(values)
-    assert ordered, "a quantile of something"
+    assert ordered, "a quantile needs at least one value"
     return ordered[max(0, math.ceil(share * len(ordered)) - 1)]
 
 
 def medians(samples: Iterable[Sample]) -> dict[str, float]:
-    """The median of each key's samples."""
-    found: dict[str, list[float]] = {}
+    """Returns the median of the samples of each key."""
+    by_key: dict[str, list[float]] = {}
     for sample in samples:
-        found.setdefault(sample.key, []).append(sample.value)
-    return {key: statistics.median(values) for key, values in found.items()}
+        by_key.setdefault(sample.key, []).append(sample.value)
+    return {key: statistics.median(values) for key, values in by_key.items()}
 
 
 def best(samples: Sequence[Sample], keys: Iterable[str], *, name: str, lowest: bool = False) -> list[Sample]:
-    """The best of several as one more sample.
+    """Picks the best median among several keys and returns it as a new sample.
 
     Args:
-        samples: all there are.
-        keys: among whom.
-        name: the key of the answer.
-        lowest: whether less is better.
+        samples: All samples.
+        keys: The keys to compare.
+        name: The key of the new sample.
+        lowest: Whether a lower value is better.
 
-    Returns: one sample with the best median of these keys; none if none of them was measured.
+    Returns:
+        A list with the new sample, or an empty list if none of the keys was measured.
     """
-    middle = medians(samples)
-    found = [(middle[key], key) for key in keys if key in middle]
-    if not found:
+    median_by_key = medians(samples)
+    candidates = [(median_by_key[key], key) for key in keys if key in median_by_key]
+    if not candidates:
         return []
-    value, key = min(found) if lowest else max(found)
+    value, key = min(candidates) if lowest else max(candidates)
     others = statistics.median(sample.others for sample in samples if sample.key == key)
     return [Sample(name, value, others)]
 
 
-def ratio(line: Line, middle: Mapping[str, float]) -> float | None:
-    """The line's value as a multiple of its base; None where one is missing."""
-    if line.base is None or line.key not in middle or not middle.get(line.base):
+def ratio(line: Line, median_by_key: Mapping[str, float]) -> float | None:
+    """Returns the line's value divided by its baseline, or None if either is missing."""
+    if line.base is None or line.key not in median_by_key or not median_by_key.get(line.base):
         return None
-    return middle[line.key] / middle[line.base]
+    return median_by_key[line.key] / median_by_key[line.base]
 
 
-def bars(lines: Iterable[Line], samples: Iterable[Sample]) -> list[dict[str, Any]]:
-    """Each bar whose figure was measured: name, value, bar, ok."""
-    middle, reached = medians(samples), []
+def check_targets(lines: Iterable[Line], samples: Iterable[Sample]) -> list[dict[str, Any]]:
+    """Checks each target whose result was measured. Returns the entries of `check_targets` in the JSON output."""
+    median_by_key, checks = medians(samples), []
     for line in lines:
-        if line.bar is None:
+        if line.target is None:
             continue
-        value = ratio(line, middle) if line.bar.of_ratio else middle.get(line.key)
+        value = ratio(line, median_by_key) if line.target.of_ratio else median_by_key.get(line.key)
         if value is not None:
-            reached.append(
+            checks.append(
                 {
-                    "name": line.bar.name,
+                    "name": line.target.name,
                     "value": round(value, 3),
-                    "bar": line.bar.bound,
-                    "ok": line.bar.ok(value),
+                    "bar": line.target.bound,
+                    "ok": line.target.ok(value),
                 }
             )
-    return reached
+    return checks
 
 
 def table(lines: Iterable[Line], samples: Sequence[Sample]) -> str:
-    """All lines that were measured, as a table in Markdown that also reads well as text."""
-    middle = medians(samples)
+    """Formats the measured lines as a Markdown table, aligned so that it is also readable as plain text."""
+    median_by_key = medians(samples)
     rows = [list(HEADINGS)]
-    rows += [_row(line, middle, samples) for line in lines if line.key in middle]
+    rows += [_row(line, median_by_key, samples) for line in lines if line.key in median_by_key]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    written = ["| " + " | ".join(map(str.ljust, row, widths)) + " |" for row in rows]
-    written.insert(1, "|" + "|".join("-" * (width + 2) for width in widths) + "|")
-    return "\n".join(written)
+    formatted = ["| " + " | ".join(map(str.ljust, row, widths)) + " |" for row in rows]
+    formatted.insert(1, "|" + "|".join("-" * (width + 2) for width in widths) + "|")
+    return "\n".join(formatted)
 
 
-def _row(line: Line, middle: Mapping[str, float], samples: Iterable[Sample]) -> list[str]:
-    value, base, share = middle[line.key], middle.get(line.base or ""), ratio(line, middle)
-    bar = line.bar
-    figure = share if bar is not None and bar.of_ratio else value
+def _row(line: Line, median_by_key: Mapping[str, float], samples: Iterable[Sample]) -> list[str]:
+    value, base, multiple = median_by_key[line.key], median_by_key.get(line.base or ""), ratio(line, median_by_key)
+    target = line.target
+    result = multiple if target is not None and target.of_ratio else value
     return [
-        line.work,
-        line.what,
+        line.workload,
+        line.label,
         f"{value:,.{line.digits}f} {line.unit}",
         "" if base is None else f"{base:,.{line.digits}f}",
-        "" if share is None else f"{share:.2f}",
-        "" if bar is None or figure is None else f"{'<' if bar.below else '≥'} {bar.bound:g}",
-        "" if bar is None or figure is None else ("yes" if bar.ok(figure) else "NO"),
+        "" if multiple is None else f"{multiple:.2f}",
+        "" if target is None or result is None else f"{'<' if target.below else '≥'} {target.bound:g}",
+        "" if target is None or result is None else ("yes" if target.ok(result) else "NO"),
         f"{statistics.median(sample.others for sample in samples if sample.key in (line.key, line.base)):.0%}",
     ]
 
 
 def disturbance(samples: Sequence[Sample], *, limit: float) -> str:
-    """One sentence about how much others used the machine while it was measured on."""
+    """Summarizes the background load during the measurements in one sentence."""
     shares = [sample.others for sample in samples]
     disturbed = sum(share >= limit for share in shares)
     if not disturbed:
-        return f"Quiet: others used less than {limit:.0%} of the CPU in each of {len(shares)} measurements."
+        return f"Quiet: other processes used less than {limit:.0%} of the CPU in each of {len(shares)} measurements."
     return (
-        f"Disturbed: others used {limit:.0%} of the CPU or more in {disturbed} of {len(shares)} measurements "
-        f"(median of all {statistics.median(shares):.0%}, worst {max(shares):.0%})."
+        f"Disturbed: other processes used {limit:.0%} of the CPU or more in {disturbed} of {len(shares)} measurements "
+        f"(overall median {statistics.median(shares):.0%}, worst {max(shares):.0%})."
     )

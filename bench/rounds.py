@@ -1,6 +1,6 @@
-"""What the measurements of slots and of runners have in common: their options, their rounds and their JSON file.
+"""Options, rounds and JSON output shared by the `slots` and `runners` benchmarks.
 
-A measurement that cannot be made is told and passed over; the others are still worth something.
+A measurement that fails is reported and skipped, so that the remaining ones still run.
 """
 
 import argparse
@@ -12,98 +12,102 @@ from pathlib import Path
 from typing import Any, Final
 
 from bench import report
-from bench.machine import Bystanders
+from bench.machine import BackgroundLoad
 from bench.report import Line, NotMeasured, Sample
 
-OTHERS_MAX: Final = 0.1
-"""The share of the CPU that others may use before a measurement counts as disturbed."""
+BACKGROUND_LOAD_MAX: Final = 0.1
+"""The share of the CPU that other processes may use before a measurement counts as disturbed."""
 
 Measurement = Callable[[], Awaitable[list[Sample]]]
 
 
-def parser_of(name: str, text: str | None, works: Sequence[str], *, rounds: str, peers: str) -> argparse.ArgumentParser:
-    """The options that both have.
+def make_parser(
+    name: str, description: str | None, workloads: Sequence[str], *, rounds: str, peers: str
+) -> argparse.ArgumentParser:
+    """Returns a parser with the options that both benchmarks have.
 
     Args:
-        name: of the measurement.
-        text: what its help begins with.
-        works: what may be asked for.
-        rounds: help for `--rounds`.
-        peers: help for `--peers`.
+        name: The name of the benchmark.
+        description: The introduction of the help text.
+        workloads: The names of the available workloads.
+        rounds: The help text for `--rounds`.
+        peers: The help text for `--peers`.
     """
-    parser = argparse.ArgumentParser(prog=f"python -m bench {name}", description=text)
-    parser.add_argument("works", nargs="*", metavar="WORK", help=f"{' '.join(works)} (default: all)")
-    parser.add_argument("--quick", action="store_true", help="one round of small sizes: to see that it works")
+    parser = argparse.ArgumentParser(prog=f"python -m bench {name}", description=description)
+    parser.add_argument("workloads", nargs="*", metavar="WORKLOAD", help=f"any of {' '.join(workloads)} (default: all)")
+    parser.add_argument("--quick", action="store_true", help="run one round with small sizes, as a smoke test")
     parser.add_argument("--rounds", type=int, help=rounds)
-    parser.add_argument("--json", type=Path, metavar="FILE", help="where bars, medians and samples go")
+    parser.add_argument("--json", type=Path, metavar="FILE", help="write targets, medians and samples to this file")
     parser.add_argument("--peers", action="store_true", help=peers)
     return parser
 
 
-def read(parser: argparse.ArgumentParser, args: Sequence[str], works: Sequence[str], rounds: int) -> argparse.Namespace:
-    """Reads the command line; leaves the program if it is wrong.
+def parse_args(
+    parser: argparse.ArgumentParser, args: Sequence[str], workloads: Sequence[str], rounds: int
+) -> argparse.Namespace:
+    """Parses the command line and exits if it is invalid.
 
     Args:
-        parser: of `parser_of`, and what was added to it.
-        args: the command line.
-        works: what may be asked for; all, if nothing is.
-        rounds: how many, unless it is to be quick or says another number.
+        parser: A parser from `make_parser()`, with any additional options.
+        args: The command-line arguments.
+        workloads: The names of the available workloads. All of them run if none is given.
+        rounds: The number of rounds when neither `--quick` nor `--rounds` is given.
     """
-    given = parser.parse_args(args)
-    for work in given.works:
-        if work not in works:
-            parser.error(f"there is no work {work!r}; there are {', '.join(works)}")
-    given.works = given.works or list(works)
-    given.rounds = given.rounds or (1 if given.quick else rounds)
-    return given
+    options = parser.parse_args(args)
+    for name in options.workloads:
+        if name not in workloads:
+            parser.error(f"unknown workload {name!r}: choose from {', '.join(workloads)}")
+    options.workloads = options.workloads or list(workloads)
+    options.rounds = options.rounds or (1 if options.quick else rounds)
+    return options
 
 
 @dataclass(slots=True)
 class Rounds:
-    """What was measured so far.
+    """Runs measurements and collects their results.
 
     Attributes:
-        count: how many rounds there will be.
-        bystanders: who else uses the machine.
-        samples: in the order in which they were taken.
-        failures: what could not be measured.
+        count: The total number of rounds.
+        load: The monitor of the background load.
+        samples: The samples, in the order in which they were taken.
+        failures: One message for each measurement that failed.
     """
 
     count: int
-    bystanders: Bystanders
+    load: BackgroundLoad
     samples: list[Sample] = field(default_factory=list)
     failures: list[str] = field(default_factory=list)
 
-    async def take(self, number: int, measure: Measurement) -> None:
-        """Measures one thing in round `number`, from 1, once the machine is quiet, and tells what came of it."""
-        await self.bystanders.wait()
-        head = f"round {number}/{self.count}"
+    async def run(self, number: int, measure: Measurement) -> None:
+        """Waits for a quiet machine, runs one measurement and prints its result. Rounds are numbered from 1."""
+        await self.load.wait()
+        prefix = f"round {number}/{self.count}"
         try:
-            found = await measure()
+            samples = await measure()
         except NotMeasured as error:
-            self.failures.append(f"{head}: {error}")
-            print(f"{head}  not measured: {error}", file=sys.stderr)
+            self.failures.append(f"{prefix}: {error}")
+            print(f"{prefix}  not measured: {error}", file=sys.stderr)
             return
-        self.samples += found
-        values = "  ".join(f"{sample.key} {sample.value:,.4g}" for sample in found)
-        others = max(sample.others for sample in found)
-        print(f"{head}  {values}  (others {others:.0%})", file=sys.stderr)
+        self.samples += samples
+        values = "  ".join(f"{sample.key} {sample.value:,.4g}" for sample in samples)
+        others = max(sample.others for sample in samples)
+        print(f"{prefix}  {values}  (other CPU {others:.0%})", file=sys.stderr)
 
-    def write(self, path: Path, lines: Sequence[Line], **more: Any) -> None:
-        """Writes the JSON file: bars, medians, samples, and what else is told."""
-        found = {
-            "bars": report.bars(lines, self.samples),
+    def write(self, path: Path, lines: Sequence[Line], **extra: Any) -> None:
+        """Writes the targets, medians, failures, samples and any `extra` entries to a JSON file."""
+        document = {
+            "bars": report.check_targets(lines, self.samples),
             "medians": report.medians(self.samples),
             "failures": self.failures,
-            **more,
+            **extra,
             "samples": [asdict(sample) for sample in self.samples],
         }
-        path.write_text(json.dumps(found, indent=1) + "\n", encoding="utf-8")
+        path.write_text(json.dumps(document, indent=1) + "\n", encoding="utf-8")
 
-    def tell(self, lines: Sequence[Line]) -> None:
-        """Prints the table, how far others disturbed, and what is missing."""
+    def print_report(self, lines: Sequence[Line]) -> None:
+        """Prints the table, the summary of the background load, and the failures."""
         print(report.table(lines, self.samples))
         if self.samples:
-            print(report.disturbance(self.samples, limit=OTHERS_MAX))
+            print(report.disturbance(self.samples, limit=BACKGROUND_LOAD_MAX))
         for failure in self.failures:
             print(failure)

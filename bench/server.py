@@ -1,6 +1,6 @@
-"""The private PostgreSQL that everything is measured on, durable as in production, and its databases.
+"""The private PostgreSQL server that the benchmarks use, configured for durability as in production.
 
-Each measurement gets a database of its own, copied from a template, so none finds what another left behind.
+Each measurement gets a fresh copy of a template database, so it is not affected by earlier measurements.
 """
 
 import os
@@ -29,7 +29,7 @@ SETTINGS: Final[Mapping[str, str]] = MappingProxyType(
 
 
 class Server:
-    """A running server."""
+    """A running PostgreSQL server, with helpers to create and query its databases."""
 
     def __init__(self, postgres: EmbeddedPostgres, folder: Path) -> None:
         self._postgres = postgres
@@ -37,11 +37,11 @@ class Server:
         self._templates: set[str] = set()
 
     def dsn(self, database: str = "postgres") -> str:
-        """The address of one database."""
+        """Returns the connection string of a database."""
         return urlunsplit(urlsplit(self._postgres.dsn)._replace(path=f"/{database}"))
 
     async def run(self, *statements: str, database: str = "postgres") -> None:
-        """Runs statements, each in a transaction of its own."""
+        """Runs each statement in its own transaction."""
         connection = await asyncpg.connect(self.dsn(database))
         try:
             for statement in statements:
@@ -49,23 +49,21 @@ class Server:
         finally:
             await connection.close()
 
-    async def ask(self, question: str, *args: Any, database: str = "postgres") -> Any:
-        """The one value that a query gives."""
+    async def fetchval(self, query: str, *args: Any, database: str = "postgres") -> Any:
+        """Runs a query on a new connection and returns its single value."""
         connection = await asyncpg.connect(self.dsn(database))
         try:
-            return await connection.fetchval(question, *args)
+            return await connection.fetchval(query, *args)
         finally:
             await connection.close()
 
     async def template(self, name: str, *, base: str, fill: Callable[[str], Awaitable[None]]) -> str:
-        """Makes a template when it is first asked for.
+        """Creates a template database unless it already exists, and returns its name.
 
         Args:
-            name: what it is called.
-            base: the template that it starts from.
-            fill: what to do in it, given its address.
-
-        Returns: its name.
+            name: The name of the template.
+            base: The template to copy it from.
+            fill: Populates the new template. It is called with the template's connection string.
         """
         if name not in self._templates:
             await self._copy(base, name)
@@ -75,7 +73,7 @@ class Server:
         return name
 
     async def fresh(self, template: str) -> str:
-        """Makes the database of the next measurement anew, and gives its name."""
+        """Recreates the database for the next measurement from a template, and returns its name."""
         await self._copy(template, "measured")
         return "measured"
 
@@ -87,14 +85,15 @@ class Server:
 
 
 @contextmanager
-def private_server(place: Path | None) -> Iterator[Server]:
-    """Starts a server in a new folder and removes both at the end; call it in the main thread.
+def private_server(parent: Path | None) -> Iterator[Server]:
+    """Runs a server in a new directory, which is removed on exit. Call this from the main thread.
 
     Args:
-        place: where to make the folder; else where temp files lie. It should be a real disk.
+        parent: Where to create the directory, or None for the system's temporary directory. It should be on a real
+            disk.
     """
-    folder = Path(tempfile.mkdtemp(prefix="rota-bench-", dir=place))
-    os.chmod(folder, 0o711)  # the server may run as another user
+    folder = Path(tempfile.mkdtemp(prefix="rota-bench-", dir=parent))
+    os.chmod(folder, 0o711)  # The server may run as another user.
     try:
         with EmbeddedPostgres(folder / "postgres", settings=SETTINGS) as postgres:
             yield Server(postgres, folder)

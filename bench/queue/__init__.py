@@ -1,1 +1,1 @@
-"""The durable queue against raw SQL on the same database."""
+"""Benchmarks of the job queue against raw SQL and other queues on the same server. Start with `main.py`."""

@@ -1,12 +1,12 @@
-"""Runs one role of one adapter in a process of its own, on uvloop: python -m bench.queue.host ADAPTER ROLE DSN [ARGS]
+"""Runs one role of an adapter in its own process, on uvloop: python -m bench.queue.host ADAPTER ROLE DSN [ARGS]
 
-What the role gives, if anything, is one line of JSON on standard output.
+If the role has a result, it is printed as one line of JSON. The roles are:
 
-    setup
-    one COUNT WARMUP        adds jobs one by one
-    bulk WAY COUNT WARMUP   adds jobs at once
-    worker FOLDER WAITS     says in FOLDER that it is ready, waits there for the gate, works until SIGTERM
-    wake COUNT EVERY_S WARMUP   adds one job now and then
+    setup                       installs the schema
+    one COUNT WARMUP            enqueues jobs one at a time
+    bulk METHOD COUNT WARMUP    enqueues jobs in bulk
+    worker FOLDER WAITS         signals readiness in FOLDER, waits for the start file, then works until SIGTERM
+    wake COUNT EVERY_S WARMUP   enqueues jobs at a fixed interval
 """
 
 import asyncio
@@ -22,13 +22,13 @@ import uvloop
 
 from bench.queue.meter import Meter
 
-GATE_LOOK_S = 0.001
-WARM_S = 0.5
-"""Rest between the warming up and the jobs that count: the worker is idle again by then."""
+START_POLL_S = 0.001
+PAUSE_AFTER_WARMUP_S = 0.5
+"""The pause between the warm-up jobs and the measured jobs. It lets the worker become idle again."""
 
 
 async def one(adapter: Any, dsn: str, count: int, warmup: int) -> dict[str, float]:
-    """Seconds for `count` jobs, one by one."""
+    """Times enqueueing `count` jobs one at a time."""
     client = await adapter.open(dsn)
     for number in range(warmup):
         await adapter.enqueue_one(client, number, 0.0)
@@ -40,12 +40,12 @@ async def one(adapter: Any, dsn: str, count: int, warmup: int) -> dict[str, floa
     return {"seconds": seconds}
 
 
-async def bulk(adapter: Any, dsn: str, way: str, count: int, warmup: int) -> dict[str, float]:
-    """Seconds for `count` jobs at once."""
+async def bulk(adapter: Any, dsn: str, method: str, count: int, warmup: int) -> dict[str, float]:
+    """Times enqueueing `count` jobs in bulk."""
     client = await adapter.open(dsn)
     if warmup:
-        await (await adapter.bulks[way](client, warmup))()
-    add = await adapter.bulks[way](client, count)
+        await (await adapter.bulks[method](client, warmup))()
+    add = await adapter.bulks[method](client, count)
     start = time.perf_counter()
     await add()
     seconds = time.perf_counter() - start
@@ -54,26 +54,26 @@ async def bulk(adapter: Any, dsn: str, way: str, count: int, warmup: int) -> dic
 
 
 async def worker(adapter: Any, dsn: str, folder: Path, waits: int) -> None:
-    """Works from when the gate opens."""
+    """Runs the adapter's worker once the start file exists."""
     meter = Meter(folder / f"meter.{os.getpid()}", waits=waits)
-    _wait_at_gate(folder)
+    _wait_for_start(folder)
     await adapter.worker(dsn, meter)
 
 
-def _wait_at_gate(folder: Path) -> None:
-    # Nothing else goes on in this process yet.
+def _wait_for_start(folder: Path) -> None:
+    # Blocking is harmless here, because nothing else runs in this process yet.
     (folder / f"ready.{os.getpid()}").touch()
-    while not (folder / "gate").exists():
-        time.sleep(GATE_LOOK_S)
+    while not (folder / "start").exists():
+        time.sleep(START_POLL_S)
 
 
 async def wake(adapter: Any, dsn: str, count: int, every_s: float, warmup: int) -> None:
-    """Adds jobs with the time at which they were sent; the numbers of the first few are below 0."""
+    """Enqueues jobs that carry the time at which they were sent. Warm-up jobs have negative numbers."""
     client = await adapter.open(dsn)
     for number in range(-warmup, 0):
         await adapter.enqueue_one(client, number, time.monotonic())
         await asyncio.sleep(every_s)
-    due = time.monotonic() + WARM_S
+    due = time.monotonic() + PAUSE_AFTER_WARMUP_S
     for number in range(count):
         await asyncio.sleep(max(0.0, due - time.monotonic()))
         await adapter.enqueue_one(client, number, time.monotonic())
@@ -82,25 +82,25 @@ async def wake(adapter: Any, dsn: str, count: int, every_s: float, warmup: int) 
 
 
 async def main() -> None:
-    """Reads the arguments and runs the role."""
+    """Parses the arguments and runs the role."""
     name, role, dsn, *args = sys.argv[1:]
     adapter = importlib.import_module(f"bench.queue.adapters.{name}")
-    found: Any = None
+    result: Any = None
     match role, args:
         case "setup", []:
             await adapter.setup(dsn)
         case "one", [count, warmup]:
-            found = await one(adapter, dsn, int(count), int(warmup))
-        case "bulk", [way, count, warmup]:
-            found = await bulk(adapter, dsn, way, int(count), int(warmup))
+            result = await one(adapter, dsn, int(count), int(warmup))
+        case "bulk", [method, count, warmup]:
+            result = await bulk(adapter, dsn, method, int(count), int(warmup))
         case "worker", [folder, waits]:
             await worker(adapter, dsn, Path(folder), int(waits))
         case "wake", [count, every_s, warmup]:
             await wake(adapter, dsn, int(count), float(every_s), int(warmup))
         case _:
-            raise SystemExit(f"no such role: {role} {args}")
-    if found is not None:
-        print(json.dumps(found), flush=True)
+            raise SystemExit(f"unknown role or wrong arguments: {role} {args}")
+    if result is not None:
+        print(json.dumps(result), flush=True)
 
 
 if __name__ == "__main__":

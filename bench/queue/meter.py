@@ -1,7 +1,8 @@
-"""Counts jobs as they start, in a small file that the measuring process reads while the workers run.
+"""Counts job starts in a small memory-mapped file, which the benchmark process reads while the workers run.
 
-Each worker process has a file of its own: how many jobs have started, when the first did, and how long each numbered
-job waited for its start. The clock is the machine's monotonic one, which all processes share.
+Each worker process has its own file. It holds the number of jobs started, the start time of the first job, and how long
+each numbered job waited before it started. Times come from the monotonic clock, which all processes on the machine
+share.
 """
 
 import mmap
@@ -16,11 +17,11 @@ _WAIT: Final = struct.Struct("=d")
 
 
 class Meter:
-    """The writing side.
+    """Writes a meter file from a worker process.
 
     Args:
-        path: the file to make.
-        waits: how many jobs have a number, from 0, whose wait is kept.
+        path: The file to create.
+        waits: The number of waiting times to store, for the jobs numbered 0 to `waits - 1`.
     """
 
     def __init__(self, path: Path, *, waits: int = 0) -> None:
@@ -32,37 +33,37 @@ class Meter:
         self._count = 0
 
     def started(self) -> None:
-        """Notes the start of a job."""
+        """Records the start of a job."""
         if not self._count:
             self._times[0] = time.monotonic()
         self._count += 1
         self._counts[0] = self._count
 
     def handled(self, payload: Mapping[str, Any]) -> None:
-        """Both, for a payload that is a plain object with `number` and `sent_at`."""
+        """Records the start and the waiting time of a job whose payload has the keys `number` and `sent_at`."""
         now = time.monotonic()
         self.started()
         if payload["sent_at"]:
             self.waited(payload["number"], now - payload["sent_at"])
 
     def waited(self, number: int, seconds: float) -> None:
-        """Notes how long a job waited; jobs beyond the kept numbers, and below 0, were only for warming up."""
+        """Records how long a job waited. Numbers outside the stored range belong to warm-up jobs and are ignored."""
         if 0 <= number < len(self._times) - 1:
             self._times[1 + number] = seconds
 
 
 def started(paths: Iterable[Path]) -> tuple[int, float]:
-    """How many jobs have started, and when the first did (infinity: none yet)."""
+    """Returns the number of jobs started and the start time of the first, which is infinity if there is none."""
     total, first = 0, float("inf")
     for path in paths:
         head = path.read_bytes()[: _HEAD.size]
         if len(head) == _HEAD.size:
-            count, at = _HEAD.unpack(head)
+            count, started_at = _HEAD.unpack(head)
             total += count
-            first = min(first, at) if count else first
+            first = min(first, started_at) if count else first
     return total, first
 
 
 def waits(path: Path) -> list[float]:
-    """How long the numbered jobs waited, in seconds; those that have not started are left out."""
+    """Returns the waiting times, in seconds, of the numbered jobs that have started."""
     return [wait for (wait,) in _WAIT.iter_unpack(path.read_bytes()[_HEAD.size :]) if wait]

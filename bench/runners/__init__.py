@@ -1,1 +1,1 @@
-"""The runner fabric: an op against a bare HTTP and websocket echo, an assignment against a NOTIFY and a claim."""
+"""Benchmarks of the gateway and runners: latency, argv checks and reconnect storms. Start with `main.py`."""

@@ -1,4 +1,4 @@
-"""The processes of a measurement, as the one that measures sees them: started, asked, ended."""
+"""Starts, queries and stops the `host.py` processes of a measurement."""
 
 import asyncio
 import json
@@ -13,60 +13,61 @@ from bench.report import NotMeasured
 
 REPOSITORY: Final = Path(__file__).parents[2]
 START_S: Final = 60.0
-LOOK_S: Final = 0.2
+POLL_S: Final = 0.2
 
 
 class Child:
-    """One process of `host.py`."""
+    """One `host.py` process, with the message that it printed at startup."""
 
     def __init__(self, role: str, process: asyncio.subprocess.Process) -> None:
         self.role = role
         self.process = process
         self.says: dict[str, Any] = {}
 
-    async def ask(self, word: str = "read") -> dict[str, Any]:
-        """Sends a word and gives the answer."""
+    async def ask(self, command: str = "read") -> dict[str, Any]:
+        """Sends a command and returns the reply. With an empty command, only reads the next message."""
         assert self.process.stdin is not None
         assert self.process.stdout is not None
-        if word:
-            self.process.stdin.write(word.encode() + b"\n")
+        if command:
+            self.process.stdin.write(command.encode() + b"\n")
         line = await asyncio.wait_for(self.process.stdout.readline(), START_S)
         if not line:
-            raise NotMeasured(f"the process of the {self.role} ended")
-        found: dict[str, Any] = json.loads(line)
-        return found
+            raise NotMeasured(f"the {self.role} process exited")
+        reply: dict[str, Any] = json.loads(line)
+        return reply
 
     async def kill(self) -> None:
-        """Ends it at once."""
+        """Kills the process and waits for it to exit."""
         if self.process.returncode is None:
             self.process.kill()
         await self.process.wait()
 
 
 @asynccontextmanager
-async def child(role: str, told: dict[str, Any]) -> AsyncIterator[Child]:
-    """Starts one; it has ended afterwards."""
+async def child(role: str, parameters: dict[str, Any]) -> AsyncIterator[Child]:
+    """Starts a process in the given role and kills it on exit."""
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "bench.runners.host", role, json.dumps(told),
+        sys.executable, "-m", "bench.runners.host", role, json.dumps(parameters),
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=REPOSITORY,
     )  # fmt: skip
-    made = Child(role, process)
+    started = Child(role, process)
     try:
-        made.says = await made.ask("")
-        yield made
+        started.says = await started.ask("")
+        yield started
     finally:
-        await made.kill()
+        await started.kill()
 
 
 async def until(
-    what: str, good: Callable[[list[dict[str, Any]]], bool], children: list[Child], *, within_s: float
+    activity: str, condition: Callable[[list[dict[str, Any]]], bool], children: list[Child], *, timeout_s: float
 ) -> None:
-    """Asks all of them again and again until their answers are good.
+    """Polls the processes until their replies satisfy `condition`.
 
-    Raises: NotMeasured if they are not in time.
+    Raises:
+        NotMeasured: The condition was not met within `timeout_s`. The message starts with `activity`.
     """
-    deadline = asyncio.get_running_loop().time() + within_s
-    while not good(found := [await one.ask() for one in children]):
+    deadline = asyncio.get_running_loop().time() + timeout_s
+    while not condition(replies := [await process.ask() for process in children]):
         if asyncio.get_running_loop().time() > deadline:
-            raise NotMeasured(f"{what} took longer than {within_s:g} s: {found}")
-        await asyncio.sleep(LOOK_S)
+            raise NotMeasured(f"{activity} took longer than {timeout_s:g} s: {replies}")
+        await asyncio.sleep(POLL_S)

@@ -1,8 +1,8 @@
-"""Thousands of runners in one event loop, each a connection that speaks what the protocol's page asks for and no more.
+"""Simulates thousands of runners in one event loop. Each implements only what docs/protocol/runners.md requires.
 
-Every other one is a desktop, with a signature of its own for each hello; the others are the pool's. Each takes one job,
-accepts it and keeps it. A runner that loses its connection dials again with full jitter, as Rota's agent does, and
-says in its hello what it still holds.
+Half of them are desktop runners, which sign each hello, and the other half are pool runners. Each accepts one job and
+keeps it. A runner that loses its connection reconnects with full jitter, as Rota's agent does, and lists its job in the
+new hello.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from typing import Any, Final
 import msgspec
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from bench.runners.wire import Wire
+from bench.runners.connection import Connection
 from rota.runners.agent.address import redial_wait_s
 from rota.runners.codes import CloseCode
 from rota.runners.frames import SUBPROTOCOL
@@ -25,8 +25,8 @@ from rota.runners.handshake import encoded, signed_text
 from rota.runners.messages import HEARTBEAT_S
 from rota.runners.timestamps import stamp
 
-WHEEL: Final = 100
-"""Parts into which the time between two heartbeats is cut; each runner beats in one of them."""
+HEARTBEAT_BUCKETS: Final = 100
+"""The heartbeat interval is divided into this many buckets, and each runner sends its heartbeat in one of them."""
 LEASE_S: Final = 45.0
 CAPABILITIES: Final = {
     "protocolVersion": "1.0", "agentVersion": "1.0.0", "os": "linux", "arch": "amd64", "slots": 1,
@@ -36,14 +36,15 @@ CAPABILITIES: Final = {
 
 
 class Told(msgspec.Struct, rename="camel"):
-    """What a crowd has to know.
+    """The configuration of one process of simulated runners.
 
     Attributes:
-        port: of the gateway, on this machine.
-        first, runners: which numbers are its own.
-        key: base64 of the private key of all its desktops.
-        credential: of the pool.
-        beat_s: between two heartbeats.
+        port: The gateway's port on this machine.
+        first: The number of the first runner.
+        runners: The number of runners.
+        key: The private key that all desktop runners share, in base64.
+        credential: The pool credential.
+        heartbeat_s: The heartbeat interval.
     """
 
     port: int
@@ -55,39 +56,40 @@ class Told(msgspec.Struct, rename="camel"):
 
 
 @dataclass(slots=True)
-class Facts:
-    """What a crowd has seen.
+class CrowdStats:
+    """Counters for all runners of one process.
 
     Attributes:
-        connected: runners that are welcomed now.
-        welcomes: how often one was.
-        held: jobs that they hold.
-        beats, answered: heartbeats, and answers to them.
-        refused: times that one was told to come later.
-        refused_holding: those of them that held a job.
-        lost: jobs that a runner held and was told to stop.
-        dials: connections that were begun.
-        worst_beat_s: the longest that an answer took.
-        connected_at: when the last one was welcomed, by the system's clock.
-        closed: how connections ended, by code, where this end did not cut them.
+        connected: Runners that are connected and have received their welcome.
+        welcomes: Welcome messages received.
+        held: Jobs that the runners hold.
+        heartbeats: Heartbeats sent.
+        answered: Heartbeat replies received.
+        refused: Connections that the gateway closed because of its rate limit.
+        refused_holding: Those refusals in which the runner held a job.
+        lost: Jobs that a runner held and was ordered to stop.
+        dials: Connection attempts.
+        slowest_heartbeat_s: The longest wait for a heartbeat reply.
+        connected_at: The wall-clock time of the latest welcome.
+        closed: Closed connections by close code, excluding those that the runners aborted themselves.
     """
 
     connected: int = 0
     welcomes: int = 0
     held: int = 0
-    beats: int = 0
+    heartbeats: int = 0
     answered: int = 0
     refused: int = 0
     refused_holding: int = 0
     lost: int = 0
     dials: int = 0
-    worst_beat_s: float = 0.0
+    slowest_heartbeat_s: float = 0.0
     connected_at: float = 0.0
     closed: dict[str, int] = field(default_factory=dict)
 
 
-class Heard(msgspec.Struct, rename="camel"):
-    """A frame of the gateway."""
+class Frame(msgspec.Struct, rename="camel"):
+    """A frame received from the gateway."""
 
     type: str
     payload: dict[str, Any]
@@ -95,97 +97,104 @@ class Heard(msgspec.Struct, rename="camel"):
 
 
 class Crowd:
-    """The runners."""
+    """The simulated runners of one process."""
 
     def __init__(self, told: Told, random: Random) -> None:
         self.told = told
         self.random = random
-        self.facts = Facts()
+        self.facts = CrowdStats()
         self.key = Ed25519PrivateKey.from_private_bytes(base64.b64decode(told.key))
         self.loop = asyncio.get_running_loop()
         self.ids = count(1)
         self.stopping = False
         self.dialling: set[asyncio.Task[Any]] = set()
         self.runners = [Runner(self, number) for number in range(told.first, told.first + told.runners)]
-        self._beating = asyncio.create_task(self._beat())
+        self._heartbeat_task = asyncio.create_task(self._send_heartbeats())
 
     def come(self, within_s: float) -> None:
-        """All dial, evenly over this time."""
-        for place, runner in enumerate(self.runners):
-            self.loop.call_later(within_s * place / len(self.runners), runner.dial)
+        """Connects all runners, spread evenly over `within_s` seconds."""
+        for index, runner in enumerate(self.runners):
+            self.loop.call_later(within_s * index / len(self.runners), runner.dial)
 
     def cut(self) -> None:
-        """All lines are cut at once. They dial again by themselves."""
+        """Aborts all connections at once. The runners then reconnect automatically."""
         for runner in self.runners:
-            if runner.wire is not None:
-                runner.wire.cut()
+            if runner.connection is not None:
+                runner.connection.abort()
 
     async def stop(self) -> None:
-        """Ends all of it."""
+        """Stops the heartbeats and disconnects all runners for good."""
         self.stopping = True
-        ending = {self._beating, *self.dialling}
-        for task in ending:
+        tasks = {self._heartbeat_task, *self.dialling}
+        for task in tasks:
             task.cancel()
-        await asyncio.wait(ending)
+        await asyncio.wait(tasks)
         self.cut()
         await asyncio.sleep(0)
 
-    async def _beat(self) -> None:
-        part_s = self.told.beat_s / WHEEL
+    async def _send_heartbeats(self) -> None:
+        bucket_s = self.told.beat_s / HEARTBEAT_BUCKETS
         for turn in count():
-            await asyncio.sleep(part_s)
-            for runner in self.runners[turn % WHEEL :: WHEEL]:
+            await asyncio.sleep(bucket_s)
+            for runner in self.runners[turn % HEARTBEAT_BUCKETS :: HEARTBEAT_BUCKETS]:
                 runner.beat()
 
 
 class Runner:
-    """One of them."""
+    """One simulated runner."""
 
-    __slots__ = ("_crowd", "_number", "beat_at", "failures", "held", "leased_at", "retry_after_s", "welcomed", "wire")
+    __slots__ = (
+        "_crowd", "_number", "connection", "failures", "heartbeat_at", "held", "leased_at", "retry_after_s", "welcomed",
+    )  # fmt: skip
 
     def __init__(self, crowd: Crowd, number: int) -> None:
         self._crowd = crowd
         self._number = number
-        self.wire: Wire | None = None
+        self.connection: Connection | None = None
         self.welcomed = False
         self.held: dict[str, dict[str, Any]] = {}
         self.leased_at = 0.0
-        self.beat_at = 0.0
+        self.heartbeat_at = 0.0
         self.failures = 0
         self.retry_after_s = 0.0
 
     def dial(self) -> None:
-        """Connects, and says hello."""
+        """Connects to the gateway. The hello is sent once the WebSocket is open."""
         if self._crowd.stopping:
             return
         self._crowd.facts.dials += 1
         told = self._crowd.told
-        self.wire = Wire(
-            f"127.0.0.1:{told.port}", "/v1/connect", SUBPROTOCOL, opened=self._hello, heard=self._heard, lost=self._lost
+        self.connection = Connection(
+            f"127.0.0.1:{told.port}",
+            "/v1/connect",
+            SUBPROTOCOL,
+            on_open=self._hello,
+            on_text=self._on_text,
+            on_close=self._on_close,
         )
         task = self._crowd.loop.create_task(
-            self._crowd.loop.create_connection(lambda: self.wire or asyncio.Protocol(), "127.0.0.1", told.port)
+            self._crowd.loop.create_connection(lambda: self.connection or asyncio.Protocol(), "127.0.0.1", told.port)
         )
         self._crowd.dialling.add(task)
         task.add_done_callback(self._dialled)
 
     def beat(self) -> None:
-        """Says that it lives, and what it holds."""
+        """Sends a heartbeat that lists the jobs held."""
         if self.welcomed:
-            self.beat_at = self._crowd.loop.time()
-            self._crowd.facts.beats += 1
-            self._say("heartbeat", {"freeSlots": 1 - len(self.held), "running": self._running()})
+            self.heartbeat_at = self._crowd.loop.time()
+            self._crowd.facts.heartbeats += 1
+            self._send("heartbeat", {"freeSlots": 1 - len(self.held), "running": self._running()})
 
     def _dialled(self, task: "asyncio.Task[Any]") -> None:
         self._crowd.dialling.discard(task)
         if not task.cancelled() and task.exception() is not None:
-            self._lost(-1)
+            self._on_close(-1)
 
     def _hello(self) -> None:
         hello = {"protocolVersion": "1.0", "auth": self._auth(), "capabilities": CAPABILITIES}
         if self.held:
             hello["running"] = self._running()
-        self._say("hello", hello)
+        self._send("hello", hello)
 
     def _auth(self) -> dict[str, Any]:
         if self._number % 2:
@@ -196,34 +205,36 @@ class Runner:
         return {"kind": "device", "deviceId": device_id, "ts": ts, "nonce": nonce, "sig": sig}
 
     def _running(self) -> list[dict[str, Any]]:
-        return [{"jobId": job_id, "leaseEpoch": proof["leaseEpoch"]} for job_id, proof in self.held.items()]
+        return [
+            {"jobId": job_id, "leaseEpoch": lease_fields["leaseEpoch"]} for job_id, lease_fields in self.held.items()
+        ]
 
-    def _say(self, kind: str, payload: dict[str, Any], **envelope: Any) -> None:
-        if self.wire is not None:
-            said = {"v": 1, "type": kind, "id": f"{self._number}-{next(self._crowd.ids)}", "payload": payload}
-            self.wire.send(msgspec.json.encode(said | envelope))
+    def _send(self, kind: str, payload: dict[str, Any], **envelope: Any) -> None:
+        if self.connection is not None:
+            frame = {"v": 1, "type": kind, "id": f"{self._number}-{next(self._crowd.ids)}", "payload": payload}
+            self.connection.send(msgspec.json.encode(frame | envelope))
 
-    def _heard(self, text: bytes) -> None:
-        frame = msgspec.json.decode(text, type=Heard)
+    def _on_text(self, text: bytes) -> None:
+        frame = msgspec.json.decode(text, type=Frame)
         payload, facts, now = frame.payload, self._crowd.facts, self._crowd.loop.time()
         match frame.type:
-            case "welcome" | "hello":  # bare websockets give the hello back
+            case "welcome" | "hello":  # The baseline's echo server sends the hello back.
                 self.welcomed, self.failures, self.leased_at = True, 0, now
                 facts.connected += 1
                 facts.welcomes += 1
                 facts.connected_at = time.time()
                 if frame.type == "welcome":
-                    self._say("ready", {"freeSlots": 1 - len(self.held)})
+                    self._send("ready", {"freeSlots": 1 - len(self.held)})
             case "assign":
-                proof = {"leaseEpoch": payload["leaseEpoch"], "jobToken": payload["jobToken"]}
-                self.held[frame.job_id or ""] = proof
+                lease_fields = {"leaseEpoch": payload["leaseEpoch"], "jobToken": payload["jobToken"]}
+                self.held[frame.job_id or ""] = lease_fields
                 self.leased_at = now
                 facts.held += 1
-                self._say("accept", proof, jobId=frame.job_id)
+                self._send("accept", lease_fields, jobId=frame.job_id)
             case "heartbeat":
                 facts.answered += 1
-                facts.worst_beat_s = max(facts.worst_beat_s, now - self.beat_at)
-                self.leased_at = self.beat_at
+                facts.slowest_heartbeat_s = max(facts.slowest_heartbeat_s, now - self.heartbeat_at)
+                self.leased_at = self.heartbeat_at
                 for lease in payload.get("leases", ()):
                     if not lease["ok"]:
                         self._give_up(lease["jobId"])
@@ -237,14 +248,14 @@ class Runner:
             self._crowd.facts.lost += 1
             self._crowd.facts.held -= 1
 
-    def _lost(self, code: int) -> None:
+    def _on_close(self, code: int) -> None:
         crowd, facts = self._crowd, self._crowd.facts
         facts.connected -= self.welcomed
         facts.refused += code == CloseCode.RATE_LIMITED
         facts.refused_holding += code == CloseCode.RATE_LIMITED and bool(self.held)
         if code:
             facts.closed[str(code)] = facts.closed.get(str(code), 0) + 1
-        self.wire, self.welcomed = None, False
+        self.connection, self.welcomed = None, False
         if crowd.stopping:
             return
         left_s = self.leased_at + LEASE_S - crowd.loop.time() if self.held else None

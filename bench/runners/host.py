@@ -1,6 +1,7 @@
-"""A part of the measurement in a process of its own: a gateway, a server of bare websockets, or a crowd of runners.
+"""Runs one part of a measurement in its own process: a gateway, a bare WebSocket server, or a crowd of runners.
 
-It says what it is in one line of JSON, and answers each line that comes with one line: what it has by then.
+The process prints one line of JSON at startup. It then answers each command on standard input with one line of JSON
+that holds its current statistics.
 """
 
 import asyncio
@@ -20,7 +21,7 @@ from starlette.applications import Starlette
 from starlette.routing import WebSocketRoute
 from starlette.websockets import WebSocket
 
-from bench.runners.crowd import Crowd, Facts, Told
+from bench.runners.crowd import Crowd, CrowdStats, Told
 from rota.io.net.server import HttpServer, ListenAddress
 from rota.io.postgres.database import Target
 from rota.io.process.open_files import raise_limit
@@ -29,58 +30,58 @@ from rota.runners.gateway.io.main import Replica
 from rota.settings import Settings
 
 LAG_EVERY_S: Final = 0.01
-TOKEN: Final = "a token of the bench"
+TOKEN: Final = "benchmark token"
 KEY: Final = "a key of the bench that is long enough"
 
-Answers = Callable[[str], Awaitable[dict[str, Any]]]
+CommandHandler = Callable[[str], Awaitable[dict[str, Any]]]
 
 
-class Loop:
-    """How late the event loop is, and what its process takes."""
+class ProcessMonitor:
+    """Measures the event loop's lag and the memory and CPU use of this process."""
 
     def __init__(self) -> None:
         self._process = psutil.Process()
-        self._late: list[float] = []
+        self._lags: list[float] = []
         self._task = asyncio.create_task(self._watch())
 
     async def _watch(self) -> None:
         while True:
-            begun = time.perf_counter()
+            started_at = time.perf_counter()
             await asyncio.sleep(LAG_EVERY_S)
-            self._late.append(time.perf_counter() - begun - LAG_EVERY_S)
+            self._lags.append(time.perf_counter() - started_at - LAG_EVERY_S)
 
-    def read(self, word: str) -> dict[str, Any]:
-        """What there is since the last time; `memory` collects first what nobody needs, which takes a while."""
-        if word == "memory":
+    def read(self, command: str) -> dict[str, Any]:
+        """Returns the resource use and the lag since the last call. The command `memory` first runs a (slow) GC."""
+        if command == "memory":
             gc.collect()
-        late, self._late = sorted(self._late) or [0.0], []
+        lags, self._lags = sorted(self._lags) or [0.0], []
         used = resource.getrusage(resource.RUSAGE_SELF)
         return {
             "rss_bytes": self._process.memory_info().rss,
             "cpu_s": used.ru_utime + used.ru_stime,
-            "lag_p99_s": late[int(0.99 * (len(late) - 1))],
-            "lag_max_s": late[-1],
+            "lag_p99_s": lags[int(0.99 * (len(lags) - 1))],
+            "lag_max_s": lags[-1],
         }
 
 
-async def gateway(told: dict[str, Any]) -> tuple[dict[str, Any], Answers, Callable[[], Awaitable[None]]]:
-    """One replica. `kill` is left to whoever started it."""
-    settings = Settings(gateway_port=told.get("port", 0), gateway_token=TOKEN, gateway_key=KEY)
-    replica = Replica(settings, Target(told["dsn"]), instance=told["instance"])
+async def gateway(parameters: dict[str, Any]) -> tuple[dict[str, Any], CommandHandler, Callable[[], Awaitable[None]]]:
+    """Starts a gateway replica. Every role returns its startup message, command handler and stop function."""
+    settings = Settings(gateway_port=parameters.get("port", 0), gateway_token=TOKEN, gateway_key=KEY)
+    replica = Replica(settings, Target(parameters["dsn"]), instance=parameters["instance"])
     await replica.start()
-    loop = Loop()
+    monitor = ProcessMonitor()
 
-    async def answer(word: str) -> dict[str, Any]:
-        return {"connected": len(replica.exchange.gateway.registry.of_runner), **loop.read(word)}
+    async def handle(command: str) -> dict[str, Any]:
+        return {"connected": len(replica.exchange.gateway.registry.of_runner), **monitor.read(command)}
 
-    return {"port": replica.server.serving.port}, answer, replica.stop
+    return {"port": replica.server.serving.port}, handle, replica.stop
 
 
-async def bare(_told: dict[str, Any]) -> tuple[dict[str, Any], Answers, Callable[[], Awaitable[None]]]:
-    """The same stack, with the same options and nothing on it: each text comes back."""
+async def bare(_parameters: dict[str, Any]) -> tuple[dict[str, Any], CommandHandler, Callable[[], Awaitable[None]]]:
+    """Starts the baseline: an echo server on the gateway's WebSocket stack, with the same options."""
     connected = 0
 
-    async def hold(websocket: WebSocket) -> None:
+    async def echo(websocket: WebSocket) -> None:
         nonlocal connected
         await websocket.accept(subprotocol=SUBPROTOCOL)
         connected += 1
@@ -91,41 +92,41 @@ async def bare(_told: dict[str, Any]) -> tuple[dict[str, Any], Answers, Callable
     serving = HttpServer(
         "The echo", ListenAddress(), ws_ping_interval=None, ws_ping_timeout=None, ws_per_message_deflate=False
     )
-    await serving.start(Starlette(routes=[WebSocketRoute("/v1/connect", hold)]))
-    loop = Loop()
+    await serving.start(Starlette(routes=[WebSocketRoute("/v1/connect", echo)]))
+    monitor = ProcessMonitor()
 
-    async def answer(word: str) -> dict[str, Any]:
-        return {"connected": connected, **loop.read(word)}
+    async def handle(command: str) -> dict[str, Any]:
+        return {"connected": connected, **monitor.read(command)}
 
-    return {"port": serving.port}, answer, serving.stop
+    return {"port": serving.port}, handle, serving.stop
 
 
-async def crowd(told: dict[str, Any]) -> tuple[dict[str, Any], Answers, Callable[[], Awaitable[None]]]:
-    """Runners, or connections that only say and hear, where `told` names no credential."""
-    made = Crowd(msgspec.convert(told["crowd"], Told), Random(told["seed"]))
+async def crowd(parameters: dict[str, Any]) -> tuple[dict[str, Any], CommandHandler, Callable[[], Awaitable[None]]]:
+    """Creates simulated runners, which accept the commands `connect`, `abort` and `reset`."""
+    runners = Crowd(msgspec.convert(parameters["crowd"], Told), Random(parameters["seed"]))
 
-    async def answer(word: str) -> dict[str, Any]:
-        if word == "come":
-            made.come(told["within_s"])
-        elif word == "cut":
-            made.cut()
-        elif word == "forget":
-            made.facts = Facts(connected=made.facts.connected, held=made.facts.held)
-        facts: dict[str, Any] = msgspec.to_builtins(made.facts)
+    async def handle(command: str) -> dict[str, Any]:
+        if command == "connect":
+            runners.come(parameters["within_s"])
+        elif command == "abort":
+            runners.cut()
+        elif command == "reset":
+            runners.facts = CrowdStats(connected=runners.facts.connected, held=runners.facts.held)
+        facts: dict[str, Any] = msgspec.to_builtins(runners.facts)
         return facts
 
-    return {}, answer, made.stop
+    return {}, handle, runners.stop
 
 
-async def main(role: str, told: dict[str, Any]) -> None:
-    """Answers until its stdin ends."""
+async def main(role: str, parameters: dict[str, Any]) -> None:
+    """Runs a role and answers commands until standard input is closed."""
     raise_limit()
-    says, answer, stop = await {"gateway": gateway, "bare": bare, "crowd": crowd}[role](told)
+    startup, handle, stop = await {"gateway": gateway, "bare": bare, "crowd": crowd}[role](parameters)
     lines = asyncio.StreamReader()
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
-    print(json.dumps(says), flush=True)
+    print(json.dumps(startup), flush=True)
     while line := await lines.readline():
-        print(json.dumps(await answer(line.decode().strip())), flush=True)
+        print(json.dumps(await handle(line.decode().strip())), flush=True)
     await stop()
 
 

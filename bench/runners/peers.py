@@ -1,35 +1,36 @@
-"""NATS, to measure beside an op: a message bus that carries a request to whoever listens, and the reply back.
+"""The peer for the `op` workload: request and reply over the NATS message bus.
 
-It is installed once, in an environment of its own under the user's cache.
+NATS is installed once, in a separate environment in the user's cache directory.
 """
 
 from pathlib import Path
 from typing import Final
 
 from bench import environments
-from bench.machine import Bystanders
+from bench.machine import BackgroundLoad
 from bench.queue.peers import cache
 from bench.report import Sample
 
 HERE: Final = Path(__file__).parent
-ANSWER_S: Final = 120.0
+TIMEOUT_S: Final = 120.0
 
 
 def install() -> None:
-    """Makes its environment, or brings it up to date.
+    """Creates or updates the NATS environment.
 
-    Raises: NotInstalled.
+    Raises:
+        NotInstalled: The installation failed.
     """
-    environments.install(_place(), HERE / "peers.txt", "NATS")
+    environments.install(_venv(), HERE / "peers.txt", "NATS")
 
 
-async def measure(bystanders: Bystanders, times: int) -> list[Sample]:
-    """The median of so many requests and replies."""
-    since = bystanders.reading()
+async def measure(load: BackgroundLoad, times: int) -> list[Sample]:
+    """Measures the median latency of `times` requests."""
+    since = load.reading()
     program = HERE / "peer_hosts" / "request_reply.py"
-    found = await environments.answer(_place(), program, str(times), what="NATS", within_s=ANSWER_S)
-    return [Sample("op.nats", found["op"], bystanders.share(since))]
+    results = await environments.run_program(_venv(), program, str(times), name="NATS", timeout_s=TIMEOUT_S)
+    return [Sample("op.nats", results["op"], load.share(since))]
 
 
-def _place() -> Path:
+def _venv() -> Path:
     return cache() / "runners"

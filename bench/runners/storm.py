@@ -1,8 +1,8 @@
-"""Many runners on one gateway: what each takes of its memory and of its time, and what happens when all of them lose
-their connections at once, or the gateway is killed.
+"""The `crowd` workload: thousands of runners on one gateway.
 
-The gateway, a server of bare websockets and the runners are processes of their own, so that the memory of one is not
-that of another.
+It measures the gateway's memory and CPU use while the runners are idle, and then two reconnect storms: all connections
+drop at once, and the gateway is killed. The gateway, the baseline server and the runners are separate processes, so
+that their memory can be measured separately.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from uuid import uuid4
 import asyncpg
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from bench.machine import Bystanders
+from bench.machine import BackgroundLoad
 from bench.report import Sample
 from bench.runners.children import Child, child, until
 from bench.runners.host import TOKEN
@@ -28,88 +28,91 @@ from rota.runners.gateway.io.devices import Devices
 from rota.runners.messages import HEARTBEAT_S
 
 CROWDS: Final = 2
-"""Processes of runners: one loop cannot sign thousands of hellos as fast as a gateway reads them."""
-COME_PER_S: Final = 400
-"""How many connect in a second where nothing hurries: below what a gateway lets in."""
+"""The number of runner processes. One event loop cannot sign hellos as fast as a gateway verifies them."""
+CONNECTS_PER_S: Final = 400
+"""The rate of the initial connections. It is below the gateway's rate limit."""
 BEAT_S: Final = float(HEARTBEAT_S)
-WAIT_S: Final = 120.0
+TIMEOUT_S: Final = 120.0
 ORG: Final = "bench"
 
 
-async def bare(bystanders: Bystanders, *, runners: int) -> list[Sample]:
-    """As many bare websockets on the same stack: KiB of each."""
-    since = bystanders.reading()
+async def bare(load: BackgroundLoad, *, runners: int) -> list[Sample]:
+    """The baseline: measures the memory per connection, in KiB, of bare WebSockets on the gateway's stack."""
+    since = load.reading()
     async with child("bare", {}) as server:
         before = await server.ask("memory")
-        async with crowds(server.says["port"], runners, None, BEAT_S) as made:
-            await _all_come(made, [server], runners)
-            taken = (await server.ask("memory"))["rss_bytes"] - before["rss_bytes"]
-    return [Sample("memory.bare", taken / runners / 1024, bystanders.share(since))]
+        async with crowds(server.says["port"], runners, None) as processes:
+            await _connect_all(processes, [server], runners)
+            used_bytes = (await server.ask("memory"))["rss_bytes"] - before["rss_bytes"]
+    return [Sample("memory.bare", used_bytes / runners / 1024, load.share(since))]
 
 
-async def gateway(bystanders: Bystanders, dsn: str, *, runners: int, jobs: int, idle_s: float) -> list[Sample]:
-    """One gateway with all runners: first idle, then with their lines cut at once, then killed and started anew.
+async def gateway(load: BackgroundLoad, dsn: str, *, runners: int, jobs: int, idle_s: float) -> list[Sample]:
+    """Measures one gateway while its runners are idle, when all connections drop, and when it is killed and replaced.
 
     Args:
-        bystanders: who else uses the machine.
-        dsn: an empty database.
-        runners: how many.
-        jobs: how many of them hold a running job while the storms come.
-        idle_s: how long the heartbeats are looked at.
+        load: The monitor of the background load.
+        dsn: An empty database.
+        runners: The number of runners.
+        jobs: The number of runners that hold a job during the reconnect storms.
+        idle_s: How long to observe the heartbeats of idle runners.
 
-    Raises: NotMeasured if one of these does not come to its end.
+    Raises:
+        NotMeasured: A phase timed out.
     """
     secrets = await prepare(dsn, runners)
     async with AsyncExitStack() as stack:
-        since = bystanders.reading()
+        since = load.reading()
         server = await stack.enter_async_context(child("gateway", {"dsn": dsn, "instance": "first"}))
         port, before = server.says["port"], await server.ask("memory")
-        made = await stack.enter_async_context(crowds(port, runners, secrets, BEAT_S))
-        await _all_come(made, [server], runners)
-        beats = await _beats(made, server, idle_s)
-        taken = (await server.ask("memory"))["rss_bytes"] - before["rss_bytes"]
-        share = bystanders.share(since)
-        samples = [Sample("memory.rota", taken / runners / 1024, share)]
-        samples += [Sample(key, value, share) for key, value in beats.items()]
+        processes = await stack.enter_async_context(crowds(port, runners, secrets))
+        await _connect_all(processes, [server], runners)
+        heartbeats = await _measure_heartbeats(processes, server, idle_s)
+        used_bytes = (await server.ask("memory"))["rss_bytes"] - before["rss_bytes"]
+        share = load.share(since)
+        samples = [Sample("memory.rota", used_bytes / runners / 1024, share)]
+        samples += [Sample(key, value, share) for key, value in heartbeats.items()]
         await create(port, jobs)
-        await until("dealing jobs", lambda found: _sum(found, "held") == jobs, made, within_s=WAIT_S)
+        await until("assigning jobs", lambda replies: _sum(replies, "held") == jobs, processes, timeout_s=TIMEOUT_S)
         for kind in ("cut", "kill"):
-            since = bystanders.reading()
-            await asyncio.gather(server.ask(), *(one.ask("forget") for one in made))
-            begun = time.time()
+            since = load.reading()
+            await asyncio.gather(server.ask(), *(process.ask("reset") for process in processes))
+            started_at = time.time()
             if kind == "cut":
-                await asyncio.gather(*(one.ask("cut") for one in made))
+                await asyncio.gather(*(process.ask("abort") for process in processes))
             else:
                 await server.kill()
-                told = {"dsn": dsn, "instance": "second", "port": port}
-                server = await stack.enter_async_context(child("gateway", told))
-            await until("reconnecting", lambda found: _sum(found, "welcomes") == runners, made, within_s=WAIT_S)
-            facts, loop = [await one.ask() for one in made], await server.ask()
-            lost = _sum(facts, "lost") + await lost_in_database(dsn, jobs)
+                parameters = {"dsn": dsn, "instance": "second", "port": port}
+                server = await stack.enter_async_context(child("gateway", parameters))
+            await until(
+                "reconnecting", lambda replies: _sum(replies, "welcomes") == runners, processes, timeout_s=TIMEOUT_S
+            )
+            stats, server_stats = [await process.ask() for process in processes], await server.ask()
+            lost = _sum(stats, "lost") + await lost_in_database(dsn, jobs)
             values = {
-                "lost": lost, "seconds": max(one["connected_at"] for one in facts) - begun,
-                "lag": 1000 * loop["lag_max_s"], "refused": _sum(facts, "refused") / runners,
+                "lost": lost, "seconds": max(process["connected_at"] for process in stats) - started_at,
+                "lag": 1000 * server_stats["lag_max_s"], "refused": _sum(stats, "refused") / runners,
             }  # fmt: skip
-            share = bystanders.share(since)
+            share = load.share(since)
             samples += [Sample(f"{kind}.{key}", value, share) for key, value in values.items()]
     return samples
 
 
-async def _beats(made: Sequence[Child], server: Child, idle_s: float) -> dict[str, float]:
-    await asyncio.gather(*(one.ask("forget") for one in made))
-    before, begun = await server.ask(), time.perf_counter()
+async def _measure_heartbeats(processes: Sequence[Child], server: Child, idle_s: float) -> dict[str, float]:
+    await asyncio.gather(*(process.ask("reset") for process in processes))
+    before, started_at = await server.ask(), time.perf_counter()
     await asyncio.sleep(idle_s)
-    after, seconds = await server.ask(), time.perf_counter() - begun
-    facts = [await one.ask() for one in made]
+    after, seconds = await server.ask(), time.perf_counter() - started_at
+    stats = [await process.ask() for process in processes]
     return {
-        "beats.answered": _sum(facts, "answered") / max(1, _sum(facts, "beats")),
+        "beats.answered": _sum(stats, "answered") / max(1, _sum(stats, "heartbeats")),
         "beats.cpu": 1000 * (after["cpu_s"] - before["cpu_s"]) / seconds,
-        "beats.worst": 1000 * max(one["worst_beat_s"] for one in facts),
+        "beats.worst": 1000 * max(process["slowest_heartbeat_s"] for process in stats),
     }
 
 
 async def prepare(dsn: str, runners: int) -> tuple[str, str]:
-    """A schema with devices, all of the same key. Returns: the pool's credential and the key."""
+    """Installs the schema and registers devices that share one key. Returns the pool credential and that key."""
     await up(Target(dsn))
     database = Database(Target(dsn))
     await database.start()
@@ -132,50 +135,51 @@ async def prepare(dsn: str, runners: int) -> tuple[str, str]:
 
 
 @asynccontextmanager
-async def crowds(port: int, runners: int, secrets: tuple[str, str] | None, beat_s: float) -> AsyncIterator[list[Child]]:
-    """The runners in their processes; they do not come before they are asked to. Without secrets they are bare."""
+async def crowds(port: int, runners: int, secrets: tuple[str, str] | None) -> AsyncIterator[list[Child]]:
+    """Starts the runner processes, which wait for the `connect` command. Pass no secrets for the baseline server."""
     credential, key = secrets or ("", base64.b64encode(os.urandom(32)).decode())
     async with AsyncExitStack() as stack:
-        made = []
+        processes = []
         for number in range(CROWDS):
             first, end = runners * number // CROWDS, runners * (number + 1) // CROWDS
-            told = {
-                "port": port, "first": first, "runners": end - first, "key": key, "credential": credential,
-                "beat_s": beat_s,
-            }  # fmt: skip
-            part = {"crowd": told, "seed": number, "within_s": runners / COME_PER_S}
-            made.append(await stack.enter_async_context(child("crowd", part)))
-        yield made
+            config = {"port": port, "first": first, "runners": end - first, "key": key, "credential": credential}
+            parameters = {"crowd": config, "seed": number, "within_s": runners / CONNECTS_PER_S}
+            processes.append(await stack.enter_async_context(child("crowd", parameters)))
+        yield processes
 
 
-async def _all_come(made: Sequence[Child], servers: list[Child], runners: int) -> None:
-    for one in made:
-        await one.ask("come")
-    within_s = WAIT_S + runners / COME_PER_S
-    await until("connecting", lambda found: _sum(found, "connected") == runners, servers, within_s=within_s)
-    await until("greeting", lambda found: _sum(found, "connected") == runners, list(made), within_s=within_s)
+async def _connect_all(processes: Sequence[Child], servers: list[Child], runners: int) -> None:
+    for process in processes:
+        await process.ask("connect")
+    timeout_s = TIMEOUT_S + runners / CONNECTS_PER_S
+
+    def all_connected(replies: list[dict[str, Any]]) -> bool:
+        return _sum(replies, "connected") == runners
+
+    await until("connecting", all_connected, servers, timeout_s=timeout_s)
+    await until("waiting for the welcomes", all_connected, list(processes), timeout_s=timeout_s)
 
 
 async def create(port: int, jobs: int) -> None:
-    """Creates jobs, for the pool and for desktops by turns."""
-    client, gate = GatewayClient(f"http://127.0.0.1:{port}", token=TOKEN), asyncio.Semaphore(16)
+    """Creates jobs, alternating between desktop runners and the pool."""
+    client, semaphore = GatewayClient(f"http://127.0.0.1:{port}", token=TOKEN), asyncio.Semaphore(16)
 
-    async def one(number: int) -> None:
+    async def create_one(number: int) -> None:
         body = {
             "target": "CloudPool" if number % 2 else "OrgRunner", "orgId": ORG, "jobType": "video.compile",
             "executionId": str(uuid4()), "timeoutSec": 3600,
         }  # fmt: skip
-        async with gate:
+        async with semaphore:
             await client.create(body)
 
     try:
-        await asyncio.gather(*map(one, range(jobs)))
+        await asyncio.gather(*map(create_one, range(jobs)))
     finally:
         await client.close()
 
 
 async def lost_in_database(dsn: str, jobs: int) -> int:
-    """How many of the jobs are not held any more under their first lease."""
+    """Returns the number of jobs that have lost their first lease."""
     connection = await asyncpg.connect(dsn)
     try:
         held: int = await connection.fetchval(
@@ -186,5 +190,5 @@ async def lost_in_database(dsn: str, jobs: int) -> int:
     return jobs - held
 
 
-def _sum(found: Sequence[dict[str, Any]], name: str) -> int:
-    return sum(one[name] for one in found)
+def _sum(replies: Sequence[dict[str, Any]], name: str) -> int:
+    return sum(process[name] for process in replies)

@@ -1,1 +1,1 @@
-"""The slot broker: commands against a bare spawn loop, pipes against curl through nginx."""
+"""Benchmarks of the exec server: scheduling, running commands and streaming data. Start with `main.py`."""

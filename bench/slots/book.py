@@ -1,7 +1,8 @@
-"""The want-book beside `heapq`: what one want costs that is parked and one that is dealt, with many standing in line.
+"""Compares the `WantBook`, the exec server's queue of slot requests, with `heapq`.
 
-Both hold the same wants with the same priority, and both make what they put in. heapq knows no fairness and no way to
-take a want out of the middle; it is the least that an order of priority and arrival can cost.
+The unit of work is adding one want to a long queue and taking one out. Both structures hold the same wants, all of one
+priority, and both create the entries inside the timed loop. `heapq` has no fairness and cannot remove an entry from the
+middle, so it is a lower bound for ordering by priority and arrival.
 """
 
 import gc
@@ -10,26 +11,26 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from bench.machine import Bystanders
+from bench.machine import BackgroundLoad
 from bench.report import Sample
 from rota.slots.server.wantbook import Parked, WantBook
 
 SIZES: Final = {"small": (1000, 10), "large": (100_000, 1000)}
-"""Wants and connections."""
+"""The number of wants and the number of connections for each size."""
 REPEATS: Final = 7
-"""The best of these counts: what disturbs a loop of 50 ms only ever makes it longer."""
+"""The fastest repetition counts, because interference can only slow down a loop of 50 ms."""
 
 
-async def measure(bystanders: Bystanders, pairs: int, *, repeats: int) -> list[Sample]:
-    """Both sizes of both, in turn, as pairs a second and as microseconds."""
-    since = bystanders.reading()
+async def measure(load: BackgroundLoad, pairs: int, *, repeats: int) -> list[Sample]:
+    """Measures both structures at both sizes, in add-and-take pairs per second and in microseconds per pair."""
+    since = load.reading()
     best: dict[str, float] = {}
     for _ in range(repeats):
         for size, (wants, connections) in SIZES.items():
             for name, work in (("book", _book), ("heapq", _heap)):
                 key = f"{name}.{size}"
                 best[key] = min(best.get(key, float("inf")), _timed(work(wants, connections, pairs)) / pairs)
-    others = bystanders.share(since)
+    others = load.share(since)
     samples = [Sample(key, 1 / seconds, others) for key, seconds in best.items()]
     return samples + [Sample(f"{key}_us", seconds * 1e6, others) for key, seconds in best.items()]
 
@@ -38,7 +39,7 @@ def _book(wants: int, connections: int, pairs: int) -> Callable[[], None]:
     book = WantBook()
     for number in range(wants):
         book.park(Parked(number % connections, "cut", 0))
-    # The parties come in an order that has nothing to do with whose turn it is.
+    # Multiplying by a prime makes the order of arrival unrelated to the round-robin order.
     parties = [number * 7919 % connections for number in range(pairs)]
 
     def work() -> None:

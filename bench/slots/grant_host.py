@@ -1,6 +1,6 @@
-"""An exec server whose commands are no processes, and an echo on the same stack: python -m bench.slots.grant_host SLOTS
+"""An exec server that starts no processes, with an echo endpoint: python -m bench.slots.grant_host SLOTS
 
-It writes its port on standard output, and ends when standard input does.
+It prints its port and exits when its standard input is closed.
 """
 
 import asyncio
@@ -20,25 +20,25 @@ from rota.slots.server.policy import Rules
 RECEIPT = Receipt(ended_by="exit", exit=0, duration_s=0.001)
 
 
-class Instant:
-    """Commands that are over as they begin."""
+class InstantCommands:
+    """A command runner whose commands finish immediately."""
 
-    def __init__(self, ended: Callable[[str, Receipt], None], _moved: object) -> None:
+    def __init__(self, ended: Callable[[str, Receipt], None], _on_progress: object) -> None:
         self._ended = ended
 
     def start(self, job_id: str, service: str, job: Work) -> None:
-        """Begins and ends."""
+        """Reports the command as finished."""
         self._ended(job_id, RECEIPT)
 
     def cancel(self, job_id: str) -> None:
-        """Nothing is there that could be ended."""
+        """Does nothing, because no command is ever running."""
 
     async def stop(self, grace_s: float = 0.0) -> None:
-        """Nothing is there that could be ended."""
+        """Does nothing, because no command is ever running."""
 
 
 async def echo(websocket: WebSocket) -> None:
-    """Gives each frame back: the least that a round trip on this stack can cost."""
+    """Sends each frame back. This is the cheapest possible round trip on the exec server's WebSocket stack."""
     await websocket.accept()
     try:
         while True:
@@ -48,9 +48,9 @@ async def echo(websocket: WebSocket) -> None:
 
 
 async def main() -> None:
-    """Serves until standard input ends."""
+    """Serves until standard input is closed."""
     broker = Broker(Rules("bench", {"cut": "cpu"}, {"cpu": int(sys.argv[1])}), Load())
-    server = ExecServer(broker, Listen(), Instant, routes=lambda _: [WebSocketRoute("/echo", echo)])
+    server = ExecServer(broker, Listen(), InstantCommands, routes=lambda _: [WebSocketRoute("/echo", echo)])
     await server.start()
     print(server.port, flush=True)
     await asyncio.get_running_loop().run_in_executor(None, sys.stdin.read)

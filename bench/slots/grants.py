@@ -1,7 +1,7 @@
-"""Full cycles of WANT, OFFER, JOB and DONE through one exec server, beside bare round trips of an echo.
+"""Compares full WANT, OFFER, JOB, DONE cycles through an exec server with the round trips of an echo endpoint.
 
-Both run in the same process on the same stack, over as many connections, with as many of them under way at once, and
-with frames of the same size. A cycle is two round trips. The client does as little as it can with a frame.
+Both run in the same server process and on the same stack, with equal connection counts, concurrency and frame sizes. A
+cycle is two round trips. The client does as little work per frame as possible.
 """
 
 import asyncio
@@ -14,17 +14,18 @@ from typing import Final
 
 from websockets.asyncio.client import ClientConnection, connect
 
-from bench.machine import Bystanders
+from bench.machine import BackgroundLoad
 from bench.report import Sample
 
 CONNECTIONS: Final = 4
-UNDER_WAY: Final = 32
-"""Cycles, or round trips, of each connection at once."""
-SLOTS: Final = CONNECTIONS * UNDER_WAY
-"""Each want is dealt a slot at once, so a cycle is the four frames that it has to be."""
+IN_FLIGHT: Final = 32
+"""The number of concurrent cycles or round trips on each connection."""
+SLOTS: Final = CONNECTIONS * IN_FLIGHT
+"""Enough slots to grant every want immediately, so that a cycle consists of exactly four frames."""
 SLOTS_FEW: Final = SLOTS // 4
-"""Where others are parked there is always a want of the measured clients in line too: with the higher priority, so that
-what is measured is the book's depth and not the other client's share."""
+"""Few enough slots that the measured clients always have wants queued. Their wants have a higher priority than the
+parked ones, so the result reflects the depth of the queue and not the other client's share of the slots.
+"""
 PARKED: Final = 10_000
 ECHOED: Final = '{"type":"WANT","job_id":"0123456789abcdef0123456789abcdef","service":"cut","priority":10}'
 OFFER: Final = '{"type":"OFFER","job_id":"'
@@ -35,7 +36,7 @@ Work = Callable[[ClientConnection, str, list[float]], Awaitable[None]]
 
 @asynccontextmanager
 async def host(slots: int) -> AsyncIterator[int]:
-    """The server in a process of its own; gives its port."""
+    """Runs the server in a separate process and yields its port."""
     process = await asyncio.create_subprocess_exec(
         sys.executable,
         "-m",
@@ -52,65 +53,65 @@ async def host(slots: int) -> AsyncIterator[int]:
         await process.wait()
 
 
-async def measure(bystanders: Bystanders, seconds: float) -> list[Sample]:
-    """Round trips a second, cycles a second, and the p50 of a cycle with nobody and with many parked beside."""
-    since = bystanders.reading()
+async def measure(load: BackgroundLoad, seconds: float) -> list[Sample]:
+    """Measures round trips and cycles per second, and the median cycle time with and without parked wants."""
+    since = load.reading()
     async with host(SLOTS) as port:
-        echoes = await _all(port, "echo", _echo, seconds)
-        cycles = await _all(port, "broker", _cycle, seconds)
+        echoes = await _run_clients(port, "echo", _echo, seconds)
+        cycles = await _run_clients(port, "broker", _cycle, seconds)
     async with host(SLOTS_FEW) as port:
-        alone = await _all(port, "broker", _cycle, seconds)
+        without_parked = await _run_clients(port, "broker", _cycle, seconds)
         async with _parked(port):
-            beside = await _all(port, "broker", _cycle, seconds)
-    found = {
+            with_parked = await _run_clients(port, "broker", _cycle, seconds)
+    results = {
         "echo": len(echoes) / seconds,
         "cycles": len(cycles) / seconds,
-        "cycles_line": len(alone) / seconds,
-        "p50": statistics.median(alone) * 1000,
-        "p50_parked": statistics.median(beside) * 1000,
-        "cycles_parked": len(beside) / seconds,
+        "cycles_line": len(without_parked) / seconds,
+        "p50": statistics.median(without_parked) * 1000,
+        "p50_parked": statistics.median(with_parked) * 1000,
+        "cycles_parked": len(with_parked) / seconds,
     }
-    others = bystanders.share(since)
-    return [Sample(f"grants.{key}", value, others) for key, value in found.items()]
+    others = load.share(since)
+    return [Sample(f"grants.{key}", value, others) for key, value in results.items()]
 
 
-async def _all(port: int, path: str, work: Work, seconds: float) -> list[float]:
-    """How long each took of those that were over in time."""
-    took: list[float] = []
+async def _run_clients(port: int, path: str, work: Work, seconds: float) -> list[float]:
+    """Runs `work` on every connection for `seconds`. Returns the duration of each operation that completed."""
+    durations: list[float] = []
 
-    async def one(name: str) -> None:
+    async def run_client(name: str) -> None:
         async with client(port, path) as websocket:
             try:
                 async with asyncio.timeout(seconds):
-                    await work(websocket, name, took)
+                    await work(websocket, name, durations)
             except TimeoutError:
                 websocket.transport.abort()
 
     async with asyncio.TaskGroup() as group:
         for number in range(CONNECTIONS):
-            group.create_task(one(f"c{number}"))
-    return took
+            group.create_task(run_client(f"c{number}"))
+    return durations
 
 
 def client(port: int, path: str) -> connect:
-    """A connection that does nothing by itself."""
+    """Returns a connection without compression, pings or flow control."""
     return connect(f"ws://127.0.0.1:{port}/{path}", proxy=None, compression=None, ping_interval=None, max_queue=None)
 
 
-async def _echo(websocket: ClientConnection, _name: str, took: list[float]) -> None:
-    sent = [time.perf_counter() for _ in range(UNDER_WAY)]
+async def _echo(websocket: ClientConnection, _name: str, durations: list[float]) -> None:
+    sent = [time.perf_counter() for _ in range(IN_FLIGHT)]
     for _ in sent:
         await websocket.send(ECHOED)
     while True:
-        for number in range(UNDER_WAY):
+        for number in range(IN_FLIGHT):
             await websocket.recv()
             now = time.perf_counter()
-            took.append(now - sent[number])
+            durations.append(now - sent[number])
             sent[number] = now
             await websocket.send(ECHOED)
 
 
-async def _cycle(websocket: ClientConnection, name: str, took: list[float]) -> None:
+async def _cycle(websocket: ClientConnection, name: str, durations: list[float]) -> None:
     sent: dict[str, float] = {}
     number = 0
 
@@ -121,7 +122,7 @@ async def _cycle(websocket: ClientConnection, name: str, took: list[float]) -> N
         sent[job_id] = time.perf_counter()
         await websocket.send(f'{{"type":"WANT","job_id":"{job_id}","service":"cut","priority":10}}')
 
-    for _ in range(UNDER_WAY):
+    for _ in range(IN_FLIGHT):
         await want()
     while True:
         frame = await websocket.recv()
@@ -130,20 +131,20 @@ async def _cycle(websocket: ClientConnection, name: str, took: list[float]) -> N
             await websocket.send(f'{{"type":"JOB","job_id":"{frame[len(OFFER) : -2]}","job":{{"args":["-y"]}}}}')
         elif frame.startswith(DONE):
             rest = frame[len(DONE) :]
-            took.append(time.perf_counter() - sent.pop(rest[: rest.index('"')]))
+            durations.append(time.perf_counter() - sent.pop(rest[: rest.index('"')]))
             await want()
 
 
 @asynccontextmanager
 async def _parked(port: int) -> AsyncIterator[None]:
-    """A client with many wants of lower priority, which does its part as soon as it is dealt a slot."""
+    """Keeps many low-priority wants queued, from a client that uses each slot as soon as it is offered."""
     async with client(port, "broker") as websocket:
-        # Whoever keeps all slots for a moment lets the rest stand in line.
-        standing = asyncio.Event()
-        serving = asyncio.create_task(_serve(websocket, standing))
+        # The client holds its first offers unanswered. That occupies all slots, so its other wants are queued.
+        all_queued = asyncio.Event()
+        serving = asyncio.create_task(_serve(websocket, all_queued))
         for number in range(PARKED + SLOTS_FEW):
             await websocket.send(f'{{"type":"WANT","job_id":"p{number}","service":"cut"}}')
-        await standing.wait()
+        await all_queued.wait()
         try:
             yield
         finally:
@@ -152,7 +153,7 @@ async def _parked(port: int) -> AsyncIterator[None]:
             websocket.transport.abort()
 
 
-async def _serve(websocket: ClientConnection, standing: asyncio.Event) -> None:
+async def _serve(websocket: ClientConnection, all_queued: asyncio.Event) -> None:
     queued, held = 0, []
     while True:
         frame = await websocket.recv()
@@ -165,8 +166,8 @@ async def _serve(websocket: ClientConnection, standing: asyncio.Event) -> None:
         elif frame.startswith(QUEUED):
             queued += 1
             if queued == PARKED:
-                standing.set()
-        if standing.is_set():
+                all_queued.set()
+        if all_queued.is_set():
             for job_id in held:
                 await websocket.send(f'{{"type":"JOB","job_id":"{job_id}","job":{{}}}}')
             held.clear()

@@ -1,4 +1,4 @@
-"""The exec server's side of the pipes, in a process of its own: a JOB a line comes in, a DONE a line goes out."""
+"""The exec server's side of the `pipes` workload. Reads one JOB per input line and prints one DONE for each."""
 
 import asyncio
 import sys
@@ -14,14 +14,14 @@ from rota.slots.server.io.commands import Commands
 CONFIG: Final = '[services.cat]\ncommand = ["/bin/cat"]\n'
 
 
-def say(job_id: str, receipt: Receipt) -> None:
-    """Tells of a command that has ended."""
+def print_done(job_id: str, receipt: Receipt) -> None:
+    """Prints the DONE message of a finished command."""
     print(encode(Done(job_id, receipt)).decode(), flush=True)
 
 
 async def main(scratch: Path) -> None:
-    """Runs what it is told until its stdin ends."""
-    commands = Commands(read_exec_config(CONFIG).services, ended=say, scratch=scratch)
+    """Runs the jobs from standard input until it is closed."""
+    commands = Commands(read_exec_config(CONFIG).services, ended=print_done, scratch=scratch)
     lines = asyncio.StreamReader()
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
     while line := await lines.readline():

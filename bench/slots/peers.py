@@ -1,6 +1,6 @@
-"""Other ways to run commands in slots, to measure beside Rota: HyperQueue and Dask, each with its own local cluster.
+"""The peers of the exec server: HyperQueue and Dask, each with a local cluster.
 
-They are installed once, in an environment of their own under the user's cache.
+They are installed once, in a separate environment in the user's cache directory.
 """
 
 import json
@@ -8,41 +8,44 @@ from pathlib import Path
 from typing import Final
 
 from bench import environments
-from bench.machine import Bystanders
+from bench.machine import BackgroundLoad
 from bench.queue.peers import cache
 from bench.report import Sample
-from bench.slots.works import SLOTS
+from bench.slots.workloads import SLOTS
 
 HERE: Final = Path(__file__).parent
 PEERS: Final = ("hyperqueue", "dask")
-ANSWER_S: Final = 600.0
+TIMEOUT_S: Final = 600.0
 
 
 def install() -> None:
-    """Makes their environment, or brings it up to date.
+    """Creates or updates the peers' environment.
 
-    Raises: NotInstalled.
+    Raises:
+        NotInstalled: The installation failed.
     """
-    environments.install(_place(), HERE / "peers.txt", "HyperQueue and Dask")
+    environments.install(_venv(), HERE / "peers.txt", "HyperQueue and Dask")
 
 
-async def measure(bystanders: Bystanders, peer: str, *, count: int, line: int = 0, idle_s: float = 0) -> list[Sample]:
-    """A peer's turns if there is a line, else its idle CPU if there is time for that, else its rate.
+async def measure(load: BackgroundLoad, peer: str, *, count: int, backlog: int = 0, idle_s: float = 0) -> list[Sample]:
+    """Measures a peer's fairness if `backlog` is given, its idle CPU if `idle_s` is, and otherwise its rate.
 
     Args:
-        bystanders: who else uses the machine.
-        peer: one of PEERS.
-        count: commands for its rate.
-        line: commands of others before the one that is looked at.
-        idle_s: how long it has nothing to do.
+        load: The monitor of the background load.
+        peer: One of `PEERS`.
+        count: The number of commands from which the rate is computed.
+        backlog: The number of commands that another client queues ahead of the measured one.
+        idle_s: How long to leave the peer idle.
     """
-    since = bystanders.reading()
-    told = json.dumps({"count": count, "line": line, "idle_s": idle_s, "slots": SLOTS})
+    since = load.reading()
+    parameters = json.dumps({"count": count, "backlog": backlog, "idle_s": idle_s, "slots": SLOTS})
     program = HERE / "peer_hosts" / f"{peer}.py"
-    found: dict[str, float] = await environments.answer(_place(), program, told, what=peer, within_s=ANSWER_S)
-    others = bystanders.share(since)
-    return [Sample(f"{key}.{peer}", value, others) for key, value in found.items()]
+    results: dict[str, float] = await environments.run_program(
+        _venv(), program, parameters, name=peer, timeout_s=TIMEOUT_S
+    )
+    others = load.share(since)
+    return [Sample(f"{key}.{peer}", value, others) for key, value in results.items()]
 
 
-def _place() -> Path:
+def _venv() -> Path:
     return cache() / "slots"

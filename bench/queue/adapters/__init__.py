@@ -1,18 +1,27 @@
-"""Whom the workloads are done with: one file each, and nothing else knows their names but the plan in `main.py`.
+"""The systems that the queue benchmark measures, with one adapter module per system or configuration.
 
-An adapter runs in processes of its own (`host.py`) and defines what its workloads need of this:
+An adapter runs in separate processes (see `host.py`). It defines those of these names that its workloads need:
 
-    setup(dsn)                       installs its schema into an empty database
-    open(dsn), close(client)         a producer's connection
-    enqueue_one(client, number, sent_at)   adds one job and commits; `sent_at` goes into the payload
-    bulks                            a dict: name of a way to add many jobs -> prepare(client, count), which gives the
-                                     coroutine function that is timed; the jobs are committed when it returns
-    worker(dsn, meter)               works until SIGTERM; calls `meter.started()` when a job starts, and
-                                     `meter.waited(number, seconds)` for a job whose payload says when it was sent
-    PENDING                          SQL: whether a due job is not durably finished yet; must not read whole tables
-    DONE                             SQL: how many jobs are finished; left out where finished jobs are not kept
-    HISTORY                          a dict: name -> SQL that adds $1 rows of that sort; left out where there is none
+    setup(dsn)
+        Installs the schema in an empty database.
+    open(dsn), close(client)
+        Open and close a producer's client.
+    enqueue_one(client, number, sent_at)
+        Enqueues one job and commits. `number` and `sent_at` go into the payload.
+    bulks
+        Maps the name of a bulk enqueue method to `prepare(client, count)`, which returns the coroutine function
+        to time. The jobs must be committed when that function returns.
+    worker(dsn, meter)
+        Runs jobs until SIGTERM. It calls `meter.started()` when a job starts, and
+        `meter.waited(number, seconds)` if the payload has a `sent_at` time.
+    PENDING
+        SQL that returns whether any due job is not yet durably finished. It must not scan whole tables.
+    DONE
+        SQL that counts finished jobs. Omit it if the system does not keep them.
+    HISTORY
+        Optional. Maps "finished" and "future" to SQL that inserts $1 such jobs.
 
-Of a peer on Node only the SQL stands here, with `NODE`, the file under `node/` that has the rest, and `OPTIONS`. A
-peer's own package is imported in functions only, because this program reads the SQL where it is not installed.
+The adapter of a Node peer has only the SQL, `OPTIONS`, and `NODE`, the name of its script in `node/`. A Python peer's
+package is imported inside functions, because the benchmark process reads the SQL from an environment in which that
+package is not installed.
 """

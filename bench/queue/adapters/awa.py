@@ -1,4 +1,4 @@
-"""Awa: its queue storage, 256 jobs at once, woken or polling every 5 ms."""
+"""Awa with its queue storage, a concurrency of 256, and notifications plus a 5 ms poll interval."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -13,14 +13,14 @@ PENDING = "SELECT EXISTS (SELECT FROM awa.jobs WHERE state IN ('available', 'run
 
 @dataclass
 class Noop:
-    """The job."""
+    """The payload of a job that does nothing."""
 
     number: int
     sent_at: float
 
 
 async def setup(dsn: str) -> None:
-    """Installs its schema."""
+    """Installs the schema."""
     client = await open(dsn)
     await client.migrate()
     await client.install_queue_storage()
@@ -28,37 +28,37 @@ async def setup(dsn: str) -> None:
 
 
 async def open(dsn: str) -> Any:
-    """A producer's client."""
+    """Opens a producer's client."""
     from awa import AsyncClient
 
     parts = urlsplit(dsn)
-    # It takes a socket's folder and a user as parameters only, beside a host that it does not use then.
+    # For a Unix socket, Awa accepts the directory and the user only as query parameters, with a dummy host.
     user = f"&user={parts.username}" if not parts.hostname else ""
     return AsyncClient(dsn if parts.hostname else f"postgresql://localhost{parts.path}?{parts.query}{user}")
 
 
 async def close(client: Any) -> None:
-    """Ends it."""
+    """Closes the client."""
     await client.close()
 
 
 async def enqueue_one(client: Any, number: int, sent_at: float) -> None:
-    """Adds one job and commits."""
+    """Enqueues one job and commits."""
     await client.insert(Noop(number, sent_at), queue="noop")
 
 
-async def _described(client: Any, count: int) -> Callable[[], Awaitable[None]]:
+async def _prepare_bulk(client: Any, count: int) -> Callable[[], Awaitable[None]]:
     async def add() -> None:
         await client.enqueue_many_copy([Noop(number, 0.0) for number in range(count)], queue="noop")
 
     return add
 
 
-bulks = {"described": _described}
+bulks = {"described": _prepare_bulk}
 
 
 async def worker(dsn: str, meter: Meter) -> None:
-    """Works until it is killed."""
+    """Runs jobs until the process is killed."""
     client = await open(dsn)
 
     @client.task(Noop, queue="noop")

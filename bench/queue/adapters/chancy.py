@@ -1,4 +1,4 @@
-"""Chancy: its async executor, 200 jobs at once, eager polling, default plugins."""
+"""Chancy with its async executor, a concurrency of 200, eager polling and the default plugins."""
 
 import logging
 from collections.abc import Awaitable, Callable
@@ -13,11 +13,11 @@ _meters: list[Meter] = []
 
 
 async def noop(*, payload: dict[str, Any]) -> None:
-    """The job."""
+    """Records the start of the job and does nothing else."""
     _meters[0].handled(payload)
 
 
-def _program(dsn: str) -> Any:
+def _app(dsn: str) -> Any:
     from chancy import Chancy
 
     logging.getLogger("chancy").setLevel(logging.WARNING)
@@ -32,34 +32,34 @@ def _job(number: int, sent_at: float) -> Any:
 
 
 async def setup(dsn: str) -> None:
-    """Installs its schema."""
+    """Installs the schema and declares the queue."""
     from chancy import Chancy, Queue
 
-    async with _program(dsn) as program:
-        await program.migrate()
-        await program.declare(
+    async with _app(dsn) as app:
+        await app.migrate()
+        await app.declare(
             Queue("noop", executor=Chancy.Executor.Async, concurrency=200, polling_interval=1, eager_polling=True)
         )
 
 
 async def open(dsn: str) -> Any:
-    """A producer's connection."""
-    program = _program(dsn)
-    await program.__aenter__()
-    return program
+    """Opens a producer's client."""
+    app = _app(dsn)
+    await app.__aenter__()
+    return app
 
 
 async def close(client: Any) -> None:
-    """Ends it."""
+    """Closes the client."""
     await client.__aexit__(None, None, None)
 
 
 async def enqueue_one(client: Any, number: int, sent_at: float) -> None:
-    """Adds one job and commits."""
+    """Enqueues one job and commits."""
     await client.push(_job(number, sent_at))
 
 
-async def _described(client: Any, count: int) -> Callable[[], Awaitable[None]]:
+async def _prepare_bulk(client: Any, count: int) -> Callable[[], Awaitable[None]]:
     async def add() -> None:
         async for _ in client.push_many([_job(number, 0.0) for number in range(count)], batch_size=count):
             pass
@@ -67,13 +67,13 @@ async def _described(client: Any, count: int) -> Callable[[], Awaitable[None]]:
     return add
 
 
-bulks = {"described": _described}
+bulks = {"described": _prepare_bulk}
 
 
 async def worker(dsn: str, meter: Meter) -> None:
-    """Works until it is stopped."""
+    """Runs jobs until the worker is stopped."""
     from chancy import Worker
 
     _meters.append(meter)
-    async with _program(dsn) as program, Worker(program) as working:
-        await working.wait_for_shutdown()
+    async with _app(dsn) as app, Worker(app) as running:
+        await running.wait_for_shutdown()

@@ -1,6 +1,6 @@
-"""graphile-worker on Node at the setting that drains fastest here: local queue of 2,000, ends written in batches.
+"""graphile-worker (Node) with its fastest settings for the drain: a local queue of 2,000, batched completions.
 
-Finished jobs are deleted, so it keeps no history.
+It deletes finished jobs, so it keeps no history.
 """
 
 NODE = "graphile_worker"

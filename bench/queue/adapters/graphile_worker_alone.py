@@ -1,4 +1,4 @@
-"""graphile-worker with each end written by itself."""
+"""graphile-worker with one commit per completion."""
 
 NODE = "graphile_worker"
 OPTIONS = {"localQueue": 2000, "completeJobBatchDelay": -1}

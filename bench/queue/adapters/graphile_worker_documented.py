@@ -1,4 +1,4 @@
-"""graphile-worker as its documentation sets it for speed: local queue of 500, ends written in batches."""
+"""graphile-worker with its documented performance settings: a local queue of 500 and batched completions."""
 
 NODE = "graphile_worker"
 OPTIONS = {"localQueue": 500, "completeJobBatchDelay": 0}

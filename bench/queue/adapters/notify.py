@@ -1,4 +1,4 @@
-"""No queue and no job: LISTEN and NOTIFY alone, the least that a wake-up through PostgreSQL can take."""
+"""The baseline for wake-up latency: LISTEN and NOTIFY, without a queue or a job."""
 
 import asyncio
 import time
@@ -12,29 +12,29 @@ CHANNEL = "bench_wake"
 
 
 async def open(dsn: str) -> Any:
-    """A producer's connection."""
+    """Opens a producer's connection."""
     return await asyncpg.connect(dsn)
 
 
 async def close(connection: Any) -> None:
-    """Ends it."""
+    """Closes the connection."""
     await connection.close()
 
 
 async def enqueue_one(connection: Any, number: int, sent_at: float) -> None:
-    """Notifies."""
+    """Sends a notification in place of a job."""
     await connection.execute("SELECT pg_notify($1, $2)", CHANNEL, f"{number} {sent_at}")
 
 
 async def worker(dsn: str, meter: Meter) -> None:
-    """Listens until it is killed."""
+    """Listens for notifications until the process is killed."""
 
-    def heard(_connection: Any, _pid: int, _channel: str, said: str) -> None:
+    def on_notification(_connection: Any, _pid: int, _channel: str, payload: str) -> None:
         now = time.monotonic()
-        number, sent_at = said.split()
+        number, sent_at = payload.split()
         meter.started()
         meter.waited(int(number), now - float(sent_at))
 
     connection = await asyncpg.connect(dsn)
-    await connection.add_listener(CHANNEL, heard)
+    await connection.add_listener(CHANNEL, on_notification)
     await asyncio.Event().wait()

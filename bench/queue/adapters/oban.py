@@ -1,4 +1,4 @@
-"""Oban for Python: a queue of 200, its default debounce, finished jobs kept for a day."""
+"""Oban for Python with a queue limit of 200 and its default debounce. It keeps finished jobs for a day."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -15,18 +15,18 @@ def _worker_class(meter: Meter | None = None) -> Any:
 
     @oban_worker(queue="default")
     class Noop:
-        """The job."""
+        """A job that does nothing."""
 
         async def process(self, job: Any) -> None:
-            """Does nothing."""
-            assert meter is not None, "a producer handles nothing"
+            """Records the start of the job."""
+            assert meter is not None, "a producer must not run jobs"
             meter.handled(job.args)
 
     return Noop
 
 
 async def setup(dsn: str) -> None:
-    """Installs its schema."""
+    """Installs the schema."""
     import psycopg
     from oban.schema import install_sql
 
@@ -35,7 +35,7 @@ async def setup(dsn: str) -> None:
 
 
 async def open(dsn: str) -> Any:
-    """A producer's pool."""
+    """Opens a producer's client: the Oban instance, its pool and the job class."""
     from oban import Oban
 
     pool = await Oban.create_pool(dsn)
@@ -43,27 +43,27 @@ async def open(dsn: str) -> Any:
 
 
 async def close(client: Any) -> None:
-    """Ends it."""
+    """Closes the pool."""
     await client[1].close()
 
 
 async def enqueue_one(client: Any, number: int, sent_at: float) -> None:
-    """Adds one job and commits."""
+    """Enqueues one job and commits."""
     await client[0].enqueue(client[2].new({"number": number, "sent_at": sent_at}))
 
 
-async def _described(client: Any, count: int) -> Callable[[], Awaitable[None]]:
+async def _prepare_bulk(client: Any, count: int) -> Callable[[], Awaitable[None]]:
     async def add() -> None:
         await client[0].enqueue_many(client[2].new({"number": number, "sent_at": 0.0}) for number in range(count))
 
     return add
 
 
-bulks = {"described": _described}
+bulks = {"described": _prepare_bulk}
 
 
 async def worker(dsn: str, meter: Meter) -> None:
-    """Works until it is killed."""
+    """Runs jobs until the process is killed."""
     from oban import Oban
 
     _worker_class(meter)

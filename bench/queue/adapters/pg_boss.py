@@ -1,4 +1,4 @@
-"""pg-boss on Node: batches of 1,000, two at once, woken by NOTIFY, finished jobs kept for seven days."""
+"""pg-boss (Node) with two concurrent batches of 1,000 and NOTIFY wake-ups. It keeps finished jobs for a week."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""PgQueuer: a pool of ten, batches of 500, durable, with its own advice for autovacuum."""
+"""PgQueuer with ten connections, batches of 500, durable tables and its recommended autovacuum settings."""
 
 import json
 from collections.abc import Awaitable, Callable
@@ -19,7 +19,7 @@ HISTORY = {
 
 
 async def setup(dsn: str) -> None:
-    """Installs its schema."""
+    """Installs the schema."""
     queries = await open(dsn)
     await queries.install()
     await queries.optimize_autovacuum()
@@ -27,7 +27,7 @@ async def setup(dsn: str) -> None:
 
 
 async def open(dsn: str) -> Any:
-    """A producer's connection."""
+    """Opens a producer's client."""
     import asyncpg
     from pgqueuer import AsyncpgDriver, Queries
 
@@ -35,27 +35,27 @@ async def open(dsn: str) -> Any:
 
 
 async def close(client: Any) -> None:
-    """Ends it."""
+    """Closes the client's connection."""
     await client.driver._connection.close()
 
 
 async def enqueue_one(client: Any, number: int, sent_at: float) -> None:
-    """Adds one job and commits."""
+    """Enqueues one job and commits."""
     await client.enqueue("noop", _payload(number, sent_at))
 
 
-async def _described(client: Any, count: int) -> Callable[[], Awaitable[None]]:
+async def _prepare_bulk(client: Any, count: int) -> Callable[[], Awaitable[None]]:
     async def add() -> None:
         await client.enqueue(["noop"] * count, [_payload(number, 0.0) for number in range(count)], [0] * count)
 
     return add
 
 
-bulks = {"described": _described}
+bulks = {"described": _prepare_bulk}
 
 
 async def worker(dsn: str, meter: Meter) -> None:
-    """Works until it is killed."""
+    """Runs jobs until the process is killed."""
     import asyncpg
     from pgqueuer import AsyncpgPoolDriver, PgQueuer
 

@@ -1,7 +1,7 @@
-"""No queue, but its limit: the least SQL that still adds, leases and finishes jobs durably, from hand-written asyncpg.
+"""The raw SQL baseline: the minimum needed to enqueue, lease and finish jobs durably, written directly on asyncpg.
 
-It has one kind, no tries to give up after, no fence, no recovery, no clean-up. Two connections: the next batch is
-claimed while the last one is finished.
+It has one job type and no attempt limit, fencing, recovery or cleanup. It uses two connections, so that it can claim
+the next batch while it finishes the previous one.
 """
 
 import asyncio
@@ -16,7 +16,7 @@ import msgspec
 from bench.queue.meter import Meter
 
 BATCH = 1000
-LOOK_S = 0.01
+POLL_S = 0.01
 
 SCHEMA = """
     CREATE TABLE raw_jobs (
@@ -44,31 +44,31 @@ Add = Callable[[], Awaitable[None]]
 
 
 class Noop(msgspec.Struct):
-    """What a job is told."""
+    """The payload of a job that does nothing."""
 
     number: int
     sent_at: float = 0.0
 
 
 async def setup(dsn: str) -> None:
-    """Makes the one table."""
+    """Creates the job table."""
     connection = await asyncpg.connect(dsn)
     await connection.execute(SCHEMA)
     await connection.close()
 
 
 async def open(dsn: str) -> Any:
-    """A producer's connection."""
+    """Opens a producer's connection."""
     return await asyncpg.connect(dsn)
 
 
 async def close(connection: Any) -> None:
-    """Ends it."""
+    """Closes the connection."""
     await connection.close()
 
 
 async def enqueue_one(connection: Any, number: int, sent_at: float) -> None:
-    """Adds one job in its own transaction."""
+    """Enqueues one job in its own transaction."""
     await connection.execute(INSERT, "noop", _payload(number, sent_at))
 
 
@@ -81,7 +81,7 @@ async def _into_rotas_table(connection: Any, count: int) -> Add:
     rows = [
         (UUID(bytes=os.urandom(8) + number.to_bytes(8, "big")), "noop", _payload(number)) for number in range(count)
     ]
-    rows.sort()  # ids in the order of the rows, as Rota makes them
+    rows.sort()  # Insert the ids in ascending order, as Rota does.
     return _copy(connection, "open_jobs", "rota", ["id", "kind", "payload"], rows)
 
 
@@ -96,7 +96,7 @@ bulks = {"own": _into_own_table, "rota": _into_rotas_table}
 
 
 async def worker(dsn: str, meter: Meter) -> None:
-    """Claims, handles and finishes until it is killed."""
+    """Claims, runs and finishes jobs until the process is killed."""
     claims, finishes = await asyncpg.connect(dsn), await asyncpg.connect(dsn)
     decode = msgspec.json.Decoder(Noop).decode
     claim, finish = await claims.prepare(CLAIM), await finishes.prepare(FINISH)
@@ -111,11 +111,11 @@ async def worker(dsn: str, meter: Meter) -> None:
         if rows:
             finishing = asyncio.create_task(finish.fetch([row["id"] for row in rows]))
         else:
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(POLL_S)
 
 
 async def noop(_job: Noop, meter: Meter) -> None:
-    """What each job does."""
+    """Records the start of a job and does nothing else."""
     meter.started()
 
 

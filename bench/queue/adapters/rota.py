@@ -1,4 +1,4 @@
-"""Rota by its public names, as a program would use it, with a typed payload."""
+"""Rota through its public API, as an application would use it, with a typed payload."""
 
 import asyncio
 import signal
@@ -13,7 +13,7 @@ from rota.io.logs import log
 from rota.io.postgres import migrate
 
 LIMIT = 2000
-"""Jobs at once on one server: two full claims, so that one is handled while the next is on its way."""
+"""The concurrency limit. It fits two full claims, so the worker runs one batch while it fetches the next."""
 
 PENDING = """
     SELECT (SELECT max(lease_until) FROM rota.open_jobs WHERE state = 'leased') IS NOT NULL
@@ -38,7 +38,7 @@ HISTORY = {
 
 @dataclass(frozen=True, slots=True)
 class Noop:
-    """What a job is told: its number, and when it was sent (0: nobody asks)."""
+    """The payload: the job's number and the time at which it was sent, or 0 if latency is not measured."""
 
     number: int
     sent_at: float = 0.0
@@ -50,35 +50,38 @@ async def setup(dsn: str) -> None:
 
 
 async def open(dsn: str) -> App:
-    """A program that enqueues."""
+    """Starts an app for enqueueing."""
     app = _app(dsn)
     await app.start()
     return app
 
 
 async def close(app: App) -> None:
-    """Ends it."""
+    """Stops the app."""
     await app.stop()
 
 
 async def enqueue_one(app: App, number: int, sent_at: float) -> None:
-    """Adds one job in its own transaction."""
+    """Enqueues one job in its own transaction."""
     await app.enqueue("noop", Noop(number, sent_at))
 
 
-async def described(app: App, count: int, *, tenants: int = 0) -> Callable[[], Awaitable[None]]:
-    """Payloads are there; describing and adding the jobs is timed. With tenants, each has every so manieth job."""
+async def prepare_bulk(app: App, count: int, *, tenants: int = 0) -> Callable[[], Awaitable[None]]:
+    """Builds the payloads in advance, so that only `app.new()` and `app.enqueue_many()` are timed.
+
+    If `tenants` is given, the jobs are assigned to that many tenants in rotation.
+    """
     payloads = [Noop(number) for number in range(count)]
     names = [f"tenant-{number % tenants}" if tenants else None for number in range(count)]
 
     async def add() -> None:
-        described = zip(payloads, names, strict=True)
-        await app.enqueue_many([app.new("noop", payload, tenant=name) for payload, name in described])
+        pairs = zip(payloads, names, strict=True)
+        await app.enqueue_many([app.new("noop", payload, tenant=name) for payload, name in pairs])
 
     return add
 
 
-async def _prepared(app: App, count: int) -> Callable[[], Awaitable[None]]:
+async def _prepare_prebuilt_bulk(app: App, count: int) -> Callable[[], Awaitable[None]]:
     jobs = [app.new("noop", Noop(number)) for number in range(count)]
 
     async def add() -> None:
@@ -87,14 +90,14 @@ async def _prepared(app: App, count: int) -> Callable[[], Awaitable[None]]:
     return add
 
 
-bulks = {"described": described, "prepared": _prepared}
+bulks = {"described": prepare_bulk, "prepared": _prepare_prebuilt_bulk}
 
 
-async def worker(dsn: str, meter: Meter, *, job_pool_size: int = 6, **limits: Any) -> None:
-    """One worker process; `limits` are those of the kind."""
+async def worker(dsn: str, meter: Meter, *, limit: int | None = LIMIT, job_pool_size: int = 6, **options: Any) -> None:
+    """Runs a worker until SIGTERM. `limit` and `options` are passed to `app.job()`."""
     app = _app(dsn, job_pool_size=job_pool_size)
 
-    @app.job(limit=LIMIT, **limits)
+    @app.job(limit=limit, **options)
     async def noop(_ctx: Context, job: Noop) -> None:
         meter.started()
         if job.sent_at:
@@ -109,5 +112,5 @@ async def worker(dsn: str, meter: Meter, *, job_pool_size: int = 6, **limits: An
 
 
 def _app(dsn: str, *, job_pool_size: int = 6) -> App:
-    # Said in full, so that neither a rota.toml nor the environment has a part in it.
+    # Explicit settings keep rota.toml and environment variables from affecting the result.
     return App(settings=Settings(dsn=dsn, log_format="text", job_pool_size=job_pool_size))

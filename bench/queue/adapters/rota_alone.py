@@ -1,4 +1,4 @@
-"""Rota with each end a commit of its own, and as many connections as graphile-worker has."""
+"""Rota with one commit per completion (`ends_alone`), and as many connections as graphile-worker uses."""
 
 from bench.queue.adapters import rota
 from bench.queue.adapters.rota import DONE, PENDING, bulks, close, enqueue_one, open, setup
@@ -10,5 +10,5 @@ POOL = 25
 
 
 async def worker(dsn: str, meter: Meter) -> None:
-    """One worker process."""
+    """Runs a worker until SIGTERM."""
     await rota.worker(dsn, meter, job_pool_size=POOL, ends_alone=True)

@@ -1,4 +1,4 @@
-"""Rota with a thousand tenants that take turns."""
+"""Rota with fair scheduling among 1,000 tenants."""
 
 from functools import partial
 
@@ -9,9 +9,9 @@ from bench.queue.meter import Meter
 __all__ = ["DONE", "PENDING", "bulks", "close", "enqueue_one", "open", "setup", "worker"]
 
 TENANTS = 1000
-bulks = {"described": partial(rota.described, tenants=TENANTS)}
+bulks = {"described": partial(rota.prepare_bulk, tenants=TENANTS)}
 
 
 async def worker(dsn: str, meter: Meter) -> None:
-    """One worker process."""
+    """Runs a worker until SIGTERM."""
     await rota.worker(dsn, meter, fair=True)

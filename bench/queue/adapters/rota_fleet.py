@@ -1,4 +1,4 @@
-"""Rota with a limit for the fleet and a rate, neither of which is ever reached: what counting costs."""
+"""Rota with a fleet limit and a rate limit that are never reached, to measure the cost of enforcing them."""
 
 from bench.queue.adapters import rota
 from bench.queue.adapters.rota import DONE, PENDING, bulks, close, enqueue_one, open, setup
@@ -9,5 +9,5 @@ __all__ = ["DONE", "PENDING", "bulks", "close", "enqueue_one", "open", "setup", 
 
 
 async def worker(dsn: str, meter: Meter) -> None:
-    """One worker process."""
+    """Runs a worker until SIGTERM."""
     await rota.worker(dsn, meter, fleet_limit=50_000, rate=Rate(1_000_000, per_s=60))

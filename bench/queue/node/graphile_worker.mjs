@@ -1,4 +1,4 @@
-// graphile-worker, by its public interface; the settings come from bench/queue/adapters.
+// graphile-worker through its public API. The options come from the adapters in bench/queue/adapters.
 import { Logger, makeWorkerUtils, run } from 'graphile-worker'
 
 const logger = new Logger(() => (level, message) => {

@@ -1,13 +1,13 @@
-// The twin of bench/queue/host.py for peers on Node: node host.mjs ADAPTER OPTIONS ROLE DSN [ARGS]
+// The equivalent of bench/queue/host.py for Node peers: node host.mjs ADAPTER OPTIONS ROLE DSN [ARGS]
 import fs from 'node:fs'
 import path from 'node:path'
 
 const now = () => Number(process.hrtime.bigint()) / 1e9
 const sleep = (seconds) => new Promise((resolve) => setTimeout(resolve, Math.max(0, seconds) * 1000))
 const payloads = (count) => Array.from({ length: count }, (_, number) => ({ number, sent_at: 0 }))
-const WARM_S = 0.5
+const PAUSE_AFTER_WARMUP_S = 0.5
 
-// The file of bench/queue/meter.py: how many jobs have started, when the first did, how long each numbered one waited.
+// Writes the meter file described in bench/queue/meter.py: the job count, the first start time and the waiting times.
 function meter (folder, waits) {
   const file = fs.openSync(path.join(folder, `meter.${process.pid}`), 'w+')
   fs.writeSync(file, Buffer.alloc(16 + 8 * waits))
@@ -39,7 +39,7 @@ const roles = {
     return { seconds }
   },
 
-  async bulk (adapter, _options, dsn, _way, count, warmup) {
+  async bulk (adapter, _options, dsn, _method, count, warmup) {
     const client = await adapter.open(dsn)
     if (Number(warmup)) await adapter.enqueueMany(client, payloads(Number(warmup)))
     const start = now()
@@ -55,7 +55,7 @@ const roles = {
       await adapter.enqueueOne(client, { number, sent_at: now() })
       await sleep(Number(every))
     }
-    let due = now() + WARM_S
+    let due = now() + PAUSE_AFTER_WARMUP_S
     for (let number = 0; number < Number(count); number++) {
       await sleep(due - now())
       await adapter.enqueueOne(client, { number, sent_at: now() })
@@ -67,13 +67,13 @@ const roles = {
   async worker (adapter, options, dsn, folder, waits) {
     const handled = meter(folder, Number(waits))
     fs.writeFileSync(path.join(folder, `ready.${process.pid}`), '')
-    while (!fs.existsSync(path.join(folder, 'gate'))) await sleep(0.001)
+    while (!fs.existsSync(path.join(folder, 'start'))) await sleep(0.001)
     await adapter.worker(dsn, handled, options)
   }
 }
 
 const [name, options, role, ...args] = process.argv.slice(2)
 const adapter = await import(`./${name}.mjs`)
-const found = await roles[role](adapter, JSON.parse(options), ...args)
-if (found !== undefined) console.log(JSON.stringify(found))
+const result = await roles[role](adapter, JSON.parse(options), ...args)
+if (result !== undefined) console.log(JSON.stringify(result))
 if (role !== 'worker') process.exit(0)

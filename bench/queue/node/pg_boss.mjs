@@ -1,4 +1,4 @@
-// pg-boss, by its public interface.
+// pg-boss through its public API.
 import { PgBoss } from 'pg-boss'
 
 async function start (options) {

@@ -1,4 +1,4 @@
-"""Request and reply over NATS in the peers' own environment: this process asks and answers, on two connections."""
+"""Measures NATS request and reply in the peer's environment. One process plays both sides, on two connections."""
 
 import asyncio
 import json
@@ -15,27 +15,27 @@ BODY = json.dumps({"opId": "op-1", "op": "stat", "args": {"path": "in.mp4"}, "ti
 
 
 async def measure(address: str, times: int) -> float:
-    """The median of so many requests, in milliseconds."""
-    asking, answering = await nats.connect(address), await nats.connect(address)
+    """Returns the median latency of `times` requests, in milliseconds."""
+    requester, responder = await nats.connect(address), await nats.connect(address)
 
     async def answer(message: "nats.aio.msg.Msg") -> None:
         await message.respond(message.data)
 
-    await answering.subscribe("runner.1", cb=answer)
-    await answering.flush()
-    taken = []
+    await responder.subscribe("runner.1", cb=answer)
+    await responder.flush()
+    durations = []
     for number in range(times + times // 10):
-        begun = time.perf_counter()
-        await asking.request("runner.1", BODY, timeout=30)
+        started_at = time.perf_counter()
+        await requester.request("runner.1", BODY, timeout=30)
         if number >= times // 10:
-            taken.append(time.perf_counter() - begun)
-    await asking.close()
-    await answering.close()
-    return 1000 * statistics.median(taken)
+            durations.append(time.perf_counter() - started_at)
+    await requester.close()
+    await responder.close()
+    return 1000 * statistics.median(durations)
 
 
 def main(times: int) -> None:
-    """Starts a server beside this Python, measures, and prints one line of JSON."""
+    """Starts the `nats-server` of this environment, measures it, and prints the result as one line of JSON."""
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     program = Path(sys.executable).parent / "nats-server"

@@ -1,26 +1,26 @@
-"""HyperQueue's LocalCluster: a server and a worker with as many cores as there are slots."""
+"""Measures a HyperQueue LocalCluster: a server, and a worker with one core per slot."""
 
 import sys
 import tempfile
 from collections.abc import Callable
 from typing import Any
 
-# This file has the name of the package: the folder goes behind the packages.
+# This script has the same name as the package, so its directory must come last on the path.
 sys.path.append(sys.path.pop(0))
 
 from hyperqueue import Job
 from hyperqueue.cluster import LocalCluster, WorkerConfig
-from measuring import measure, told
+from measuring import measure, read_parameters
 
 
 class HyperQueue:
-    """The cluster and its clients."""
+    """Two clients of a HyperQueue cluster."""
 
     def __init__(self, cluster: Any) -> None:
         self._clients = [cluster.client(), cluster.client()]
 
     def submit(self, client: int, count: int, *, urgent: bool = False) -> Callable[[], Any]:
-        """As the protocol says."""
+        """Implements `Peer.submit()`."""
         job = Job()
         for _ in range(count):
             job.program(["/bin/true"], stdout=None, stderr=None, priority=100 if urgent else 0)
@@ -31,6 +31,6 @@ class HyperQueue:
 if __name__ == "__main__":
     with (
         tempfile.TemporaryDirectory() as folder,
-        LocalCluster(folder, WorkerConfig(cores=told()["slots"])) as cluster,
+        LocalCluster(folder, WorkerConfig(cores=read_parameters()["slots"])) as cluster,
     ):
-        measure(HyperQueue(cluster), told())
+        measure(HyperQueue(cluster), read_parameters())

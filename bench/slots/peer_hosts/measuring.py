@@ -1,4 +1,4 @@
-"""What is measured of a peer, whichever it is. Runs in the peers' environment: nothing of Rota can be imported."""
+"""The measurements common to all peers. This runs in the peers' environment, so it cannot import Rota."""
 
 import json
 import sys
@@ -10,48 +10,52 @@ import psutil
 
 
 class Peer(Protocol):
-    """One peer: a local cluster and two clients of it."""
+    """A local cluster with two clients."""
 
     def submit(self, client: int, count: int, *, urgent: bool = False) -> Callable[[], Any]:
-        """Hands in so many `/bin/true` for a client. Returns: what waits for all of them."""
+        """Submits `count` runs of `/bin/true` as the given client. Returns a function that waits for all of them."""
         ...
 
 
-def measure(peer: Peer, told: dict[str, Any]) -> None:
-    """Writes the figures of a peer that are asked for as one line of JSON.
+def measure(peer: Peer, parameters: dict[str, Any]) -> None:
+    """Runs the requested measurement and prints its results as one line of JSON.
 
-    `rate`: commands a second. `fair` and `urgent`: how many commands of the other client a single one waits for, by its
-    time; the second with a higher priority. `idle`: milliseconds of CPU in a second without anything to do.
+    `rate` is commands per second. `fair` is the number of another client's commands that a single command waits for,
+    estimated as its waiting time multiplied by the rate. `urgent` is the same for a command with a higher priority.
+    `idle` is milliseconds of CPU per second while the cluster has no work.
     """
     peer.submit(0, 50)()
-    begun = time.perf_counter()
-    peer.submit(0, told["count"])()
-    rate = told["count"] / (time.perf_counter() - begun)
-    if told["line"]:
-        found = {name: rate * _waits_s(peer, told["line"], urgent=name == "urgent") for name in ("fair", "urgent")}
-    elif told["idle_s"]:
+    started_at = time.perf_counter()
+    peer.submit(0, parameters["count"])()
+    rate = parameters["count"] / (time.perf_counter() - started_at)
+    if parameters["backlog"]:
+        results = {
+            name: rate * _waiting_time_s(peer, parameters["backlog"], urgent=name == "urgent")
+            for name in ("fair", "urgent")
+        }
+    elif parameters["idle_s"]:
         before = _cpu_s()
-        time.sleep(told["idle_s"])
-        found = {"idle": (_cpu_s() - before) / told["idle_s"] * 1000}
+        time.sleep(parameters["idle_s"])
+        results = {"idle": (_cpu_s() - before) / parameters["idle_s"] * 1000}
     else:
-        found = {"rate": rate}
-    print(json.dumps(found), flush=True)
+        results = {"rate": rate}
+    print(json.dumps(results), flush=True)
 
 
-def _waits_s(peer: Peer, line: int, *, urgent: bool) -> float:
-    others = peer.submit(0, line)
-    time.sleep(0.2)  # some of them run
-    begun = time.perf_counter()
+def _waiting_time_s(peer: Peer, backlog: int, *, urgent: bool) -> float:
+    wait_for_backlog = peer.submit(0, backlog)
+    time.sleep(0.2)  # Let the backlog start running.
+    started_at = time.perf_counter()
     peer.submit(1, 1, urgent=urgent)()
-    waited_s = time.perf_counter() - begun
-    others()
+    waited_s = time.perf_counter() - started_at
+    wait_for_backlog()
     return waited_s
 
 
-def told() -> dict[str, Any]:
-    """The sizes, from the command line."""
-    found: dict[str, Any] = json.loads(sys.argv[1])
-    return found
+def read_parameters() -> dict[str, Any]:
+    """Returns the parameters that were passed as JSON on the command line."""
+    parameters: dict[str, Any] = json.loads(sys.argv[1])
+    return parameters
 
 
 def _cpu_s() -> float:

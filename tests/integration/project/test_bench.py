@@ -1,4 +1,4 @@
-"""`python -m bench queue` in its smallest form: it measures, reports and writes its JSON."""
+"""Smoke tests of the benchmarks: at their smallest sizes they run, print a table and write their JSON."""
 
 import json
 import subprocess
@@ -19,71 +19,77 @@ def run(*args: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_the_queue_bench_measures_and_writes_its_bars(tmp_path: Path) -> None:
-    found = tmp_path / "bench.json"
+def test_the_queue_benchmark_measures_drains_and_wake_ups(tmp_path: Path) -> None:
+    json_file = tmp_path / "bench.json"
     works = ["--only", "W3", "W5"]
-    done = run("queue", "--quick", "--patience", "0", *TINY, *works, "--place", str(tmp_path), "--json", str(found))
-    assert done.returncode == 0, done.stdout + done.stderr
-    said = json.loads(found.read_text())
-    assert [set(bar) for bar in said["bars"]] == [{"name", "value", "bar", "ok"}] * 2
-    assert all(value > 0 for name, value in said["medians"].items() if "_cpu" not in name)  # a tick may be too long
-    assert {"drain.rota", "drain.raw", "drain_commits.rota", "wake_p50.rota", "wake_p99.notify"} <= set(said["medians"])
-    assert said["sizes"]["jobs"] == 200
-    assert {"cores", "cpu", "postgres", "sync_ms"} <= set(said["machine"])
-    assert "| W3 | drain, one process" in done.stdout
-    assert "round 1/1  W5" in done.stderr
-    assert list(tmp_path.iterdir()) == [found]
+    process = run(
+        "queue", "--quick", "--patience", "0", *TINY, *works, "--place", str(tmp_path), "--json", str(json_file)
+    )
+    assert process.returncode == 0, process.stdout + process.stderr
+    results = json.loads(json_file.read_text())
+    assert [set(bar) for bar in results["bars"]] == [{"name", "value", "bar", "ok"}] * 2
+    assert all(value > 0 for name, value in results["medians"].items() if "_cpu" not in name)  # a tick may be too long
+    assert {"drain.rota", "drain.raw", "drain_commits.rota", "wake_p50.rota", "wake_p99.notify"} <= set(
+        results["medians"]
+    )
+    assert results["medians"]["drain.rota_default"] > 0
+    assert results["sizes"]["jobs"] == 200
+    assert {"cores", "cpu", "postgres", "sync_ms"} <= set(results["machine"])
+    assert "| W3 | drain, one process" in process.stdout
+    assert "| W3 | drain, default limit=10" in process.stdout
+    assert "round 1/1  W5" in process.stderr
+    assert list(tmp_path.iterdir()) == [json_file]
 
 
-def test_the_slots_bench_measures_and_writes_its_bars(tmp_path: Path) -> None:
-    found = tmp_path / "bench.json"
-    done = run("slots", "commands", "--quick", "--json", str(found))
-    assert done.returncode == 0, done.stdout + done.stderr
-    said = json.loads(found.read_text())
-    assert [bar["name"] for bar in said["bars"]] == ["commands / bare spawn loop"]
-    assert set(said["medians"]) == {"cycles.rota", "commands.rota", "commands.bare1", "commands.bare2"}
-    assert "| commands | /bin/true in 2 slots, WANT to DONE" in done.stdout
+def test_the_slots_benchmark_measures_commands(tmp_path: Path) -> None:
+    json_file = tmp_path / "bench.json"
+    process = run("slots", "commands", "--quick", "--json", str(json_file))
+    assert process.returncode == 0, process.stdout + process.stderr
+    results = json.loads(json_file.read_text())
+    assert [bar["name"] for bar in results["bars"]] == ["commands / bare spawn loop"]
+    assert set(results["medians"]) == {"cycles.rota", "commands.rota", "commands.bare1", "commands.bare2"}
+    assert "| commands | /bin/true in 2 slots, WANT to DONE" in process.stdout
 
 
-def test_the_slot_bench_measures_the_book_and_grants(tmp_path: Path) -> None:
-    found = tmp_path / "bench.json"
-    done = run("slots", "book", "grants", "--quick", "--json", str(found))
-    assert done.returncode == 0, done.stdout + done.stderr
-    said = json.loads(found.read_text())
-    assert [bar["bar"] for bar in said["bars"]] == [0.333, 0.333, 1.5, 0.3, 1.5]
-    assert all(value > 0 for value in said["medians"].values())
+def test_the_slots_benchmark_measures_the_want_book_and_grants(tmp_path: Path) -> None:
+    json_file = tmp_path / "bench.json"
+    process = run("slots", "book", "grants", "--quick", "--json", str(json_file))
+    assert process.returncode == 0, process.stdout + process.stderr
+    results = json.loads(json_file.read_text())
+    assert [bar["bar"] for bar in results["bars"]] == [0.333, 0.333, 1.5, 0.3, 1.5]
+    assert all(value > 0 for value in results["medians"].values())
 
 
-def test_the_slots_bench_measures_turns_and_silence(tmp_path: Path) -> None:
-    found = tmp_path / "bench.json"
-    done = run("slots", "turns", "idle", "--quick", "--json", str(found))
-    assert done.returncode == 0, done.stdout + done.stderr
-    said = json.loads(found.read_text())
-    # Whoever is next in turn has the next grant; a grant may be on its way already.
-    assert said["medians"]["fair.rota"] <= 1
-    assert said["medians"]["urgent.rota"] <= 2
-    assert said["medians"]["frames.rota"] == 0
-    assert "HyperQueue" not in done.stdout
+def test_the_slots_benchmark_measures_fairness_and_idle_traffic(tmp_path: Path) -> None:
+    json_file = tmp_path / "bench.json"
+    process = run("slots", "turns", "idle", "--quick", "--json", str(json_file))
+    assert process.returncode == 0, process.stdout + process.stderr
+    results = json.loads(json_file.read_text())
+    # The second client is next in the rotation, but a grant may already be in flight.
+    assert results["medians"]["fair.rota"] <= 1
+    assert results["medians"]["urgent.rota"] <= 2
+    assert results["medians"]["frames.rota"] == 0
+    assert "HyperQueue" not in process.stdout
 
 
-def test_the_runners_bench_measures_ops_assignments_and_the_gate(tmp_path: Path) -> None:
-    found = tmp_path / "bench.json"
-    done = run("runners", "op", "assign", "gate", "--quick", "--json", str(found))
-    assert done.returncode == 0, done.stdout + done.stderr
-    said = json.loads(found.read_text())
+def test_the_runners_benchmark_measures_ops_assignments_and_the_argv_gate(tmp_path: Path) -> None:
+    json_file = tmp_path / "bench.json"
+    process = run("runners", "op", "assign", "gate", "--quick", "--json", str(json_file))
+    assert process.returncode == 0, process.stdout + process.stderr
+    results = json.loads(json_file.read_text())
     keys = {"op.rota", "op.echo", "assign.rota", "assign.raw", "gate.rota", "gate.ffmpeg"}
-    assert set(said["medians"]) == keys and all(value > 0 for value in said["medians"].values())
-    assert [bar["bar"] for bar in said["bars"]] == [4.0, 5.0, 0.1]
-    assert "NATS" not in done.stdout and "in the crowd" not in done.stdout
+    assert set(results["medians"]) == keys and all(value > 0 for value in results["medians"].values())
+    assert [bar["bar"] for bar in results["bars"]] == [4.0, 5.0, 0.1]
+    assert "NATS" not in process.stdout and "Crowd:" not in process.stdout
 
 
-def test_a_bench_that_does_not_exist_is_said_so() -> None:
-    done = run("nothing")
-    assert done.returncode == 2
-    assert "queue" in done.stderr
+def test_an_unknown_benchmark_is_a_usage_error() -> None:
+    process = run("nothing")
+    assert process.returncode == 2
+    assert "queue" in process.stderr
 
 
-async def test_both_adapters_add_jobs_in_all_their_ways(dsn: str) -> None:
+async def test_the_rota_and_raw_adapters_enqueue_with_every_method(dsn: str) -> None:
     connection = await asyncpg.connect(dsn)
     for adapter, table in ((rota, "rota.open_jobs"), (raw, "raw_jobs")):
         await adapter.setup(dsn)
@@ -102,7 +108,7 @@ async def test_both_adapters_add_jobs_in_all_their_ways(dsn: str) -> None:
     await connection.close()
 
 
-async def test_history_is_no_work_that_is_due(dsn: str) -> None:
+async def test_history_rows_do_not_count_as_pending_jobs(dsn: str) -> None:
     await rota.setup(dsn)
     connection = await asyncpg.connect(dsn)
     await connection.execute(rota.HISTORY["finished"], 50)

@@ -1,4 +1,4 @@
-"""The options of `python -m bench queue`, what a round measures, and which try counts."""
+"""The queue benchmark's options, its plan for a round, and the repetition of disturbed measurements."""
 
 import importlib
 from collections.abc import Iterator
@@ -8,44 +8,44 @@ from typing import Any
 import pytest
 
 from bench.queue import main, peers
-from bench.queue.main import FULL, LINES, PEER_LINES, QUICK, Measurement, parse, plan, steadily
+from bench.queue.main import FULL, LINES, PEER_LINES, QUICK, Measurement, measure_undisturbed, parse, plan
 from bench.queue.peers import PEERS
 from bench.report import Sample
 
 
-def test_sizes_come_from_the_mode_and_then_from_options() -> None:
+def test_options_override_the_sizes_of_the_mode() -> None:
     assert parse([]).sizes == FULL
     assert parse([]).rounds == 5
     quick = parse(["--quick", "--jobs", "7", "--rounds", "2", "--patience", "0"])
     assert (quick.sizes.jobs, quick.sizes.singles) == (7, QUICK.singles)
-    assert (quick.rounds, quick.tries, quick.bystanders.patience_s) == (2, 1, 0)
+    assert (quick.rounds, quick.tries, quick.load.patience_s) == (2, 1, 0)
 
 
-def test_only_known_workloads_can_be_asked_for() -> None:
+def test_an_unknown_workload_is_rejected() -> None:
     assert parse(["--only", "W1", "W5"]).only == ("W1", "W5")
     with pytest.raises(SystemExit):
         parse(["--only", "W0"])
 
 
-def test_the_drain_with_history_brings_the_drain_without() -> None:
-    works: Any = SimpleNamespace(drain=print)
-    assert list(plan(works, ("W6",))) == ["W6"]
-    assert [name for name, _ in plan(works, ("W6",))["W6"]] == ["rota", "finished", "future", "history", "snapshot"]
-    assert [name for name, _ in plan(works, ("W3", "W6"))["W6"]] == ["finished", "future", "history", "snapshot"]
+def test_w6_adds_the_plain_drain_unless_w3_is_selected() -> None:
+    workloads: Any = SimpleNamespace(drain=print)
+    assert list(plan(workloads, ("W6",))) == ["W6"]
+    assert [name for name, _ in plan(workloads, ("W6",))["W6"]] == ["rota", "finished", "future", "history", "snapshot"]
+    assert [name for name, _ in plan(workloads, ("W3", "W6"))["W6"]] == ["finished", "future", "history", "snapshot"]
 
 
-def test_peers_are_measured_beside_rota_when_asked_for() -> None:
-    works: Any = SimpleNamespace(drain=print)
+def test_peers_are_measured_only_on_request() -> None:
+    workloads: Any = SimpleNamespace(drain=print)
     assert parse([]).peers == ()
     assert parse(["--peers"]).peers == PEERS
     assert parse(["--peers", "pgqueuer"]).peers == ("pgqueuer",)
-    steps = plan(works, ("W1", "W3", "W7"), ("pgqueuer", "graphile_worker_alone"))
-    assert [name for name, _ in steps["W3"]] == ["rota", "raw", "pgqueuer"]
+    steps = plan(workloads, ("W1", "W3", "W7"), ("pgqueuer", "graphile_worker_alone"))
+    assert [name for name, _ in steps["W3"]] == ["rota", "raw", "rota default", "pgqueuer"]
     assert [name for name, _ in steps["W7"]] == ["rota", "raw", "graphile_worker_alone"]
 
 
-def test_rota_stands_against_the_best_peer_of_each_work() -> None:
-    found = {
+def test_the_best_peer_is_chosen_for_each_quantity() -> None:
+    results = {
         sample.key: sample.value
         for sample in main.with_best(
             [
@@ -54,60 +54,60 @@ def test_rota_stands_against_the_best_peer_of_each_work() -> None:
             ]
         )
     }  # fmt: skip
-    assert (found["drain.best"], found["drain.best_python"], found["wake_p50.best"]) == (30, 10, 2.5)
-    assert "one.best" not in found
+    assert (results["drain.best"], results["drain.best_python"], results["wake_p50.best"]) == (30, 10, 2.5)
+    assert "one.best" not in results
 
 
-def test_each_adapter_can_be_asked_what_is_left_without_its_package() -> None:
+def test_peer_adapters_can_be_imported_without_the_peers_packages() -> None:
     for name in PEERS:
         adapter = importlib.import_module(f"bench.queue.adapters.{name}")
         assert adapter.PENDING.strip().startswith("SELECT EXISTS")
         assert hasattr(adapter, "worker") or (peers.HERE / "node" / f"{adapter.NODE}.mjs").exists()
 
 
-def test_each_bar_of_the_issue_is_there() -> None:
-    assert [(line.bar.bound, line.bar.below) for line in PEER_LINES if line.bar is not None] == [
+def test_the_targets_have_their_documented_thresholds() -> None:
+    assert [(line.target.bound, line.target.below) for line in PEER_LINES if line.target is not None] == [
         (1, False), (2, False), (1.2, False), (3, False), (1.1, False), (1, True), (2, True), (1.5, False),
     ]  # fmt: skip
-    assert [(line.bar.bound, line.bar.below) for line in LINES if line.bar is not None] == [
+    assert [(line.target.bound, line.target.below) for line in LINES if line.target is not None] == [
         (0.5, False), (0.4, False), (5, True), (0.95, False), (0.9, False),
     ]  # fmt: skip
 
 
 def _measurement(others: list[float]) -> tuple[Measurement, Iterator[float]]:
-    left = iter(others)
+    remaining = iter(others)
 
     async def measure() -> list[Sample]:
-        share = next(left)
+        share = next(remaining)
         return [Sample("key", share * 100, others=share)]
 
-    return measure, left
+    return measure, remaining
 
 
 async def test_a_disturbed_measurement_is_repeated_and_the_least_disturbed_counts() -> None:
     options = parse(["--tries", "3"])
-    measure, left = _measurement([0.5, 0.3, 0.4, 0.0])
-    assert await steadily(measure, options) == [Sample("key", 30, others=0.3, tries=2)]
-    assert list(left) == [0.0]
+    measure, remaining = _measurement([0.5, 0.3, 0.4, 0.0])
+    assert await measure_undisturbed(measure, options) == [Sample("key", 30, others=0.3, tries=2)]
+    assert list(remaining) == [0.0]
 
 
 async def test_a_quiet_measurement_is_not_repeated() -> None:
-    measure, left = _measurement([0.02, 0.0])
-    assert await steadily(measure, parse(["--tries", "3"])) == [Sample("key", 2, others=0.02, tries=1)]
-    assert list(left) == [0.0]
+    measure, remaining = _measurement([0.02, 0.0])
+    assert await measure_undisturbed(measure, parse(["--tries", "3"])) == [Sample("key", 2, others=0.02, tries=1)]
+    assert list(remaining) == [0.0]
 
 
-async def test_without_patience_left_nothing_is_repeated() -> None:
+async def test_nothing_is_repeated_once_the_total_patience_is_used_up() -> None:
     options = parse(["--tries", "3"])
-    options.bystanders.patience_left_s = 0
-    measure, left = _measurement([0.5, 0.3])
-    assert await steadily(measure, options) == [Sample("key", 50, others=0.5, tries=1)]
-    assert list(left) == [0.3]
+    options.load.patience_left_s = 0
+    measure, remaining = _measurement([0.5, 0.3])
+    assert await measure_undisturbed(measure, options) == [Sample("key", 50, others=0.5, tries=1)]
+    assert list(remaining) == [0.3]
 
 
-def test_the_json_has_bars_medians_and_facts() -> None:
+def test_the_json_has_targets_medians_and_machine_details() -> None:
     samples = [Sample("drain.rota", 50), Sample("drain.raw", 100)]
-    found = main.results(samples, [], parse(["--quick"]), {"cores": 2})
-    assert found["bars"] == [{"name": "drain / raw loop", "value": 0.5, "bar": 0.4, "ok": True}]
-    assert found["medians"] == {"drain.rota": 50, "drain.raw": 100}
-    assert (found["machine"], found["sizes"]["rounds"], len(found["samples"])) == ({"cores": 2}, 1, 2)
+    results = main.results(samples, [], parse(["--quick"]), {"cores": 2})
+    assert results["bars"] == [{"name": "drain / raw loop", "value": 0.5, "bar": 0.4, "ok": True}]
+    assert results["medians"] == {"drain.rota": 50, "drain.raw": 100}
+    assert (results["machine"], results["sizes"]["rounds"], len(results["samples"])) == ({"cores": 2}, 1, 2)

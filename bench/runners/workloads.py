@@ -1,5 +1,7 @@
-"""What is measured of the runner fabric, and what it is set against. All of a measurement runs in one event loop: the
-engine, the gateway and the runner of the one side, and caller, server and echo of the other.
+"""The `op` and `assign` workloads and their baselines.
+
+Each measurement runs in a single event loop: the engine (the gateway's client), the gateway and the runner, or their
+counterparts in the baseline.
 """
 
 import asyncio
@@ -30,63 +32,63 @@ from rota.settings import Settings
 
 TOKEN = "a token of the bench"
 SLOTS = 100
-ASSIGN_S = 60.0
+ASSIGN_TIMEOUT_S = 60.0
 CAPABILITIES = {
     "protocolVersion": "1.0", "agentVersion": "1.0.0", "os": "linux", "arch": "amd64", "slots": SLOTS,
     "container": "none", "runtimeImageDigest": None, "ffmpegVersion": "8.0", "fontsetVersion": "1",
     "jobTypes": ["video.compile"], "maxOutputBytes": 8 * 2**30,
 }  # fmt: skip
-ANSWER = {"exists": True, "bytes": 1}
+STAT_RESULT = {"exists": True, "bytes": 1}
 
 
 class Runner:
-    """A runner that accepts each job and answers each op at once.
+    """A runner that immediately accepts every job and answers every op.
 
     Args:
-        socket: its connection.
-        keeps: whether it keeps its jobs, or says that each is done.
+        socket: The connection to the gateway.
+        keep_jobs: If true, jobs stay running. Otherwise each job is completed as soon as it is accepted.
     """
 
-    def __init__(self, socket: ClientConnection, *, keeps: bool) -> None:
+    def __init__(self, socket: ClientConnection, *, keep_jobs: bool) -> None:
         self._socket = socket
-        self._keeps = keeps
+        self._keep_jobs = keep_jobs
         self._assigned: dict[str, asyncio.Future[float]] = {}
 
     async def assigned(self, job_id: str) -> float:
-        """When the job was assigned."""
+        """Waits until the job is assigned and returns the time of the assignment."""
         return await self._assigned.setdefault(job_id, asyncio.get_running_loop().create_future())
 
-    async def say(self, kind: str, payload: dict[str, Any], **envelope: Any) -> None:
+    async def send(self, kind: str, payload: dict[str, Any], **envelope: Any) -> None:
         frame = {"v": 1, "type": kind, "id": str(uuid4()), "payload": payload, **envelope}
         await self._socket.send(json.dumps(frame))
 
     async def run(self, credential: str, welcomed: asyncio.Event) -> None:
         auth = {"kind": "pool", "credential": credential, "workerName": "bench"}
-        await self.say("hello", {"protocolVersion": "1.0", "auth": auth, "capabilities": CAPABILITIES})
-        proofs: dict[str, dict[str, Any]] = {}
+        await self.send("hello", {"protocolVersion": "1.0", "auth": auth, "capabilities": CAPABILITIES})
+        lease_fields: dict[str, dict[str, Any]] = {}
         async for text in self._socket:
-            said = json.loads(text)
-            payload, job_id = said["payload"], said.get("jobId")
-            match said["type"]:
+            message = json.loads(text)
+            payload, job_id = message["payload"], message.get("jobId")
+            match message["type"]:
                 case "welcome":
-                    await self.say("ready", {"freeSlots": SLOTS})
+                    await self.send("ready", {"freeSlots": SLOTS})
                     welcomed.set()
                 case "assign":
-                    at = self._assigned.setdefault(job_id, asyncio.get_running_loop().create_future())
-                    at.set_result(time.perf_counter())
-                    proofs[job_id] = {"leaseEpoch": payload["leaseEpoch"], "jobToken": payload["jobToken"]}
-                    await self.say("accept", proofs[job_id], jobId=job_id)
-                    if not self._keeps:
-                        await self.say("complete", {**proofs.pop(job_id), "outcome": "succeeded"}, jobId=job_id)
-                        await self.say("ready", {"freeSlots": SLOTS})
+                    assigned_at = self._assigned.setdefault(job_id, asyncio.get_running_loop().create_future())
+                    assigned_at.set_result(time.perf_counter())
+                    lease_fields[job_id] = {"leaseEpoch": payload["leaseEpoch"], "jobToken": payload["jobToken"]}
+                    await self.send("accept", lease_fields[job_id], jobId=job_id)
+                    if not self._keep_jobs:
+                        await self.send("complete", {**lease_fields.pop(job_id), "outcome": "succeeded"}, jobId=job_id)
+                        await self.send("ready", {"freeSlots": SLOTS})
                 case "op.request":
-                    answer = {**proofs[job_id], "opId": payload["opId"], "ok": True, "result": ANSWER}
-                    await self.say("op.response", answer, jobId=job_id, sessionId=said["sessionId"])
+                    answer = {**lease_fields[job_id], "opId": payload["opId"], "ok": True, "result": STAT_RESULT}
+                    await self.send("op.response", answer, jobId=job_id, sessionId=message["sessionId"])
 
 
 @asynccontextmanager
-async def fabric(dsn: str, *, keeps: bool) -> AsyncIterator[tuple[GatewayClient, Runner]]:
-    """A gateway, a runner and an engine."""
+async def gateway_with_runner(dsn: str, *, keep_jobs: bool) -> AsyncIterator[tuple[GatewayClient, Runner]]:
+    """Starts a gateway, and yields a client of its internal API and a connected runner."""
     await up(Target(dsn))
     settings = Settings(gateway_port=0, gateway_token=TOKEN, gateway_key="a key of the bench that is long enough")
     replica = Replica(settings, Target(dsn), instance="bench")
@@ -96,7 +98,7 @@ async def fabric(dsn: str, *, keeps: bool) -> AsyncIterator[tuple[GatewayClient,
         credential = str(await replica.exchange.devices.new_credential())
         url = replica.server.serving.address.replace("http", "ws", 1) + "/v1/connect"
         async with connect(url, subprotocols=["reelbolt.runner.v1"], proxy=None) as socket:
-            runner, welcomed = Runner(socket, keeps=keeps), asyncio.Event()
+            runner, welcomed = Runner(socket, keep_jobs=keep_jobs), asyncio.Event()
             task = asyncio.create_task(runner.run(credential, welcomed))
             await asyncio.wait_for(welcomed.wait(), 30)
             try:
@@ -129,50 +131,50 @@ async def _p50_ms(times: int, work: Callable[[], Awaitable[float]]) -> float:
 
 
 async def ops(dsn: str, times: int) -> list[Sample]:
-    """An op of a session: from the engine's call to its answer."""
-    async with fabric(dsn, keeps=True) as (client, _):
+    """Measures the latency of one op, from the engine's call to the response."""
+    async with gateway_with_runner(dsn, keep_jobs=True) as (client, _):
         session_id = await _session(client, await _create(client))
         numbers = count()
 
-        async def one() -> float:
-            began = time.perf_counter()
+        async def timed_call() -> float:
+            started_at = time.perf_counter()
             args = {"path": "in.mp4"}
             await client.op(session_id, op_id=f"op-{next(numbers)}", op="stat", args=args, timeout_s=30)
-            return time.perf_counter() - began
+            return time.perf_counter() - started_at
 
-        return [Sample("op.rota", await _p50_ms(times, one))]
+        return [Sample("op.rota", await _p50_ms(times, timed_call))]
 
 
 async def echoes(times: int) -> list[Sample]:
-    """The same way on the same stack with nothing on it: HTTP in, a frame out, a frame back, HTTP out."""
+    """The baseline for ops: an HTTP request relayed over a WebSocket and echoed back, on the same stack."""
     sockets: list[WebSocket] = []
     answers: asyncio.Queue[str] = asyncio.Queue()
-    held = asyncio.Event()
+    connected = asyncio.Event()
 
-    async def take(request: Request) -> Response:
+    async def relay(request: Request) -> Response:
         await sockets[0].send_text((await request.body()).decode())
         return Response(await answers.get(), media_type="application/json")
 
     async def hold(websocket: WebSocket) -> None:
         await websocket.accept()
         sockets.append(websocket)
-        held.set()
+        connected.set()
         async for text in websocket.iter_text():
             answers.put_nowait(text)
 
     serving = HttpServer("The echo", ListenAddress())
-    await serving.start(Starlette(routes=[Route("/echo", take, methods=["POST"]), WebSocketRoute("/hold", hold)]))
+    await serving.start(Starlette(routes=[Route("/echo", relay, methods=["POST"]), WebSocketRoute("/hold", hold)]))
     body = json.dumps({"opId": "op-1", "op": "stat", "args": {"path": "in.mp4"}, "timeoutSec": 30})
 
     async def answer(socket: ClientConnection) -> None:
         async for text in socket:
             await socket.send(text)
 
-    async def one() -> float:
-        began = time.perf_counter()
+    async def timed_call() -> float:
+        started_at = time.perf_counter()
         async with http.post(serving.address + "/echo", data=body) as response:
             await response.read()
-        return time.perf_counter() - began
+        return time.perf_counter() - started_at
 
     try:
         async with (
@@ -180,48 +182,48 @@ async def echoes(times: int) -> list[Sample]:
             aiohttp.ClientSession() as http,
         ):
             task = asyncio.create_task(answer(socket))
-            await asyncio.wait_for(held.wait(), 30)
-            found = await _p50_ms(times, one)
+            await asyncio.wait_for(connected.wait(), 30)
+            p50_ms = await _p50_ms(times, timed_call)
             task.cancel()
             await asyncio.wait({task})
-            return [Sample("op.echo", found)]
+            return [Sample("op.echo", p50_ms)]
     finally:
         await serving.stop()
 
 
 async def assigns(dsn: str, times: int) -> list[Sample]:
-    """From the engine's call that creates a job to the `assign` at a free runner."""
-    async with fabric(dsn, keeps=False) as (client, runner):
+    """Measures the latency from the engine's call that creates a job to the `assign` message at a free runner."""
+    async with gateway_with_runner(dsn, keep_jobs=False) as (client, runner):
 
-        async def one() -> float:
-            began = time.perf_counter()
+        async def timed_call() -> float:
+            started_at = time.perf_counter()
             job_id = await _create(client)
-            return await asyncio.wait_for(runner.assigned(job_id), ASSIGN_S) - began
+            return await asyncio.wait_for(runner.assigned(job_id), ASSIGN_TIMEOUT_S) - started_at
 
-        return [Sample("assign.rota", await _p50_ms(times, one))]
+        return [Sample("assign.rota", await _p50_ms(times, timed_call))]
 
 
 async def notifies(dsn: str, times: int) -> list[Sample]:
-    """An INSERT with a NOTIFY on one connection, and a claim by whoever hears it on another."""
+    """The baseline for assignments: an INSERT and a NOTIFY on one connection, then a claim on the listening one."""
     adding, claiming = await asyncpg.connect(dsn), await asyncpg.connect(dsn)
-    heard: asyncio.Queue[None] = asyncio.Queue()
+    notifications: asyncio.Queue[None] = asyncio.Queue()
     try:
         await adding.execute("CREATE TABLE raw (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, taken boolean)")
-        await claiming.add_listener("raw", lambda *_: heard.put_nowait(None))
+        await claiming.add_listener("raw", lambda *_: notifications.put_nowait(None))
 
-        async def one() -> float:
-            began = time.perf_counter()
+        async def timed_call() -> float:
+            started_at = time.perf_counter()
             async with adding.transaction():
                 await adding.execute("INSERT INTO raw (taken) VALUES (false)")
                 await adding.execute("NOTIFY raw")
-            await heard.get()
+            await notifications.get()
             await claiming.fetch(
                 "UPDATE raw SET taken = true WHERE id = "
                 "(SELECT id FROM raw WHERE NOT taken ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED) RETURNING id"
             )
-            return time.perf_counter() - began
+            return time.perf_counter() - started_at
 
-        return [Sample("assign.raw", await _p50_ms(times, one))]
+        return [Sample("assign.raw", await _p50_ms(times, timed_call))]
     finally:
         await adding.close()
         await claiming.close()

@@ -1,4 +1,4 @@
-"""What is measured: commands as an exec server runs them, and bytes through a command and back."""
+"""The `commands` and `pipes` workloads and their baselines: running commands, and streaming data through one."""
 
 import asyncio
 import os
@@ -12,9 +12,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from bench.machine import Bystanders
+from bench.machine import BackgroundLoad
 from bench.report import NotMeasured, Sample
-from bench.slots.wire import Wire, open_wire
+from bench.slots.connection import Connection, open_connection
 from rota.demo.balancers import free_port
 from rota.slots.digest import Digest
 from rota.slots.io.pipe_server import Pipes
@@ -25,8 +25,8 @@ from rota.slots.server.io.commands import Commands
 TRUE: Final = '[services.true]\ncommand = ["/bin/true"]\n'
 SLOTS: Final = 2
 PARKED: Final = 6
-"""Wants of the client at once: enough that a slot never waits for the wire."""
-PIECE: Final = bytes(256 * 1024)
+"""The number of wants that the client keeps outstanding: enough that a free slot never waits for the network."""
+CHUNK: Final = bytes(256 * 1024)
 HOST: Final = "127.0.0.1"
 NGINX: Final = """
 {user} daemon off; worker_processes 1; pid {folder}/pid; error_log {folder}/error.log;
@@ -41,8 +41,8 @@ http {{
 """
 
 
-async def commands(bystanders: Bystanders, count: int, folder: Path) -> list[Sample]:
-    """`/bin/true` so many times, in two slots, from the job to the receipt."""
+async def commands(load: BackgroundLoad, count: int, folder: Path) -> list[Sample]:
+    """Runs `/bin/true` `count` times in two slots, calling the command runner directly, without a WebSocket."""
     waiting: dict[str, asyncio.Future[Receipt]] = {}
 
     def ended(job_id: str, receipt: Receipt) -> None:
@@ -50,43 +50,43 @@ async def commands(bystanders: Bystanders, count: int, folder: Path) -> list[Sam
 
     runner = Commands(read_exec_config(TRUE).services, ended=ended, scratch=folder)
 
-    async def one(job_id: str) -> None:
+    async def run_command(job_id: str) -> None:
         future = waiting[job_id] = asyncio.get_running_loop().create_future()
         runner.start(job_id, "true", Work())
         receipt = await future
         if not receipt.ok:
-            raise NotMeasured(f"/bin/true did not end well: {receipt}")
+            raise NotMeasured(f"/bin/true failed: {receipt}")
 
     async def slot(number: int, share: int) -> None:
         for turn in range(share):
-            await one(f"{number}-{turn}")
+            await run_command(f"{number}-{turn}")
 
     await asyncio.gather(*(slot(number, 20) for number in range(SLOTS)))
-    since, begun = bystanders.reading(), time.perf_counter()
+    since, started_at = load.reading(), time.perf_counter()
     await asyncio.gather(*(slot(number, count // SLOTS) for number in range(SLOTS)))
-    rate, others = count / (time.perf_counter() - begun), bystanders.share(since)
+    rate, others = count / (time.perf_counter() - started_at), load.share(since)
     await runner.stop()
     return [Sample("commands.rota", rate, others)]
 
 
-async def cycles(bystanders: Bystanders, count: int, folder: Path) -> list[Sample]:
-    """The same through `rota execserver` and a client's connection: WANT, OFFER, JOB, DONE, with a few wants parked."""
-    config, tells = folder / "exec.toml", folder / "address"
+async def cycles(load: BackgroundLoad, count: int, folder: Path) -> list[Sample]:
+    """Runs `/bin/true` `count` times through `rota execserver`, with a full WANT to DONE cycle for each."""
+    config, address_file = folder / "exec.toml", folder / "address"
     config.write_text(f"[waitgroups.default]\nprocesses = {SLOTS}\n{TRUE}")
-    line = [sys.executable, "-m", "rota.cli.main", "execserver", "--config", str(config), "--port", "0"]
-    tells.unlink(missing_ok=True)
-    server = await asyncio.create_subprocess_exec(*line, "--address-file", str(tells), stdout=subprocess.DEVNULL)
+    argv = [sys.executable, "-m", "rota.cli.main", "execserver", "--config", str(config), "--port", "0"]
+    address_file.unlink(missing_ok=True)
+    server = await asyncio.create_subprocess_exec(*argv, "--address-file", str(address_file), stdout=subprocess.DEVNULL)
     try:
-        while not tells.exists():
+        while not address_file.exists():
             if server.returncode is not None:
                 raise NotMeasured("the exec server did not start")
             await asyncio.sleep(0.05)
-        host, _, port = tells.read_text().strip().partition("://")[2].rpartition(":")
-        with open_wire(host, int(port)) as wire:
-            _cycle(wire, 40, "warm")
-            since, begun = bystanders.reading(), time.perf_counter()
-            _cycle(wire, count, "job")
-            rate, others = count / (time.perf_counter() - begun), bystanders.share(since)
+        host, _, port = address_file.read_text().strip().partition("://")[2].rpartition(":")
+        with open_connection(host, int(port)) as connection:
+            _cycle(connection, 40, "warm")
+            since, started_at = load.reading(), time.perf_counter()
+            _cycle(connection, count, "job")
+            rate, others = count / (time.perf_counter() - started_at), load.share(since)
     finally:
         if server.returncode is None:
             server.terminate()
@@ -94,44 +94,44 @@ async def cycles(bystanders: Bystanders, count: int, folder: Path) -> list[Sampl
     return [Sample("cycles.rota", rate, others)]
 
 
-def _cycle(wire: Wire, count: int, name: str) -> None:
+def _cycle(connection: Connection, count: int, name: str) -> None:
     def want(number: int) -> None:
         if number < count:
-            wire.say(encode(Want(f"{name}-{number}", "true")))
+            connection.send(encode(Want(f"{name}-{number}", "true")))
 
     for number in range(PARKED):
         want(number)
     ended = 0
     while ended < count:
-        for frame in wire.hear():
+        for frame in connection.exchange():
             match from_server(frame):
                 case Offer(job_id):
-                    wire.say(encode(Job(job_id, Work())))
+                    connection.send(encode(Job(job_id, Work())))
                 case Done(job_id, receipt):
                     if not receipt.ok:
-                        raise NotMeasured(f"/bin/true did not end well: {receipt}")
+                        raise NotMeasured(f"/bin/true failed: {receipt}")
                     want(ended + PARKED)
                     ended += 1
                 case Error(code, message):
                     raise NotMeasured(f"{code}: {message}")
 
 
-async def spawns(bystanders: Bystanders, count: int, at_once: int) -> list[Sample]:
-    """The bare loop: `/bin/true` by subprocess, so many at once, and nothing else."""
-    since, begun = bystanders.reading(), time.perf_counter()
+async def spawns(load: BackgroundLoad, count: int, concurrency: int) -> list[Sample]:
+    """The baseline for commands: spawns `/bin/true` with `subprocess`, `concurrency` processes at a time."""
+    since, started_at = load.reading(), time.perf_counter()
     running: list[subprocess.Popen[bytes]] = []
     for _ in range(count):
         running.append(subprocess.Popen(["/bin/true"]))  # noqa: ASYNC220 - nothing else runs
-        if len(running) == at_once:
+        if len(running) == concurrency:
             running.pop(0).wait()
     for process in running:
         process.wait()
-    rate = count / (time.perf_counter() - begun)
-    return [Sample(f"commands.bare{at_once}", rate, bystanders.share(since))]
+    rate = count / (time.perf_counter() - started_at)
+    return [Sample(f"commands.bare{concurrency}", rate, load.share(since))]
 
 
-async def pipes(bystanders: Bystanders, count: int, folder: Path) -> list[Sample]:
-    """Bytes from this process through `cat` below another one, and back, with length and digest checked."""
+async def pipes(load: BackgroundLoad, count: int, folder: Path) -> list[Sample]:
+    """Streams `count` bytes through `cat`, run by another process, and back. Checks the length and the digest."""
     server = Pipes(HOST)
     await server.start()
     host = await asyncio.create_subprocess_exec(
@@ -140,18 +140,18 @@ async def pipes(bystanders: Bystanders, count: int, folder: Path) -> list[Sample
     assert host.stdin is not None
     assert host.stdout is not None
     try:
-        for size in (len(PIECE), count):  # the first warms up
-            source, sink = server.source(_pieces(size)), server.sink()
-            since, begun = bystanders.reading(), time.perf_counter()
+        for size in (len(CHUNK), count):  # The first iteration is a warm-up.
+            source, sink = server.source(_chunks(size)), server.sink()
+            since, started_at = load.reading(), time.perf_counter()
             host.stdin.write(encode(Job("job", Work(stdin=source.url(HOST), stdout=sink.url(HOST)))) + b"\n")
-            came, digest = 0, Digest()
+            received, digest = 0, Digest()
             async for chunk in sink:
-                came += len(chunk)
+                received += len(chunk)
                 digest.update(chunk)
             done = from_server(await host.stdout.readline())
-            rate, others = came / (time.perf_counter() - begun), bystanders.share(since)
+            rate, others = received / (time.perf_counter() - started_at), load.share(since)
             if not isinstance(done, Done) or not done.receipt.ok or done.receipt.digest != digest.text:
-                raise NotMeasured(f"the stream did not come whole: {done}")
+                raise NotMeasured(f"the stream was incomplete or corrupted: {done}")
     finally:
         host.stdin.close()
         await host.wait()
@@ -159,22 +159,22 @@ async def pipes(bystanders: Bystanders, count: int, folder: Path) -> list[Sample
     return [Sample("pipes.rota", rate / 2**20, others)]
 
 
-async def curl(bystanders: Bystanders, count: int, folder: Path) -> list[Sample]:
-    """The same number of bytes from a file by nginx, through nginx as a proxy, to curl."""
+async def curl(load: BackgroundLoad, count: int, folder: Path) -> list[Sample]:
+    """The baseline for pipes: curl downloads a file of `count` bytes from nginx through an nginx proxy."""
     with _nginx(folder, count) as port:
-        line = ["curl", "-sf", "-o", os.devnull, f"http://{HOST}:{port}/file"]
-        for _ in range(2):  # the first has the system make the file's pages
-            since, begun = bystanders.reading(), time.perf_counter()
-            process = await asyncio.create_subprocess_exec(*line)
+        argv = ["curl", "-sf", "-o", os.devnull, f"http://{HOST}:{port}/file"]
+        for _ in range(2):  # The first download loads the file into the page cache.
+            since, started_at = load.reading(), time.perf_counter()
+            process = await asyncio.create_subprocess_exec(*argv)
             if await process.wait():
-                raise NotMeasured("curl did not get its file")
-            rate = count / (time.perf_counter() - begun)
-    return [Sample("pipes.curl", rate / 2**20, bystanders.share(since))]
+                raise NotMeasured("curl could not download the file")
+            rate = count / (time.perf_counter() - started_at)
+    return [Sample("pipes.curl", rate / 2**20, load.share(since))]
 
 
-async def _pieces(count: int) -> AsyncIterator[bytes]:
-    for at in range(0, count, len(PIECE)):
-        yield PIECE[: count - at]
+async def _chunks(count: int) -> AsyncIterator[bytes]:
+    for offset in range(0, count, len(CHUNK)):
+        yield CHUNK[: count - offset]
 
 
 @contextmanager
@@ -185,7 +185,7 @@ def _nginx(folder: Path, count: int) -> Iterator[int]:
     (folder / "files").mkdir(exist_ok=True)
     os.truncate(os.open(folder / "files" / "file", os.O_CREAT | os.O_WRONLY), count)
     origin, proxy = free_port(), free_port()
-    user = "user root;" if os.geteuid() == 0 else ""  # its workers read the folder of this process
+    user = "user root;" if os.geteuid() == 0 else ""  # The nginx workers must be able to read our directory.
     (folder / "nginx.conf").write_text(NGINX.format(folder=folder, user=user, host=HOST, origin=origin, proxy=proxy))
     process = subprocess.Popen([program, "-c", folder / "nginx.conf"])
     try:
@@ -200,7 +200,7 @@ def _nginx(folder: Path, count: int) -> Iterator[int]:
 def _wait_for(port: int, process: "subprocess.Popen[bytes]") -> None:
     for _ in range(500):
         if process.poll() is not None:
-            raise NotMeasured("nginx ended at once")
+            raise NotMeasured("nginx exited during startup")
         try:
             socket.create_connection((HOST, port), 1).close()
         except OSError:
