@@ -36,8 +36,8 @@ class Clock:
 
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
-    for module in (server, connection):
-        monkeypatch.setattr(module, "ACTIVITY_INTERVAL_S", 0.0)
+    monkeypatch.setattr(server, "ACTIVITY_INTERVAL_S", 0.0)
+    monkeypatch.setattr(connection, "HEARD_EVERY_S", 0.0)
     return Clock()
 
 
@@ -79,7 +79,7 @@ async def test_a_large_message_on_a_slow_link_keeps_the_connection_alive(replica
             for piece in range(20):
                 clock.now += 2
                 slow.allow(len(content) // 20 if piece < 19 else None)
-                await until(lambda: link.heard_at == clock.now)
+                await until(lambda: link.last_seen_at == clock.now)
                 tick(replica)
                 assert link.number in replica.exchange.gateway.registry.links
             status, answer = await asyncio.wait_for(asked, WAIT_S)
@@ -95,7 +95,7 @@ async def test_a_large_message_on_a_slow_link_keeps_the_connection_alive(replica
             for _ in range(30):
                 clock.now += 4.5
                 slow.allow(100_000)
-                await until(lambda: link.heard_at == clock.now)
+                await until(lambda: link.last_seen_at == clock.now)
                 tick(replica)
             assert link.number in replica.exchange.gateway.registry.links
             # The connection is closed after exactly 45 s of silence, and not earlier.
