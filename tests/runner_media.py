@@ -71,7 +71,7 @@ class SmallMedia:
         self.closed = True
 
 
-class Made:
+class FakeMediaFactory:
     """A `make_media` factory that records the sessions that it creates."""
 
     def __init__(self) -> None:

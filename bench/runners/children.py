@@ -22,9 +22,9 @@ class Child:
     def __init__(self, role: str, process: asyncio.subprocess.Process) -> None:
         self.role = role
         self.process = process
-        self.says: dict[str, Any] = {}
+        self.startup: dict[str, Any] = {}
 
-    async def ask(self, command: str = "read") -> dict[str, Any]:
+    async def request(self, command: str = "read") -> dict[str, Any]:
         """Sends a command and returns the reply. With an empty command, only reads the next message."""
         assert self.process.stdin is not None
         assert self.process.stdout is not None
@@ -52,7 +52,7 @@ async def child(role: str, parameters: dict[str, Any]) -> AsyncIterator[Child]:
     )  # fmt: skip
     started = Child(role, process)
     try:
-        started.says = await started.ask("")
+        started.startup = await started.request("")
         yield started
     finally:
         await started.kill()
@@ -67,7 +67,7 @@ async def until(
         NotMeasured: The condition was not met within `timeout_s`. The message starts with `activity`.
     """
     deadline = asyncio.get_running_loop().time() + timeout_s
-    while not condition(replies := [await process.ask() for process in children]):
+    while not condition(replies := [await process.request() for process in children]):
         if asyncio.get_running_loop().time() > deadline:
             raise NotMeasured(f"{activity} took longer than {timeout_s:g} s: {replies}")
         await asyncio.sleep(POLL_S)

@@ -35,7 +35,7 @@ CAPABILITIES: Final = {
 }  # fmt: skip
 
 
-class Told(msgspec.Struct, rename="camel"):
+class CrowdConfig(msgspec.Struct, rename="camel"):
     """The configuration of one process of simulated runners.
 
     Attributes:
@@ -52,7 +52,7 @@ class Told(msgspec.Struct, rename="camel"):
     runners: int
     key: str
     credential: str
-    beat_s: float = float(HEARTBEAT_S)
+    heartbeat_s: float = float(HEARTBEAT_S)
 
 
 @dataclass(slots=True)
@@ -99,24 +99,24 @@ class Frame(msgspec.Struct, rename="camel"):
 class Crowd:
     """The simulated runners of one process."""
 
-    def __init__(self, told: Told, random: Random) -> None:
-        self.told = told
+    def __init__(self, config: CrowdConfig, random: Random) -> None:
+        self.config = config
         self.random = random
-        self.facts = CrowdStats()
-        self.key = Ed25519PrivateKey.from_private_bytes(base64.b64decode(told.key))
+        self.stats = CrowdStats()
+        self.key = Ed25519PrivateKey.from_private_bytes(base64.b64decode(config.key))
         self.loop = asyncio.get_running_loop()
         self.ids = count(1)
         self.stopping = False
         self.dialling: set[asyncio.Task[Any]] = set()
-        self.runners = [Runner(self, number) for number in range(told.first, told.first + told.runners)]
+        self.runners = [Runner(self, number) for number in range(config.first, config.first + config.runners)]
         self._heartbeat_task = asyncio.create_task(self._send_heartbeats())
 
-    def come(self, within_s: float) -> None:
+    def connect_all(self, within_s: float) -> None:
         """Connects all runners, spread evenly over `within_s` seconds."""
         for index, runner in enumerate(self.runners):
             self.loop.call_later(within_s * index / len(self.runners), runner.dial)
 
-    def cut(self) -> None:
+    def abort_all(self) -> None:
         """Aborts all connections at once. The runners then reconnect automatically."""
         for runner in self.runners:
             if runner.connection is not None:
@@ -129,15 +129,15 @@ class Crowd:
         for task in tasks:
             task.cancel()
         await asyncio.wait(tasks)
-        self.cut()
+        self.abort_all()
         await asyncio.sleep(0)
 
     async def _send_heartbeats(self) -> None:
-        bucket_s = self.told.beat_s / HEARTBEAT_BUCKETS
+        bucket_s = self.config.heartbeat_s / HEARTBEAT_BUCKETS
         for turn in count():
             await asyncio.sleep(bucket_s)
             for runner in self.runners[turn % HEARTBEAT_BUCKETS :: HEARTBEAT_BUCKETS]:
-                runner.beat()
+                runner.send_heartbeat()
 
 
 class Runner:
@@ -162,10 +162,10 @@ class Runner:
         """Connects to the gateway. The hello is sent once the WebSocket is open."""
         if self._crowd.stopping:
             return
-        self._crowd.facts.dials += 1
-        told = self._crowd.told
+        self._crowd.stats.dials += 1
+        config = self._crowd.config
         self.connection = Connection(
-            f"127.0.0.1:{told.port}",
+            f"127.0.0.1:{config.port}",
             "/v1/connect",
             SUBPROTOCOL,
             on_open=self._hello,
@@ -173,16 +173,16 @@ class Runner:
             on_close=self._on_close,
         )
         task = self._crowd.loop.create_task(
-            self._crowd.loop.create_connection(lambda: self.connection or asyncio.Protocol(), "127.0.0.1", told.port)
+            self._crowd.loop.create_connection(lambda: self.connection or asyncio.Protocol(), "127.0.0.1", config.port)
         )
         self._crowd.dialling.add(task)
         task.add_done_callback(self._dialled)
 
-    def beat(self) -> None:
+    def send_heartbeat(self) -> None:
         """Sends a heartbeat that lists the jobs held."""
         if self.welcomed:
             self.heartbeat_at = self._crowd.loop.time()
-            self._crowd.facts.heartbeats += 1
+            self._crowd.stats.heartbeats += 1
             self._send("heartbeat", {"freeSlots": 1 - len(self.held), "running": self._running()})
 
     def _dialled(self, task: "asyncio.Task[Any]") -> None:
@@ -198,7 +198,7 @@ class Runner:
 
     def _auth(self) -> dict[str, Any]:
         if self._number % 2:
-            return {"kind": "pool", "credential": self._crowd.told.credential, "workerName": f"worker-{self._number}"}
+            return {"kind": "pool", "credential": self._crowd.config.credential, "workerName": f"worker-{self._number}"}
         ts, nonce, device_id = stamp(time.time()), encoded(os.urandom(16)), f"device-{self._number}"
         text = signed_text(device_id=device_id, ts=ts, nonce=nonce, host="127.0.0.1")
         sig = encoded(self._crowd.key.sign(text))
@@ -216,24 +216,24 @@ class Runner:
 
     def _on_text(self, text: bytes) -> None:
         frame = msgspec.json.decode(text, type=Frame)
-        payload, facts, now = frame.payload, self._crowd.facts, self._crowd.loop.time()
+        payload, stats, now = frame.payload, self._crowd.stats, self._crowd.loop.time()
         match frame.type:
             case "welcome" | "hello":  # The baseline's echo server sends the hello back.
                 self.welcomed, self.failures, self.leased_at = True, 0, now
-                facts.connected += 1
-                facts.welcomes += 1
-                facts.connected_at = time.time()
+                stats.connected += 1
+                stats.welcomes += 1
+                stats.connected_at = time.time()
                 if frame.type == "welcome":
                     self._send("ready", {"freeSlots": 1 - len(self.held)})
             case "assign":
                 lease_fields = {"leaseEpoch": payload["leaseEpoch"], "jobToken": payload["jobToken"]}
                 self.held[frame.job_id or ""] = lease_fields
                 self.leased_at = now
-                facts.held += 1
+                stats.held += 1
                 self._send("accept", lease_fields, jobId=frame.job_id)
             case "heartbeat":
-                facts.answered += 1
-                facts.slowest_heartbeat_s = max(facts.slowest_heartbeat_s, now - self.heartbeat_at)
+                stats.answered += 1
+                stats.slowest_heartbeat_s = max(stats.slowest_heartbeat_s, now - self.heartbeat_at)
                 self.leased_at = self.heartbeat_at
                 for lease in payload.get("leases", ()):
                     if not lease["ok"]:
@@ -245,16 +245,16 @@ class Runner:
 
     def _give_up(self, job_id: str) -> None:
         if self.held.pop(job_id, None) is not None:
-            self._crowd.facts.lost += 1
-            self._crowd.facts.held -= 1
+            self._crowd.stats.lost += 1
+            self._crowd.stats.held -= 1
 
     def _on_close(self, code: int) -> None:
-        crowd, facts = self._crowd, self._crowd.facts
-        facts.connected -= self.welcomed
-        facts.refused += code == CloseCode.RATE_LIMITED
-        facts.refused_holding += code == CloseCode.RATE_LIMITED and bool(self.held)
+        crowd, stats = self._crowd, self._crowd.stats
+        stats.connected -= self.welcomed
+        stats.refused += code == CloseCode.RATE_LIMITED
+        stats.refused_holding += code == CloseCode.RATE_LIMITED and bool(self.held)
         if code:
-            facts.closed[str(code)] = facts.closed.get(str(code), 0) + 1
+            stats.closed[str(code)] = stats.closed.get(str(code), 0) + 1
         self.connection, self.welcomed = None, False
         if crowd.stopping:
             return

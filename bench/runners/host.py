@@ -21,7 +21,7 @@ from starlette.applications import Starlette
 from starlette.routing import WebSocketRoute
 from starlette.websockets import WebSocket
 
-from bench.runners.crowd import Crowd, CrowdStats, Told
+from bench.runners.crowd import Crowd, CrowdConfig, CrowdStats
 from rota.io.net.server import HttpServer, ListenAddress
 from rota.io.postgres.database import Target
 from rota.io.process.open_files import raise_limit
@@ -72,7 +72,7 @@ async def gateway(parameters: dict[str, Any]) -> tuple[dict[str, Any], CommandHa
     monitor = ProcessMonitor()
 
     async def handle(command: str) -> dict[str, Any]:
-        return {"connected": len(replica.exchange.gateway.registry.of_runner), **monitor.read(command)}
+        return {"connected": len(replica.driver.gateway.registry.of_runner), **monitor.read(command)}
 
     return {"port": replica.server.serving.port}, handle, replica.stop
 
@@ -103,17 +103,17 @@ async def bare(_parameters: dict[str, Any]) -> tuple[dict[str, Any], CommandHand
 
 async def crowd(parameters: dict[str, Any]) -> tuple[dict[str, Any], CommandHandler, Callable[[], Awaitable[None]]]:
     """Creates simulated runners, which accept the commands `connect`, `abort` and `reset`."""
-    runners = Crowd(msgspec.convert(parameters["crowd"], Told), Random(parameters["seed"]))
+    runners = Crowd(msgspec.convert(parameters["crowd"], CrowdConfig), Random(parameters["seed"]))
 
     async def handle(command: str) -> dict[str, Any]:
         if command == "connect":
-            runners.come(parameters["within_s"])
+            runners.connect_all(parameters["within_s"])
         elif command == "abort":
-            runners.cut()
+            runners.abort_all()
         elif command == "reset":
-            runners.facts = CrowdStats(connected=runners.facts.connected, held=runners.facts.held)
-        facts: dict[str, Any] = msgspec.to_builtins(runners.facts)
-        return facts
+            runners.stats = CrowdStats(connected=runners.stats.connected, held=runners.stats.held)
+        stats: dict[str, Any] = msgspec.to_builtins(runners.stats)
+        return stats
 
     return {}, handle, runners.stop
 

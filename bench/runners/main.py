@@ -70,7 +70,7 @@ def parse(args: Sequence[str]) -> argparse.Namespace:
     options.runners = options.runners or (50 if options.quick else 5000)
     options.jobs = min(options.runners, options.jobs or options.runners // 5)
     options.times = 30 if options.quick else 500
-    options.idle_s = 3.0 if options.quick else storm.BEAT_S
+    options.idle_s = 3.0 if options.quick else storm.HEARTBEAT_INTERVAL_S
     return options
 
 

@@ -31,7 +31,7 @@ CROWDS: Final = 2
 """The number of runner processes. One event loop cannot sign hellos as fast as a gateway verifies them."""
 CONNECTS_PER_S: Final = 400
 """The rate of the initial connections. It is below the gateway's rate limit."""
-BEAT_S: Final = float(HEARTBEAT_S)
+HEARTBEAT_INTERVAL_S: Final = float(HEARTBEAT_S)
 TIMEOUT_S: Final = 120.0
 ORG: Final = "bench"
 
@@ -40,10 +40,10 @@ async def bare(load: BackgroundLoad, *, runners: int) -> list[Sample]:
     """The baseline: measures the memory per connection, in KiB, of bare WebSockets on the gateway's stack."""
     since = load.reading()
     async with child("bare", {}) as server:
-        before = await server.ask("memory")
-        async with crowds(server.says["port"], runners, None) as processes:
+        before = await server.request("memory")
+        async with crowds(server.startup["port"], runners, None) as processes:
             await _connect_all(processes, [server], runners)
-            used_bytes = (await server.ask("memory"))["rss_bytes"] - before["rss_bytes"]
+            used_bytes = (await server.request("memory"))["rss_bytes"] - before["rss_bytes"]
     return [Sample("memory.bare", used_bytes / runners / 1024, load.share(since))]
 
 
@@ -64,11 +64,11 @@ async def gateway(load: BackgroundLoad, dsn: str, *, runners: int, jobs: int, id
     async with AsyncExitStack() as stack:
         since = load.reading()
         server = await stack.enter_async_context(child("gateway", {"dsn": dsn, "instance": "first"}))
-        port, before = server.says["port"], await server.ask("memory")
+        port, before = server.startup["port"], await server.request("memory")
         processes = await stack.enter_async_context(crowds(port, runners, secrets))
         await _connect_all(processes, [server], runners)
         heartbeats = await _measure_heartbeats(processes, server, idle_s)
-        used_bytes = (await server.ask("memory"))["rss_bytes"] - before["rss_bytes"]
+        used_bytes = (await server.request("memory"))["rss_bytes"] - before["rss_bytes"]
         share = load.share(since)
         samples = [Sample("memory.rota", used_bytes / runners / 1024, share)]
         samples += [Sample(key, value, share) for key, value in heartbeats.items()]
@@ -76,10 +76,10 @@ async def gateway(load: BackgroundLoad, dsn: str, *, runners: int, jobs: int, id
         await until("assigning jobs", lambda replies: _sum(replies, "held") == jobs, processes, timeout_s=TIMEOUT_S)
         for kind in ("cut", "kill"):
             since = load.reading()
-            await asyncio.gather(server.ask(), *(process.ask("reset") for process in processes))
+            await asyncio.gather(server.request(), *(process.request("reset") for process in processes))
             started_at = time.time()
             if kind == "cut":
-                await asyncio.gather(*(process.ask("abort") for process in processes))
+                await asyncio.gather(*(process.request("abort") for process in processes))
             else:
                 await server.kill()
                 parameters = {"dsn": dsn, "instance": "second", "port": port}
@@ -87,7 +87,7 @@ async def gateway(load: BackgroundLoad, dsn: str, *, runners: int, jobs: int, id
             await until(
                 "reconnecting", lambda replies: _sum(replies, "welcomes") == runners, processes, timeout_s=TIMEOUT_S
             )
-            stats, server_stats = [await process.ask() for process in processes], await server.ask()
+            stats, server_stats = [await process.request() for process in processes], await server.request()
             lost = _sum(stats, "lost") + await lost_in_database(dsn, jobs)
             values = {
                 "lost": lost, "seconds": max(process["connected_at"] for process in stats) - started_at,
@@ -99,11 +99,11 @@ async def gateway(load: BackgroundLoad, dsn: str, *, runners: int, jobs: int, id
 
 
 async def _measure_heartbeats(processes: Sequence[Child], server: Child, idle_s: float) -> dict[str, float]:
-    await asyncio.gather(*(process.ask("reset") for process in processes))
-    before, started_at = await server.ask(), time.perf_counter()
+    await asyncio.gather(*(process.request("reset") for process in processes))
+    before, started_at = await server.request(), time.perf_counter()
     await asyncio.sleep(idle_s)
-    after, seconds = await server.ask(), time.perf_counter() - started_at
-    stats = [await process.ask() for process in processes]
+    after, seconds = await server.request(), time.perf_counter() - started_at
+    stats = [await process.request() for process in processes]
     return {
         "beats.answered": _sum(stats, "answered") / max(1, _sum(stats, "heartbeats")),
         "beats.cpu": 1000 * (after["cpu_s"] - before["cpu_s"]) / seconds,
@@ -150,7 +150,7 @@ async def crowds(port: int, runners: int, secrets: tuple[str, str] | None) -> As
 
 async def _connect_all(processes: Sequence[Child], servers: list[Child], runners: int) -> None:
     for process in processes:
-        await process.ask("connect")
+        await process.request("connect")
     timeout_s = TIMEOUT_S + runners / CONNECTS_PER_S
 
     def all_connected(replies: list[dict[str, Any]]) -> bool:

@@ -12,7 +12,7 @@ from starlette.routing import WebSocketRoute
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
 from rota.slots.messages import Receipt, Work
-from rota.slots.runtimes import Load
+from rota.slots.runtimes import RunTimes
 from rota.slots.server.broker import Broker
 from rota.slots.server.io.server import ExecServer, Listen
 from rota.slots.server.policy import Rules
@@ -49,7 +49,7 @@ async def echo(websocket: WebSocket) -> None:
 
 async def main() -> None:
     """Serves until standard input is closed."""
-    broker = Broker(Rules("bench", {"cut": "cpu"}, {"cpu": int(sys.argv[1])}), Load())
+    broker = Broker(Rules("bench", {"cut": "cpu"}, {"cpu": int(sys.argv[1])}), RunTimes())
     server = ExecServer(broker, Listen(), InstantCommands, routes=lambda _: [WebSocketRoute("/echo", echo)])
     await server.start()
     print(server.port, flush=True)

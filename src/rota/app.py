@@ -16,15 +16,15 @@ from rota import settings as settings_module
 from rota.declarations import Declarations, KindOrHandler
 from rota.errors import EnqueueError, SettingsError
 from rota.ids import BatchId, JobId
-from rota.interfaces.commands import Args, Call, Completed, ExecServers, Options, Place, Run, Stdin
+from rota.interfaces.commands import Args, Call, Completed, ExecServers, Options, QueuePosition, Run, Stdin
 from rota.interfaces.sessions import Session, SessionOptions, SessionRequest, Sessions, org_of
 from rota.interfaces.sessions import Target as RunnerTarget
-from rota.io.actor import here
+from rota.io.actor import current_actor
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres import redirect
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.embedded.server import EmbeddedPostgres
-from rota.io.run_command import run_whole
+from rota.io.run_command import run_buffered
 from rota.metrics import ExecStats
 from rota.queue.client.io.backend import Backend, DatabaseBackend
 from rota.queue.client.io.batches import Batch
@@ -83,8 +83,10 @@ class App(Declarations):
         self._exec_servers: ExecServers | None = None
         self._own_sessions = LoopLocal(self._new_sessions)
         self._sessions: Sessions | None = None
-        self._own_desk = DatabaseBackend(self.database, target=lambda: self.target, schema=lambda: self.settings.schema)
-        self._backend: Backend = self._own_desk
+        self._database_backend = DatabaseBackend(
+            self.database, target=lambda: self.target, schema=lambda: self.settings.schema
+        )
+        self._backend: Backend = self._database_backend
         self.sync = SyncApp(self)
 
     # The database
@@ -112,7 +114,7 @@ class App(Declarations):
             SettingsError: No database is set, or
         `use_queue` has replaced it.
         """
-        if self._backend is not self._own_desk:
+        if self._backend is not self._database_backend:
             raise SettingsError("This app has no database while its queue is replaced by app.use_queue.")
         if redirect.before_use() and self._database.get().target != self.target:
             # The pool was opened before the test database took over.
@@ -140,7 +142,7 @@ class App(Declarations):
     async def stop(self) -> None:
         """Closes the connections that were opened in the running event loop, and stops an embedded database."""
         for opened in (
-            self._own_desk, self._exec_servers, self._own_exec_servers, self._sessions, self._own_sessions,
+            self._database_backend, self._exec_servers, self._own_exec_servers, self._sessions, self._own_sessions,
             self._database,
         ):  # fmt: skip
             if opened is not None:
@@ -171,7 +173,7 @@ class App(Declarations):
         Returns:
             The previous backend.
         """
-        previous, self._backend = self._backend, desk or self._own_desk
+        previous, self._backend = self._backend, desk or self._database_backend
         return previous
 
     # Enqueueing
@@ -280,7 +282,7 @@ class App(Declarations):
         Raises:
             BatchNotFound: No batch has this ID.
         """
-        return await (await self._backend.asked()).batch(batch_id_of(batch_id))
+        return await (await self._backend.job_control()).batch(batch_id_of(batch_id))
 
     async def cancel(
         self, job_id: JobId, *, children: bool = False, reason: str = "Cancelled by the program"
@@ -297,7 +299,9 @@ class App(Declarations):
         if it had already ended.
         """
         job_id = job_id_of(job_id)
-        return (await (await self._backend.asked()).cancel([job_id], children=children, reason=reason)).get(job_id)
+        return (await (await self._backend.job_control()).cancel([job_id], children=children, reason=reason)).get(
+            job_id
+        )
 
     async def move(
         self,
@@ -326,7 +330,7 @@ class App(Declarations):
             check_priority(priority)
         check_times(run_after, delay_s)
         job_id = job_id_of(job_id)
-        queue = await self._backend.asked()
+        queue = await self._backend.job_control()
         return (await queue.move([job_id], priority=priority, run_after=run_after, delay_s=delay_s)).get(job_id)
 
     async def result(self, job: JobId | Enqueued, *, timeout_s: float | None = None) -> Any:
@@ -351,7 +355,7 @@ class App(Declarations):
 
     # Monitoring
 
-    async def position(self, job: JobId | Enqueued) -> Place | None:
+    async def position(self, job: JobId | Enqueued) -> QueuePosition | None:
         """Returns a job's position in the queue for exec server slots.
 
         This works both for a job whose exec call is waiting and for a job that no worker has claimed yet. `ahead`
@@ -425,7 +429,7 @@ class App(Declarations):
 
         The arguments are those of `Context.run`. For example: `(await app.run("ocr", input=page)).output`.
         """
-        return await run_whole(self.exec_servers, Call(service, args, input, **options))
+        return await run_buffered(self.exec_servers, Call(service, args, input, **options))
 
     # Sessions on runners
 
@@ -514,8 +518,8 @@ class App(Declarations):
         """
         scope, name = self._scope(kind, tenant, everything)
         check_pause(note=note, paused_by=paused_by, for_s=for_s)
-        queue = await self._backend.asked()
-        await queue.pause(scope, name, note=note, paused_by=paused_by or here(), for_s=for_s)
+        queue = await self._backend.job_control()
+        await queue.pause(scope, name, note=note, paused_by=paused_by or current_actor(), for_s=for_s)
 
     async def resume(
         self, kind: KindOrHandler | None = None, *, tenant: str | None = None, everything: bool = False
@@ -526,11 +530,11 @@ class App(Declarations):
             The pause that was ended, or None if there was no such pause.
         """
         scope, name = self._scope(kind, tenant, everything)
-        return await (await self._backend.asked()).resume(scope, name)
+        return await (await self._backend.job_control()).resume(scope, name)
 
     async def pauses(self) -> list[Pause]:
         """Returns the pauses in effect, each with its note, its author and its end time."""
-        return await (await self._backend.asked()).pauses()
+        return await (await self._backend.job_control()).pauses()
 
     def _scope(self, kind: KindOrHandler | None, tenant: str | None, everything: bool) -> tuple[PauseScope, str]:
         if (kind is not None) + (tenant is not None) + everything != 1:
@@ -559,7 +563,7 @@ class App(Declarations):
         """
         if not self.handlers:
             raise SettingsError("This app has no handlers. Decorate a function with @app.job.")
-        if self._backend is not self._own_desk:
+        if self._backend is not self._database_backend:
             raise SettingsError("The queue of this app is in memory: run its jobs with `await queue.drain()`.")
         settings = self.settings
         worker = Worker(
@@ -589,7 +593,7 @@ class App(Declarations):
 
     def _exec_stats(self, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:
         servers = self._exec_servers or (None if loop is None else self._own_exec_servers.of(loop))
-        return None if servers is None else servers.tally()
+        return None if servers is None else servers.stats()
 
     def _bind_to_exec_servers(self, worker: Worker) -> None:
         """Limits the claims of kinds that need exec servers to this worker's share of the servers' slots."""
@@ -608,7 +612,7 @@ class App(Declarations):
                 return worker.running.get(kind, 0) + servers.room(kind, services=services, running=worker.running)
 
             worker.allow(name, allowance)
-        worker.stands(lambda: self.exec_servers.standing(services))
+        worker.stands(lambda: self.exec_servers.capacity(services))
 
 
 def _blocking(

@@ -67,7 +67,7 @@ class HeldLease(Struct, gc=False):
     deadline: float
     """Until when the holder may rely on the lease; 0 once it is lost."""
     next_renewal_at: float
-    rest_s: float
+    stop_margin_s: float
     """The run gets no further step this long before the deadline. A later step might not finish in time, and exiting
     the process because of it takes a while.
     """
@@ -120,11 +120,11 @@ class HeldLease(Struct, gc=False):
 def _margins(lease_s: float, heartbeat_s: float, margin_s: float) -> tuple[float, float, float, float]:
     """Returns the four margins of a `HeldLease`. They are cached, because all jobs of a kind share them."""
     margin_s, interval_s = min(margin_s, lease_s / 4), min(heartbeat_s, lease_s / 2)
-    rest_s = margin_s / 2
+    stop_margin_s = margin_s / 2
     # This falls well after a job with progress is asked to stop. From then on, a healthy heartbeat thread checks the
     # table continuously.
-    watchdog_margin_s = max(rest_s / 8, min(GIVE_BACK_S, interval_s / 4))
-    return rest_s, watchdog_margin_s, max(interval_s, margin_s), max(interval_s / 2, margin_s)
+    watchdog_margin_s = max(stop_margin_s / 8, min(GIVE_BACK_S, interval_s / 4))
+    return stop_margin_s, watchdog_margin_s, max(interval_s, margin_s), max(interval_s / 2, margin_s)
 
 
 @dataclass(slots=True)
@@ -157,9 +157,17 @@ class LeaseTable:
             for example in a failover to a lagging standby.
         """
         deadline = 0.0 if self.abandoned else sent_at + lease_s
-        rest_s, watchdog_margin_s, stall_s, progress_s = _margins(lease_s, heartbeat_s, self.margin_s)
+        stop_margin_s, watchdog_margin_s, stall_s, progress_s = _margins(lease_s, heartbeat_s, self.margin_s)
         held = HeldLease(
-            lease, lease_s, heartbeat_s, deadline, sent_at + heartbeat_s, rest_s, watchdog_margin_s, stall_s, progress_s
+            lease,
+            lease_s,
+            heartbeat_s,
+            deadline,
+            sent_at + heartbeat_s,
+            stop_margin_s,
+            watchdog_margin_s,
+            stall_s,
+            progress_s,
         )
         known = self._held.setdefault(lease.job_id, held)
         if known is not held:
@@ -293,7 +301,9 @@ class LeaseTable:
 
     def ending(self, *, now: float) -> list[Lease]:
         """Returns the leases that are about to expire while their jobs still run. This is the last moment to act."""
-        return [held.lease for held in self._held.values() if now >= held.deadline - held.rest_s and held.is_active]
+        return [
+            held.lease for held in self._held.values() if now >= held.deadline - held.stop_margin_s and held.is_active
+        ]
 
     def check_by(self, *, now: float) -> float:
         """Returns when the table must next be checked for every run to end before its lease does; inf if none runs.
@@ -307,8 +317,8 @@ class LeaseTable:
             # starts then.
             max(
                 held.deadline - held.watchdog_margin_s,
-                min(now + held.watchdog_margin_s / 2, held.deadline - held.rest_s / 8),
-                now + held.rest_s / 2,
+                min(now + held.watchdog_margin_s / 2, held.deadline - held.stop_margin_s / 8),
+                now + held.stop_margin_s / 2,
             )
             for held in self._held.values()
             if held.deadline > now and held.is_active
@@ -343,7 +353,7 @@ class LeaseTable:
         held = self._held.get(lease.job_id)
         return held.ended_at if held is not None and held.lease == lease else None
 
-    def next_look(self) -> float | None:
+    def next_check(self) -> float | None:
         """Returns the earliest time at which `due`, `overdue` or `ending` may find work; None for an empty table."""
         return min(map(self._check_at, self._held.values()), default=None)
 
@@ -364,7 +374,7 @@ class LeaseTable:
     def _stop_at(self, held: HeldLease) -> float:
         if held.ends_at < inf:
             # The job was asked to stop when it was cancelled. This is the end of its grace period.
-            return held.deadline - 2 * held.rest_s
+            return held.deadline - 2 * held.stop_margin_s
         return held.deadline - (held.progress_notice_s if held.has_progress else held.stall_notice_s)
 
     def __iter__(self) -> Iterator[Lease]:

@@ -9,7 +9,7 @@ from rota.lease import Lease
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.gateway.io.retention import Retention
 from rota.runners.gateway.io.usage import UsageRecorder
-from rota.runners.records import AuditNote, End, RunnerJob
+from rota.runners.records import AuditNote, JobOutcome, RunnerJob
 from tests.conformance.test_runner_store import Fleet, fleet
 
 __all__ = ["fleet"]
@@ -27,7 +27,7 @@ async def retention(fleet: Fleet) -> AsyncIterator[Retention]:
 async def ended(fleet: Fleet, state: str = "done", **options: str) -> RunnerJob:
     job = await fleet.add(**options)
     lease = (await fleet.one(job_types=(job.job_type,))).lease
-    assert await fleet.store.end([End(lease, state)], now=fleet.now)
+    assert await fleet.store.end([JobOutcome(lease, state)], now=fleet.now)
     return job
 
 

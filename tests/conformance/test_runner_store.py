@@ -18,12 +18,12 @@ from rota.runners.records import (
     OUTPUT_BYTES_OTHER,
     POOL,
     Assigned,
-    Back,
-    End,
+    JobOutcome,
     NewRunnerJob,
-    RunnerAsk,
+    QueuedGroup,
+    Requeue,
+    RunnerClaimRequest,
     RunnerJob,
-    Waiting,
     idempotency_key,
 )
 from tests.conformance.queues import empty
@@ -59,7 +59,7 @@ class Fleet:
     async def claim(
         self, runner: str = "pool:a", org: str | None = None, *, cap: int | None = None, **options: Any
     ) -> list[Assigned]:
-        ask = RunnerAsk(
+        ask = RunnerClaimRequest(
             runner, POOL if org is None else DESKTOP, org, options.pop("job_types", ("video.compile",)),
             options.pop("digest", None), options.pop("fontset", (2025, 1)), options.pop("size", 10**12), **options,
         )  # fmt: skip
@@ -72,7 +72,7 @@ class Fleet:
 
     async def state(self, job: RunnerJob | Assigned) -> str:
         job_id = job.id if isinstance(job, RunnerJob) else job.lease.job_id
-        return (await self.store.job(job_id)).shown_state
+        return (await self.store.job(job_id)).protocol_state
 
 
 @pytest.fixture
@@ -94,13 +94,13 @@ async def test_concurrent_creates_with_one_key_give_one_job(fleet: Fleet) -> Non
     answers = await asyncio.gather(*(fleet.store.create(new) for _ in range(20)))
     assert len({job.id for job, _ in answers}) == 1
     assert [created for _, created in answers].count(True) == 1
-    assert await fleet.store.demand() == [Waiting(POOL, "acme", "video.compile", None, None, OUTPUT_BYTES_OTHER, 1)]
+    assert await fleet.store.demand() == [QueuedGroup(POOL, "acme", "video.compile", None, None, OUTPUT_BYTES_OTHER, 1)]
 
 
 async def test_same_key_with_another_spec_returns_the_first_job(fleet: Fleet) -> None:
     first = await fleet.add(key="k", spec={"a": 1})
     again, created = await fleet.store.create(NewRunnerJob("k", DESKTOP, "other", "x", "e", {"b": 2}))
-    assert not created and again == first and again.spec == {"a": 1} and again.shown_state == "Queued"
+    assert not created and again == first and again.spec == {"a": 1} and again.protocol_state == "Queued"
     with pytest.raises(JobNotFound):
         await fleet.store.job(uuid4())
 
@@ -169,14 +169,14 @@ async def test_job_goes_from_assigned_to_running_to_succeeded(fleet: Fleet) -> N
     assert await fleet.store.renew({assigned.lease: "pool:a"}, now=fleet.now) == {job.id: False}
     fleet.advance(44)
     assert await fleet.store.progress(assigned.lease, {"stage": "encode"})
-    assert await fleet.store.end([End(assigned.lease, "done", result='{"ok": true}')], now=fleet.now) == {
+    assert await fleet.store.end([JobOutcome(assigned.lease, "done", result='{"ok": true}')], now=fleet.now) == {
         job.id: "done"
     }
     ended = await fleet.store.job(job.id)
-    assert (ended.shown_state, ended.result, ended.session_id) == ("Succeeded", {"ok": True}, assigned.session_id)
+    assert (ended.protocol_state, ended.result, ended.session_id) == ("Succeeded", {"ok": True}, assigned.session_id)
     session = await fleet.store.session(assigned.session_id)
     assert session is not None and session.closed_at is not None and not session.held
-    assert await fleet.store.end([End(assigned.lease, "failed")], now=fleet.now) == {}
+    assert await fleet.store.end([JobOutcome(assigned.lease, "failed")], now=fleet.now) == {}
 
 
 async def test_locked_row_does_not_block_other_renewals(fleet: Fleet) -> None:
@@ -194,19 +194,19 @@ async def test_old_epoch_or_another_runner_cannot_change_a_job(fleet: Fleet) -> 
     job = await fleet.add()
     old = (await fleet.one()).lease
     assert await fleet.store.renew({old: "pool:b"}, now=fleet.now) == {}
-    assert await fleet.store.release([Back(old, "busy", rejected_by="pool:a")], now=fleet.now) == {job.id: "queued"}
+    assert await fleet.store.release([Requeue(old, "busy", rejected_by="pool:a")], now=fleet.now) == {job.id: "queued"}
     assert (await fleet.store.job(job.id)).tries == 0
     assert await fleet.claim("pool:a") == []  # it rejected the job a moment ago
     new = (await fleet.one("pool:b")).lease
     assert new.epoch == 2
     assert not await fleet.store.accept(old, now=fleet.now)
     assert await fleet.store.renew({old: "pool:a"}, now=fleet.now) == {}
-    assert await fleet.store.end([End(old, "done")], now=fleet.now) == {}
-    assert await fleet.store.release([Back(old, "late")], now=fleet.now) == {}
+    assert await fleet.store.end([JobOutcome(old, "done")], now=fleet.now) == {}
+    assert await fleet.store.release([Requeue(old, "late")], now=fleet.now) == {}
     assert not await fleet.store.progress(old, {})
     assert await fleet.store.resume([("pool:a", old)], instance="gateway-2", now=fleet.now) == {}
     assert await fleet.state(job) == "Assigned"
-    await fleet.store.release([Back(new, "busy", rejected_by="pool:b")], now=fleet.now)
+    await fleet.store.release([Requeue(new, "busy", rejected_by="pool:b")], now=fleet.now)
     fleet.advance(31)
     assert (await fleet.one("pool:a")).lease.epoch == 3
 
@@ -244,7 +244,11 @@ async def test_the_reaper_expires_sessions_and_requeues_one_shot_jobs(fleet: Fle
     fleet.advance(46)
     assert await fleet.store.reap(now=fleet.now) == {session.id: "expired", shot.id: "queued"}
     expired = await fleet.store.job(session.id)
-    assert (expired.shown_state, expired.failure_class, expired.failure_code) == ("Expired", "platform", "session_lost")
+    assert (expired.protocol_state, expired.failure_class, expired.failure_code) == (
+        "Expired",
+        "platform",
+        "session_lost",
+    )
     again = await fleet.one()
     assert (again.lease.job_id, again.tries) == (shot.id, 2)
     fleet.advance(46)
@@ -272,14 +276,14 @@ async def test_cancel_ends_queued_jobs_at_once_and_running_ones_after_the_grace_
     fleet.advance(2)
     # The runner did not respond within the grace period.
     assert await fleet.store.reap(now=fleet.now) == {runs.id: "cancelled"}
-    assert await fleet.store.end([End(assigned.lease, "done")], now=fleet.now) == {}
+    assert await fleet.store.end([JobOutcome(assigned.lease, "done")], now=fleet.now) == {}
 
 
 async def test_a_job_that_is_given_back_after_a_cancel_ends(fleet: Fleet) -> None:
     job = await fleet.add()
     assigned = await fleet.one()
     await fleet.store.cancel([job.id], now=fleet.now)
-    assert await fleet.store.release([Back(assigned.lease, "busy")], now=fleet.now) == {job.id: "cancelled"}
+    assert await fleet.store.release([Requeue(assigned.lease, "busy")], now=fleet.now) == {job.id: "cancelled"}
 
 
 async def test_jobs_of_an_execution_end_with_it(fleet: Fleet) -> None:
@@ -331,7 +335,7 @@ async def test_one_session_of_an_execution_is_open_at_a_time(fleet: Fleet) -> No
     assert (await fleet.store.job(first.id)).session_id == assigned[0].session_id
     assert (await fleet.store.job(second.id)).session_id is None
     assert await fleet.store.session(assigned[1].session_id) is None
-    await fleet.store.end([End(one.lease, "done") for one in assigned], now=fleet.now)
+    await fleet.store.end([JobOutcome(one.lease, "done") for one in assigned], now=fleet.now)
     third = await fleet.add(execution="e")
     assert (await fleet.one()).session_id != third.id
 
@@ -391,8 +395,8 @@ async def test_depth_and_demand(fleet: Fleet) -> None:
         (POOL, "queued"): 2, (POOL, "leased"): 1, (DESKTOP, "queued"): 1,
     }  # fmt: skip
     assert await fleet.store.demand() == [
-        Waiting(POOL, "acme", "video.compile", None, None, OUTPUT_BYTES_OTHER, 2),
-        Waiting(DESKTOP, "b", "video.compile", None, None, OUTPUT_BYTES_OTHER, 1),
+        QueuedGroup(POOL, "acme", "video.compile", None, None, OUTPUT_BYTES_OTHER, 2),
+        QueuedGroup(DESKTOP, "b", "video.compile", None, None, OUTPUT_BYTES_OTHER, 1),
     ]
 
 
@@ -400,8 +404,8 @@ async def test_session_has_the_current_address_of_its_gateway(fleet: Fleet) -> N
     await fleet.add()
     assigned = await fleet.one()
     before = await fleet.store.session(assigned.session_id)
-    await fleet.store.see_gateway("gateway-1", "http://10.0.0.1:8760", now=fleet.now)
-    await fleet.store.see_gateway("gateway-1", "http://10.0.0.2:8760", now=fleet.now)
+    await fleet.store.register_gateway("gateway-1", "http://10.0.0.1:8760", now=fleet.now)
+    await fleet.store.register_gateway("gateway-1", "http://10.0.0.2:8760", now=fleet.now)
     after = await fleet.store.session(assigned.session_id)
     assert before is not None and after is not None
     assert (before.address, after.address) == (None, "http://10.0.0.2:8760")

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from rota.runners.gateway.io.usage import UsageRecorder
-from rota.runners.records import DESKTOP, End
+from rota.runners.records import DESKTOP, JobOutcome
 from tests.conformance.test_runner_store import Fleet, fleet
 
 __all__ = ["fleet"]
@@ -20,7 +20,7 @@ async def ran(fleet: Fleet, state: str, *, spec: dict[str, Any] = FILM, desktop:
     job = await fleet.add(spec=spec, **({"target": DESKTOP} if desktop else {}))
     held = await fleet.one("device:1" if desktop else "pool:a", org)
     assert await fleet.store.accept(held.lease, now=fleet.now)
-    await fleet.store.end([End(held.lease, state, **how)], now=fleet.now)
+    await fleet.store.end([JobOutcome(held.lease, state, **how)], now=fleet.now)
     return job.id
 
 

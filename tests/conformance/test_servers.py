@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from rota.ids import Holder
-from rota.interfaces.commands import ExecCapacity, KindShare, Place, QueuedCall
+from rota.interfaces.commands import ExecCapacity, KindShare, QueuedCall, QueuePosition
 from rota.queue.capacity_report import ServerFacts
 from rota.queue.periodic import Declared, PutPass
 from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
@@ -63,7 +63,7 @@ FACTS = ServerFacts(
     exec=ExecCapacity(
         2, {"film": KindShare(("cut", "mix"), ("cut", "mix", "probe"), 5)},
         (
-            QueuedCall("0197c0de-0000-7000-8000-000000000001", "cut", 7, 1.5, Place(3, 2, 1.0, None, 1)),
+            QueuedCall("0197c0de-0000-7000-8000-000000000001", "cut", 7, 1.5, QueuePosition(3, 2, 1.0, None, 1)),
             QueuedCall("0197c0de-0000-7000-8000-000000000002", "cut", 0, 2.5, None, True),
         ), (("cut", 0, 12), ("cut", 7, 1)),
     ),

@@ -19,7 +19,7 @@ import pytest
 from websockets.asyncio.client import ClientConnection, connect
 
 from rota.interfaces.commands import Call
-from rota.io.run_command import run_whole
+from rota.io.run_command import run_buffered
 from rota.slots.client.address import Address
 from rota.slots.client.io.client import ClientOptions, SlotClient
 from rota.slots.messages import Done, Job, Offer, Want, Work, encode, from_server
@@ -118,7 +118,7 @@ async def test_commands_and_pipes_leave_nothing_behind(tmp_path: Path, stack: Ex
 
     async def run(count: int) -> None:
         for _ in range(count):
-            assert (await run_whole(client, Call("cat", stdin=b"x" * 5000))).output == b"x" * 5000
+            assert (await run_buffered(client, Call("cat", stdin=b"x" * 5000))).output == b"x" * 5000
 
     def descendants() -> int:
         return len(psutil.Process(server.program.pid).children(recursive=True))

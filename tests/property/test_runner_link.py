@@ -98,10 +98,10 @@ class RunnerEnd:
                 assert self.op is None, "one op at a time"
                 world.runs[job_id, epoch, op_id] = len(world.runs) + 1
                 self.op = Lease(job_id, epoch), op_id
-            case agent_events.KeepAnswer(job_id, epoch, op_id, answer):
+            case agent_events.CacheResult(job_id, epoch, op_id, answer):
                 self.kept[job_id, epoch, op_id] = answer
-            case agent_events.Recall(job_id, epoch, op_id):
-                self.handle(agent_events.Recalled(job_id, epoch, op_id, self.kept.get((job_id, epoch, op_id))))
+            case agent_events.LoadResult(job_id, epoch, op_id):
+                self.handle(agent_events.ResultLoaded(job_id, epoch, op_id, self.kept.get((job_id, epoch, op_id))))
             case agent_events.EndSession(job_id, epoch, _, reason):
                 lease = Lease(job_id, epoch)
                 self.open.remove(lease)
@@ -110,7 +110,7 @@ class RunnerEnd:
                 if self.op is not None and self.op[0] == lease:
                     self.op = None
                 self.handle(agent_events.SessionEnded(job_id, epoch))
-            case agent_events.Notify() | agent_events.ForgetAnswer():
+            case agent_events.Notify() | agent_events.EvictResult():
                 pass
             case _:
                 raise AssertionError(f"unexpected command {command}")

@@ -10,13 +10,13 @@ from hypothesis import strategies as st
 
 from rota.errors import ProtocolError
 from rota.runners import handshake
-from rota.runners.agent.op_cache import ANSWERS_KEPT, OpLog, Repeat
+from rota.runners.agent.op_cache import RESULTS_CACHED, OpLog, Repeat
 from rota.runners.frames import Frame, encode, from_gateway, from_runner
 from rota.runners.gateway.core.admission import Rules
 from rota.runners.gateway.core.events import Garbled, Opened, Received, Tick, Verified
 from rota.runners.gateway.core.machine import Gateway
 from rota.runners.gateway.core.timers import Timers
-from rota.runners.matching import Queued, RunnerKind, Target, choose, is_eligible, lacks
+from rota.runners.matching import Queued, RunnerKind, Target, choose, is_eligible, unmet_requirement
 from rota.runners.token import TokenKeys
 from tests.protocol.test_runners_messages import FIXTURES, of_gateway, read
 from tests.simulation.runner_store import capabilities_of, identity_of, needs_of
@@ -66,7 +66,7 @@ def test_the_op_log_matches_a_model(steps: list[int]) -> None:
         if number < 0:
             if running is not None:
                 kept[running] = None
-                aged = [kept.popitem(last=False)[0]] if len(kept) > ANSWERS_KEPT else []
+                aged = [kept.popitem(last=False)[0]] if len(kept) > RESULTS_CACHED else []
                 assert log.ended(running) == aged
                 running = None
             continue
@@ -130,7 +130,7 @@ def test_chosen_jobs_suit_the_runner_and_respect_order_and_caps(
     fits = [
         job for job in queued
         if is_eligible(job.needs, kind=identity.kind, org_id=org_id)
-        and lacks(job.needs, capabilities) is None
+        and unmet_requirement(job.needs, capabilities) is None
         and job.job_id != "j0"
     ]  # fmt: skip
     assert set(chosen) <= set(fits)

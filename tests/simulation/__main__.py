@@ -9,7 +9,7 @@ import secrets
 import sys
 from typing import Final
 
-from tests.simulation.checks import Broken
+from tests.simulation.checks import InvariantViolation
 from tests.simulation.plays import FLEETS, FLOW, RUNNERS, SERVERS
 
 PLAYS: Final = {play.word: play for play in (SERVERS, FLOW, FLEETS, RUNNERS)}
@@ -28,7 +28,7 @@ def main() -> int:
     for seed in range(first, first + count):
         try:
             summary = play.run(seed)
-        except Broken as error:
+        except InvariantViolation as error:
             print(play.failure_message(seed, error), file=sys.stderr)
             return 1
         if count == 1:

@@ -27,7 +27,7 @@ SLACK_S = 60.0
 """The time allowed between a job's last progress and the last renewal for it, for delayed and duplicated calls."""
 
 
-class Broken(AssertionError):
+class InvariantViolation(AssertionError):
     """An invariant did not hold."""
 
 
@@ -57,9 +57,9 @@ class Checks:
             self._progress_at[lease] = self.world.now_s
         row = self.world.row(lease.job_id)
         if row is None:
-            raise Broken(f"durability: {lease} is running, but its job does not exist")
+            raise InvariantViolation(f"durability: {lease} is running, but its job does not exist")
         if row.lease_epoch > lease.epoch:
-            raise Broken(
+            raise InvariantViolation(
                 f"exclusivity: {lease} acts at {self.world.now_s:.3f}, and epoch {row.lease_epoch} was claimed since"
             )
 
@@ -88,19 +88,19 @@ class Checks:
         try:
             self.world.database.check_invariants()
         except AssertionError as error:
-            raise Broken(f"store: {error}") from error
+            raise InvariantViolation(f"store: {error}") from error
         self._known.update(after)
         lost = self._known.difference(after)
         if lost:
-            raise Broken(f"durability: {name} lost {sorted(lost)}")
+            raise InvariantViolation(f"durability: {name} lost {sorted(lost)}")
         unchanged = set(map(id, before.values()))
         changed = [row.id for row in after.values() if id(row) not in unchanged and row.id in before]
         for job_id in changed:
             old, new = before[job_id], after[job_id]
             if new.state is not old.state and new.state not in NEXT_STATES[old.state]:
-                raise Broken(f"durability: {name} moved {job_id} from {old.state} to {new.state}")
+                raise InvariantViolation(f"durability: {name} moved {job_id} from {old.state} to {new.state}")
             if old.state in ENDED and name != "retry":
-                raise Broken(f"durability: {name} changed {job_id}, which had ended")
+                raise InvariantViolation(f"durability: {name} changed {job_id}, which had ended")
         self._keys(after)
         return changed
 
@@ -109,7 +109,7 @@ class Checks:
         for job_id in changed:
             row = before[job_id]
             if row.state is not State.LEASED or Lease(job_id, row.lease_epoch) not in leases:
-                raise Broken(f"fencing: {name} changed {job_id} under a lease that is over")
+                raise InvariantViolation(f"fencing: {name} changed {job_id} under a lease that is over")
 
     def _follows_progress(self, renewals: Any, kept: Any, before: Rows) -> None:
         for renewal in renewals:
@@ -117,24 +117,24 @@ class Checks:
                 continue
             row = before[renewal.lease.job_id]
             if row.lease_until is None or row.lease_until <= self.world.clock():
-                raise Broken(f"exclusivity: a lease that had run out was extended: {renewal.lease}")
+                raise InvariantViolation(f"exclusivity: a lease that had run out was extended: {renewal.lease}")
             progress_at = self._progress_at.get(renewal.lease)
             if progress_at is None or self.world.now_s - progress_at > self.program.kinds[row.kind].lease_s + SLACK_S:
-                raise Broken(f"progress: {renewal.lease} was extended, and last moved at {progress_at}")
+                raise InvariantViolation(f"progress: {renewal.lease} was extended, and last moved at {progress_at}")
 
     def _claims(self, claimed: Any, before: Rows, after: Rows) -> None:
         for job in claimed:
             row = before[job.id]
             if row.state is not State.QUEUED:
-                raise Broken(f"exclusivity: {job.id} was claimed while it was {row.state}")
+                raise InvariantViolation(f"exclusivity: {job.id} was claimed while it was {row.state}")
             if row.run_after > self.world.clock():
-                raise Broken(f"timing: {job.id} was claimed before its time")
+                raise InvariantViolation(f"timing: {job.id} was claimed before its time")
             if job.lease.epoch != row.lease_epoch + 1:
-                raise Broken(f"fencing: {job.id} was claimed without a new epoch")
+                raise InvariantViolation(f"fencing: {job.id} was claimed without a new epoch")
             if job.tries != row.tries + 1 or after[job.id].tries != job.tries:
-                raise Broken(f"durability: the claim of {job.id} counted no try")
+                raise InvariantViolation(f"durability: the claim of {job.id} counted no try")
             if job.tries > job.max_tries:
-                raise Broken(f"durability: {job.id} begins try {job.tries} of {job.max_tries}")
+                raise InvariantViolation(f"durability: {job.id} begins try {job.tries} of {job.max_tries}")
 
     def _sweeps(self, swept: Any, before: Rows) -> None:
         for one in swept:
@@ -144,7 +144,7 @@ class Checks:
                 seconds=30
             )
             if not expired and not past_grace:
-                raise Broken(f"exclusivity: the lease of {one.lease} was ended before its time")
+                raise InvariantViolation(f"exclusivity: the lease of {one.lease} was ended before its time")
 
     def _keys(self, rows: Rows) -> None:
         seen: set[tuple[str, Scope]] = set()
@@ -154,7 +154,7 @@ class Checks:
             if row.dedupe_scope is Scope.QUEUED and row.state is not State.QUEUED:
                 continue
             if row.dedupe_scope is not Scope.FOREVER and (row.dedupe_key, row.dedupe_scope) in seen:
-                raise Broken(f"uniqueness: two jobs share the key {row.dedupe_key!r}")
+                raise InvariantViolation(f"uniqueness: two jobs share the key {row.dedupe_key!r}")
             seen.add((row.dedupe_key, row.dedupe_scope))
 
     # At the end of a history
@@ -173,4 +173,4 @@ class Checks:
         left = list(self.open_jobs())
         if left:
             rows = [self.world.rows()[job_id] for job_id in left[:3]]
-            raise Broken(f"durability: {len(left)} jobs never ended, among them {rows}")
+            raise InvariantViolation(f"durability: {len(left)} jobs never ended, among them {rows}")

@@ -16,7 +16,7 @@ from rota.slots.client import demand, pool
 from rota.slots.client.demand import Demand
 from rota.slots.client.pool import Pool
 from rota.slots.messages import Done, Error, Hello, Job, Offer, Query, Receipt, Want, Work
-from rota.slots.runtimes import Load
+from rota.slots.runtimes import RunTimes
 from rota.slots.server.broker import Broker
 from rota.slots.server.events import (
     Begin,
@@ -138,7 +138,7 @@ class Server:
 
     def __init__(self, fleet: "Fleet", name: str, rules: Rules) -> None:
         self.fleet, self.name = fleet, name
-        self.broker = Broker(rules, Load(learns=fleet.learns))
+        self.broker = Broker(rules, RunTimes(learns=fleet.learns))
         self.links: dict[int, Link] = {}
         self.alive: dict[str, int] = {}  # The commands with live processes, and the number of their start.
         self.killed: set[str] = set()

@@ -13,7 +13,7 @@ from rota.ids import BatchId, JobId
 from rota.queue.job import ENDED, Outcome, State
 from rota.queue.pause import PauseScope
 from rota.queue.periodic import Every, parse
-from tests.simulation.checks import Broken
+from tests.simulation.checks import InvariantViolation
 from tests.simulation.scripts import Program
 from tests.simulation.world import Rows, World
 
@@ -47,7 +47,7 @@ class FlowChecks:
         for job_id, row in before.items():
             cancelling = row.cancel_asked_at is not None and row.state is State.LEASED
             if cancelling and after[job_id].state is State.QUEUED and name != "retry":
-                raise Broken(f"flow: {name} requeued {job_id}, which had been cancelled")
+                raise InvariantViolation(f"flow: {name} requeued {job_id}, which had been cancelled")
         self._passes(set() if name == "run_pass" else new, after)
 
     # Limits and pauses
@@ -58,7 +58,7 @@ class FlowChecks:
             fleet = kind.limits.fleet
             live = [row for row in rows.values() if row.kind == name and row.lease_until and row.lease_until > now]
             if fleet is not None and len(live) > fleet:
-                raise Broken(f"limits: {len(live)} jobs of {name} run at once, but the limit is {fleet}")
+                raise InvariantViolation(f"limits: {len(live)} jobs of {name} run at once, but the limit is {fleet}")
 
     def _pauses(self, claimed: Any) -> None:
         now = self.world.clock()
@@ -69,7 +69,7 @@ class FlowChecks:
         }
         for job in claimed:
             if job.tenant in paused:
-                raise Broken(f"pauses: {job.id} was claimed while {job.tenant} was paused")
+                raise InvariantViolation(f"pauses: {job.id} was claimed while {job.tenant} was paused")
 
     # Parents and children
 
@@ -83,7 +83,7 @@ class FlowChecks:
         for job_id in family:
             row = rows[job_id]
             if row.state is State.QUEUED or (row.state is State.LEASED and row.cancel_asked_at is None):
-                raise Broken(f"flow: {job_id} should have been cancelled with {parent_id}")
+                raise InvariantViolation(f"flow: {job_id} should have been cancelled with {parent_id}")
 
     # Passes
 
@@ -93,13 +93,17 @@ class FlowChecks:
             assert isinstance(schedule, Every)
             anchor = self._anchors.setdefault(name, row.due_at)
             if (row.due_at - anchor) % timedelta(seconds=schedule.interval_s):
-                raise Broken(f"passes: {name} is due at {row.due_at}, which is not one of its scheduled times")
+                raise InvariantViolation(
+                    f"passes: {name} is due at {row.due_at}, which is not one of its scheduled times"
+                )
             runs = [job for job in rows.values() if job.kind == name and job.state not in ENDED]
             if len(runs) > 1:
-                raise Broken(f"passes: {name} has {len(runs)} open runs")
+                raise InvariantViolation(f"passes: {name} has {len(runs)} open runs")
             for job in runs:
                 if job.id in new and not row.extra and job.run_after != row.due_at:
-                    raise Broken(f"passes: the new run of {name} is due at {job.run_after}, and not at {row.due_at}")
+                    raise InvariantViolation(
+                        f"passes: the new run of {name} is due at {job.run_after}, and not at {row.due_at}"
+                    )
 
     def _next_runs(self, finishes: Any, written: dict[JobId, State], rows: Rows) -> None:
         for finish in finishes:
@@ -107,9 +111,11 @@ class FlowChecks:
                 continue
             runs = [job for job in rows.values() if job.kind == finish.follows and job.state not in ENDED]
             if not runs:
-                raise Broken(f"passes: a run of {finish.follows} ended, and no next one is open")
+                raise InvariantViolation(f"passes: a run of {finish.follows} ended, and no next one is open")
             if runs[0].state is State.QUEUED and runs[0].run_after <= self.world.clock():
-                raise Broken(f"passes: the next run of {finish.follows} is due in the past: missed runs were kept")
+                raise InvariantViolation(
+                    f"passes: the next run of {finish.follows} is due in the past: missed runs were kept"
+                )
 
     # Follow-ups
 
@@ -122,7 +128,7 @@ class FlowChecks:
                 wanted[row.id] = len(finish.follow_ups)
         added = Counter(after[job_id].parent_id for job_id in new if after[job_id].parent_id is not None)
         if +Counter(wanted) != added:
-            raise Broken(f"flow: expected the follow-ups {wanted}, but {dict(added)} were added")
+            raise InvariantViolation(f"flow: expected the follow-ups {wanted}, but {dict(added)} were added")
 
     def ended(self) -> None:
         """Checks that each batch has exactly one follow-up, and each pass exactly one open run."""
@@ -133,11 +139,13 @@ class FlowChecks:
                 row.id for row in rows.values() if row.kind == "after" and str(batch_id) in (row.payload or "")
             ]
             if status.ended_at is None or following != [status.then_id]:
-                raise Broken(f"batches: {batch_id} has ended at {status.ended_at}, and is followed by {following}")
+                raise InvariantViolation(
+                    f"batches: {batch_id} has ended at {status.ended_at}, and is followed by {following}"
+                )
             counts = json.loads(rows[following[0]].payload or "")["batch"]
             if counts["jobs"] != counts["done"] + counts["failed"] + counts["cancelled"]:
-                raise Broken(f"batches: {batch_id} was closed with {counts}")
+                raise InvariantViolation(f"batches: {batch_id} was closed with {counts}")
         for name in self.program.passes:
             runs = [row for row in rows.values() if row.kind == name and row.state not in ENDED]
             if len(runs) != 1:
-                raise Broken(f"passes: {name} has {len(runs)} open runs in the end")
+                raise InvariantViolation(f"passes: {name} has {len(runs)} open runs in the end")

@@ -11,7 +11,7 @@ from typing import Any, Final
 import pytest
 
 from tests.simulation import fleet_checks, flow, history, runner_checks
-from tests.simulation.checks import Broken
+from tests.simulation.checks import InvariantViolation
 from tests.simulation.mutations import Mutation
 
 
@@ -29,7 +29,7 @@ class Play:
     word: str = ""
     also_caught: tuple[type[Exception], ...] = (AssertionError,)
 
-    def failure_message(self, seed: int, error: Broken) -> str:
+    def failure_message(self, seed: int, error: InvariantViolation) -> str:
         """Returns a message that names the failed seed and the command that replays it."""
         return f"seed {seed}: {error}\nReplay it with ./dev sim {f'{self.word} {seed}'.strip()}"
 
@@ -38,18 +38,18 @@ class Play:
         for seed in seeds:
             try:
                 self.run(seed)
-            except Broken as error:
+            except InvariantViolation as error:
                 pytest.fail(self.failure_message(seed, error), pytrace=False)
 
-    def holds_afresh(self, count: int) -> None:
+    def holds_for_random_seeds(self, count: int) -> None:
         """Like `holds`, for `count` random seeds."""
         first = secrets.randbelow(10**12)
         self.holds(range(first, first + count))
 
-    def shows_broken(self, mutation: Mutation, monkeypatch: pytest.MonkeyPatch, *, within: int) -> None:
+    def catches_mutation(self, mutation: Mutation, monkeypatch: pytest.MonkeyPatch, *, within: int) -> None:
         """Applies the mutation, and fails unless one of the first `within` histories catches it."""
         mutation.patch(monkeypatch)
-        with pytest.raises((Broken, *self.also_caught)):
+        with pytest.raises((InvariantViolation, *self.also_caught)):
             for seed in range(within):
                 self.run(seed)
 

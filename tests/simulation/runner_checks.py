@@ -15,8 +15,8 @@ from rota.runners.gateway.core import events as gateway_events
 from rota.runners.gateway.core.state import State
 from rota.runners.matching import RunnerKind, Target
 from tests.simulation import runner_fabric as fabrics
-from tests.simulation.checks import Broken
-from tests.simulation.fleet_checks import Told
+from tests.simulation.checks import InvariantViolation
+from tests.simulation.fleet_checks import HistoryStats
 from tests.simulation.runner_store import Row
 
 ANSWER_S_MAX: Final = 120.0
@@ -46,50 +46,52 @@ class Checks:
         at = self.fabric.time.now
         due = core.next_at()
         if isinstance(event, gateway_events.Tick) and due is not None and due <= at:
-            raise Broken(f"{host.name} is due at {due} at {at}, right after its tick")
-        for link in core.registry.links.values():
+            raise InvariantViolation(f"{host.name} is due at {due} at {at}, right after its tick")
+        for link in core.registry.connections.values():
             if (
                 sum(live.state is not State.CANCELLING for live in link.jobs.values()) > link.slots
                 if link.hello
                 else False
             ):
-                raise Broken(f"{host.name} gave {len(link.jobs)} jobs to a runner with {link.slots} slots")
+                raise InvariantViolation(f"{host.name} gave {len(link.jobs)} jobs to a runner with {link.slots} slots")
         welcomed = [
             link.identity.runner_id
-            for link in core.registry.links.values()
+            for link in core.registry.connections.values()
             if link.phase.value == "open" and link.identity
         ]
-        barred = host.barred & {link.identity.org_id for link in core.registry.links.values()
+        barred = host.barred & {link.identity.org_id for link in core.registry.connections.values()
                                 if link.phase.value == "open" and link.identity}  # fmt: skip
         if barred:
-            raise Broken(f"4403: {host.name} serves devices of {barred}, which are disabled")
+            raise InvariantViolation(f"4403: {host.name} serves devices of {barred}, which are disabled")
         if len(welcomed) != len(set(welcomed)):
-            raise Broken(f"{host.name} serves one runner on two connections: {welcomed}")
+            raise InvariantViolation(f"{host.name} serves one runner on two connections: {welcomed}")
         for live in core.jobs.values():
             if live.conn is not None and live.conn.jobs.get(live.job.lease.job_id) is not live:
-                raise Broken(f"{host.name}: job and link do not agree about {live.job.lease}")
+                raise InvariantViolation(f"{host.name}: job and link do not agree about {live.job.lease}")
         waiters = {ask for live in core.jobs.values() if live.gate.op for ask in live.gate.op.waiters}
         if waiters != set(core._ops._requests):
-            raise Broken(
+            raise InvariantViolation(
                 f"{host.name} lost track of its waiters: {waiters} and {set(core._ops._requests)} after {event}"
             )
         for command in commands:
             if isinstance(command, gateway_events.Send):
                 self._sent(host, command)
             elif isinstance(command, gateway_events.Claim) and command.slots > command.capabilities.slots:
-                raise Broken(f"{host.name} claims {command.slots} jobs for {command.capabilities.slots} slots")
+                raise InvariantViolation(
+                    f"{host.name} claims {command.slots} jobs for {command.capabilities.slots} slots"
+                )
 
     def _sent(self, host: "fabrics.GatewayHost", command: gateway_events.Send) -> None:
         if isinstance(command.frame.message, messages.Assign):
             self.assigned += 1
-            link = host.core.registry.links[command.connection]
+            link = host.core.registry.connections[command.connection]
             assign = command.frame.message
             kind = link.identity.kind if link.identity else ""
             row = self.fabric.store.rows[command.frame.job_id or ""]
             if (kind == RunnerKind.CLOUD_POOL) != (row.needs.target == Target.CLOUD_POOL):
-                raise Broken(f"a job for {row.needs.target} went to a {kind}")
+                raise InvariantViolation(f"a job for {row.needs.target} went to a {kind}")
             if kind == RunnerKind.DESKTOP and link.identity and link.identity.org_id != assign.org_id:
-                raise Broken(f"a job of {assign.org_id} went to a device of {link.identity.org_id}")
+                raise InvariantViolation(f"a job of {assign.org_id} went to a device of {link.identity.org_id}")
 
     # Runner invariants
 
@@ -98,25 +100,27 @@ class Checks:
         now = self.fabric.time.now
         due = core.next_at()
         if isinstance(event, agent_events.Tick) and due is not None and due <= now:
-            raise Broken(f"{runner.name} is due at {due} at {now}, right after its tick")
+            raise InvariantViolation(f"{runner.name} is due at {due} at {now}, right after its tick")
         if core.phase not in (Phase.OVER, Phase.DIALLING) and due is None:
-            raise Broken(f"{runner.name} waits for nothing in {core.phase} after {event}")
+            raise InvariantViolation(f"{runner.name} waits for nothing in {core.phase} after {event}")
         self.leases(runner)
 
     def opens(self, runner: "fabrics.Runner", job_id: str, assign: messages.Assign) -> None:
         if len(runner.sessions) >= runner.capabilities.slots + sum(
             held.state.value == "ending" for held in runner.core.held.values()
         ):
-            raise Broken(f"{runner.name} opens a session over its {runner.capabilities.slots} slots")
+            raise InvariantViolation(f"{runner.name} opens a session over its {runner.capabilities.slots} slots")
         if any(job == job_id for job, _ in runner.sessions):
-            raise Broken(f"{runner.name} opens a second session of {job_id}")
+            raise InvariantViolation(f"{runner.name} opens a second session of {job_id}")
 
     def runs(self, runner: "fabrics.Runner", job_id: str, epoch: int, op_id: str) -> None:
         if runner.sessions.get((job_id, epoch), "nothing") is not None:
-            raise Broken(f"{runner.name} begins {op_id} beside {runner.sessions.get((job_id, epoch), 'no session')}")
+            raise InvariantViolation(
+                f"{runner.name} begins {op_id} beside {runner.sessions.get((job_id, epoch), 'no session')}"
+            )
         self.ran[runner.name, job_id, epoch, op_id] += 1
         if self.ran[runner.name, job_id, epoch, op_id] > 1:
-            raise Broken(f"{op_id} runs twice in one session")
+            raise InvariantViolation(f"{op_id} runs twice in one session")
 
     def leases(self, runner: "fabrics.Runner") -> None:
         """Checks that every session has a valid lease or is being stopped, and stops soon after its job ends."""
@@ -129,22 +133,30 @@ class Checks:
             if row.leased and row.epoch == epoch:
                 self._over_since.pop(key, None)
                 if now > row.lease_until + EPSILON_S and not self._is_stopping(runner, job_id):
-                    raise Broken(f"{runner.name} runs {job_id} {now - row.lease_until:.1f} s after its lease")
+                    raise InvariantViolation(
+                        f"{runner.name} runs {job_id} {now - row.lease_until:.1f} s after its lease"
+                    )
             else:
                 since = self._over_since.setdefault(key, now)
                 if row.lease_until + EPSILON_S < now and row.epoch == epoch and not self._is_stopping(runner, job_id):
-                    raise Broken(f"{runner.name} still runs {job_id}, whose lease ended at {row.lease_until}")
+                    raise InvariantViolation(
+                        f"{runner.name} still runs {job_id}, whose lease ended at {row.lease_until}"
+                    )
                 if now > since + RUNS_ON_S_MAX and not self._is_stopping(runner, job_id):
-                    raise Broken(f"{runner.name} runs {job_id} under epoch {epoch}, which is over since {since}")
+                    raise InvariantViolation(
+                        f"{runner.name} runs {job_id} under epoch {epoch}, which is over since {since}"
+                    )
 
     @staticmethod
     def _check_cancel(runner: "fabrics.Runner", row: Row) -> None:
         """Checks that a connected runner stops a cancelled job within the grace period."""
-        for link in runner.links.values():
+        for link in runner.connections.values():
             since = max(link.made_at, runner.awake_since, link.gateway.made_at) + CANCELLED_S_MAX / 2
             connected = link.up and link.gateway.up and not (link.closed_here or link.closed_there)
             if connected and since < (row.cancel_at or 0) and runner.core.phase is Phase.OPEN:
-                raise Broken(f"{runner.name} still runs {row.job_id}, which was cancelled at {row.cancel_at}")
+                raise InvariantViolation(
+                    f"{runner.name} still runs {row.job_id}, which was cancelled at {row.cancel_at}"
+                )
 
     @staticmethod
     def _is_stopping(runner: "fabrics.Runner", job_id: str) -> bool:
@@ -162,14 +174,14 @@ class Checks:
         self, engine: "fabrics.Engine", op_id: str, op: str, session_id: str, answer: gateway_events.AnswerOp
     ) -> None:
         if answer.op_id != op_id:
-            raise Broken(f"{op_id} was answered as {answer.op_id}")
+            raise InvariantViolation(f"{op_id} was answered as {answer.op_id}")
         took_s = self.fabric.time.now - engine.asked_at[op_id]
         if took_s > ANSWER_S_MAX:
-            raise Broken(f"{op_id} was answered after {took_s:.0f} s")
+            raise InvariantViolation(f"{op_id} was answered after {took_s:.0f} s")
         if op == "stat" and answer.result is not None:
             epoch = int(session_id[-4:], 16)
             if answer.result["op"] != op_id or answer.result["epoch"] != epoch:
-                raise Broken(f"{op_id} of epoch {epoch} was answered with {answer.result}")
+                raise InvariantViolation(f"{op_id} of epoch {epoch} was answered with {answer.result}")
 
     # Final checks
 
@@ -183,39 +195,41 @@ class Checks:
         waits = [engine.name for engine in fabric.engines if not engine.done]
         if waits:
             rows = [engine.row for engine in fabric.engines if not engine.done]
-            raise Broken(f"not done after {fabric.time.now:.0f} s: {waits}: {rows}")
+            raise InvariantViolation(f"not done after {fabric.time.now:.0f} s: {waits}: {rows}")
         for row in fabric.store.rows.values():
             if row.leased or row.state == "queued":
-                raise Broken(f"{row} is not over")
+                raise InvariantViolation(f"{row} is not over")
             if row.tries > row.epoch - row.releases or row.tries < 0:
-                raise Broken(f"{row} counts {row.tries} tries of {row.epoch} claims with {row.releases} releases")
+                raise InvariantViolation(
+                    f"{row} counts {row.tries} tries of {row.epoch} claims with {row.releases} releases"
+                )
         for engine in fabric.engines:
             if fabric.gentle and engine.lost:
-                raise Broken(f"{engine.name} lost {engine.lost} sessions, and only links broke")
+                raise InvariantViolation(f"{engine.name} lost {engine.lost} sessions, and only links broke")
 
     def _all_at_rest(self) -> None:
         fabric = self.fabric
         for runner in fabric.runners.values():
             if runner.sessions or runner.core.held:
-                raise Broken(f"{runner.name} still holds {runner.sessions} {runner.core.held}")
+                raise InvariantViolation(f"{runner.name} still holds {runner.sessions} {runner.core.held}")
             if runner.up and runner.core.phase is not Phase.OPEN:
-                raise Broken(f"{runner.name} is {runner.core.phase}, with nothing in its way")
-            if runner.up and not any(link.up and not link.closed_there for link in runner.links.values()):
-                raise Broken(f"{runner.name} has not noticed that its link is dead")
+                raise InvariantViolation(f"{runner.name} is {runner.core.phase}, with nothing in its way")
+            if runner.up and not any(link.up and not link.closed_there for link in runner.connections.values()):
+                raise InvariantViolation(f"{runner.name} has not noticed that its link is dead")
         for gateway in fabric.gateways:
-            dead = [link.remote for link in gateway.links.values() if not link.up or link.closed_here]
+            dead = [link.remote for link in gateway.connections.values() if not link.up or link.closed_here]
             if dead:
-                raise Broken(f"{gateway.name} has not noticed that {dead} are dead")
+                raise InvariantViolation(f"{gateway.name} has not noticed that {dead} are dead")
             if gateway.core.jobs or gateway.core._jobs._sessions or gateway.waiters:
-                raise Broken(f"{gateway.name} still has {gateway.core.jobs} and {gateway.waiters}")
+                raise InvariantViolation(f"{gateway.name} still has {gateway.core.jobs} and {gateway.waiters}")
 
 
-def run(seed: int) -> Told:
-    """Runs the simulation for one seed. Raises `Broken` if an invariant is violated."""
+def run(seed: int) -> HistoryStats:
+    """Runs the simulation for one seed. Raises `InvariantViolation` if an invariant is violated."""
     checks = Checks()
     fabric = fabrics.Fabric(seed, checks)
     fabric.time.run(fabrics.FAULTS_UNTIL_S)
     fabric.time.run(fabrics.LIMIT_S, done=lambda: all(engine.done for engine in fabric.engines))
     fabric.time.run(fabric.time.now + SETTLE_S)
     checks.settle()
-    return Told(len(fabric.store.rows), checks.assigned, 0, fabric.faults, fabric.frames, fabric.time.now)
+    return HistoryStats(len(fabric.store.rows), checks.assigned, 0, fabric.faults, fabric.frames, fabric.time.now)

@@ -139,7 +139,7 @@ class GatewayHost(Host):
         super().__init__(fabric)
         self.name = name
         self.core = Gateway(Rules(name), KEYS, Random(fabric.random.random()))
-        self.links: dict[int, Link] = {}
+        self.connections: dict[int, Link] = {}
         self.waiters: dict[int, Callable[[Any], None]] = {}
         self.barred: set[str] = set()
         """The organisations that this replica knows to be disabled."""
@@ -156,7 +156,7 @@ class GatewayHost(Host):
     def accept(self, link: Link) -> None:
         self._numbers += 1
         link.remote = self._numbers
-        self.links[link.remote] = link
+        self.connections[link.remote] = link
         self.post(gateway_events.Opened(link.remote, "gateway.invalid"))
 
     def receive(self, link: Link, frame: Frame) -> None:
@@ -164,7 +164,7 @@ class GatewayHost(Host):
             self.post(gateway_events.Received(link.remote, frame))
 
     def lost(self, link: Link) -> None:
-        if self.links.pop(link.remote, None) is not None:
+        if self.connections.pop(link.remote, None) is not None:
             self.post(gateway_events.Lost(link.remote))
 
     def ask(self, event_of: Callable[[int], gateway_events.OpRequested], answered: Callable[[Any], None]) -> int:
@@ -188,11 +188,11 @@ class GatewayHost(Host):
         store, time = self.fabric.store, self.fabric.time
         match command:
             case gateway_events.Send(connection, frame):
-                link = self.links.get(connection)
+                link = self.connections.get(connection)
                 if link is not None:
                     link.to_runner(frame)
             case gateway_events.Close(connection, code, reason):
-                link = self.links.get(connection)
+                link = self.connections.get(connection)
                 if link is not None:
                     link.close_from_gateway(code, reason)
             case gateway_events.Authenticate(connection, hello):
@@ -265,7 +265,7 @@ class GatewayHost(Host):
 
     def crash(self) -> None:
         self.up = False
-        for link in list(self.links.values()):
+        for link in list(self.connections.values()):
             link.closed_there = True
             link.cut()
         for answered in list(self.waiters.values()):
@@ -289,7 +289,7 @@ class Runner(Host):
         self.starts += 1
         self.up, self.asleep = True, False
         self.core = Agent(self.capabilities, Random(self.fabric.random.random()))
-        self.links: dict[int, Link] = {}
+        self.connections: dict[int, Link] = {}
         self.sessions: dict[tuple[str, int], str | None] = {}  # the op that each session is running
         self.kept: dict[tuple[str, int, str], Answer] = {}
         self._waiting: list[Any] = []
@@ -341,19 +341,19 @@ class Runner(Host):
                     device_id=self.name, ts=ts, nonce=handshake.encoded(b"n" * 16), sig=handshake.encoded(b"s" * 64)
                 )
                 hello = messages.Hello(protocol_version="1.0", auth=auth, capabilities=capabilities, running=running)
-                self.links[number].to_gateway(Frame(frame_id, hello))
+                self.connections[number].to_gateway(Frame(frame_id, hello))
             case agent_events.Send(number, frame):
-                if number in self.links and not self.links[number].closed_here:
-                    self.links[number].to_gateway(frame)
+                if number in self.connections and not self.connections[number].closed_here:
+                    self.connections[number].to_gateway(frame)
             case agent_events.Disconnect(number, _, _, at_once):
-                link = self.links.pop(number, None)
+                link = self.connections.pop(number, None)
                 if link is not None:
                     link.close_from_runner(at_once=at_once)
             case agent_events.OpenSession(job_id, assign):
                 self.fabric.checks.opens(self, job_id, assign)
                 self.sessions[job_id, assign.lease_epoch] = None
                 if random.random() < 0.02:
-                    later(0.5, agent_events.SessionBroke(job_id, assign.lease_epoch, "disk_full", "no space"))
+                    later(0.5, agent_events.SessionFailed(job_id, assign.lease_epoch, "disk_full", "no space"))
             case agent_events.RunOp(job_id, epoch, _, op_id):
                 self.fabric.checks.runs(self, job_id, epoch, op_id)
                 self.sessions[job_id, epoch] = op_id
@@ -363,12 +363,12 @@ class Runner(Host):
                 if random.random() < 0.3:
                     later(took_s / 2, agent_events.OpProgressed(job_id, epoch, op_id, "ffmpeg", 50.0))
                 later(took_s, agent_events.OpEnded(job_id, epoch, op_id, answer), if_at=(job_id, epoch, op_id))
-            case agent_events.KeepAnswer(job_id, epoch, op_id, answer):
+            case agent_events.CacheResult(job_id, epoch, op_id, answer):
                 self.kept[job_id, epoch, op_id] = answer
-            case agent_events.ForgetAnswer(job_id, epoch, op_id):
+            case agent_events.EvictResult(job_id, epoch, op_id):
                 del self.kept[job_id, epoch, op_id]
-            case agent_events.Recall(job_id, epoch, op_id):
-                later(0.01, agent_events.Recalled(job_id, epoch, op_id, self.kept.get((job_id, epoch, op_id))))
+            case agent_events.LoadResult(job_id, epoch, op_id):
+                later(0.01, agent_events.ResultLoaded(job_id, epoch, op_id, self.kept.get((job_id, epoch, op_id))))
             case agent_events.EndSession(job_id, epoch, grace_s):
                 takes_s = random.uniform(0, min(grace_s, 0.9))
 
@@ -399,8 +399,8 @@ class Runner(Host):
                 ),
             )
             return
-        link = self.links[number] = Link(self.fabric, self, number, gateway)
-        self.fabric.links.append(link)
+        link = self.connections[number] = Link(self.fabric, self, number, gateway)
+        self.fabric.connections.append(link)
 
         def arrives() -> None:
             if gateway.up and link.up and not link.closed_here:
@@ -439,11 +439,11 @@ class Runner(Host):
 
     def _end(self) -> None:
         self.up = False
-        for link in self.links.values():
+        for link in self.connections.values():
             if not link.closed_here:
                 link.closed_here = True
                 link.cut()
-        self.links = {}
+        self.connections = {}
         self.sessions.clear()
         self.fabric.ended(self)
 
@@ -557,7 +557,7 @@ class Fabric:
         self.checks = checks
         checks.fabric = self
         self.frames = self.faults = 0
-        self.links: list[Link] = []
+        self.connections: list[Link] = []
         self.partitioned: set[str] = set()
         self.store_down = False
         self.gentle = random.random() < 0.3
@@ -692,7 +692,7 @@ class Fabric:
             )
         ):
             case "cut":
-                for link in runner.links.values():
+                for link in runner.connections.values():
                     link.cut()
             case "sleep" if runner.up and not runner.asleep:
                 runner.sleep(random.choice([3.0, 20.0, 43.0, 60.0, 200.0]))
@@ -705,7 +705,7 @@ class Fabric:
                 self.time.after(random.uniform(0.1, 20), lambda: self.gateways.append(self._gateway()))
             case "partition":
                 self.partitioned.add(runner.name)
-                for link in runner.links.values():
+                for link in runner.connections.values():
                     link.cut()
                 self.time.after(random.uniform(1, 90), lambda: self.partitioned.discard(runner.name))
             case "store":

@@ -179,8 +179,8 @@ class Server:
             self.world.call("sweep", takes=list(self._kinds), answer=lambda _: self._on_loop(0, self._claim))
 
     def _claim(self) -> None:
-        asks = self._slots.asks()
-        if self._claiming or not asks:
+        claim_requests = self._slots.claim_requests()
+        if self._claiming or not claim_requests:
             return
         self._claiming = True
         if self._claim_failed:
@@ -189,8 +189,10 @@ class Server:
         sent_at = self.clock()
         # As in a real worker, there is one claim at a time, and kinds with fleet-wide limits use a separate statement.
         self._limits_next = not self._limits_next
-        asks = [request for request in asks if bool(request.limits) is self._limits_next] or asks
-        part = [request for request in asks if bool(request.limits) is bool(asks[0].limits)]
+        claim_requests = [
+            request for request in claim_requests if bool(request.limits) is self._limits_next
+        ] or claim_requests
+        part = [request for request in claim_requests if bool(request.limits) is bool(claim_requests[0].limits)]
         self.world.call(
             "claim_turns" if part[0].limits else "claim", part, holder=self.holder,
             answer=lambda claimed: self._on_loop(0, lambda: self._claimed(claimed, sent_at=sent_at)),
@@ -217,7 +219,7 @@ class Server:
         if isinstance(claimed, DatabaseAway):
             self._claim_failed = True
             return
-        self._slots.took(claimed)
+        self._slots.occupy(claimed)
         for job in claimed:
             kind = self._kinds[job.kind]
             held = self._leases.grant(job.lease, lease_s=kind.lease_s, heartbeat_s=kind.heartbeat_s, sent_at=sent_at)
@@ -287,7 +289,7 @@ class Server:
         return run.loss is not None or run.cancel_asked or run.given_back or self._past_deadline(run)
 
     def _past_deadline(self, run: Run) -> bool:
-        return self.clock() >= run.held.deadline - (run.held.rest_s if run.script.style == "coroutine" else 0.0)
+        return self.clock() >= run.held.deadline - (run.held.stop_margin_s if run.script.style == "coroutine" else 0.0)
 
     def _return(self, run: Run) -> None:
         if run.over:
@@ -328,7 +330,7 @@ class Server:
             self._leases.drop(run.job.lease)
         else:
             write = transitions.with_follow_ups(write, run.script.follow_ups)
-            self._pending.append(transitions.of_pass(write, self._kinds[run.job.kind]))
+            self._pending.append(transitions.with_next_pass_run(write, self._kinds[run.job.kind]))
             self._write()
         self._claim()
 
@@ -377,7 +379,7 @@ class Server:
             if self._is_stuck(lease):
                 self._end_process(lease)
                 return
-        next_check, pace_s = self._leases.next_look(), self._leases.pace_s()
+        next_check, pace_s = self._leases.next_check(), self._leases.pace_s()
         pause_s = (
             0.25
             if next_check is None or pace_s is None
@@ -452,9 +454,7 @@ class Server:
             if run.job.lease == lease and run.cancel_asked:
                 finishes.append(Finish(run.job.lease, Outcome.CANCELLED))
             elif run.job.lease == lease:
-                finishes.append(
-                    transitions.could_not_stop(run.job, kind=self._kinds[run.job.kind], random=self._random)
-                )
+                finishes.append(transitions.fenced_try(run.job, kind=self._kinds[run.job.kind], random=self._random))
             else:
                 releases.append(transitions.give_back(run.job, wait_s=FENCE_WAIT_S))
         self.world.call("release", releases, answer=lambda _: None)

@@ -20,12 +20,12 @@ def test_invariants_hold_for_the_fixed_seeds() -> None:
 
 
 def test_invariants_hold_for_random_seeds() -> None:
-    FLEETS.holds_afresh(FRESH)
+    FLEETS.holds_for_random_seeds(FRESH)
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=name_of)
 def test_a_deliberate_bug_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
-    FLEETS.shows_broken(mutation, monkeypatch, within=CATCHES_WITHIN)
+    FLEETS.catches_mutation(mutation, monkeypatch, within=CATCHES_WITHIN)
 
 
 def test_the_same_seed_gives_the_same_history() -> None:

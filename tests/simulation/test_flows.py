@@ -23,12 +23,12 @@ def test_flow_invariants_hold_for_fixed_seeds(first: int) -> None:
 
 @pytest.mark.parametrize("number", range(FRESH // BATCH))
 def test_flow_invariants_hold_for_random_seeds(number: int) -> None:
-    FLOW.holds_afresh(BATCH)
+    FLOW.holds_for_random_seeds(BATCH)
 
 
 @pytest.mark.parametrize("mutation", FLOW_MUTATIONS, ids=name_of)
 def test_each_flow_mutation_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
-    FLOW.shows_broken(mutation, monkeypatch, within=CATCHES_WITHIN)
+    FLOW.catches_mutation(mutation, monkeypatch, within=CATCHES_WITHIN)
 
 
 def test_flow_simulation_is_deterministic() -> None:

@@ -28,12 +28,12 @@ def test_invariants_hold_for_regression_cases() -> None:
 
 @pytest.mark.parametrize("number", range(FRESH // BATCH))
 def test_invariants_hold_for_random_seeds(number: int) -> None:
-    SERVERS.holds_afresh(BATCH)
+    SERVERS.holds_for_random_seeds(BATCH)
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=name_of)
 def test_each_mutation_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
-    SERVERS.shows_broken(mutation, monkeypatch, within=CATCHES_WITHIN)
+    SERVERS.catches_mutation(mutation, monkeypatch, within=CATCHES_WITHIN)
 
 
 def test_simulation_is_deterministic() -> None:

@@ -20,12 +20,12 @@ def test_invariants_hold_for_fixed_seeds() -> None:
 
 
 def test_invariants_hold_for_random_seeds() -> None:
-    RUNNERS.holds_afresh(FRESH)
+    RUNNERS.holds_for_random_seeds(FRESH)
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=name_of)
 def test_a_deliberate_bug_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
-    RUNNERS.shows_broken(mutation, monkeypatch, within=CATCHES_WITHIN)
+    RUNNERS.catches_mutation(mutation, monkeypatch, within=CATCHES_WITHIN)
 
 
 def test_a_seed_gives_the_same_run_twice() -> None:

@@ -283,20 +283,20 @@ def test_a_lease_is_reported_as_ending_while_it_is_still_valid() -> None:
 
 def test_the_next_check_is_the_earliest_renewal_or_stop() -> None:
     table = LeaseTable()
-    assert table.next_look() is None
+    assert table.next_check() is None
     assert table.pace_s() is None
     table.grant(lease(1), lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, sent_at=0.0)
     table.grant(lease(2), lease_s=20.0, heartbeat_s=5.0, sent_at=0.0)
     assert table.pace_s() == 2.5  # A job may report progress at any time.
-    assert table.next_look() == 15.0  # Without progress, the next event is the second job's stall.
+    assert table.next_check() == 15.0  # Without progress, the next event is the second job's stall.
     table.progressed(lease(2))
-    assert table.next_look() == 5.0
+    assert table.next_check() == 5.0
     due = table.due(now=5.0)
-    assert table.next_look() == 17.5  # With a renewal in flight, the next event is giving up on it.
+    assert table.next_check() == 17.5  # With a renewal in flight, the next event is giving up on it.
     table.renewed(due, kept=[lease(2).job_id], now=6.0)
-    assert table.next_look() == 20.0
+    assert table.next_check() == 20.0
     table.drop(lease(2))
-    assert table.next_look() == LEASE_S - HEARTBEAT_S
+    assert table.next_check() == LEASE_S - HEARTBEAT_S
     assert table.pace_s() == HEARTBEAT_S / 2
 
 
@@ -337,7 +337,7 @@ def test_a_job_that_reports_progress_in_time_is_never_stopped(
     table = granted(lease_s=lease_s, heartbeat_s=heartbeat_s)
     now, coming = 0.0, [*times]
     while coming:
-        check = table.next_look()
+        check = table.next_check()
         assert check is not None
         check = max(check + late * heartbeat_s, now)
         if coming[0] <= check:
@@ -415,7 +415,7 @@ class HolderAndDatabase(RuleBasedStateMachine):
     @rule(data=st.data())
     def progress_until_the_next_check(self, data: st.DataObject) -> None:
         self.progress(data)
-        check = self.table.next_look()
+        check = self.table.next_check()
         if check is not None:
             self.now = max(self.now, check)
             self.check()
@@ -485,7 +485,7 @@ class HolderAndDatabase(RuleBasedStateMachine):
 
     @invariant()
     def the_next_check_misses_nothing(self) -> None:
-        check = self.table.next_look()
+        check = self.table.next_check()
         assert (check is None) == (len(self.table) == 0)
         if check is not None and check > self.now:
             assert self.table.overdue(now=self.now) == []
@@ -629,7 +629,7 @@ def test_the_watchdog_margin_is_part_of_a_heartbeat_and_at_most_two_seconds(
 def test_no_step_starts_once_the_lease_is_reported_as_ending() -> None:
     table = LeaseTable()
     held = table.grant(lease(), lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, sent_at=100.0)
-    last = held.deadline - held.rest_s
+    last = held.deadline - held.stop_margin_s
     assert table.ending(now=last - 0.001) == []
     assert table.ending(now=last) == [lease()]
 

@@ -13,7 +13,7 @@ from rota.app import EMBEDDED, App
 from rota.cli.options import load_app, read_settings
 from rota.cli.runtime import on_signals, run
 from rota.cli.worker import setup_logging, supervise, worker_commands
-from rota.cli.worker_metrics import meters_folder
+from rota.cli.worker_metrics import stats_folder
 from rota.dsn import secrets_in
 from rota.io.postgres import migrate
 from rota.io.postgres.embedded.server import EmbeddedPostgres
@@ -64,7 +64,7 @@ async def _run(app: App, *, address: str, program: str | None, processes: int) -
             out.print("Another process started the database in this folder, and stops it on exit.", soft_wrap=True)
         out.print(f"database: {target.shown}" if secrets_in(target.dsn) else f"ROTA_DSN='{target.dsn}'", soft_wrap=True)
         if program is not None:
-            folder = stack.enter_context(meters_folder(app.settings))
+            folder = stack.enter_context(stats_folder(app.settings))
             settings = replace(app.settings, dsn=target.dsn)
             commands = worker_commands(program, count=processes, settings=settings, meters=folder)
             return await supervise(app, commands, meters=folder)

@@ -15,7 +15,7 @@ import typer
 from rota.app import App
 from rota.cli.options import Dsn, Schema, load_app, read_settings
 from rota.cli.runtime import on_signals, run
-from rota.cli.worker_metrics import metering_of, meters_folder, meters_of, scraped
+from rota.cli.worker_metrics import serve_metrics, stats_folder, stats_reader, stats_recorder
 from rota.io.logs import log
 from rota.io.process import flush, signals
 from rota.io.process.supervisor import READY_OPTION, Command, ProcessTree
@@ -62,7 +62,7 @@ def worker(  # noqa: PLR0917 - the options of a command
     Each worker is a separate process that is restarted if it exits. A worker exits on purpose, before a lease expires,
     when that is the only way to stop a thread or a blocked event loop.
     """
-    flush.by_lines()
+    flush.use_line_buffering()
     if supervised:
         # Use the supervisor's settings, even if the application names another database. They come from the environment,
         # because a command line would expose passwords.
@@ -73,13 +73,13 @@ def worker(  # noqa: PLR0917 - the options of a command
     if alone or supervised:
         # Child processes import the application again, and do not see the command-line options.
         os.environ.update(_environ_of(app.settings))
-        metering = metering_of(app.settings, folder=meters, alone=alone)
+        metering = stats_recorder(app.settings, folder=meters, alone=alone)
         run(_exit_after(work(app, supervised=supervised, ready_to=ready_to, metering=metering)))
     else:
         # Report invalid settings once here, instead of in every worker process.
         app.taken()
         app.settings.require_dsn()
-        with meters_folder(app.settings) as folder:
+        with stats_folder(app.settings) as folder:
             commands = worker_commands(program, count=processes, settings=app.settings, meters=folder)
             status = run(supervise(app, commands, meters=folder))
         _exit(status)
@@ -134,10 +134,10 @@ async def work(
     """
     await app.start()
     this_worker = app.worker(ends_process=True, metering=metering)
-    signals.hear_for_themselves()
+    signals.reset_signals_in_forks()
     (on_signals_of_parent if supervised else on_signals)(this_worker.stop)
     notify_task = asyncio.create_task(_notify_ready(this_worker, ready_to)) if ready_to is not None else None
-    async with scraped(app, None if metering is None or metering.is_for_parent else metering.snapshot):
+    async with serve_metrics(app, None if metering is None or metering.is_for_parent else metering.snapshot):
         await this_worker.run()
     if notify_task is not None:
         notify_task.cancel()
@@ -156,7 +156,7 @@ async def supervise(app: App, commands: list[Command], *, meters: Path | None) -
     """Supervises worker processes until a signal stops them, and serves their combined metrics."""
     tree = ProcessTree(commands, grace_s=app.settings.stop_grace_s + KILL_AFTER_S, hurry=FORCE_SIGNAL, outlives=PROGRAM)
     on_signals(tree.stop)
-    async with scraped(app, meters_of(tree, meters)):
+    async with serve_metrics(app, stats_reader(tree, meters)):
         return await tree.run()
 
 

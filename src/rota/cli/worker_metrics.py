@@ -18,7 +18,7 @@ from rota.settings import Settings
 
 
 @contextlib.contextmanager
-def meters_folder(settings: Settings) -> Iterator[Path | None]:
+def stats_folder(settings: Settings) -> Iterator[Path | None]:
     """Yields a temporary directory for the statistics of worker processes, or `None` if metrics are disabled."""
     if settings.metrics_port is None:
         yield None
@@ -27,7 +27,7 @@ def meters_folder(settings: Settings) -> Iterator[Path | None]:
             yield Path(folder)
 
 
-def metering_of(settings: Settings, *, folder: Path | None, alone: bool) -> StatsRecorder | None:
+def stats_recorder(settings: Settings, *, folder: Path | None, alone: bool) -> StatsRecorder | None:
     """Returns this worker process's recorder, or `None` if metrics are disabled.
 
     A supervised process writes to a file that its parent reads. A process started with `--alone` keeps its statistics
@@ -39,7 +39,7 @@ def metering_of(settings: Settings, *, folder: Path | None, alone: bool) -> Stat
 
 
 @contextlib.asynccontextmanager
-async def scraped(app: App, read_stats: Callable[[], WorkerStats] | None) -> AsyncIterator[None]:
+async def serve_metrics(app: App, read_stats: Callable[[], WorkerStats] | None) -> AsyncIterator[None]:
     """Serves `/metrics` for the duration of the block.
 
     Args:
@@ -75,6 +75,6 @@ async def scraped(app: App, read_stats: Callable[[], WorkerStats] | None) -> Asy
         await app.stop()
 
 
-def meters_of(tree: ProcessTree, folder: Path | None) -> Callable[[], WorkerStats] | None:
+def stats_reader(tree: ProcessTree, folder: Path | None) -> Callable[[], WorkerStats] | None:
     """Returns a function that sums the statistics of the supervised processes, or `None` if metrics are disabled."""
     return None if folder is None else StatsFolder(folder, living=lambda: tree.pids).read

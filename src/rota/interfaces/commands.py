@@ -97,7 +97,7 @@ class Receipt(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class QueuePosition:
     """The queue position of a call that is waiting for a slot.
 
     Attributes:
@@ -229,7 +229,7 @@ class QueuedCall:
     service: str
     priority: int
     for_s: float
-    place: Place | None = None
+    place: QueuePosition | None = None
     runs: bool = False
 
 
@@ -289,7 +289,7 @@ class Run(Protocol):
         """
         ...
 
-    def position(self) -> Awaitable[Place | None]:
+    def position(self) -> Awaitable[QueuePosition | None]:
         """Returns the queue position, or `None` if the command has a slot or the position is unknown."""
         ...
 
@@ -329,14 +329,14 @@ class ExecServers(Commands, Protocol):
         """Registers a callback for whenever the result of `room` may have changed. Idempotent."""
         ...
 
-    def standing(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
+    def capacity(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
         """Returns the current state, for monitoring. `services` lists the services of each kind that needs slots.
 
         Queue positions are the last known ones. Each call also requests fresh positions for the next one.
         """
         ...
 
-    def tally(self) -> ExecStats:
+    def stats(self) -> ExecStats:
         """Returns a copy of the client's statistics."""
         ...
 

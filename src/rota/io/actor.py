@@ -5,6 +5,6 @@ import socket
 import psutil
 
 
-def here() -> str:
+def current_actor() -> str:
     """Returns `user@host` for this process. A user without a name appears as a numeric id."""
     return f"{psutil.Process().username()}@{socket.gethostname()}"

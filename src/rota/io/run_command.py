@@ -7,7 +7,7 @@ from rota.errors import ExecFailed
 from rota.interfaces.commands import OUTPUT_BYTES_MAX, Call, Commands, Completed
 
 
-async def run_whole(commands: Commands, call: Call, *, output_bytes_max: int = OUTPUT_BYTES_MAX) -> Completed:
+async def run_buffered(commands: Commands, call: Call, *, output_bytes_max: int = OUTPUT_BYTES_MAX) -> Completed:
     """Runs a command and returns its output.
 
     Args:

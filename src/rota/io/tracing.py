@@ -41,7 +41,7 @@ def error_type(error: BaseException) -> str:
     return kind.__qualname__ if module == "builtins" else f"{module}.{kind.__qualname__}"
 
 
-def stand_in(trace: str | None, variables: Variables) -> None:
+def attach_trace(trace: str | None, variables: Variables) -> None:
     """Makes a span from another process the current span in a `contextvars.Context`, if tracing is in use."""
     context = sys.modules.get("opentelemetry.context")
     if context is not None and trace is not None:
@@ -119,7 +119,7 @@ class RunSpan:
         """The trace context of this span, for passing to another process."""
         return _injected(self._trace.set_span_in_context(self._span)) or ""
 
-    def around(self, variables: Variables) -> None:
+    def make_current(self, variables: Variables) -> None:
         """Makes this the current span in a `contextvars.Context`."""
         context = sys.modules["opentelemetry.context"]
         variables.run(context.attach, self._trace.set_span_in_context(self._span))

@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from rota.interfaces.commands import ExecCapacity, Place, QueuedCall
+from rota.interfaces.commands import ExecCapacity, QueuedCall, QueuePosition
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +50,7 @@ def decode_facts(text: str) -> ServerFacts:
         return ServerFacts()
 
 
-def taken(value: object) -> ServerFacts:
+def convert_facts(value: object) -> ServerFacts:
     """Like `decode_facts`, for a value that is already parsed from JSON."""
     try:
         return msgspec.convert(value, ServerFacts)
@@ -58,7 +58,7 @@ def taken(value: object) -> ServerFacts:
         return ServerFacts()
 
 
-def news(facts: ServerFacts) -> object:
+def change_key(facts: ServerFacts) -> object:
     """Returns the parts of a report whose change warrants an early update. Times are left out: they always change."""
     if facts.exec is None:
         return None
@@ -66,7 +66,7 @@ def news(facts: ServerFacts) -> object:
     return facts.exec.connected, dict(facts.exec.kinds), calls, facts.exec.parked, list(facts.exec.times)
 
 
-def sharing(kind: str, reports: Iterable[ServerFacts]) -> list[str]:
+def competing_kinds(kind: str, reports: Iterable[ServerFacts]) -> list[str]:
     """Returns the kinds that compete for the slots which `kind` needs, including itself. Empty if it needs none."""
     capacities = [facts.exec for facts in reports if facts.exec is not None]
     pool = {service for capacity in capacities if kind in capacity.kinds for service in capacity.kinds[kind].pool}
@@ -74,7 +74,7 @@ def sharing(kind: str, reports: Iterable[ServerFacts]) -> list[str]:
     return sorted(name for name, services in kinds.items() if pool.intersection(services))
 
 
-def unclaimed_of(services: Iterable[str], due: Mapping[str, int], reports: Iterable[ServerFacts]) -> int:
+def count_unclaimed(services: Iterable[str], due: Mapping[str, int], reports: Iterable[ServerFacts]) -> int:
     """Returns the number of due, unclaimed jobs that need one of these services.
 
     Args:
@@ -96,7 +96,7 @@ def kinds_of(service: str, capacity: ExecCapacity) -> list[str]:
     return sorted(name for name, one in capacity.kinds.items() if pool.intersection(one.services))
 
 
-def kinds_before(service: str, reports: Iterable[ServerFacts]) -> list[str]:
+def kinds_using_service(service: str, reports: Iterable[ServerFacts]) -> list[str]:
     """Like `kinds_of`, according to all workers."""
     capacities = [facts.exec for facts in reports if facts.exec is not None]
     return sorted({kind for capacity in capacities for kind in kinds_of(service, capacity)})
@@ -113,7 +113,9 @@ def calls_of(job_id: str, facts: ServerFacts | None, *, unclaimed: int) -> list[
     ]
 
 
-def place_of_queued(kind: str, priority: int, reports: Iterable[ServerFacts], *, unclaimed: Mapping[str, int]) -> Place:
+def position_of_queued(
+    kind: str, priority: int, reports: Iterable[ServerFacts], *, unclaimed: Mapping[str, int]
+) -> QueuePosition:
     """Estimates the position and waiting time of a job that no worker has claimed.
 
     The job is behind the unclaimed jobs ahead of it, and behind all waiting calls of the same or a higher priority. The
@@ -143,7 +145,7 @@ def place_of_queued(kind: str, priority: int, reports: Iterable[ServerFacts], *,
     slots = max((share.slots for share in shares), default=0)
     low_s, high_s = _eta_s(wants, busy, slots, _times(capacities))
     before = sum(unclaimed.values())
-    return Place(parked.total() + before, 0, low_s, high_s, before)
+    return QueuePosition(parked.total() + before, 0, low_s, high_s, before)
 
 
 def _times(capacities: Iterable[ExecCapacity]) -> dict[str, tuple[float, float]]:

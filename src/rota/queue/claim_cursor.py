@@ -57,7 +57,7 @@ class FullScans:
         """Returns whether the next full scan is due."""
         return now - self.at >= min(FULL_SCAN_INTERVAL_S_MAX, FULL_SCAN_COST_FACTOR * self.took_s)
 
-    def was(self, *, sent_at: float, took_s: float) -> None:
+    def record(self, *, sent_at: float, took_s: float) -> None:
         """Records the start and the duration of a full scan."""
         self.at, self.took_s = sent_at, took_s
 
@@ -115,7 +115,7 @@ class ClaimCursors:
         for request in asks:
             state = self._kinds.setdefault(request.kind, _KindCursors())
             if request.kind not in with_cursors:
-                state.full_scans.was(sent_at=sent_at, took_s=took_s)
+                state.full_scans.record(sent_at=sent_at, took_s=took_s)
             taken = by_kind[request.kind]
             full = len(taken) >= request.free
             if full and not taken:

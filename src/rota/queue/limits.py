@@ -58,7 +58,7 @@ class Limits:
     fair: bool = False
     rate: Rate | None = None
 
-    def said(self) -> dict[str, int | float | bool]:
+    def as_dict(self) -> dict[str, int | float | bool]:
         """Returns the limits that are set, as JSON values for the worker's row in the table `servers`."""
         values: dict[str, int | float | bool | None] = {
             "fleet": self.fleet, "tenant": self.tenant, "fair": self.fair or None,
@@ -79,7 +79,7 @@ class Limits:
         return self.fair or (self.fleet, self.tenant, self.rate) != (None, None, None)
 
     @property
-    def ends_make_room(self) -> bool:
+    def limits_concurrency(self) -> bool:
         """Whether the end of a job may allow another one to start, on this worker or another."""
         return self.fleet is not None or self.tenant is not None
 

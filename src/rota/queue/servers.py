@@ -27,7 +27,7 @@ Concurrent statements differ by less, and a clock that is slewed never jumps.
 
 
 @dataclass(frozen=True, slots=True)
-class Glance:
+class ClockReading:
     """A reading of the database's clock, with the lease-clock times at which it was requested and received."""
 
     asked_at: float
@@ -35,7 +35,7 @@ class Glance:
     answered_at: float
 
 
-def set_back_between(before: Glance, after: Glance) -> bool:
+def set_back_between(before: ClockReading, after: ClockReading) -> bool:
     """Returns whether the database's clock was set back by more than `CLOCK_AHEAD_S` between two readings."""
     at_least_s = after.asked_at - before.answered_at
     return (after.database_time - before.database_time).total_seconds() < at_least_s - CLOCK_AHEAD_S

@@ -81,9 +81,9 @@ def is_eligible(needs: Needs, *, kind: str, org_id: str | None) -> bool:
     return kind == RunnerKind.DESKTOP and needs.target == Target.ORG_RUNNER and needs.org_id == org_id
 
 
-def lacks(needs: Needs, capabilities: Capabilities) -> str | None:
+def unmet_requirement(needs: Needs, capabilities: Capabilities) -> str | None:
     """Describes the first requirement that a runner does not meet, or returns None if it meets all."""
-    if needs.job_type not in offered(capabilities):
+    if needs.job_type not in usable_job_types(capabilities):
         return f"job type {needs.job_type[:60]}"
     requires = needs.requires
     digest = requires.runtime_image_digest
@@ -96,7 +96,7 @@ def lacks(needs: Needs, capabilities: Capabilities) -> str | None:
     return None
 
 
-def offered(capabilities: Capabilities) -> tuple[str, ...]:
+def usable_job_types(capabilities: Capabilities) -> tuple[str, ...]:
     """Returns the job types that a runner may be given. Workspace jobs always require a container runtime."""
     if capabilities.container == "none":
         return tuple(kind for kind in capabilities.job_types if kind != JobType.REMOTION)
@@ -137,7 +137,7 @@ def choose(
         for job in queued
         if job.job_id not in without
         and is_eligible(job.needs, kind=kind, org_id=org_id)
-        and lacks(job.needs, capabilities) is None
+        and unmet_requirement(job.needs, capabilities) is None
     ]
     running = Counter(pool_running)
     shared = kind == RunnerKind.CLOUD_POOL

@@ -96,7 +96,7 @@ class NewRunnerJob:
 
 
 @dataclass(frozen=True, slots=True)
-class RunnerAsk:
+class RunnerClaimRequest:
     """The parameters of a claim for one connected runner.
 
     Attributes:
@@ -197,7 +197,7 @@ class RunnerJob:
     claimed_class: str | None
 
     @property
-    def shown_state(self) -> str:
+    def protocol_state(self) -> str:
         """The job's state as the protocol names it."""
         return STATES.get(self.state) or ("Assigned" if self.accepted_at is None else "Running")
 
@@ -208,7 +208,7 @@ class RunnerJob:
 
 
 @dataclass(frozen=True, slots=True)
-class End:
+class JobOutcome:
     """The final outcome to write for a runner job.
 
     Attributes:
@@ -233,7 +233,7 @@ class End:
 
 
 @dataclass(frozen=True, slots=True)
-class Back:
+class Requeue:
     """A runner job to return to the queue.
 
     Attributes:
@@ -308,7 +308,7 @@ class DisabledOrg:
 
 
 @dataclass(frozen=True, slots=True)
-class Waiting:
+class QueuedGroup:
     """The number of queued jobs with the same requirements."""
 
     target: str
@@ -354,7 +354,7 @@ class AuditRow:
     detail: str | None
 
 
-def reaper_decision(lapsed: OverdueJob) -> End | Back | None:
+def reaper_decision(lapsed: OverdueJob) -> JobOutcome | Requeue | None:
     """Decides what the reaper does with a job.
 
     A session job expires with its lease, and its engine decides whether to retry. A one-shot job is requeued while it
@@ -369,17 +369,17 @@ def reaper_decision(lapsed: OverdueJob) -> End | Back | None:
     if lapsed.cancel_asked:
         return _cancelled(lease, None)
     if not lapsed.one_shot:
-        return End(
+        return JobOutcome(
             lease, "expired", "The lease ran out: the runner sent no heartbeat for 45 s.",
             failure_class="platform", code="session_lost", retryable=True,
         )  # fmt: skip
     if lapsed.tries < lapsed.max_tries:
-        return Back(lease, "The lease ran out: the runner sent no heartbeat for 45 s.", counted=True)
-    return End(
+        return Requeue(lease, "The lease ran out: the runner sent no heartbeat for 45 s.", counted=True)
+    return JobOutcome(
         lease, "failed", "The lease ran out on the last try.",
         failure_class="platform", code="lease_expired", retryable=True,
     )  # fmt: skip
 
 
-def _cancelled(lease: Lease, code: str | None) -> End:
-    return End(lease, "cancelled", "Its execution is over." if code else None, code=code or "cancelled")
+def _cancelled(lease: Lease, code: str | None) -> JobOutcome:
+    return JobOutcome(lease, "cancelled", "Its execution is over." if code else None, code=code or "cancelled")

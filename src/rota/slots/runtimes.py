@@ -60,7 +60,7 @@ class Reserve:
         return min(slots, self.processes - 1)
 
 
-class Load:
+class RunTimes:
     """The measured run times of all services.
 
     Args:

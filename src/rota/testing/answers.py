@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any, Final
 
-from rota.interfaces.commands import Args, Call, ExecCapacity, Place, Receipt, Stdin
+from rota.interfaces.commands import Args, Call, ExecCapacity, QueuePosition, Receipt, Stdin
 from rota.metrics import ExecStats
 from rota.slots.client.io.call import chunks_of, error_of
 from rota.slots.digest import digest_of
@@ -123,11 +123,11 @@ class Answers:
     def watch(self, changed: Callable[[], None]) -> None:
         """Does nothing, because the fake's capacity never changes."""
 
-    def standing(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
+    def capacity(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
         """Returns an empty capacity report."""
         return ExecCapacity()
 
-    def tally(self) -> ExecStats:
+    def stats(self) -> ExecStats:
         """Returns empty statistics."""
         return ExecStats()
 
@@ -191,7 +191,7 @@ class AnsweredRun:
     async def started(self) -> None:
         """Returns immediately: a faked command never waits for a slot."""
 
-    async def position(self) -> Place | None:
+    async def position(self) -> QueuePosition | None:
         """Returns None: a faked command is never queued."""
         return None
 

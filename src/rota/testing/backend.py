@@ -12,7 +12,7 @@ from msgspec import structs
 
 from rota.errors import ResultTimeout
 from rota.ids import BatchId, JobId
-from rota.interfaces.commands import Place
+from rota.interfaces.commands import QueuePosition
 from rota.io import sync_bridge
 from rota.queue.client.io.backend import JobControl
 from rota.queue.client.io.results import result_of
@@ -43,7 +43,7 @@ class MemoryBackend:
     async def start(self) -> None:
         """Does nothing, because there is no connection to open."""
 
-    async def asked(self) -> JobControl:
+    async def job_control(self) -> JobControl:
         """Returns this object, which also implements `JobControl`."""
         return self
 
@@ -51,7 +51,7 @@ class MemoryBackend:
         """Runs a coroutine for a synchronous caller."""
         return sync_bridge.wait_for(work())
 
-    async def position(self, job_id: JobId) -> Place | None:
+    async def position(self, job_id: JobId) -> QueuePosition | None:
         """Returns None: faked exec calls never wait for a slot."""
         return None
 

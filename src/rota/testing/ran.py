@@ -18,7 +18,7 @@ from rota.interfaces.commands import Call as ExecCall
 from rota.interfaces.commands import Commands, Completed
 from rota.interfaces.sessions import Sessions
 from rota.io.logs.records import in_job
-from rota.io.run_command import run_whole
+from rota.io.run_command import run_buffered
 from rota.lease import Loss
 from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, State
 from rota.queue.kind import Kind
@@ -134,7 +134,7 @@ class MemoryHost(Host):
         """Records a `ctx.log` record."""
         self.logs.append(Logged(level, event, fields))
 
-    def takes(self, finish: Finish) -> bool:
+    def intercept_success(self, finish: Finish) -> bool:
         """Keeps the success from `ctx.finish_with`, because there is no database to write it to."""
         self.own_finish = finish
         return True
@@ -159,7 +159,7 @@ class MemoryHost(Host):
             # Convert the call as a child process would, so that the same inputs are rejected.
             call = call_from_message(request_message(1, call), name=call.name or "", moved=call.moved)
         with ThreadPoolExecutor(1) as pool:
-            return pool.submit(asyncio.run, run_whole(self.answers, call)).result()
+            return pool.submit(asyncio.run, run_buffered(self.answers, call)).result()
 
 
 async def run_handler(
@@ -170,7 +170,11 @@ async def run_handler(
     try:
         payload = handler.decode(job.payload)
     except PayloadError as invalid_payload:
-        return transitions.of_pass(transitions.invalid_payload(job, invalid_payload), kind), None, invalid_payload
+        return (
+            transitions.with_next_pass_run(transitions.invalid_payload(job, invalid_payload), kind),
+            None,
+            invalid_payload,
+        )
     returned: Any = None
     error: BaseException | None = None
     try:
@@ -185,7 +189,7 @@ async def run_handler(
             log_failure(job, error)
     write = _own_completion(job, host, error, random) or _settled(job, host, returned, error, random)
     write = transitions.with_follow_ups(write, host.follow_ups)
-    return transitions.of_pass(write, kind), returned, error
+    return transitions.with_next_pass_run(write, kind), returned, error
 
 
 def _own_completion(

@@ -41,13 +41,13 @@ class JobPicker:
         """Claims the next job. Returns None if no due job is allowed to run."""
         paused = paused_of(self._store.poll([], holder=HOLDER).paused)
         slots = Slots({name: handler.kind for name, handler in self._handlers.items()}, paused=paused)
-        asks = {request.kind: request for request in slots.asks(among)}
+        claim_requests = {request.kind: request for request in slots.claim_requests(among)}
         due = sorted(
-            (row for row in self._queued() if row.kind in asks and row.run_after <= now),
+            (row for row in self._queued() if row.kind in claim_requests and row.run_after <= now),
             key=lambda row: (-row.priority, row.run_after, row.id),
         )
         for kind in dict.fromkeys(row.kind for row in due):
-            request = structs.replace(asks[kind], free=1, after=self._last_tenant.get(kind))
+            request = structs.replace(claim_requests[kind], free=1, after=self._last_tenant.get(kind))
             claim = self._store.claim_turns if request.limits else self._store.claim
             for job in claim([request], holder=HOLDER):
                 self._last_tenant[kind] = last_turn([job.tenant], after=request.after)

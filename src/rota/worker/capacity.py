@@ -42,7 +42,7 @@ class Slots:
     paused: Paused | None = NOTHING_PAUSED
     """The active pauses, or None while they are unknown."""
 
-    def asks(self, among: Collection[str] | None = None) -> list[ClaimRequest]:
+    def claim_requests(self, among: Collection[str] | None = None) -> list[ClaimRequest]:
         """Returns a claim request for each kind with a free slot, for about CLAIM_MAX jobs in total.
 
         If more slots are free, kinds with few get all of theirs and the others share the rest. A kind with a thousand
@@ -54,13 +54,15 @@ class Slots:
         rooms = [(name, room) for name in self.kinds if (among is None or name in among) and (room := self._room(name))]
         rooms.sort(key=lambda entry: (entry[1].free, entry[0]))
         rooms = self._with_cpus(rooms)
-        asks, left = [], CLAIM_MAX
+        claim_requests, left = [], CLAIM_MAX
         for number, (name, room) in enumerate(rooms):
             share = max(1, min(room.free, left // (len(rooms) - number)))
             kind = self.kinds[name]
-            asks.append(ClaimRequest(name, share, kind.lease_s, kind.max_tries, lowest=room.lowest, limits=kind.limits))
+            claim_requests.append(
+                ClaimRequest(name, share, kind.lease_s, kind.max_tries, lowest=room.lowest, limits=kind.limits)
+            )
             left = max(0, left - share)
-        return asks
+        return claim_requests
 
     def _with_cpus(self, rooms: list[tuple[str, Room]]) -> list[tuple[str, Room]]:
         """Limits the CPU-bound kinds to the free CPU slots. The kind that is served first rotates."""
@@ -135,7 +137,7 @@ class Slots:
         free = self._free(kind) if settings.cpu_bound else self._free_ignoring_cpus(kind)
         return 2 * free >= min(settings.limit, CLAIM_MAX)
 
-    def took(self, claimed: Iterable[ClaimedJob]) -> None:
+    def occupy(self, claimed: Iterable[ClaimedJob]) -> None:
         """Occupies a slot for each claimed job."""
         for kind, count in Counter([job.kind for job in claimed]).items():
             self.running[kind] = self.running.get(kind, 0) + count

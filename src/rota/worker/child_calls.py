@@ -54,7 +54,7 @@ class Report(Struct, frozen=True):
     ok: bool
 
 
-class Asks(Struct, frozen=True, tag=True):
+class ExecRequest(Struct, frozen=True, tag=True):
     """To the worker: run this command. `number` identifies the reply, and `path` is a file to use as the input."""
 
     number: int
@@ -65,7 +65,7 @@ class Asks(Struct, frozen=True, tag=True):
     options: dict[str, Any]
 
 
-class Answered(Struct, frozen=True, tag=True):
+class ExecReply(Struct, frozen=True, tag=True):
     """To the child: the command's `output` and `report`, or the name of the `error` to raise and its `message`."""
 
     number: int
@@ -76,7 +76,7 @@ class Answered(Struct, frozen=True, tag=True):
     after_s: float = 0.0
 
 
-def request_message(number: int, call: Call) -> Asks:
+def request_message(number: int, call: Call) -> ExecRequest:
     """Converts a call to a message. Raises ExecRefused for an input that a child cannot send."""
     data, path = _input(call.stdin)
     options: Options = {
@@ -84,28 +84,28 @@ def request_message(number: int, call: Call) -> Asks:
         "wait_s": call.wait_s, "check": call.check, "output": call.output,
     }  # fmt: skip
     args = dict(call.args) if isinstance(call.args, Mapping) else list(call.args)
-    return Asks(number, call.service, args, data, path, dict(options))
+    return ExecRequest(number, call.service, args, data, path, dict(options))
 
 
-def call_from_message(message: Asks, *, name: str, moved: Callable[[], None]) -> Call:
+def call_from_message(message: ExecRequest, *, name: str, moved: Callable[[], None]) -> Call:
     """Converts a child's message to the call that the worker makes."""
     stdin: Stdin | None = message.input if message.path is None else Path(message.path)
     return Call(message.service, message.args, stdin, name=name, moved=moved, **message.options)
 
 
-def reply_message(number: int, done: Completed) -> Answered:
+def reply_message(number: int, done: Completed) -> ExecReply:
     """Returns the reply for a call that returned."""
-    return Answered(number, done.output, _report(done.receipt))
+    return ExecReply(number, done.output, _report(done.receipt))
 
 
-def error_message(number: int, error: Exception) -> Answered:
+def error_message(number: int, error: Exception) -> ExecReply:
     """Returns the reply for a call that raised."""
     report = _report(error.receipt) if isinstance(error, ExecFailed) else None
     after_s = error.after_s if isinstance(error, NotNow) else 0.0
-    return Answered(number, report=report, error=type(error).__name__, message=str(error), after_s=after_s)
+    return ExecReply(number, report=report, error=type(error).__name__, message=str(error), after_s=after_s)
 
 
-def result_from_reply(message: Answered) -> Completed:
+def result_from_reply(message: ExecReply) -> Completed:
     """Returns the result of `ctx.run_sync` in a child, or raises the exception that the call raised in the worker."""
     if message.error is None:
         assert message.report is not None, "a successful call has a receipt"

@@ -22,7 +22,7 @@ from rota.lease import Lease
 from rota.queue.job import ClaimedJob, NewJob, Scope
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import cut_text
-from rota.worker.child_calls import Answered, Asks
+from rota.worker.child_calls import ExecReply, ExecRequest
 
 START_S_MAX: Final = 30.0
 """How long a child may take to become ready before it is killed. It may take as long again to import the application
@@ -198,8 +198,8 @@ Message = (
     | Logged
     | Closing
     | RunEnded
-    | Asks
-    | Answered
+    | ExecRequest
+    | ExecReply
 )
 _decoder: Final[msgspec.msgpack.Decoder[Message]] = msgspec.msgpack.Decoder(Message)
 _OUTCOMES: Final = {outcome.__name__: outcome for outcome in HandlerOutcome.__args__}

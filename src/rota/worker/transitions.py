@@ -184,7 +184,7 @@ def stopped(job: ClaimedJob, *, kind: Kind, why: Stop, random: Random) -> Finish
     return failed_try(job, kind=kind, error="The handler was cancelled by its own code", random=random)
 
 
-def could_not_stop(job: ClaimedJob, *, kind: Kind, random: Random, gone_in_s: float = 0.0) -> Finish:
+def fenced_try(job: ClaimedJob, *, kind: Kind, random: Random, gone_in_s: float = 0.0) -> Finish:
     """Returns the completion of a stalled job that can only be stopped by exiting the process.
 
     `gone_in_s` is how long the process may still be alive. The next try does not start before then.
@@ -226,7 +226,7 @@ def completed(
     """
     if progress is not None or follow_ups or kind.runs_pass:
         # Rare, so the common case skips these calls.
-        write = of_pass(with_follow_ups(with_progress(write, progress), follow_ups), kind)
+        write = with_next_pass_run(with_follow_ups(with_progress(write, progress), follow_ups), kind)
     return structs.replace(write, alone=True) if kind.ends_alone else write
 
 
@@ -237,7 +237,7 @@ def with_progress(write: Finish | Release, progress: Any | None) -> Finish | Rel
     return structs.replace(write, progress=encode(progress, what="progress"))
 
 
-def of_pass(write: Finish | Release, kind: Kind) -> Finish | Release:
+def with_next_pass_run(write: Finish | Release, kind: Kind) -> Finish | Release:
     """Makes a completion schedule the next run if it ends the run of a pass, successfully or not."""
     if not kind.runs_pass or not isinstance(write, Finish) or write.outcome in (Outcome.RETRY, Outcome.AGAIN):
         return write

@@ -82,8 +82,8 @@ def cli() -> None:
 
 async def engine() -> None:
     """Runs jobs of the kind `work` until SIGTERM."""
-    minted = FolderStore._minted
-    FolderStore._minted = lambda *args: break_url(minted(*args))  # type: ignore[method-assign]
+    minted = FolderStore._sign_url
+    FolderStore._sign_url = lambda *args: break_url(minted(*args))  # type: ignore[method-assign]
     engine_session.TRANSFER_TRIES = 1  # type: ignore[misc]
     app = rota.App(settings=load())
 

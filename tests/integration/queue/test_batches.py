@@ -13,7 +13,7 @@ from msgspec import Struct
 import rota
 from rota.ids import Holder
 from rota.io.postgres.database import Database, Target, statement
-from rota.queue.io.rows import one_end
+from rota.queue.io.rows import one_finish
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, Finish, Outcome, State
 from rota.worker.io import poll_loop
@@ -122,7 +122,7 @@ async def test_the_last_two_jobs_end_in_transactions_that_overlap(bench: Bench) 
     finish_one = statement("rota.queue.io.sql", "finish_one.sql", "rota")
     slow = bench.conn.transaction()
     await slow.start()
-    await bench.conn.fetch(finish_one, *one_end(Finish(first.lease, Outcome.DONE)))
+    await bench.conn.fetch(finish_one, *one_finish(Finish(first.lease, Outcome.DONE)))
     # The second job ends, and checks the batch, before the first completion is committed.
     assert await bench.store.finish([Finish(second.lease, Outcome.DONE)]) == {second.id: State.DONE}
     assert await follow_ups(bench) == 0
@@ -157,7 +157,7 @@ async def test_a_batch_whose_last_worker_died_is_closed_by_another(
     (job,) = await claimed(bench.store, 1)
     # The completion is committed, and the worker dies before it checks the batch.
     finish_one = statement("rota.queue.io.sql", "finish_one.sql", "rota")
-    await bench.conn.fetch(finish_one, *one_end(Finish(job.lease, Outcome.DONE)))
+    await bench.conn.fetch(finish_one, *one_finish(Finish(job.lease, Outcome.DONE)))
     seen: list[str] = []
 
     @bench.app.job

@@ -103,15 +103,15 @@ async def test_cost_of_claims_and_polls_does_not_grow_with_dead_entries(
     assert store.marks == []
     assert await claims.take([ask]) == []
     # The first poll is also a full scan, and finds no expired lease.
-    await claims.look(["work"], full=[], grace_s=30.0)
+    await claims.poll(["work"], full=[], grace_s=30.0)
     assert (store.marks, store.none_expired_s) == ((), None)
     assert store.pages > 10 * PAGES_MAX
     for _ in range(2):
         await leave_dead_entries(store)
         # Set the duration of the full scans, because this test's clock does not advance during them.
-        claims._marks._kinds["work"].full_scans.took_s = claims._looks.took_s = 5.0
+        claims._cursors._kinds["work"].full_scans.took_s = claims._full_scans.took_s = 5.0
         clock[0] += 1.0
-        seen = await claims.look(["work"], full=[], grace_s=30.0)
+        seen = await claims.poll(["work"], full=[], grace_s=30.0)
         assert (seen.next_due_s, seen.expired) == (None, False)
         assert store.marks
         assert store.none_expired_s == 1.0

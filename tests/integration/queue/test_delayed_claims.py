@@ -28,7 +28,7 @@ async def test_worker_delays_its_sweep_for_a_limited_time_while_it_holds_an_expi
     queue = claimer.Claimer(store, holder=holder, holds_expired=lambda: holds_expired)
 
     async def sweeps():
-        return (await queue.look([], full=[], grace_s=10)).expired
+        return (await queue.poll([], full=[], grace_s=10)).expired
 
     try:
         await store.enqueue(NewJob("one"))

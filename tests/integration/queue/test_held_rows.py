@@ -22,7 +22,7 @@ WAITING = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' 
 @pytest.fixture
 async def bench(any_migrated_dsn: str, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Bench]:
     """An application with a short lock timeout."""
-    monkeypatch.setitem(database._SESSION, "lock_timeout", "300")
+    monkeypatch.setitem(database._SESSION_SETTINGS, "lock_timeout", "300")
     async with made_bench(any_migrated_dsn, poll_s=0.05, stop_grace_s=0) as made:
         yield made
 
@@ -139,7 +139,7 @@ async def test_completions_waiting_for_duplicates_do_not_exhaust_the_pool(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """There are more of them than there are connections."""
-    monkeypatch.setitem(database._SESSION, "lock_timeout", "5000")
+    monkeypatch.setitem(database._SESSION_SETTINGS, "lock_timeout", "5000")
     go_on = asyncio.Event()
 
     @bench.app.job(limit=40, lease_s=60, retry=rota.Fixed(0))

@@ -18,10 +18,10 @@ from rota.queue.io import completion
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, Scope, State
 from rota.worker.io.execution.finish_with import FinishWith
-from tests.integration.worker.test_finish_with import Ending
+from tests.integration.worker.test_finish_with import FakeHost
 from tests.integration.worker.test_worker import until
 
-HOLDER = Holder(Ending.holder)
+HOLDER = Holder(FakeHost.holder)
 MODES = {
     "open": rota.open_key,
     "queued": rota.queued_key,
@@ -138,13 +138,13 @@ async def run_again(store: Store, job, follow_ups: list[NewJob]) -> None:
 
 async def by_the_handler(store: Store, job, follow_ups: list[NewJob]) -> None:
     async with connected(store) as conn:
-        await FinishWith(conn, lease=job.lease, ending=Ending(*follow_ups), result=None)
+        await FinishWith(conn, lease=job.lease, host=FakeHost(*follow_ups), result=None)
 
 
 async def by_a_thread(store: Store, job, follow_ups: list[NewJob]) -> None:
     def write() -> None:
         with psycopg.connect(store.database.target.dsn) as conn:
-            FinishWith(conn, lease=job.lease, ending=Ending(*follow_ups), result=None).write()
+            FinishWith(conn, lease=job.lease, host=FakeHost(*follow_ups), result=None).write()
 
     await asyncio.to_thread(write)
 
@@ -184,7 +184,7 @@ async def test_a_cancelled_job_adds_no_keyed_follow_ups_in_the_transaction_of_it
     await store.cancel([job.id])
     async with connected(store) as conn, conn.transaction():
         with pytest.raises(rota.LeaseLost):
-            await FinishWith(conn, lease=job.lease, ending=Ending(*jobs("open a")), result=None)
+            await FinishWith(conn, lease=job.lease, host=FakeHost(*jobs("open a")), result=None)
     assert [row[0] for row in await store.database.fetch("SELECT id FROM rota.open_jobs")] == [job.id]
 
 

@@ -45,7 +45,7 @@ class LateReplica(Replica):
 
     async def wait_for_announcement(self, other: Replica) -> None:
         """Waits until a notification that a runner connected to `other` is pending."""
-        name = other.exchange.gateway.rules.instance
+        name = other.driver.gateway.rules.instance
         async with asyncio.timeout(WAIT_S):
             while not any(
                 notification.startswith("connected:") and name in notification for notification in self.pending
@@ -82,7 +82,7 @@ async def gateway(
         await replica.stop()
 
 
-STILL = Pace(poll_s=3600, reap_s=3600, tidy_s=3600, revocation_check_s=3600)
+NO_POLLING = Pace(poll_s=3600, reap_s=3600, tidy_s=3600, revocation_check_s=3600)
 """Disables the periodic tasks, so that only notifications have an effect."""
 
 
@@ -100,7 +100,7 @@ class Engine:
     async def __aexit__(self, *_: object) -> None:
         await self._http.close()
 
-    async def ask(self, method: str, path: str, *, headers: Any = None, **options: Any) -> tuple[int, Any]:
+    async def request(self, method: str, path: str, *, headers: Any = None, **options: Any) -> tuple[int, Any]:
         """Sends a request and returns its status and body, decoded if it is JSON."""
         async with self._http.request(
             method, self.base + path, headers=self._headers | (headers or {}), **options
@@ -114,12 +114,12 @@ class Engine:
             "target": "OrgRunner", "orgId": ACME, "jobType": "video.compile", "executionId": execution or str(uuid4()),
             "stepId": "s", "iteration": 0, "purpose": "compile", "spec": {"mode": "Reencode"},
         }  # fmt: skip
-        status, job = await self.ask("POST", "/internal/v1/jobs", json=defaults | body)
+        status, job = await self.request("POST", "/internal/v1/jobs", json=defaults | body)
         assert status == 201, job
         return dict(job)
 
     async def job(self, job: dict[str, Any], *, wait: str | None = None) -> dict[str, Any]:
-        status, found = await self.ask(
+        status, found = await self.request(
             "GET", f"/internal/v1/jobs/{job['jobId']}", params={} if wait is None else {"wait": wait}
         )
         assert status == 200, found
@@ -133,7 +133,7 @@ class Engine:
         return found
 
     async def op(self, session_id: str, op: str, args: Any = None, **body: Any) -> tuple[int, Any]:
-        return await self.ask(
+        return await self.request(
             "POST", f"/internal/v1/sessions/{session_id}/ops", json={"op": op, "args": args or {}} | body
         )
 
@@ -166,9 +166,9 @@ def b64(data: bytes) -> str:
 
 async def pair(replica: Replica, engine: Engine, *, org: str = ACME) -> Device:
     """Pairs a new device over HTTP."""
-    code = await replica.exchange.devices.new_code(org, "a desktop")
+    code = await replica.driver.devices.new_code(org, "a desktop")
     key = Ed25519PrivateKey.generate()
-    status, paired = await engine.ask(
+    status, paired = await engine.request(
         "POST", "/v1/pair", json={"code": str(code), "publicKey": b64(key.public_key().public_bytes_raw())}
     )
     assert status == 201, paired
@@ -182,12 +182,12 @@ class Runner:
     socket: ClientConnection
     seen: list[dict[str, Any]] = field(default_factory=list)
 
-    async def say(self, kind: str, payload: Any = None, **envelope: Any) -> None:
+    async def send(self, kind: str, payload: Any = None, **envelope: Any) -> None:
         await self.socket.send(
             json.dumps({"v": 1, "type": kind, "id": str(uuid4()), "payload": payload or {}} | envelope)
         )
 
-    async def hear(self, kind: str) -> dict[str, Any]:
+    async def receive(self, kind: str) -> dict[str, Any]:
         """Returns the next message of this type. Skipped messages are appended to `seen`."""
         async with asyncio.timeout(WAIT_S):
             while True:
@@ -208,26 +208,26 @@ class Runner:
 
     async def hello(self, auth: dict[str, Any], **changes: Any) -> None:
         capabilities = CAPABILITIES | changes.pop("capabilities", {})
-        await self.say("hello", {"protocolVersion": "1.0", "auth": auth, "capabilities": capabilities} | changes)
+        await self.send("hello", {"protocolVersion": "1.0", "auth": auth, "capabilities": capabilities} | changes)
 
     async def take(self, *, free: int = 1) -> dict[str, Any]:
         """Sends `ready` and accepts the next job."""
-        await self.say("ready", {"freeSlots": free})
+        await self.send("ready", {"freeSlots": free})
         return await self.accept()
 
     async def accept(self) -> dict[str, Any]:
-        assign = await self.hear("assign")
+        assign = await self.receive("assign")
         await self.of_job("accept", assign)
         return assign
 
     async def of_job(self, kind: str, assign: dict[str, Any], session_id: str | None = None, **payload: Any) -> None:
         proof = {"leaseEpoch": assign["payload"]["leaseEpoch"], "jobToken": assign["payload"]["jobToken"]}
         envelope = {"jobId": assign["jobId"]} | ({} if session_id is None else {"sessionId": session_id})
-        await self.say(kind, proof | payload, **envelope)
+        await self.send(kind, proof | payload, **envelope)
 
     async def answer(self, assign: dict[str, Any], result: Any) -> dict[str, Any]:
         """Answers the next op."""
-        request = await self.hear("op.request")
+        request = await self.receive("op.request")
         op_id = request["payload"]["opId"]
         await self.of_job("op.response", assign, request["sessionId"], opId=op_id, ok=True, result=result)
         return request
@@ -257,5 +257,5 @@ async def connected(
     """Connects a runner and waits for its welcome, which is stored in `seen[0]`."""
     async with dialled(replica, port=port, ssl=tls) as runner:
         await runner.hello(auth, **hello)
-        runner.seen.append(await runner.hear("welcome"))
+        runner.seen.append(await runner.receive("welcome"))
         yield runner

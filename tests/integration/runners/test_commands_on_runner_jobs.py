@@ -9,10 +9,10 @@ import pytest
 from rota.ids import Holder
 from rota.lease import Lease
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State
-from rota.runners.gateway.io.store import End
+from rota.runners.gateway.io.store import JobOutcome
 from tests.integration.programs import run_rota
 from tests.integration.runners.gateways import Engine, connected, gateway, pair
-from tests.integration.runners.test_runner_why import told
+from tests.integration.runners.test_runner_why import run_json
 from tests.integration.worker.test_worker import made_bench, until
 
 
@@ -24,7 +24,7 @@ async def ended(replica, engine, outcome: str) -> UUID:
         await runner.take()
         await engine.until(job, "Running")
         job_id = UUID(job["jobId"])
-        assert await replica.exchange.store.end([End(Lease(job_id, 1), outcome)])
+        assert await replica.driver.store.end([JobOutcome(Lease(job_id, 1), outcome)])
     return job_id
 
 
@@ -32,7 +32,7 @@ async def ended(replica, engine, outcome: str) -> UUID:
 async def test_an_ended_runner_job_is_not_retried(migrated_dsn: str, outcome: str) -> None:
     async with gateway(migrated_dsn) as replica, Engine(replica) as engine, made_bench(migrated_dsn) as bench:
         job_id = await ended(replica, engine, outcome)
-        (answer,) = await told(migrated_dsn, "jobs", "retry", str(job_id))
+        (answer,) = await run_json(migrated_dsn, "jobs", "retry", str(job_id))
         assert answer["outcome"] == "runner" and "one terminal state" in answer["reason"]
         assert await bench.store.retry_many([job_id]) == []
         assert (await bench.row(job_id)).state == outcome
@@ -49,7 +49,7 @@ async def test_a_retry_of_all_failed_jobs_skips_those_of_runners(migrated_dsn: s
         (mail,) = await bench.store.claim([ClaimRequest("mail", 1, 300.0, 1)], holder=Holder("here:1:aa"))
         await bench.store.finish([Finish(mail.lease, Outcome.FAILED)])
 
-        answer = await told(migrated_dsn, "jobs", "retry", "--failed", "--yes")
+        answer = await run_json(migrated_dsn, "jobs", "retry", "--failed", "--yes")
         assert (answer["failed"], answer["queued"]) == ({"mail": 1}, 1)
         assert [(item["kind"], item["count"]) for item in answer["skipped"]] == [("video.compile", 1)]
 
@@ -71,9 +71,9 @@ async def test_a_cancel_notifies_the_gateways_at_once(migrated_dsn: str) -> None
             await runner.take()
             await engine.until(running, "Running")
             queued = await engine.create(target="CloudPool")
-            await told(migrated_dsn, "jobs", "cancel", running["jobId"], queued["jobId"])
+            await run_json(migrated_dsn, "jobs", "cancel", running["jobId"], queued["jobId"])
             wanted = {f"cancel:{running['jobId']}", f"ended:{queued['jobId']}"}
             await until(lambda: wanted <= set(notifications), what="the gateways are told")
-            await runner.hear("cancel")
+            await runner.receive("cancel")
             await engine.until(queued, "Cancelled")
     await listener.close()

@@ -49,7 +49,7 @@ async def test_a_job_runs_from_creation_to_success(replica: Replica, engine: Eng
     async with connected(replica, device.auth()) as runner:
         welcome = runner.seen[0]["payload"]
         assert (welcome["kind"], welcome["orgId"], welcome["resumed"]) == ("Desktop", "acme", [])
-        await runner.say("ready", {"freeSlots": 1})
+        await runner.send("ready", {"freeSlots": 1})
         job = await engine.create()
         assert job["state"] in ("Queued", "Assigned")  # a runner is already waiting
         assign = await runner.accept()
@@ -76,7 +76,7 @@ async def test_a_failed_op_has_status_200_and_leaves_the_session_usable(
         assign = await runner.take()
         session = (await engine.until(job, "Running"))["sessionId"]
         requested = asyncio.create_task(engine.op(session, "ffmpeg", {"argv": ["-i", "http://x"]}, opId="op-1"))
-        request = await runner.hear("op.request")
+        request = await runner.receive("op.request")
         status, busy = await engine.op(session, "stat", {"path": "a"})
         assert (status, busy["code"]) == (409, "op_in_flight")
         error = {"code": "argv_not_allowed", "message": "a URL", "retryable": False}
@@ -94,8 +94,8 @@ async def test_a_reject_costs_no_try_and_the_job_goes_elsewhere(
     other = await pair(replica, engine)
     job = await engine.create()
     async with connected(replica, device.auth()) as first:
-        await first.say("ready", {"freeSlots": 1})
-        assign = await first.hear("assign")
+        await first.send("ready", {"freeSlots": 1})
+        assign = await first.receive("assign")
         await first.of_job("reject", assign, reason="busy")
         async with connected(replica, other.auth()) as second:
             again = await second.take()
@@ -105,7 +105,7 @@ async def test_a_reject_costs_no_try_and_the_job_goes_elsewhere(
             await first.of_job("complete", assign, outcome="succeeded")
             # The second runner's token is not valid on another connection either.
             await first.of_job("complete", again, outcome="succeeded")
-            assert (await first.hear("cancel"))["payload"]["reason"] == "lease_lost"
+            assert (await first.receive("cancel"))["payload"]["reason"] == "lease_lost"
             assert (await engine.until(job, "Running"))["attempt"] == 1
 
 
@@ -117,16 +117,16 @@ async def test_cancelling_fails_the_op_at_once_and_waits_for_the_runner(
         assign = await runner.take()
         session = (await engine.until(job, "Running"))["sessionId"]
         requested = asyncio.create_task(engine.op(session, "ffmpeg", {"argv": []}))
-        await runner.hear("op.request")
-        status, _ = await engine.ask("DELETE", f"/internal/v1/jobs/{job['jobId']}")
+        await runner.receive("op.request")
+        status, _ = await engine.request("DELETE", f"/internal/v1/jobs/{job['jobId']}")
         assert status == 202
         status, answer = await requested
         assert (status, answer["code"]) == (409, "op_cancelled")
-        cancel = await runner.hear("cancel")
+        cancel = await runner.receive("cancel")
         assert cancel["payload"] == {"reason": "user", "graceSec": 10}
         await runner.of_job("complete", assign, outcome="cancelled")
         assert (await engine.job(job, wait="30s"))["state"] == "Cancelled"
-    status, again = await engine.ask("DELETE", f"/internal/v1/jobs/{job['jobId']}")
+    status, again = await engine.request("DELETE", f"/internal/v1/jobs/{job['jobId']}")
     assert (status, again["state"]) == (200, "Cancelled")
 
 
@@ -139,7 +139,7 @@ async def test_a_cancel_polled_before_the_job_is_live_is_not_lost(
     async with AsyncExitStack() as stack:
         replica = await stack.enter_async_context(gateway(migrated_dsn, pace=pace))
         engine = await stack.enter_async_context(Engine(replica))
-        device, store = await pair(replica, engine), replica.exchange.store
+        device, store = await pair(replica, engine), replica.driver.store
         busy = await stack.enter_async_context(connected(replica, (await pair(replica, engine)).auth()))
         await engine.create()
         await busy.take()  # a replica without jobs does not poll for cancels
@@ -164,7 +164,7 @@ async def test_a_cancel_polled_before_the_job_is_live_is_not_lost(
             monkeypatch.setattr(store, moment, cancelled_meanwhile)
             held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
             runner = await stack.enter_async_context(connected(replica, device.auth(), running=held))
-        assert (await runner.hear("cancel"))["payload"]["reason"] == "user"
+        assert (await runner.receive("cancel"))["payload"]["reason"] == "user"
 
 
 async def test_the_platform_decides_the_failure_class(replica: Replica, engine: Engine, device: Device) -> None:
@@ -186,8 +186,8 @@ async def test_a_heartbeat_renews_valid_leases_and_reports_lost_ones(
         assign = await runner.take()
         held = {"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}
         foreign = {"jobId": "00000000-0000-7000-8000-000000000001", "leaseEpoch": 1}
-        await runner.say("heartbeat", {"freeSlots": 0, "running": [held, foreign]})
-        leases = (await runner.hear("heartbeat"))["payload"]["leases"]
+        await runner.send("heartbeat", {"freeSlots": 0, "running": [held, foreign]})
+        leases = (await runner.receive("heartbeat"))["payload"]["leases"]
         assert {item["jobId"]: item["ok"] for item in leases} == {held["jobId"]: True, foreign["jobId"]: False}
 
 
@@ -207,7 +207,7 @@ async def test_a_runner_that_reconnects_to_another_replica_is_served_there(
         await runner.answer(assign, {"exists": False, "bytes": 0})
         assert (await requested)[0] == 200
         pending = asyncio.create_task(engine.op(session, "stat", {"path": "b"}, opId="op-b"))
-        await runner.hear("op.request")
+        await runner.receive("op.request")
         held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
         async with connected(other, device.auth(), running=held) as back:
             assert back.seen[0]["payload"]["resumed"] == held
@@ -240,8 +240,8 @@ async def test_an_op_that_arrives_before_its_session_waits_for_it(
         remote = await stack.enter_async_context(gateway(migrated_dsn))
         engine = await stack.enter_async_context(Engine(replica))
         device, job = await pair(replica, engine), await engine.create()
-        store, exchange, requested = remote.exchange.store, remote.exchange, asyncio.Event()
-        original, run_op, held = getattr(store, moment), exchange.op, list[dict[str, Any]]()
+        store, driver, requested = remote.driver.store, remote.driver, asyncio.Event()
+        original, run_op, held = getattr(store, moment), driver.op, list[dict[str, Any]]()
 
         async def slow(*args: Any, **options: Any) -> Any:
             found = await original(*args, **options)
@@ -259,13 +259,13 @@ async def test_an_op_that_arrives_before_its_session_waits_for_it(
             await engine.until(job, "Running")
             held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
         monkeypatch.setattr(store, moment, slow)
-        monkeypatch.setattr(exchange, "op", op)
+        monkeypatch.setattr(driver, "op", op)
         runner = await stack.enter_async_context(dialled(remote))
         await runner.hello(device.auth(), running=held)
         if moment == "claim":
-            await runner.hear("welcome")
-            await runner.say("ready", {"freeSlots": 1})
-        name = exchange.gateway.rules.instance
+            await runner.receive("welcome")
+            await runner.send("ready", {"freeSlots": 1})
+        name = driver.gateway.rules.instance
         async with asyncio.timeout(WAIT_S):
             while (found := await engine.job(job)).get("gatewayInstance") != name:
                 await asyncio.sleep(0.01)
@@ -285,8 +285,8 @@ async def test_a_late_notification_of_an_older_connection_does_not_close_the_new
             assert (await first.closed())[0] == 4409
             await late.wait_for_announcement(replica)
             late.deliver_pending()
-            await second.say("heartbeat", {"freeSlots": 0, "running": []})
-            await second.hear("heartbeat")
+            await second.send("heartbeat", {"freeSlots": 0, "running": []})
+            await second.receive("heartbeat")
 
 
 async def test_an_abandoned_hello_does_not_replace_a_connection_elsewhere(
@@ -303,8 +303,8 @@ async def test_an_abandoned_hello_does_not_replace_a_connection_elsewhere(
         async with connected(replica, (await pair(replica, engine)).auth()):
             await remote.wait_for_announcement(replica)
             remote.deliver_pending()
-            await runner.say("heartbeat", {"freeSlots": 0, "running": []})
-            await runner.hear("heartbeat")
+            await runner.send("heartbeat", {"freeSlots": 0, "running": []})
+            await runner.receive("heartbeat")
 
 
 async def test_a_replica_that_missed_notifications_closes_superseded_connections(
@@ -318,8 +318,8 @@ async def test_a_replica_that_missed_notifications_closes_superseded_connections
             await stale.wait_for_announcement(replica)
             stale.deliver_pending()
             assert (await first.closed())[0] == 4409
-            await second.say("heartbeat", {"freeSlots": 0, "running": []})
-            await second.hear("heartbeat")
+            await second.send("heartbeat", {"freeSlots": 0, "running": []})
+            await second.receive("heartbeat")
 
 
 async def test_an_unreachable_owner_gives_502(replica: Replica, engine: Engine, device: Device) -> None:
@@ -327,16 +327,16 @@ async def test_an_unreachable_owner_gives_502(replica: Replica, engine: Engine, 
     async with connected(replica, device.auth()) as runner:
         await runner.take()
         session = (await engine.until(job, "Running"))["sessionId"]
-    store = replica.exchange.store
+    store = replica.driver.store
     await store.database.fetch("UPDATE rota.runner_sessions SET gateway_instance = 'gone'")
-    await store.see_gateway("gone", "http://127.0.0.1:9")
+    await store.register_gateway("gone", "http://127.0.0.1:9")
     async with asyncio.timeout(30):
-        while replica.exchange.gateway.registry.links:
+        while replica.driver.gateway.registry.connections:
             await asyncio.sleep(0.01)
     status, answer = await engine.op(session, "stat", {"path": "a"})
     assert (status, answer["code"]) == (502, "session_owner_unreachable")
     # A forwarded request is never forwarded again, whatever the row says.
-    status, answer = await engine.ask(
+    status, answer = await engine.request(
         "POST", f"/internal/v1/sessions/{session}/ops", json={"op": "stat"}, headers={"x-rota-forwarded": "somebody"}
     )
     assert (status, answer["code"]) == (502, "session_owner_unreachable")
@@ -359,10 +359,10 @@ async def test_an_op_forwarded_to_a_frozen_replica_follows_its_runner(
         assign = await runner.take()
         session = (await engine.until(job, "Running"))["sessionId"]
     async with await asyncio.start_server(never_responds, "127.0.0.1", 0) as still, asyncio.timeout(60):
-        while replica.exchange.gateway.registry.links:
+        while replica.driver.gateway.registry.connections:
             await asyncio.sleep(0.01)
-        store = replica.exchange.store
-        await store.see_gateway("still", f"http://127.0.0.1:{still.sockets[0].getsockname()[1]}")
+        store = replica.driver.store
+        await store.register_gateway("still", f"http://127.0.0.1:{still.sockets[0].getsockname()[1]}")
         await store.database.fetch("UPDATE rota.runner_sessions SET gateway_instance = 'still'")
         requested = asyncio.create_task(engine.op(session, "stat", {"path": "a"}, opId="op-a"))
         await taken.wait()
@@ -378,7 +378,7 @@ async def test_revocation_ends_connection_and_jobs_at_once(replica: Replica, eng
     async with connected(replica, device.auth()) as runner:
         await runner.take()
         await engine.until(job, "Running")
-        await replica.exchange.devices.revoke(device.device_id)
+        await replica.driver.devices.revoke(device.device_id)
         assert (await runner.closed())[0] == 4401
         assert [m["payload"]["reason"] for m in runner.seen if m["type"] == "cancel"] == ["revoked"]
     assert (await engine.until(job, "Expired"))["error"]["code"] == "session_lost"
@@ -390,18 +390,18 @@ async def test_revocation_ends_connection_and_jobs_at_once(replica: Replica, eng
 async def test_a_pool_runner_takes_pool_jobs_of_any_organisation_but_no_desktop_jobs(
     replica: Replica, engine: Engine
 ) -> None:
-    credential = await replica.exchange.devices.new_credential()
+    credential = await replica.driver.devices.new_credential()
     desktop_job = await engine.create()
     job = await engine.create(target="CloudPool", orgId="other")
     auth = {"kind": "pool", "credential": credential, "workerName": "w1"}
     async with connected(replica, auth) as runner:
         assert (runner.seen[0]["payload"]["kind"], runner.seen[0]["payload"]["orgId"]) == ("CloudPool", None)
         assert (await runner.take(free=2))["jobId"] == job["jobId"]
-        status, scaling = await engine.ask("GET", "/internal/v1/scaling")
+        status, scaling = await engine.request("GET", "/internal/v1/scaling")
         assert status == 200 and (scaling["running"], scaling["connectedCloudPool"]) == (1, 1)
-        status, runners = await engine.ask("GET", "/internal/v1/runners", params={"caps": "video.compile"})
+        status, runners = await engine.request("GET", "/internal/v1/runners", params={"caps": "video.compile"})
         assert [item["runnerId"] for item in runners["runners"]] == ["pool:w1"]
-        status, text = await engine.ask("GET", "/metrics")
+        status, text = await engine.request("GET", "/metrics")
         assert 'reelbolt_runner_connected{kind="CloudPool"} 1.0' in text
         assert 'reelbolt_runner_free_slots{target="OrgRunner"} 0.0' in text and TOKEN not in text
     assert (await engine.job(desktop_job))["state"] == "Queued"

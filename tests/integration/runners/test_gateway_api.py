@@ -39,14 +39,14 @@ async def test_routes_give_503_without_a_configured_token_and_401_for_a_wrong_on
 ) -> None:
     async with gateway(migrated_dsn, gateway_token=None) as off, Engine(off) as client:
         for method, path in ROUTES:
-            status, answer = await client.ask(method, "/internal/v1" + path)
+            status, answer = await client.request(method, "/internal/v1" + path)
             assert (status, answer["code"]) == (503, "internal_api_disabled")
-        assert (await client.ask("GET", "/metrics"))[0] == 503
-        assert (await client.ask("GET", "/healthz"))[0] == 200
+        assert (await client.request("GET", "/metrics"))[0] == 503
+        assert (await client.request("GET", "/healthz"))[0] == 200
     for token in (None, "wrong", "ängström"):
         async with Engine(replica, token=token) as client:
             for method, path in ROUTES:
-                assert (await client.ask(method, "/internal/v1" + path))[0] == 401
+                assert (await client.request(method, "/internal/v1" + path))[0] == 401
 
 
 async def test_concurrent_creates_at_two_replicas_make_one_job(
@@ -58,13 +58,13 @@ async def test_concurrent_creates_at_two_replicas_make_one_job(
     }  # fmt: skip
     async with gateway(migrated_dsn) as other, Engine(other) as theirs:
         answers = await asyncio.gather(
-            *((engine, theirs)[n % 2].ask("POST", "/internal/v1/jobs", json=body) for n in range(20))
+            *((engine, theirs)[n % 2].request("POST", "/internal/v1/jobs", json=body) for n in range(20))
         )
     assert sorted(status for status, _ in answers) == [200] * 19 + [201]
     assert len({job["jobId"] for _, job in answers}) == 1
     # The same key with another spec returns the first job unchanged. Without a key, the gateway derives the same one.
     del body["idempotencyKey"]
-    status, job = await engine.ask("POST", "/internal/v1/jobs", json=body | {"spec": {"other": 1}, "priority": 9})
+    status, job = await engine.request("POST", "/internal/v1/jobs", json=body | {"spec": {"other": 1}, "priority": 9})
     assert (status, job["jobId"], job["priority"]) == (200, answers[0][1]["jobId"], 0)
 
 
@@ -72,13 +72,13 @@ async def test_long_polling_validates_wait_and_drops_disconnected_clients(replic
     job = await engine.create()
     path = f"/internal/v1/jobs/{job['jobId']}"
     for wait in ("0", "0s", "1"):
-        status, found = await engine.ask("GET", path, params={"wait": wait})
+        status, found = await engine.request("GET", path, params={"wait": wait})
         assert (status, found["state"]) == (200, "Queued")
     for wait in ("-1", "abc", "1.5", "30m", "", "1e3", "9999999999"):
-        status, answer = await engine.ask("GET", path, params={"wait": wait})
+        status, answer = await engine.request("GET", path, params={"wait": wait})
         assert (status, answer["code"]) == (400, "invalid_wait")
-    long = asyncio.create_task(engine.ask("GET", path, params={"wait": "999999"}))
-    gone = asyncio.create_task(engine.ask("GET", path, params={"wait": "30s"}))
+    long = asyncio.create_task(engine.request("GET", path, params={"wait": "999999"}))
+    gone = asyncio.create_task(engine.request("GET", path, params={"wait": "30s"}))
     waiting = replica._waiters._waiting
     async with asyncio.timeout(30):
         while sum(map(len, waiting.values())) < 2:
@@ -86,18 +86,18 @@ async def test_long_polling_validates_wait_and_drops_disconnected_clients(replic
         gone.cancel()
         while sum(map(len, waiting.values())) > 1:  # the disconnected client's wait is removed
             await asyncio.sleep(0.01)
-    await engine.ask("DELETE", path)
+    await engine.request("DELETE", path)
     assert (await long)[1]["state"] == "Cancelled" and not waiting
 
 
 async def test_malformed_and_oversized_bodies_are_refused(engine: Engine) -> None:
     bodies = (b"", b"{", b"[]", b"null", b'{"target": "CloudPool"}', b'"\xff"', b"[" * 100_000)
     for path in ("/internal/v1/jobs", f"/internal/v1/sessions/{uuid4()}/ops", "/v1/pair"):
-        found, answer = await engine.ask("POST", path, data=io.BytesIO(b" " * (5 * 1024 * 1024)))
+        found, answer = await engine.request("POST", path, data=io.BytesIO(b" " * (5 * 1024 * 1024)))
         assert (found, answer["code"]) == (413, "too_large")
     for path in ("/internal/v1/jobs", f"/internal/v1/sessions/{uuid4()}/ops"):
         for body in bodies:
-            found, answer = await engine.ask("POST", path, data=body)
+            found, answer = await engine.request("POST", path, data=body)
             assert found == 400 and answer["code"] and answer["message"], (path, body[:40])
 
 
@@ -110,32 +110,32 @@ async def test_invalid_field_values_are_refused(engine: Engine) -> None:
         {"requires": {"fontsetVersion": 1}},
     )  # fmt: skip
     for change in changes:
-        status, answer = await engine.ask("POST", "/internal/v1/jobs", json=good | change)
+        status, answer = await engine.request("POST", "/internal/v1/jobs", json=good | change)
         assert (status, answer["code"]) == (400, "invalid_request"), change
 
 
 async def test_optional_fields_may_be_null(engine: Engine) -> None:
     required = {"target": "CloudPool", "orgId": "a", "jobType": "video.compile", "executionId": "e"}
     optional = set(api.CreateJob.__struct_encode_fields__) - set(required)
-    status, job = await engine.ask("POST", "/internal/v1/jobs", json=required | dict.fromkeys(optional))
+    status, job = await engine.request("POST", "/internal/v1/jobs", json=required | dict.fromkeys(optional))
     assert status == 201, job
-    assert (await engine.ask("POST", "/internal/v1/jobs", json=required))[1]["jobId"] == job["jobId"]
+    assert (await engine.request("POST", "/internal/v1/jobs", json=required))[1]["jobId"] == job["jobId"]
     nulls = {"limits": {"maxOutputBytes": None}, "requires": {"fontsetVersion": None}, "purpose": "another"}
-    assert (await engine.ask("POST", "/internal/v1/jobs", json=required | nulls))[0] == 201
+    assert (await engine.request("POST", "/internal/v1/jobs", json=required | nulls))[0] == 201
     # A null inside a spec is the engine's data, and is allowed.
     spec = {"spec": {"a": None}, "iteration": None, "purpose": "a third"}
-    assert (await engine.ask("POST", "/internal/v1/jobs", json=required | spec))[0] == 201
+    assert (await engine.request("POST", "/internal/v1/jobs", json=required | spec))[0] == 201
     nothing = {"op": "stat", "args": None, "opId": None, "timeoutSec": None}
-    status, answer = await engine.ask("POST", f"/internal/v1/sessions/{uuid4()}/ops", json=nothing)
+    status, answer = await engine.request("POST", f"/internal/v1/sessions/{uuid4()}/ops", json=nothing)
     assert (status, answer["code"]) == (404, "session_not_found")
     for name in required:
-        assert (await engine.ask("POST", "/internal/v1/jobs", json=required | {name: None}))[0] == 400
+        assert (await engine.request("POST", "/internal/v1/jobs", json=required | {name: None}))[0] == 400
 
 
 async def test_unknown_ids_give_404(engine: Engine) -> None:
     for job_id in (str(uuid4()), "x", "1"):
         for method in ("GET", "DELETE"):
-            status, answer = await engine.ask(method, f"/internal/v1/jobs/{job_id}")
+            status, answer = await engine.request(method, f"/internal/v1/jobs/{job_id}")
             assert (status, answer["code"]) == (404, "job_not_found")
     for session_id in (str(uuid4()), "x"):
         status, answer = await engine.op(session_id, "stat")
@@ -144,22 +144,22 @@ async def test_unknown_ids_give_404(engine: Engine) -> None:
 
 async def test_a_queued_job_is_cancelled_at_once_and_an_execution_ends_all_of_its_jobs(engine: Engine) -> None:
     first, second = await engine.create("theirs"), await engine.create("theirs", stepId="t")
-    status, answer = await engine.ask("DELETE", f"/internal/v1/jobs/{first['jobId']}")
+    status, answer = await engine.request("DELETE", f"/internal/v1/jobs/{first['jobId']}")
     assert (status, answer["state"]) == (200, "Cancelled")
-    assert await engine.ask("DELETE", "/internal/v1/executions/theirs") == (200, {"jobs": 1})
+    assert await engine.request("DELETE", "/internal/v1/executions/theirs") == (200, {"jobs": 1})
     assert (await engine.job(second))["state"] == "Cancelled"
 
 
 async def test_staging_numbers_count_up(engine: Engine) -> None:
     job = await engine.create()
     path = f"/internal/v1/jobs/{job['jobId']}/staging"
-    assert [(await engine.ask("POST", path))[1] for _ in range(3)] == [{"n": 0}, {"n": 1}, {"n": 2}]
-    assert (await engine.ask("POST", f"/internal/v1/jobs/{uuid4()}/staging"))[0] == 404
+    assert [(await engine.request("POST", path))[1] for _ in range(3)] == [{"n": 0}, {"n": 1}, {"n": 2}]
+    assert (await engine.request("POST", f"/internal/v1/jobs/{uuid4()}/staging"))[0] == 404
 
 
 async def test_scaling_counts_the_runners_that_can_take_jobs(migrated_dsn: str) -> None:
     async with gateway(migrated_dsn, gateway_buffer_slots=3) as replica, Engine(replica) as engine:
-        credential = await replica.exchange.devices.new_credential()
+        credential = await replica.driver.devices.new_credential()
         await engine.create(target="CloudPool", jobType="remotion.workspace-session")
         auth = {"kind": "pool", "credential": credential}
         async with (
@@ -168,13 +168,13 @@ async def test_scaling_counts_the_runners_that_can_take_jobs(migrated_dsn: str) 
             connected(replica, auth | {"workerName": "drains"}) as drains,
         ):
             for runner in (works, idle, drains):
-                await runner.say("ready", {"freeSlots": 2})
-            await drains.say("drain", {"reason": "spot"})
+                await runner.send("ready", {"freeSlots": 2})
+            await drains.send("drain", {"reason": "spot"})
             for runner in (works, idle, drains):  # the reply proves that the earlier messages were handled
-                await runner.say("heartbeat", {"freeSlots": 2, "running": []})
-                await runner.hear("heartbeat")
+                await runner.send("heartbeat", {"freeSlots": 2, "running": []})
+                await runner.receive("heartbeat")
             async with asyncio.timeout(30):  # an empty claim may still be in flight
-                while (scaling := (await engine.ask("GET", "/internal/v1/scaling"))[1])["freeSlotsCloudPool"] != 2:
+                while (scaling := (await engine.request("GET", "/internal/v1/scaling"))[1])["freeSlotsCloudPool"] != 2:
                     await asyncio.sleep(0.02)
         assert scaling == {
             "desiredCloudPoolSlots": 4, "queued": 1, "running": 0, "buffer": 3, "connectedCloudPool": 3,
@@ -183,7 +183,7 @@ async def test_scaling_counts_the_runners_that_can_take_jobs(migrated_dsn: str) 
         }  # fmt: skip
         async with asyncio.timeout(30):
             wanted = 'queue_depth{job_type="remotion.workspace-session",target="CloudPool"} 1.0'
-            while wanted not in (await engine.ask("GET", "/metrics"))[1]:
+            while wanted not in (await engine.request("GET", "/metrics"))[1]:
                 await asyncio.sleep(0.02)
 
 
@@ -194,29 +194,29 @@ async def test_runners_are_filtered_by_organisation_and_job_type(replica: Replic
             ({}, 1), ({"org": "acme"}, 1), ({"org": "other"}, 0), ({"caps": "video.compile,video.analyze.extract"}, 1),
             ({"caps": "remotion.workspace-session"}, 0),
         ):  # fmt: skip
-            status, answer = await engine.ask("GET", "/internal/v1/runners", params=query)
+            status, answer = await engine.request("GET", "/internal/v1/runners", params=query)
             assert status == 200 and len(answer["runners"]) == count and answer["gatewayInstance"], query
 
 
 async def test_pairing_over_http(replica: Replica, engine: Engine) -> None:
-    code = str(await replica.exchange.devices.new_code("acme", "d"))
+    code = str(await replica.driver.devices.new_code("acme", "d"))
     for body, status, error_code in (
         ({"code": code, "publicKey": "AAAA"}, 400, "invalid_key"),
         ({"code": "nonsense", "publicKey": "A" * 43}, 400, "invalid_code"),
         ({"code": code[:5] + "ZZZZ-ZZZZ", "publicKey": "A" * 43}, 403, "wrong"),
         ({"code": code, "publicKey": "A" * 43, "name": "mine", "os": "linux"}, 201, None),
     ):
-        found, answer = await engine.ask("POST", "/v1/pair", json=body)
+        found, answer = await engine.request("POST", "/v1/pair", json=body)
         assert (found, answer.get("code")) == (status, error_code), body
         assert code not in json.dumps(answer)
     assert (answer["orgId"], answer["name"]) == ("acme", "mine")
     other = {"code": code, "publicKey": "E" * 42 + "A"}
-    statuses = [(await engine.ask("POST", "/v1/pair", json=other))[0] for _ in range(8)]
+    statuses = [(await engine.request("POST", "/v1/pair", json=other))[0] for _ in range(8)]
     assert statuses[0] in (403, 429) and statuses[-1] == 429  # the rate limit prevents guessing codes
 
 
 async def test_the_openapi_document_lists_every_route(engine: Engine) -> None:
-    status, found = await engine.ask("GET", "/openapi.json")
+    status, found = await engine.request("GET", "/openapi.json")
     assert status == 200 and found["openapi"].startswith("3.1")
     for method, path in ROUTES:
         template = "/internal/v1" + "/".join(

@@ -7,14 +7,24 @@ import pytest
 
 from rota.io.postgres.database import Database, Target
 from rota.runners.gateway.io.main import REVOCATION_CHECK_S, Replica
-from tests.integration.runners.gateways import ACME, STILL, Device, Engine, Runner, connected, dialled, gateway, pair
+from tests.integration.runners.gateways import (
+    ACME,
+    NO_POLLING,
+    Device,
+    Engine,
+    Runner,
+    connected,
+    dialled,
+    gateway,
+    pair,
+)
 
 WAIT_S = 60.0
 
 
 @pytest.fixture
 async def replica(migrated_dsn: str) -> AsyncIterator[Replica]:
-    async with gateway(migrated_dsn, pace=STILL) as one:
+    async with gateway(migrated_dsn, pace=NO_POLLING) as one:
         yield one
 
 
@@ -45,8 +55,8 @@ async def test_a_disabled_organisation_is_disconnected_at_once_and_can_be_enable
         job = await taken(engine, runner)
         queued = await engine.create()
         op = asyncio.create_task(engine.op(str(job["sessionId"]), "stat", {"path": "a"}))
-        await runner.hear("op.request")
-        status, organisation = await engine.ask(
+        await runner.receive("op.request")
+        status, organisation = await engine.request(
             "PUT", f"/internal/v1/organisations/{ACME}", json={"disabled": True, "reason": "unpaid"}
         )
         assert (status, organisation["disabled"], organisation["reason"]) == (200, True, "unpaid")
@@ -60,51 +70,51 @@ async def test_a_disabled_organisation_is_disconnected_at_once_and_can_be_enable
         # Queued jobs stay queued and new jobs are refused, but an existing idempotency key still returns its job.
         assert (await engine.job(queued))["state"] == "Queued"
         body = {"target": "OrgRunner", "orgId": ACME, "jobType": "video.compile", "executionId": "new"}
-        status, problem = await engine.ask("POST", "/internal/v1/jobs", json=body)
+        status, problem = await engine.request("POST", "/internal/v1/jobs", json=body)
         assert (status, problem["code"]) == (403, "organisation_disabled")
         again = {"idempotencyKey": queued["idempotencyKey"]} | body
-        assert (await engine.ask("POST", "/internal/v1/jobs", json=again))[0] == 200
+        assert (await engine.request("POST", "/internal/v1/jobs", json=again))[0] == 200
         assert await refused(replica, ours) == 4403
-        await stranger.say("heartbeat", {"freeSlots": 0, "running": []})
-        await stranger.hear("heartbeat")
-    status, organisation = await engine.ask("PUT", f"/internal/v1/organisations/{ACME}", json={"disabled": False})
+        await stranger.send("heartbeat", {"freeSlots": 0, "running": []})
+        await stranger.receive("heartbeat")
+    status, organisation = await engine.request("PUT", f"/internal/v1/organisations/{ACME}", json={"disabled": False})
     assert (status, organisation) == (200, {"orgId": ACME, "disabled": False})
     async with connected(replica, ours.auth()) as runner:
         assign = await runner.take()
         assert assign["jobId"] == queued["jobId"]
-    events = [row.event for row in await replica.exchange.devices.audit(ACME)]
+    events = [row.event for row in await replica.driver.devices.audit(ACME)]
     assert events.count("organisation disabled") == events.count("organisation enabled") == 1
 
 
 async def test_the_pool_starts_no_job_of_a_disabled_organisation(replica: Replica, engine: Engine) -> None:
-    credential = await replica.exchange.devices.new_credential()
+    credential = await replica.driver.devices.new_credential()
     auth = {"kind": "pool", "credential": credential, "workerName": "vm-1"}
     waits = await engine.create(target="CloudPool")
-    await replica.exchange.devices.disable_org(ACME)
+    await replica.driver.devices.disable_org(ACME)
     theirs = await engine.create(target="CloudPool", orgId="other")
     async with connected(replica, auth) as runner:
         assert (await runner.take(free=2))["jobId"] == theirs["jobId"]
         assert (await engine.job(waits))["state"] == "Queued"
-        await replica.exchange.devices.enable_org(ACME)
+        await replica.driver.devices.enable_org(ACME)
         assert (await runner.accept())["jobId"] == waits["jobId"]
 
 
 async def test_polling_finds_revocations_without_a_notification(replica: Replica, engine: Engine) -> None:
     assert REVOCATION_CHECK_S <= 60
     device, other = await pair(replica, engine), await pair(replica, engine, org="other")
-    credential = await replica.exchange.devices.new_credential()
+    credential = await replica.driver.devices.new_credential()
     auth = {"kind": "pool", "credential": credential, "workerName": "vm-1"}
     async with (
         connected(replica, device.auth()) as disabled,
         connected(replica, other.auth()) as revoked,
         connected(replica, auth) as pooled,
     ):
-        await replica.exchange.look_for_barred()
-        fetch = replica.exchange.devices.database.fetch
+        await replica.driver.disconnect_revoked()
+        fetch = replica.driver.devices.database.fetch
         await fetch("INSERT INTO rota.disabled_organisations VALUES ($1, now(), NULL)", ACME)
         await fetch("UPDATE rota.runner_devices SET revoked_at = now() WHERE device_id = $1", other.device_id)
         await fetch("UPDATE rota.pool_credentials SET expires_at = now()")
-        await replica.exchange.look_for_barred()
+        await replica.driver.disconnect_revoked()
         assert (await disabled.closed())[0] == 4403
         assert (await revoked.closed())[0] == 4401
         assert await pooled.closed() == (4401, "the pool's secret was replaced")
@@ -113,7 +123,7 @@ async def test_polling_finds_revocations_without_a_notification(replica: Replica
 async def test_a_gateway_checks_for_revocations_when_its_listener_reconnects(replica: Replica, engine: Engine) -> None:
     device = await pair(replica, engine)
     async with connected(replica, device.auth()) as runner:
-        fetch = replica.exchange.devices.database.fetch
+        fetch = replica.driver.devices.database.fetch
         await fetch("UPDATE rota.runner_devices SET revoked_at = now() WHERE device_id = $1", device.device_id)
         async with asyncio.timeout(WAIT_S):
             while not await fetch(
@@ -125,7 +135,7 @@ async def test_a_gateway_checks_for_revocations_when_its_listener_reconnects(rep
 
 
 async def test_an_expired_secret_disconnects_its_runners_at_once(replica: Replica) -> None:
-    devices = replica.exchange.devices
+    devices = replica.driver.devices
     old, new = await devices.new_credential(), await devices.new_credential()
     auths = [
         {"kind": "pool", "credential": one, "workerName": name} for one, name in ((old, "vm-1"), (new, "vm-2"))
@@ -139,13 +149,13 @@ async def test_an_expired_secret_disconnects_its_runners_at_once(replica: Replic
 
 
 async def test_a_revocation_by_another_process_disconnects_the_device(migrated_dsn: str) -> None:
-    async with gateway(migrated_dsn, pace=STILL) as one, Engine(one) as engine:
+    async with gateway(migrated_dsn, pace=NO_POLLING) as one, Engine(one) as engine:
         device = await pair(one, engine)
         async with connected(one, device.auth()) as runner:
             job = await taken(engine, runner)
             database = Database(Target(migrated_dsn))  # a separate connection, as `rota runner revoke` uses
             try:
-                await type(one.exchange.devices)(database).revoke(device.device_id)
+                await type(one.driver.devices)(database).revoke(device.device_id)
             finally:
                 await database.stop()
             assert (await runner.closed())[0] == 4401

@@ -23,14 +23,14 @@ async def test_specs_and_ops_with_credentials_are_refused(
     async with gateway(migrated_dsn) as replica, Engine(replica) as engine:
         device = await pair(replica, engine)
         async with connected(replica, device.auth()) as runner:
-            await runner.say("ready", {"freeSlots": 2})
+            await runner.send("ready", {"freeSlots": 2})
             for number, secret in enumerate(SECRETS):
                 for spec in ({"steps": [{"with": secret}]}, {secret: "as a name"}):
                     body = {
                         "target": "OrgRunner", "orgId": "acme", "jobType": "video.compile",
                         "executionId": f"e{number}", "spec": spec,
                     }  # fmt: skip
-                    status, problem = await engine.ask("POST", "/internal/v1/jobs", json=body)
+                    status, problem = await engine.request("POST", "/internal/v1/jobs", json=body)
                     assert (status, problem["code"]) == (400, "credential_not_allowed"), spec
                     assert secret not in json.dumps(problem["message"].partition(" holds ")[2])
             job = await engine.create()
@@ -43,11 +43,11 @@ async def test_specs_and_ops_with_credentials_are_refused(
             op_task = asyncio.create_task(
                 engine.op(running["sessionId"], "stage", {"url": SECRETS[-1], "path": "a.mp4", "maxBytes": 1})
             )
-            request = await runner.hear("op.request")
+            request = await runner.receive("op.request")
             assert request["payload"]["op"] == "stage"
             assert [message["type"] for message in runner.seen] == ["welcome"]
             op_task.cancel()
-        stored = await replica.exchange.store.database.fetch("SELECT payload::text AS spec FROM rota.jobs")
+        stored = await replica.driver.store.database.fetch("SELECT payload::text AS spec FROM rota.jobs")
         assert [json.loads(row["spec"]) for row in stored] == [{"mode": "Reencode"}]
     output = caplog.text + "".join(capsys.readouterr())
     assert "a credential was not sent to a runner" in output

@@ -72,11 +72,11 @@ async def test_the_previous_key_is_valid_during_the_overlap(replica: Replica, de
     old = device.key
     next_device = Device(device.device_id, Ed25519PrivateKey.generate())
     public = next_device.key.public_key().public_bytes_raw()
-    await replica.exchange.devices.rotate_key(device.device_id, public, overlap_s=3600)
+    await replica.driver.devices.rotate_key(device.device_id, public, overlap_s=3600)
     for good in (device, next_device):
         async with connected(replica, good.auth()):
             pass
-    await replica.exchange.devices.rotate_key(device.device_id, old.public_key().public_bytes_raw(), overlap_s=0)
+    await replica.driver.devices.rotate_key(device.device_id, old.public_key().public_bytes_raw(), overlap_s=0)
     assert (await refusal(replica, next_device.auth()))[0] == 4401
 
 
@@ -92,10 +92,10 @@ async def test_an_outdated_agent_learns_the_minimum_version_and_gets_no_jobs(mig
         device = await pair(replica, engine)
         async with connected(replica, device.auth()) as runner:
             assert runner.seen[0]["payload"]["minAgentVersion"] == "1.1"
-            await runner.say("ready", {"freeSlots": 1})
+            await runner.send("ready", {"freeSlots": 1})
             job = await engine.create()
-            await runner.say("heartbeat", {"freeSlots": 1, "running": []})
-            await runner.hear("heartbeat")
+            await runner.send("heartbeat", {"freeSlots": 1, "running": []})
+            await runner.receive("heartbeat")
             assert (await engine.job(job))["state"] == "Queued"
         async with connected(replica, device.auth(), capabilities={"agentVersion": "1.1.0"}) as runner:
             assert (await runner.take())["jobId"] == job["jobId"]
@@ -117,12 +117,12 @@ async def test_the_first_frame_must_be_a_valid_hello(replica: Replica) -> None:
 
 async def test_unknown_and_invalid_frames_are_ignored_after_the_welcome(replica: Replica, device: Device) -> None:
     async with connected(replica, device.auth()) as runner:
-        await runner.say("novelty", {"x": 1})
+        await runner.send("novelty", {"x": 1})
         await runner.socket.send(b"\x00")
-        await runner.say("ready", {"freeSlots": -1})
-        await runner.say("heartbeat", {"freeSlots": 1, "running": [], "later": True}, extra=1)
-        assert (await runner.hear("heartbeat"))["payload"]["leases"] == []
-        await runner.say("hello", {})  # an invalid hello is ignored, but a second valid one closes the connection
+        await runner.send("ready", {"freeSlots": -1})
+        await runner.send("heartbeat", {"freeSlots": 1, "running": [], "later": True}, extra=1)
+        assert (await runner.receive("heartbeat"))["payload"]["leases"] == []
+        await runner.send("hello", {})  # an invalid hello is ignored, but a second valid one closes the connection
         await runner.hello(device.auth())
         assert (await runner.closed())[0] == 4400
 
@@ -130,8 +130,8 @@ async def test_unknown_and_invalid_frames_are_ignored_after_the_welcome(replica:
 async def test_a_message_with_an_invalid_token_is_answered_with_a_cancel(replica: Replica, device: Device) -> None:
     async with connected(replica, device.auth()) as runner:
         payload = {"leaseEpoch": 1, "jobToken": "FIXTURE.job.token", "outcome": "succeeded"}
-        await runner.say("complete", payload, jobId=JOB)
-        cancel = await runner.hear("cancel")
+        await runner.send("complete", payload, jobId=JOB)
+        cancel = await runner.receive("cancel")
         assert (cancel["jobId"], cancel["payload"]["reason"]) == (JOB, "lease_lost")
 
 
@@ -146,7 +146,7 @@ async def test_size_limits_for_payloads_and_frames(replica: Replica, device: Dev
 
         await send(pad + 1)  # ignored; the connection stays open
         await send(pad)
-        await runner.hear("heartbeat")
+        await runner.receive("heartbeat")
         await runner.socket.send(["x" * 1024 * 1024] * 5)  # the limit also applies to a fragmented message
         assert (await runner.closed())[0] == 1009
 
@@ -197,7 +197,7 @@ async def test_a_stopping_gateway_sends_drain_and_closes_with_1001(migrated_dsn:
             device = await pair(replica, engine)
         async with connected(replica, device.auth()) as runner:
             replica.drain()
-            assert (await runner.hear("drain"))["payload"]["reason"]
+            assert (await runner.receive("drain"))["payload"]["reason"]
             stopping = asyncio.create_task(replica.stop())
             assert (await runner.closed())[0] == 1001
             await stopping
@@ -209,7 +209,7 @@ async def test_no_secret_is_logged(
     caplog.set_level(logging.DEBUG)
     async with gateway(migrated_dsn) as replica, Engine(replica) as engine:
         device = await pair(replica, engine)
-        credential = await replica.exchange.devices.new_credential()
+        credential = await replica.driver.devices.new_credential()
         auth = device.auth()
         await engine.create(spec={"title": "canary"})
         async with connected(replica, auth) as runner:
@@ -226,6 +226,6 @@ async def test_no_secret_is_logged(
 
 async def _garbage(runner: Runner, assign: dict[str, Any]) -> None:
     token = assign["payload"]["jobToken"]
-    await runner.say("op.response", {"leaseEpoch": "x", "jobToken": token}, jobId=assign["jobId"])
-    await runner.say("complete", {"leaseEpoch": 99, "jobToken": token, "outcome": "x"}, jobId=assign["jobId"])
-    await runner.hear("cancel")
+    await runner.send("op.response", {"leaseEpoch": "x", "jobToken": token}, jobId=assign["jobId"])
+    await runner.send("complete", {"leaseEpoch": 99, "jobToken": token, "outcome": "x"}, jobId=assign["jobId"])
+    await runner.receive("cancel")

@@ -51,9 +51,9 @@ async def session_of(engine: Engine, runner: Runner) -> tuple[dict[str, Any], st
 async def test_a_too_deeply_nested_body_is_refused(engine: Engine) -> None:
     path = "/internal/v1/jobs"
     for levels, status in ((150, 201), (250, 400), (900, 400), (100_000, 400)):
-        found, answer = await engine.ask("POST", path, data=io.BytesIO(deep(job_body(spec={"a": "@"}), levels)))
+        found, answer = await engine.request("POST", path, data=io.BytesIO(deep(job_body(spec={"a": "@"}), levels)))
         assert found == status, answer
-    found, answer = await engine.ask(
+    found, answer = await engine.request(
         "POST", f"/internal/v1/sessions/{uuid4()}/ops", data=deep({"op": "stat", "args": {"a": "@"}}, 250)
     )
     assert (found, answer["code"]) == (400, "invalid_request")
@@ -79,7 +79,7 @@ async def test_an_invalid_op_response_fails_the_op(
     async with connected(replica, device.auth()) as runner:
         assign, session = await session_of(engine, runner)
         op_task = asyncio.create_task(engine.op(session, "stat", {"path": "a"}, opId="op-1"))
-        await runner.hear("op.request")
+        await runner.receive("op.request")
         await runner.of_job("progress", assign, stage=5)  # also invalid, but must not fail the op
         await runner.of_job("op.response", assign, session, **{"opId": "op-1", **broken})
         status, answer = await asyncio.wait_for(op_task, WAIT_S)
@@ -98,7 +98,7 @@ async def test_an_invalid_op_response_fails_the_op(
 
 async def test_names_that_a_runner_would_reject_are_refused(engine: Engine, replica: Replica, device: Device) -> None:
     for field in ("orgId", "jobType", "executionId"):
-        status, answer = await engine.ask("POST", "/internal/v1/jobs", json=job_body(**{field: "a\nb"}))
+        status, answer = await engine.request("POST", "/internal/v1/jobs", json=job_body(**{field: "a\nb"}))
         assert (status, answer["code"]) == (400, "invalid_request"), field
     async with connected(replica, device.auth()) as runner:
         assign, session = await session_of(engine, runner)
@@ -115,7 +115,7 @@ async def test_invalid_names_in_paths_are_refused(engine: Engine, method: str) -
     collection = "executions" if method == "DELETE" else "organisations"
     address = URL(f"{engine.base}/internal/v1/{collection}/a%00b", encoded=True)
     path = str(address)[len(engine.base) :]
-    status, answer = await engine.ask(method, path, json={"disabled": True} if method == "PUT" else None)
+    status, answer = await engine.request(method, path, json={"disabled": True} if method == "PUT" else None)
     assert (status, answer["code"]) == (400, f"invalid_{collection[:-1]}")
 
 
@@ -124,10 +124,10 @@ async def test_a_job_or_op_too_large_for_a_frame_fails_at_once(
 ) -> None:
     text = "x" * (4 * 1024 * 1024 - 300)
     body = io.BytesIO(json.dumps(job_body(spec={"text": text})).encode())
-    status, job = await engine.ask("POST", "/internal/v1/jobs", data=body)
+    status, job = await engine.request("POST", "/internal/v1/jobs", data=body)
     assert status == 201
     async with connected(replica, device.auth()) as runner:
-        await runner.say("ready", {"freeSlots": 1})
+        await runner.send("ready", {"freeSlots": 1})
         error = (await engine.until(job, "Failed"))["error"]
         assert (error["class"], error["code"], error["retryable"]) == ("input", "message_too_large", False)
         job = await engine.create()
@@ -135,7 +135,7 @@ async def test_a_job_or_op_too_large_for_a_frame_fails_at_once(
         session = (await engine.until(job, "Running"))["sessionId"]
         content = {"op": "write", "args": {"path": "a", "content": text + "x" * 400}}
         path = f"/internal/v1/sessions/{session}/ops"
-        status, answer = await engine.ask("POST", path, data=io.BytesIO(json.dumps(content).encode()))
+        status, answer = await engine.request("POST", path, data=io.BytesIO(json.dumps(content).encode()))
         assert (status, answer["code"]) == (413, "too_large")
         op = asyncio.create_task(engine.op(session, "stat", {"path": "a"}))
         await runner.answer(assign, {"exists": False, "bytes": 0})
@@ -147,10 +147,10 @@ async def test_a_runner_may_write_ids_in_upper_case(engine: Engine, replica: Rep
         assign, session = await session_of(engine, runner)
         assign["jobId"] = assign["jobId"].upper()
         held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
-        await runner.say("heartbeat", {"freeSlots": 0, "running": held})
-        assert [item["ok"] for item in (await runner.hear("heartbeat"))["payload"]["leases"]] == [True]
+        await runner.send("heartbeat", {"freeSlots": 0, "running": held})
+        assert [item["ok"] for item in (await runner.receive("heartbeat"))["payload"]["leases"]] == [True]
         op = asyncio.create_task(engine.op(session, "stat", {"path": "a"}))
-        request = await runner.hear("op.request")
+        request = await runner.receive("op.request")
         await runner.of_job(
             "op.response", assign, request["sessionId"].upper(), opId=request["payload"]["opId"], ok=True, result={}
         )
@@ -165,5 +165,5 @@ async def test_the_bearer_scheme_is_required_and_case_insensitive(engine: Engine
     for header, status in (
         (f"bearer {TOKEN}", 200), (f"BEARER  {TOKEN}", 200), (TOKEN, 401), (f"Basic {TOKEN}", 401), ("Bearer", 401),
     ):  # fmt: skip
-        found, _ = await engine.ask("GET", "/internal/v1/runners", headers={"Authorization": header})
+        found, _ = await engine.request("GET", "/internal/v1/runners", headers={"Authorization": header})
         assert found == status, header

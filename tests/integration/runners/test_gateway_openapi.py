@@ -41,7 +41,7 @@ async def send_heartbeats(runner: Runner, assigns: dict[str, dict[str, Any]]) ->
     """Keeps the runner and its leases alive while the checks run."""
     while True:
         held = [{"jobId": job_id, "leaseEpoch": item["payload"]["leaseEpoch"]} for job_id, item in assigns.items()]
-        await runner.say("heartbeat", {"freeSlots": 0, "running": held})
+        await runner.send("heartbeat", {"freeSlots": 0, "running": held})
         await asyncio.sleep(5)
 
 
@@ -67,7 +67,7 @@ async def test_the_gateway_conforms_to_its_openapi_document(
         device = await pair(replica, engine)
         async with connected(replica, device.auth()) as runner:
             session, judged = await engine.create(), await engine.create()
-            await runner.say("ready", {"freeSlots": 2})
+            await runner.send("ready", {"freeSlots": 2})
             assigns = {assign["jobId"]: assign for assign in [await runner.accept(), await runner.accept()]}
             running = await engine.until(session, "Running")
             await engine.until(judged, "Running")

@@ -15,7 +15,7 @@ import pytest
 
 from bench.runners import storm
 from bench.runners.children import Child, child
-from bench.runners.crowd import Crowd, Told
+from bench.runners.crowd import Crowd, CrowdConfig
 from rota.io.postgres.database import Database
 from rota.runners.gateway.core.rate_limit import RateLimiter
 from tests.integration.runners.gateways import WAIT_S, gateway
@@ -43,10 +43,10 @@ class RefusingLimiter(RateLimiter):
 async def crowd(port: int, secrets: tuple[str, str]) -> AsyncIterator[Crowd]:
     """Runs the runners on this event loop. Unless a test is very slow, they send heartbeats only on request."""
     credential, key = secrets
-    fleet = Crowd(Told(port, 0, RUNNERS, key, credential, beat_s=storm.BEAT_S), Random(1))
-    fleet.come(0.5)
+    fleet = Crowd(CrowdConfig(port, 0, RUNNERS, key, credential, heartbeat_s=storm.HEARTBEAT_INTERVAL_S), Random(1))
+    fleet.connect_all(0.5)
     try:
-        await until(lambda: fleet.facts.connected == RUNNERS, fleet)
+        await until(lambda: fleet.stats.connected == RUNNERS, fleet)
         yield fleet
     finally:
         await fleet.stop()
@@ -59,23 +59,23 @@ async def until(condition: Callable[[], bool], fleet: Crowd) -> None:
             while not condition():
                 await asyncio.sleep(0.02)
     except TimeoutError:
-        raise AssertionError(f"timed out: {fleet.facts}") from None
+        raise AssertionError(f"timed out: {fleet.stats}") from None
 
 
 async def all_reconnected(fleet: Crowd) -> None:
     """Waits until every runner has reconnected."""
-    await until(lambda: fleet.facts.welcomes >= 2 * RUNNERS and fleet.facts.connected == RUNNERS, fleet)
+    await until(lambda: fleet.stats.welcomes >= 2 * RUNNERS and fleet.stats.connected == RUNNERS, fleet)
 
 
 async def assign_jobs(port: int, fleet: Crowd) -> None:
     """Creates jobs and waits until runners hold them."""
     await storm.create(port, JOBS)
-    await until(lambda: fleet.facts.held == JOBS, fleet)
+    await until(lambda: fleet.stats.held == JOBS, fleet)
 
 
 async def lost(dsn: str, fleet: Crowd) -> tuple[int, int]:
     """Returns the number of lost leases according to the runners and according to the database."""
-    return fleet.facts.lost, await storm.lost_in_database(dsn, JOBS)
+    return fleet.stats.lost, await storm.lost_in_database(dsn, JOBS)
 
 
 @pytest.mark.timeout(180)
@@ -96,23 +96,23 @@ async def test_a_reconnect_storm_loses_no_lease_and_needs_few_statements(
     ):
         monkeypatch.setattr(Database, "fetch", counted)
         await assign_jobs(replica.server.serving.port, fleet)
-        links = replica.exchange.gateway.registry.links
-        await until(lambda: not any(link.claiming for link in links.values()), fleet)  # wait for the empty claims
-        fleet.facts.answered = 0
+        connections = replica.driver.gateway.registry.connections
+        await until(lambda: not any(link.claiming for link in connections.values()), fleet)  # wait for the empty claims
+        fleet.stats.answered = 0
         statements.clear()
         for runner in fleet.runners:
-            runner.beat()
-        await until(lambda: fleet.facts.answered >= RUNNERS, fleet)
+            runner.send_heartbeat()
+        await until(lambda: fleet.stats.answered >= RUNNERS, fleet)
         renewals = sum(count for text, count in statements.items() if text.startswith("-- Renews the leases"))
         assert 1 <= renewals <= RENEWALS_MAX, statements
         statements.clear()
         begun = time.monotonic()
-        replica.exchange.gateway._admission._idle_limiter = RefusingLimiter(1.0)
-        fleet.cut()
+        replica.driver.gateway._admission._idle_limiter = RefusingLimiter(1.0)
+        fleet.abort_all()
         await all_reconnected(fleet)
-        assert fleet.facts.refused == REFUSED
+        assert fleet.stats.refused == REFUSED
         # Runners with a job that this gateway knows bypass the rate limit.
-        assert fleet.facts.refused_holding == 0
+        assert fleet.stats.refused_holding == 0
         assert await lost(migrated_dsn, fleet) == (0, 0)
         # There are two groups of equivalent runners, and each group claims at most once per second.
         claims = sum(count for text, count in statements.items() if text.startswith("-- Leases the next jobs"))
@@ -126,18 +126,18 @@ async def test_killing_a_gateway_loses_no_lease_and_runners_use_little_memory(ds
         child("gateway", {"dsn": dsn, "instance": "first"}) as first,
         child("gateway", {"dsn": dsn, "instance": "second"}) as second,
     ):
-        before = await first.ask("memory")
-        async with crowd(first.says["port"], secrets) as fleet:
+        before = await first.request("memory")
+        async with crowd(first.startup["port"], secrets) as fleet:
             assert await memory_kib(first, before) < MEMORY_KIB_MAX
-            await assign_jobs(first.says["port"], fleet)
-            fleet.told.port = second.says["port"]  # as a load balancer would
+            await assign_jobs(first.startup["port"], fleet)
+            fleet.config.port = second.startup["port"]  # as a load balancer would
             await first.kill()
             await all_reconnected(fleet)
             assert await lost(dsn, fleet) == (0, 0)
-            assert (await second.ask())["connected"] == RUNNERS
+            assert (await second.request())["connected"] == RUNNERS
 
 
 async def memory_kib(server: Child, before: dict[str, Any]) -> float:
     """Returns the gateway's memory use per runner."""
-    taken: float = (await server.ask("memory"))["rss_bytes"] - before["rss_bytes"]
+    taken: float = (await server.request("memory"))["rss_bytes"] - before["rss_bytes"]
     return taken / RUNNERS / 1024

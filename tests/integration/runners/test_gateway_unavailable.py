@@ -23,7 +23,7 @@ class Outage:
     def __init__(self, replica: Replica, monkeypatch: pytest.MonkeyPatch) -> None:
         self.down = False
         self.refused = asyncio.Event()
-        store, devices = replica.exchange.store, replica.exchange.devices
+        store, devices = replica.driver.store, replica.driver.devices
         for queries, names in (
             (store, ("accept", "end", "renew", "claim", "resume")),
             (devices, ("find", "good_credentials")),
@@ -49,14 +49,14 @@ async def test_reports_received_during_a_database_outage_are_written_later(
         database = Outage(replica, monkeypatch)
         job = await engine.create()
         async with connected(replica, device.auth()) as runner:
-            await runner.say("ready", {"freeSlots": 1})
-            assign = await runner.hear("assign")
+            await runner.send("ready", {"freeSlots": 1})
+            assign = await runner.receive("assign")
             database.down = True
             await runner.of_job("accept", assign)
             held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
-            await runner.say("heartbeat", {"freeSlots": 0, "running": held})
+            await runner.send("heartbeat", {"freeSlots": 0, "running": held})
             # The lease's state is unknown, so the reply omits it.
-            assert (await runner.hear("heartbeat"))["payload"]["leases"] == []
+            assert (await runner.receive("heartbeat"))["payload"]["leases"] == []
             await runner.of_job("complete", assign, outcome="succeeded")
             async with dialled(replica) as late:
                 await late.hello(device.auth())
@@ -86,7 +86,7 @@ async def test_the_runner_of_a_killed_replica_keeps_its_job_at_another(migrated_
             job = await engine.create()
             async with dialled(replica, port=port) as runner:
                 await runner.hello(device.auth())
-                await runner.hear("welcome")
+                await runner.receive("welcome")
                 assign = await runner.take()
                 session = (await engine.until(job, "Running"))["sessionId"]
                 # The op is forwarded to the process that has the connection.

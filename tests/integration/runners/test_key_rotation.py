@@ -20,7 +20,7 @@ from rota.io.net.tls import trusted
 from rota.runners.agent.address import parse_gateway
 from rota.runners.agent.io import pairing
 from rota.runners.agent.io.identity import NEXT_NAME, Identity, new_key, read_identity, write_identity
-from rota.runners.agent.io.main import who
+from rota.runners.agent.io.main import runner_identity
 from rota.runners.gateway.io.main import Replica
 from rota.runners.handshake import sign_hello
 from rota.settings import Settings
@@ -36,7 +36,7 @@ async def replica(migrated_dsn: str) -> AsyncIterator[Replica]:
 @pytest.fixture
 async def paired(replica: Replica, tmp_path: Path) -> Identity:
     """Pairs a device whose key is stored in `tmp_path`."""
-    code = str(await replica.exchange.devices.new_code(ACME, "d"))
+    code = str(await replica.driver.devices.new_code(ACME, "d"))
     at = parse_gateway(f"ws://127.0.0.1:{replica.server.serving.port}")
     return await pairing.pair(at, code, tmp_path, name="d", os="linux", arch="amd64", tls=trusted(None))
 
@@ -56,7 +56,7 @@ async def is_accepted(replica: Replica, identity: Identity) -> bool:
     async with dialled(replica) as runner:
         await runner.hello(Device(identity.device_id, identity.key).auth())
         try:
-            await runner.hear("welcome")
+            await runner.receive("welcome")
         except Exception:
             return False
         return True
@@ -64,7 +64,7 @@ async def is_accepted(replica: Replica, identity: Identity) -> bool:
 
 async def test_the_key_can_be_rotated_while_the_runner_runs(replica: Replica, paired: Identity, tmp_path: Path) -> None:
     settings = Settings(runner_state=str(tmp_path), runner_gateway=paired.gateway)
-    prove = who(settings, pool=False).prove
+    authenticate = runner_identity(settings, pool=False).authenticate
     args = ["runner", "rotate"]
     env = {"ROTA_RUNNER_STATE": str(tmp_path), "ROTA_RUNNER_GATEWAY": paired.gateway}
     kept_env = {name: None for name in os.environ if name.startswith("ROTA_")}
@@ -77,12 +77,12 @@ async def test_the_key_can_be_rotated_while_the_runner_runs(replica: Replica, pa
     # Both keys are valid, and the running runner signs with the new one without a restart.
     assert await is_accepted(replica, paired) and await is_accepted(replica, after)
     at = parse_gateway(paired.gateway)
-    proof = prove(0.0)
+    proof = authenticate(0.0)
     assert proof == sign_hello(
         private_key=after.key.private_bytes_raw(), device_id=after.device_id, host=at.host, wall=0.0,
         nonce=decoded(proof.nonce),
     )  # fmt: skip
-    events = [(row.event, row.detail) for row in await replica.exchange.devices.audit(ACME)]
+    events = [(row.event, row.detail) for row in await replica.driver.devices.audit(ACME)]
     assert ("key rotated", "by the device") in events
 
 
@@ -105,7 +105,7 @@ async def test_a_rotation_whose_response_was_lost_can_be_completed(
     pending = msgspec.structs.replace(paired, private_key=new_key()[0])
     write_identity(tmp_path, pending, name=NEXT_NAME)
     public = pending.key.public_key().public_bytes_raw()
-    await replica.exchange.devices.rotate_key(paired.device_id, public, overlap_s=overlap_s)
+    await replica.driver.devices.rotate_key(paired.device_id, public, overlap_s=overlap_s)
     await rotate(replica, tmp_path)
     assert stored_identity(tmp_path) == pending and await is_accepted(replica, pending)
 
@@ -127,26 +127,28 @@ async def test_unauthorised_rotations_are_refused(replica: Replica, paired: Iden
         device = Device(paired.device_id, paired.key)
         key = b64(Ed25519PrivateKey.generate().public_key().public_bytes_raw())
 
-        async def ask(auth: dict[str, Any], public_key: str = key, **more: Any) -> tuple[int, str]:
-            status, body = await engine.ask("POST", "/v1/rotate", json={"auth": auth, "publicKey": public_key} | more)
+        async def request(auth: dict[str, Any], public_key: str = key, **more: Any) -> tuple[int, str]:
+            status, body = await engine.request(
+                "POST", "/v1/rotate", json={"auth": auth, "publicKey": public_key} | more
+            )
             return status, body.get("code", "")
 
         # A hello's signature does not cover a new key, so it cannot authorise one. Neither can a foreign key's.
-        assert await ask(device.auth()) == (403, "unauthenticated")
-        assert await ask(Device(paired.device_id, Ed25519PrivateKey.generate()).auth()) == (403, "unauthenticated")
-        assert await ask(device.auth(nonce="short")) == (400, "invalid_request")
-        assert await ask(device.auth(), "no key") == (400, "invalid_key")
-        assert await ask(device.auth(), overlapSec=10**9) == (400, "invalid_request")
+        assert await request(device.auth()) == (403, "unauthenticated")
+        assert await request(Device(paired.device_id, Ed25519PrivateKey.generate()).auth()) == (403, "unauthenticated")
+        assert await request(device.auth(nonce="short")) == (400, "invalid_request")
+        assert await request(device.auth(), "no key") == (400, "invalid_key")
+        assert await request(device.auth(), overlapSec=10**9) == (400, "invalid_request")
         # A replaced key cannot authorise another rotation.
         await rotate(replica, tmp_path)
         other = tmp_path / "thief"
         write_identity(other, paired)
         with pytest.raises(RunnerError, match="already replaced"):
             await rotate(replica, other)
-        await replica.exchange.devices.disable_org(ACME)
+        await replica.driver.devices.disable_org(ACME)
         with pytest.raises(RunnerError, match="may not use runners"):
             await rotate(replica, tmp_path)
-        await replica.exchange.devices.revoke(paired.device_id)
+        await replica.driver.devices.revoke(paired.device_id)
         with pytest.raises(RunnerError, match="revoked"):
             await rotate(replica, tmp_path)
     with pytest.raises(SettingsError, match="not paired"):
@@ -162,5 +164,5 @@ async def test_a_rotation_request_cannot_be_replayed(replica: Replica, paired: I
         key = b64(Ed25519PrivateKey.generate().public_key().public_bytes_raw())
         request = pairing.RotateRequest(pairing.sign(paired, at, time.time(), next_key=key), key)
         body = msgspec.json.decode(msgspec.json.encode(request))
-        assert (await engine.ask("POST", "/v1/rotate", json=body))[0] == 200
-        assert (await engine.ask("POST", "/v1/rotate", json=body))[0] == 403
+        assert (await engine.request("POST", "/v1/rotate", json=body))[0] == 200
+        assert (await engine.request("POST", "/v1/rotate", json=body))[0] == 403

@@ -20,7 +20,7 @@ from rota.runners.agent.io.sessions.media import MediaLimits, MediaSession
 from rota.runners.agent.io.sessions.transfers import Transfers
 from rota.runners.codes import OpCode
 from rota.runners.media.io.run import ToolRunner
-from rota.runners.media.io.sandbox_probe import find_walls
+from rota.runners.media.io.sandbox_probe import detect_sandbox
 from rota.runners.media.io.tools import Tools
 from rota.runners.media.sandbox import Sandbox
 from rota.runners.messages import OpError, Part
@@ -60,7 +60,7 @@ class Harness:
 
 @contextlib.asynccontextmanager
 async def make_harness(found: Found, folder: Path, **options: Any) -> AsyncIterator[Harness]:
-    sandbox = await asyncio.to_thread(find_walls, found.ffmpeg, found.ffprobe)
+    sandbox = await asyncio.to_thread(detect_sandbox, found.ffmpeg, found.ffprobe)
     tools = ToolRunner(Tools(ffmpeg=found.ffmpeg, ffprobe=found.ffprobe, source="settings"), sandbox, **options)
     folder.mkdir(exist_ok=True)
     harness = Harness(folder, tools)
@@ -294,7 +294,7 @@ async def test_progress_never_decreases_and_stays_in_range(tmp_path: Path) -> No
         "    os.write(at, ('  ' * (at == 2) + line).encode('latin-1') + b'\\n')\n    time.sleep(0.01)\n"
     )
     program.chmod(0o755)
-    sandbox = await asyncio.to_thread(find_walls, program)
+    sandbox = await asyncio.to_thread(detect_sandbox, program)
     tools = ToolRunner(
         Tools(ffmpeg=program, ffprobe=program, source="settings"), Sandbox(sandbox.python, sandbox.launcher)
     )

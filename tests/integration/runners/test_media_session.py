@@ -19,7 +19,7 @@ from rota.runners import ops
 from rota.runners.agent.io.sessions.media import MediaLimits, MediaSession
 from rota.runners.agent.io.sessions.transfers import Transfers, TransferSettings
 from rota.runners.media.io.run import ToolRunner
-from rota.runners.media.io.sandbox_probe import find_walls
+from rota.runners.media.io.sandbox_probe import detect_sandbox
 from rota.runners.media.io.tools import Tools, find_tools
 from rota.runners.media.sandbox import Sandbox, SandboxLayer
 from rota.runners.messages import OpError, Part
@@ -82,7 +82,7 @@ class Harness:
 
 @pytest.fixture
 async def harness(tmp_path: Path, tools: Tools) -> AsyncIterator[Harness]:
-    runner = ToolRunner(tools, await asyncio.to_thread(find_walls, tools.ffmpeg, tools.ffprobe))
+    runner = ToolRunner(tools, await asyncio.to_thread(detect_sandbox, tools.ffmpeg, tools.ffprobe))
     transfers = Transfers(TransferSettings(stall_s=20))
     (tmp_path / "session").mkdir()
     async with folder_store(tmp_path / "store") as store:
@@ -139,13 +139,13 @@ async def test_ffmpeg_works_in_each_sandbox(
     harness: Harness, video: bytes, tools: Tools, layer: SandboxLayer | None
 ) -> None:
     if layer is None:
-        found = find_walls(tools.ffmpeg, bubblewrap="/absent")
+        found = detect_sandbox(tools.ffmpeg, bubblewrap="/absent")
         isolation = Sandbox(found.python, found.launcher)
     else:
-        isolation = find_walls(
+        isolation = detect_sandbox(
             tools.ffmpeg, tools.ffprobe, bubblewrap=None if layer == SandboxLayer.BUBBLEWRAP else "/absent"
         )
-        if layer not in isolation.walls:
+        if layer not in isolation.layers:
             unavailable("walls", f"{layer} is not available on this machine")
     harness.tools = sandboxed = ToolRunner(tools, isolation)
     harness.put("in/film.mp4", video)
@@ -245,9 +245,9 @@ async def test_large_stderr_output_never_blocks_ffmpeg(tmp_path: Path, harness: 
     )
     program.chmod(0o755)
     harness.put("in.mp4", b"\0\0\0\x18ftypmp42")
-    walls = find_walls(program)
+    layers = detect_sandbox(program)
     runner = ToolRunner(
-        Tools(ffmpeg=program, ffprobe=program, source="settings"), Sandbox(walls.python, walls.launcher)
+        Tools(ffmpeg=program, ffprobe=program, source="settings"), Sandbox(layers.python, layers.launcher)
     )
     harness.tools = runner
     try:

@@ -12,7 +12,7 @@ import pytest
 from rota.errors import RunnerError
 from rota.io.net.tls import trusted
 from rota.runners.agent.address import parse_gateway
-from rota.runners.agent.io.identity import BEGUN_NAME, FILE_NAME, read_identity
+from rota.runners.agent.io.identity import FILE_NAME, PENDING_NAME, read_identity
 from rota.runners.agent.io.pairing import pair
 from rota.runners.gateway.io.main import Replica
 from tests.integration.programs import ROTA, nothing_runs, running
@@ -50,7 +50,7 @@ async def lossy_proxy(port: int, *, cuts: bool) -> AsyncIterator[tuple[int, asyn
 async def test_a_pairing_whose_response_was_lost_is_completed_with_the_same_code(
     replica: Replica, tmp_path: Path
 ) -> None:
-    devices, port = replica.exchange.devices, replica.server.serving.port
+    devices, port = replica.driver.devices, replica.server.serving.port
     code = str(await devices.new_code(ACME, "d"))
     async with lossy_proxy(port, cuts=True) as (proxy_port, _):
         with pytest.raises(RunnerError, match="was not reached"):
@@ -59,19 +59,21 @@ async def test_a_pairing_whose_response_was_lost_is_completed_with_the_same_code
                 tls=trusted(None),
             )  # fmt: skip
     (registered,) = await devices.devices(ACME)
-    assert (tmp_path / BEGUN_NAME).stat().st_mode & 0o777 == 0o600 and code not in (tmp_path / BEGUN_NAME).read_text()
+    assert (tmp_path / PENDING_NAME).stat().st_mode & 0o777 == 0o600 and code not in (
+        tmp_path / PENDING_NAME
+    ).read_text()
     made = await pair(
         parse_gateway(f"ws://127.0.0.1:{port}"), code.lower(), tmp_path, name="n", os="linux", arch="amd64",
         tls=trusted(None),
     )  # fmt: skip
     assert made.device_id == registered.device_id and await devices.devices(ACME) == [registered]
-    assert read_identity(tmp_path) == made and not (tmp_path / BEGUN_NAME).exists()
+    assert read_identity(tmp_path) == made and not (tmp_path / PENDING_NAME).exists()
     async with connected(replica, Device(made.device_id, made.key).auth()):
         pass
 
 
 async def test_a_terminated_pairing_is_completed_by_the_next_run(replica: Replica, tmp_path: Path) -> None:
-    devices, port = replica.exchange.devices, replica.server.serving.port
+    devices, port = replica.driver.devices, replica.server.serving.port
     code, state = str(await devices.new_code(ACME, "d")), tmp_path / "state"
     environ = {"ROTA_RUNNER_STATE": str(state), "PYTHONPATH": os.environ.get("PYTHONPATH", "")}
     async with lossy_proxy(port, cuts=False) as (proxy_port, answered):

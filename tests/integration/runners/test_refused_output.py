@@ -16,7 +16,7 @@ from rota.runners.client.io.http import GatewayClient
 from rota.runners.client.io.promotion import Promotion
 from rota.runners.client.io.session import SessionServices
 from rota.runners.gateway.io.usage import UsageRecorder
-from tests.integration.runners.gateways import ACME, STILL, TOKEN, Engine, Runner, connected, gateway, pair
+from tests.integration.runners.gateways import ACME, NO_POLLING, TOKEN, Engine, Runner, connected, gateway, pair
 
 MEDIA = b"a film" * 1000
 
@@ -24,7 +24,7 @@ MEDIA = b"a film" * 1000
 async def publishes(runner: Runner, store: FolderStore, sha256: str) -> dict[str, Any]:
     """Plays a runner that accepts a job, uploads one output, and reports `sha256` as its digest."""
     assign = await runner.take()
-    request = await runner.hear("op.request")
+    request = await runner.receive("op.request")
     key = request["payload"]["args"]["putUrl"].partition("?")[0].removeprefix("https://objects.invalid/")
     await store.write(key, MEDIA)
     result = {"bytes": len(MEDIA), "sha256": sha256}
@@ -39,7 +39,7 @@ def session_request(iteration: str) -> SessionRequest:
 
 async def test_a_rejected_output_fails_its_job_and_a_valid_one_does_not(migrated_dsn: str, tmp_path: Path) -> None:
     store = FolderStore(tmp_path, base_url="https://objects.invalid")
-    async with gateway(migrated_dsn, pace=STILL) as replica, Engine(replica) as http:
+    async with gateway(migrated_dsn, pace=NO_POLLING) as replica, Engine(replica) as http:
         client = GatewayClient(http.base, token=TOKEN)
         sessions = Sessions(SessionServices(client, store, Promotion(store)), EngineOptions(wait_s=60))
         device = await pair(replica, http)
@@ -51,7 +51,7 @@ async def test_a_rejected_output_fails_its_job_and_a_valid_one_does_not(migrated
                         refused = session.job_id  # type: ignore[attr-defined]
                         await session.publish("cut.mp4", to="films/cut.mp4")
                 await lying
-                assert (await runner.hear("cancel"))["payload"]["reason"] == "execution_ended"
+                assert (await runner.receive("cancel"))["payload"]["reason"] == "execution_ended"
                 job = await http.job({"jobId": refused}, wait="30s")
                 assert (job["state"], job["error"]["class"], job["error"]["code"]) == (
                     "Failed", "runner", "verification_failed",
@@ -67,7 +67,7 @@ async def test_a_rejected_output_fails_its_job_and_a_valid_one_does_not(migrated
                 assert (await http.job({"jobId": delivered}, wait="30s"))["state"] == "Succeeded"
         finally:
             await sessions.stop()
-        database = replica.exchange.store.database
+        database = replica.driver.store.database
         await UsageRecorder(database).record()
         rows = await database.fetch("SELECT job_id::text AS id, outcome, failure_class FROM rota.usage_records")
         assert {row["id"]: (row["outcome"], row["failure_class"]) for row in rows} == {

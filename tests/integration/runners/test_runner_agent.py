@@ -23,13 +23,13 @@ from rota.runners.agent.io.capabilities import HostCapabilities
 from rota.runners.agent.io.display import LogDisplay
 from rota.runners.agent.io.driver import Runner
 from rota.runners.agent.io.identity import Identity, new_key
-from rota.runners.agent.io.main import run_runner, who
+from rota.runners.agent.io.main import run_runner, runner_identity
 from rota.runners.agent.io.sessions.disk import DiskQuota
 from rota.runners.agent.machine import Agent
 from rota.runners.messages import Capabilities
 from rota.settings import Settings
 from tests.integration.runners.stand_in_gateway import WAIT_S, Connection, StandIn, stand_in
-from tests.runner_media import Made
+from tests.runner_media import FakeMediaFactory
 
 JOB = "0197c0de-0000-7000-8000-000000000001"
 OTHER = "0197c0de-0000-7000-8000-000000000002"
@@ -48,7 +48,7 @@ class RecordingDisplay:
         self._changed = asyncio.Condition()
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def saw(self, item: Event | Command) -> None:
+    def show(self, item: Event | Command) -> None:
         self.seen.append(item)
         task = asyncio.ensure_future(self._notify())
         self._tasks.add(task)
@@ -68,20 +68,20 @@ class RecordingDisplay:
 class RunnerUnderTest:
     """A running runner, with the objects that tests inspect."""
 
-    def __init__(self, gateway: StandIn, folder: Path, room: DiskQuota) -> None:
+    def __init__(self, gateway: StandIn, folder: Path, quota: DiskQuota) -> None:
         identity = Identity("", f"device-{len(gateway.devices) + 1}", "org-1", "test", new_key()[0])
         gateway.devices[identity.device_id] = identity.key.public_key().public_bytes_raw()
         address = parse_gateway(f"ws://127.0.0.1:{gateway.port}")
-        self.made = Made()
-        self.shown = RecordingDisplay()
+        self.made = FakeMediaFactory()
+        self.display = RecordingDisplay()
         self.ahead_s = 0.0
         self.folder = folder
-        self.ring = RotatingLog(folder / "log")
+        self.audit_log = RotatingLog(folder / "log")
         scratch = Scratch(folder / "scratch", prefix="runner-")
         self.runner = Runner(
             agent=Agent(CAPABILITIES, Random(1)), gateway=address, tls=trusted(None),
-            prove=auth.of_device(lambda: identity, address), capabilities=CAPABILITIES, scratch=scratch,
-            make_media=self.made, room=room, ring=self.ring, shown=self.shown,
+            authenticate=auth.of_device(lambda: identity, address), capabilities=CAPABILITIES, scratch=scratch,
+            make_media=self.made, quota=quota, audit_log=self.audit_log, display=self.display,
             clock=lambda: lease_clock() + self.ahead_s,
         )  # fmt: skip
         self.task = asyncio.create_task(self.runner.run())
@@ -106,7 +106,7 @@ async def running(
             subject.runner.drain("the test is over", deadline_s=0.0)
             subject.task.cancel()
             await asyncio.wait([subject.task])
-            subject.ring.close()
+            subject.audit_log.close()
 
 
 async def welcomed(gateway: StandIn) -> Connection:
@@ -138,7 +138,7 @@ async def test_a_session_from_assign_to_close(tmp_path: Path) -> None:
         assert (closed["ok"], closed["result"]) == (True, {})
         complete = await connection.expect("complete")
         assert complete["payload"]["outcome"] == "succeeded"
-        await subject.shown.until(lambda item: isinstance(item, SessionEnded))
+        await subject.display.until(lambda item: isinstance(item, SessionEnded))
         await until(lambda: subject.sessions() == [])
         assert "FIXTURE" not in (tmp_path / "log" / FILE_NAME).read_text()
 
@@ -203,11 +203,11 @@ async def test_the_runner_stops_a_job_whose_lease_is_not_confirmed(tmp_path: Pat
         connection.answers_heartbeats = False
         gateway.refuses = web.Response(status=503)
         connection.transport().abort()
-        await subject.shown.until(
+        await subject.display.until(
             lambda item: isinstance(item, Notify) and item.event in ("disconnected", "no_connection")
         )
         subject.ahead_s += 46.0
-        ended = await subject.shown.until(lambda item: isinstance(item, SessionEnded))
+        ended = await subject.display.until(lambda item: isinstance(item, SessionEnded))
         assert ended == SessionEnded(JOB, 1)
         await until(lambda: subject.sessions() == [])
         gateway.refuses = None
@@ -222,7 +222,7 @@ async def test_the_runner_reconnects_immediately_after_a_system_sleep(tmp_path: 
         second = await welcomed(gateway)
         assert (await first.ended()) is not None
         assert second.hello["payload"]["auth"]["nonce"] != first.hello["payload"]["auth"]["nonce"]
-        assert any(isinstance(item, Notify) and item.event == "slept" for item in subject.shown.seen)
+        assert any(isinstance(item, Notify) and item.event == "slept" for item in subject.display.seen)
 
 
 async def test_a_lost_lease_stops_only_its_own_job(tmp_path: Path) -> None:
@@ -240,7 +240,7 @@ async def test_a_lost_lease_stops_only_its_own_job(tmp_path: Path) -> None:
         leases = [{"jobId": JOB, "ok": False}, {"jobId": OTHER, "ok": True}]
         for _ in range(3):
             await connection.send("heartbeat", {"serverTime": "2026-01-02T03:04:05Z", "leases": leases})
-        assert await subject.shown.until(lambda item: isinstance(item, SessionEnded)) == SessionEnded(JOB, 1)
+        assert await subject.display.until(lambda item: isinstance(item, SessionEnded)) == SessionEnded(JOB, 1)
         stat = await connection.op(OTHER, "stat", {"path": "a"})
         assert stat["ok"]
         assert not any(frame["type"] in ("complete", "fail") for frame in connection.seen)
@@ -281,7 +281,7 @@ async def test_a_drain_waits_for_sessions_until_it_gets_a_deadline(tmp_path: Pat
 
 async def test_no_jobs_are_accepted_below_the_free_disk_minimum(tmp_path: Path) -> None:
     async with running(tmp_path, floor_bytes=1 << 62) as (gateway, subject):
-        await subject.shown.until(lambda item: isinstance(item, Notify) and item.event == "no room on disk")
+        await subject.display.until(lambda item: isinstance(item, Notify) and item.event == "no room on disk")
         connection = await gateway.connected()
         assert connection.hello["payload"]["capabilities"]["jobTypes"] == []
         await connection.welcome()
@@ -329,7 +329,7 @@ async def test_an_unusable_folder_is_reported_with_its_setting(setting: str, fol
     plain = Settings(runner_gateway="ws://127.0.0.1:1", runner_credential="c", runner_state=str(tmp_path / "state"))
     settings, host = replace(plain, **{setting: str(tmp_path / folder)}), HostCapabilities(CAPABILITIES, None)
     with pytest.raises(SettingsError, match=f"{setting}: .* cannot be used: "):
-        await run_runner(settings, identity=who(settings, pool=True), host=host, display=LogDisplay())
+        await run_runner(settings, identity=runner_identity(settings, pool=True), host=host, display=LogDisplay())
 
 
 async def test_a_wrong_clock_is_reported_and_corrected_for_one_retry(tmp_path: Path) -> None:
@@ -340,7 +340,7 @@ async def test_a_wrong_clock_is_reported_and_corrected_for_one_retry(tmp_path: P
         await first.socket.close(code=4401)
         second = await gateway.connected()
         assert second.hello["payload"]["auth"]["ts"].startswith("2031-01-02T03:04:")
-        assert any(isinstance(item, Notify) and item.event == "clock" for item in subject.shown.seen)
+        assert any(isinstance(item, Notify) and item.event == "clock" for item in subject.display.seen)
 
 
 async def until(condition: Callable[[], bool]) -> None:

@@ -50,7 +50,7 @@ class EventLog:
 
 def connect(gateway: GatewayAddress, tls: ssl.SSLContext | None = None) -> tuple[GatewayConnection, EventLog]:
     events = EventLog()
-    return GatewayConnection(1, gateway, tls=tls or trusted(None), say=events.queue.put_nowait), events
+    return GatewayConnection(1, gateway, tls=tls or trusted(None), emit=events.queue.put_nowait), events
 
 
 def address_of(gateway: StandIn, *, tls: bool = False, host: str = "127.0.0.1") -> GatewayAddress:
@@ -81,7 +81,7 @@ async def test_closing_sends_the_queued_frames_first() -> None:
         client.send(HELLO)
         for number in range(50):
             client.send(json.dumps({"v": 1, "type": "bye", "id": str(number), "payload": {}}).encode())
-        client.hang(1000, "done")
+        client.close(1000, "done")
         connection = await gateway.connected()
         assert await connection.ended() == 1000
         assert [frame["id"] for frame in connection.seen] == [str(number) for number in range(50)]
@@ -105,7 +105,7 @@ async def test_bytes_of_a_partial_frame_count_as_liveness(monkeypatch: pytest.Mo
         assert events.queue.empty(), "the frame is incomplete"
         transport.write(text[10:])
         assert isinstance(await events.next(BytesReceived), BytesReceived)
-        client.drop()
+        client.abort()
         await client.closed()
 
 
@@ -134,7 +134,7 @@ async def test_a_private_certificate_is_trusted_only_with_runner_ca(tmp_path: Pa
         assert "runner_ca" in failed.reason
         client, events = connect(address_of(gateway, tls=True, host="localhost"), trusted(str(ca)))
         await events.next(Connected)
-        client.drop()
+        client.abort()
         await client.closed()
         gateway.codes["ABCD-EFGH-JKMN"] = "org-1"
         identity = await pair(
@@ -165,7 +165,7 @@ async def test_the_proxy_of_the_environment_is_used(tmp_path: Path, monkeypatch:
         client, events = connect(address_of(gateway, tls=True, host="gateway.test"), trusting_any_name(ca))
         await events.next(Connected)
         assert requests == [f"CONNECT gateway.test:{gateway.port} HTTP/1.1"]
-        client.drop()
+        client.abort()
         await client.closed()
 
 

@@ -22,7 +22,7 @@ from rota.runners.messages import Capabilities
 from tests.integration.runners.gateways import ACME, Engine, gateway
 from tests.integration.runners.minimal_runner import minimal_runner
 from tests.integration.runners.stand_in_gateway import WAIT_S, stand_in
-from tests.runner_media import Made
+from tests.runner_media import FakeMediaFactory
 
 CAPABILITIES = Capabilities(
     protocol_version="1.0", agent_version="1.0", os="linux", arch="amd64", slots=1, container="none",
@@ -36,26 +36,27 @@ def address_of(replica: Replica) -> GatewayAddress:
 
 
 class Silent:
-    def saw(self, what: object) -> None:
+    def show(self, what: object) -> None:
         pass
 
 
 @asynccontextmanager
 async def our_runner(
     replica: Replica, folder: Path, *, port: int | None = None, clock: Callable[[], float] = lease_clock
-) -> AsyncIterator[tuple[Runner, Made, "asyncio.Task[int]"]]:
+) -> AsyncIterator[tuple[Runner, FakeMediaFactory, "asyncio.Task[int]"]]:
     """Pairs and runs Rota's runner. Pass `port` to connect through a proxy."""
     address = address_of(replica) if port is None else parse_gateway(f"ws://127.0.0.1:{port}")
-    code = await replica.exchange.devices.new_code(ACME, "a desktop")
+    code = await replica.driver.devices.new_code(ACME, "a desktop")
     state_folder = folder.with_name(f"{folder.name}-state")
     identity = await pair(
         address_of(replica), str(code).lower(), state_folder, name="n", os="linux", arch="amd64", tls=trusted(None)
     )
-    scratch, made = Scratch(folder, prefix="runner-"), Made()
+    scratch, made = Scratch(folder, prefix="runner-"), FakeMediaFactory()
     runner = Runner(
         agent=Agent(CAPABILITIES, Random(1)), gateway=address, tls=trusted(None),
-        prove=auth.of_device(lambda: identity, address), capabilities=CAPABILITIES, scratch=scratch, make_media=made,
-        room=DiskQuota(0, 1 << 40), ring=RotatingLog(None), shown=Silent(), clock=clock,
+        authenticate=auth.of_device(lambda: identity, address), capabilities=CAPABILITIES, scratch=scratch,
+        make_media=made,
+        quota=DiskQuota(0, 1 << 40), audit_log=RotatingLog(None), display=Silent(), clock=clock,
     )  # fmt: skip
     task = asyncio.create_task(runner.run())
     try:
@@ -103,7 +104,7 @@ async def test_a_cancel_stops_the_running_op(migrated_dsn: str, tmp_path: Path) 
         while not made.sessions:
             await asyncio.sleep(0.01)
         await made.sessions[0].began.wait()
-        await engine.ask("DELETE", f"/internal/v1/jobs/{job['jobId']}")
+        await engine.request("DELETE", f"/internal/v1/jobs/{job['jobId']}")
         status, answer = await waiting
         assert status == 409, answer
         await engine.until(job, "Cancelled")
@@ -113,7 +114,7 @@ async def test_a_cancel_stops_the_running_op(migrated_dsn: str, tmp_path: Path) 
 async def test_a_runner_written_from_the_protocol_page_works_with_our_gateway(migrated_dsn: str) -> None:
     async with stand_in() as store, gateway(migrated_dsn) as replica, Engine(replica) as engine:
         store.objects["a.mp4"] = b"not really a film"
-        code = await replica.exchange.devices.new_code(ACME, "a desktop")
+        code = await replica.driver.devices.new_code(ACME, "a desktop")
         async with minimal_runner(replica.server.serving.address, str(code)) as process:
             job = await engine.create()
             session = await session_of(engine, job)

@@ -87,10 +87,10 @@ async def proxy(set_proxy: Setting) -> AsyncIterator[Proxy]:
 async def first_event(gateway: GatewayAddress, tls: ssl.SSLContext) -> ConnectionEvent:
     """Connects, and returns the connection's first event."""
     events: asyncio.Queue[ConnectionEvent] = asyncio.Queue()
-    connection = GatewayConnection(1, gateway, tls=tls, say=events.put_nowait)
+    connection = GatewayConnection(1, gateway, tls=tls, emit=events.put_nowait)
     while isinstance(first := await events.get(), BytesReceived):
         pass
-    connection.drop()
+    connection.abort()
     await connection.closed()
     return first
 

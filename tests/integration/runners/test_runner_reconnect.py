@@ -58,7 +58,7 @@ async def test_an_http_error_is_reported_and_the_runner_reconnects(
         gateway.refuses = web.Response(status=status, headers=headers)
         connection.transport().abort()
         async with fast_clock(subject):
-            failed = await subject.shown.until(lambda item: isinstance(item, DialFailed))
+            failed = await subject.display.until(lambda item: isinstance(item, DialFailed))
             assert isinstance(failed, DialFailed)
             assert says in failed.reason
             assert failed.retry_after_s == (7.0 if "Retry-After" in headers else None)
@@ -72,7 +72,7 @@ async def test_the_runner_reconnects_after_any_close_code(tmp_path: Path) -> Non
             async with fast_clock(subject):
                 connection = await welcomed(gateway)
             await connection.socket.close(code=int(code), message=b"because")
-            dropped = await subject.shown.until(
+            dropped = await subject.display.until(
                 lambda item, code=code: isinstance(item, Dropped) and item.code == code  # type: ignore[misc]
             )
             assert isinstance(dropped, Dropped) and dropped.reason == "because"
@@ -95,7 +95,7 @@ async def test_an_unanswered_upgrade_times_out(tmp_path: Path) -> None:
             await asyncio.wait_for(gateway.taken.wait(), WAIT_S)
             gateway.silent = False
             await welcomed(gateway)
-        assert isinstance(await subject.shown.until(lambda item: isinstance(item, Disconnect)), Disconnect)
+        assert isinstance(await subject.display.until(lambda item: isinstance(item, Disconnect)), Disconnect)
 
 
 def test_the_guide_lists_every_close_code() -> None:

@@ -12,7 +12,7 @@ from rota.runners.gateway.io.main import Replica
 from tests.integration.runners.gateways import ACME, TOKEN, WAIT_S, Engine, connected, gateway, pair
 
 
-async def told(dsn: str, *words: str, token: str | None = TOKEN) -> Any:
+async def run_json(dsn: str, *words: str, token: str | None = TOKEN) -> Any:
     """Returns a command's JSON output. It runs in a thread, because the gateway that it queries uses this loop."""
     kept = {name: None for name in os.environ if name.startswith("ROTA_")}
     env = kept | {"ROTA_DSN": dsn, "ROTA_GATEWAY_TOKEN": token, "ROTA_GATEWAY_ORG_SLOTS": "1"}
@@ -22,7 +22,7 @@ async def told(dsn: str, *words: str, token: str | None = TOKEN) -> Any:
 
 
 async def blockers(dsn: str, job: dict[str, Any], **options: Any) -> list[str]:
-    return [gate["code"] for gate in (await told(dsn, "jobs", "why", job["jobId"], **options))["gates"]]
+    return [gate["code"] for gate in (await run_json(dsn, "jobs", "why", job["jobId"], **options))["gates"]]
 
 
 async def wait_for_blockers(dsn: str, job: dict[str, Any], *codes: str) -> None:
@@ -33,11 +33,11 @@ async def wait_for_blockers(dsn: str, job: dict[str, Any], *codes: str) -> None:
 
 
 async def register(replica: Replica) -> None:
-    await replica.exchange.store.see_gateway(replica._rules.instance, replica._address)
+    await replica.driver.store.register_gateway(replica._rules.instance, replica._address)
 
 
 async def checks(dsn: str, about: str, **options: Any) -> list[tuple[str, str]]:
-    found = (await told(dsn, "doctor", **options))["checks"]
+    found = (await run_json(dsn, "doctor", **options))["checks"]
     return [(item["level"], item["words"]) for item in found if item["about"] == about]
 
 
@@ -53,14 +53,14 @@ async def test_why_and_doctor_explain_runner_jobs(migrated_dsn: str) -> None:
         ((level, words),) = [item for item in await checks(migrated_dsn, "runners") if item[0] != "ok"]
         assert level == "warning" and "1 video.compile jobs wait for devices of acme" in words
         async with connected(replica, device.auth()) as runner:
-            await runner.say("heartbeat", {"freeSlots": 0, "running": []})
-            await runner.hear("heartbeat")
+            await runner.send("heartbeat", {"freeSlots": 0, "running": []})
+            await runner.receive("heartbeat")
             assert await blockers(migrated_dsn, job) == ["slots_full"]
             await runner.take()
             await engine.until(job, "Running")
-            running = await told(migrated_dsn, "jobs", "why", job["jobId"])
+            running = await run_json(migrated_dsn, "jobs", "why", job["jobId"])
             assert running["gates"][0]["code"] == "running" and device.device_id in running["gates"][0]["words"]
-            credential = await replica.exchange.devices.new_credential()
+            credential = await replica.driver.devices.new_credential()
             auth = {"kind": "pool", "credential": credential, "workerName": "vm-1"}
             async with connected(replica, auth) as pooled:
                 first, second = await engine.create(target="CloudPool"), await engine.create(target="CloudPool")
@@ -70,7 +70,7 @@ async def test_why_and_doctor_explain_runner_jobs(migrated_dsn: str) -> None:
                 assert [words for _, words in await checks(migrated_dsn, "organisations")] == [
                     "acme uses all its 1 pool slots and has more jobs queued"
                 ]
-                await replica.exchange.devices.disable_org(ACME, reason="unpaid")
+                await replica.driver.devices.disable_org(ACME, reason="unpaid")
                 await wait_for_blockers(migrated_dsn, second, "organisation_disabled", "org_cap")
                 assert any("acme is disabled" in words for _, words in await checks(migrated_dsn, "organisations"))
     await assert_gateway_is_silent(migrated_dsn, second)

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from rota.runners.agent.io.capabilities import probe
-from rota.runners.media.io.sandbox_probe import LAUNCHER, find_walls
+from rota.runners.media.io.sandbox_probe import LAUNCHER, detect_sandbox
 from rota.runners.media.sandbox import Limits, Sandbox, SandboxLayer
 from rota.settings import Settings
 from tests.postgres_servers import unavailable
@@ -81,11 +81,11 @@ EXPECTED = {
 def test_each_layer_blocks_what_it_should(
     layer: SandboxLayer | tuple[SandboxLayer, ...] | None, folder: Path, secret: Path
 ) -> None:
-    walls = () if layer is None else layer if isinstance(layer, tuple) else (layer,)
-    found = find_walls("/usr/bin/perl", bubblewrap=None if SandboxLayer.BUBBLEWRAP in walls else "/absent")
-    if not set(walls) <= set(found.walls):
+    layers = () if layer is None else layer if isinstance(layer, tuple) else (layer,)
+    found = detect_sandbox("/usr/bin/perl", bubblewrap=None if SandboxLayer.BUBBLEWRAP in layers else "/absent")
+    if not set(layers) <= set(found.layers):
         unavailable("walls", f"{layer} is not available on this machine")
-    isolation = Sandbox(PYTHON, LAUNCHER, walls, found.bubblewrap)
+    isolation = Sandbox(PYTHON, LAUNCHER, layers, found.bubblewrap)
     with socket.create_server(("127.0.0.1", 0)) as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
         udp.bind(tcp.getsockname())
         seen = run_probe(isolation, folder, secret, tcp.getsockname()[1])
@@ -100,8 +100,8 @@ def test_each_layer_blocks_what_it_should(
 
 
 def test_the_layers_without_bubblewrap_block_everything_together(folder: Path, secret: Path) -> None:
-    isolation = find_walls("/usr/bin/perl", bubblewrap="/absent")
-    if SandboxLayer.LANDLOCK not in isolation.walls:
+    isolation = detect_sandbox("/usr/bin/perl", bubblewrap="/absent")
+    if SandboxLayer.LANDLOCK not in isolation.layers:
         unavailable("walls", "there is no Landlock on this machine")
     with socket.create_server(("127.0.0.1", 0)) as tcp:
         seen = run_probe(isolation, folder, secret, tcp.getsockname()[1])
@@ -122,7 +122,7 @@ def test_a_program_reads_its_own_libraries_and_nothing_beside_them(
     layer: SandboxLayer, folder: Path, tmp_path: Path
 ) -> None:
     bubblewrap = None if layer is SandboxLayer.BUBBLEWRAP else "/absent"
-    if not shutil.which("gcc") or layer not in find_walls("/usr/bin/perl", bubblewrap=bubblewrap).walls:
+    if not shutil.which("gcc") or layer not in detect_sandbox("/usr/bin/perl", bubblewrap=bubblewrap).layers:
         unavailable("walls", f"there is no gcc, or {layer} is not available on this machine")
     prefix, link = tmp_path / "my tools", tmp_path / "link"
     secrets = [prefix / "secret", prefix / "bin/secret", prefix / "lib/secret"]
@@ -135,8 +135,8 @@ def test_a_program_reads_its_own_libraries_and_nothing_beside_them(
     ):
         subprocess.run(["gcc", "-xc", "-", *options.split()], input=source, text=True, cwd=prefix, check=True)
     link.symlink_to(prefix / "bin/reader")
-    isolation = find_walls(link, bubblewrap=bubblewrap)
-    assert layer in isolation.walls
+    isolation = detect_sandbox(link, bubblewrap=bubblewrap)
+    assert layer in isolation.layers
     paths = [str(path) for path in (prefix / "lib/libown.so", *secrets)]
     command = isolation.command(str(link), paths, folder=str(folder), limits=GENEROUS)
     assert subprocess.check_output(command, cwd=folder, text=True, timeout=60).split() == ["reads", "no", "no", "no"]
@@ -147,7 +147,7 @@ def test_a_program_reads_its_own_libraries_and_nothing_beside_them(
 )
 def test_each_installed_ffmpeg_and_ffprobe_works_in_the_full_sandbox(found: Found, folder: Path) -> None:
     ability = probe(Settings(ffmpeg=str(found.ffmpeg)))
-    assert ability.isolation.walls == find_walls("/usr/bin/perl").walls
+    assert ability.isolation.layers == detect_sandbox("/usr/bin/perl").layers
     command = ability.isolation.command(str(ability.tools.ffprobe), ["-version"], folder=str(folder), limits=GENEROUS)
     assert subprocess.check_output(command, cwd=folder, timeout=60).startswith(b"ffprobe version")
 
@@ -163,7 +163,7 @@ def test_the_command_does_not_run_if_a_layer_cannot_be_applied(folder: Path, tmp
 
 
 def test_cpu_and_file_size_limits_are_enforced(folder: Path) -> None:
-    isolation = find_walls("/usr/bin/perl")
+    isolation = detect_sandbox("/usr/bin/perl")
     limits = Limits(cpu_s=1, file_bytes=1000, memory_bytes=8 << 30)
     for script, number in (("while (1) {}", "9 24"), ('open(F, ">", "x"); $| = 1; print F "x" x 2000; close F;', "25")):
         command = isolation.command("/usr/bin/perl", ["-e", script], folder=str(folder), limits=limits)
@@ -173,5 +173,5 @@ def test_cpu_and_file_size_limits_are_enforced(folder: Path) -> None:
 
 
 async def test_a_missing_program_gets_no_layers(tmp_path: Path) -> None:
-    found = await asyncio.to_thread(find_walls, tmp_path / "absent")
-    assert found.walls == ()
+    found = await asyncio.to_thread(detect_sandbox, tmp_path / "absent")
+    assert found.layers == ()

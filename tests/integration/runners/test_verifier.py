@@ -21,7 +21,7 @@ from rota.objects.store import Head, ObjectStore
 from rota.runners.client.io.verifier import Verifier
 from rota.runners.media.expectation import Media
 from rota.runners.media.io.run import ToolRunner
-from rota.runners.media.io.sandbox_probe import LAUNCHER, find_walls
+from rota.runners.media.io.sandbox_probe import LAUNCHER, detect_sandbox
 from rota.runners.media.io.tools import Tools, find_tools
 from rota.runners.media.sandbox import Sandbox
 from tests.integration.object_servers import folder_store
@@ -59,7 +59,7 @@ class Harness:
 @pytest.fixture
 async def tools() -> AsyncIterator[ToolRunner]:
     found: Tools = find_tools()
-    runner = ToolRunner(found, await asyncio.to_thread(find_walls, found.ffprobe))
+    runner = ToolRunner(found, await asyncio.to_thread(detect_sandbox, found.ffprobe))
     yield runner
     await runner.close()
 

@@ -19,7 +19,7 @@ from rota.slots.messages import (
     encode,
     from_server,
 )
-from rota.slots.runtimes import Load
+from rota.slots.runtimes import RunTimes
 from rota.slots.server.broker import Broker
 from rota.slots.server.io.server import ExecServer, Listen
 from rota.slots.server.policy import Rules
@@ -126,7 +126,7 @@ async def exec_server(
 ) -> AsyncIterator[tuple[ExecServer, FakeRunner]]:
     """Yields a running exec server and its fake command runner."""
     broker_rules = Rules("box:1", services or {"cut": "cpu"}, {"cpu": processes}, **rules)
-    server = ExecServer(Broker(broker_rules, Load(learns=False)), listen or Listen(), FakeRunner)
+    server = ExecServer(Broker(broker_rules, RunTimes(learns=False)), listen or Listen(), FakeRunner)
     await server.start()
     runner = server.driver.runner
     assert isinstance(runner, FakeRunner)

@@ -80,7 +80,7 @@ class StandIn:
 
     def __init__(self, commands: dict[str, Command], *, slots: int = 2, name: str = "stand-in") -> None:
         self.commands, self.slots, self.name = commands, slots, name
-        self.heard: list[Message] = []
+        self.received: list[Message] = []
         self.connections: list[ServerConnection] = []
         self.wants: list[tuple[ServerConnection, Want]] = []
         self.offers: set[str] = set()
@@ -130,7 +130,7 @@ class StandIn:
             await self.changed.wait_for(condition)
 
     def count(self, kind: type) -> int:
-        return sum(isinstance(message, kind) for message in self.heard)
+        return sum(isinstance(message, kind) for message in self.received)
 
     async def resend_hello(self) -> None:
         for connection in self.connections:
@@ -222,7 +222,7 @@ class StandIn:
 
     def _service_of(self, job: Job) -> str:
         return next(
-            message.service for message in self.heard if isinstance(message, Want) and message.job_id == job.job_id
+            message.service for message in self.received if isinstance(message, Want) and message.job_id == job.job_id
         )
 
     async def _send(self, connection: ServerConnection, message: Message) -> None:
@@ -232,7 +232,7 @@ class StandIn:
     async def _notify(self, message: Message | None = None) -> None:
         async with self.changed:
             if message is not None:
-                self.heard.append(message)
+                self.received.append(message)
             self.changed.notify_all()
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from starlette.applications import Starlette
 
-from rota.slots.runtimes import Load
+from rota.slots.runtimes import RunTimes
 from rota.slots.server.broker import Broker
 from rota.slots.server.config import read_exec_config
 from rota.slots.server.io.commands import Commands
@@ -67,7 +67,7 @@ async def real_exec_server(
     legacy = LegacyRoutes()
     kind = OldExecServer if old else ExecServer
     server = kind(
-        Broker(broker_rules, Load(learns=False)), Listen(port=port, token=token, tls_cert=tls[0], tls_key=tls[1]),
+        Broker(broker_rules, RunTimes(learns=False)), Listen(port=port, token=token, tls_cert=tls[0], tls_key=tls[1]),
         lambda ended, moved: Commands(config.services, ended=ended, moved=moved), routes=legacy.routes,
     )  # fmt: skip
     await server.start()

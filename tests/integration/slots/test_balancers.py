@@ -21,7 +21,7 @@ from websockets.asyncio.client import connect
 
 from rota.demo.balancers import NAMES, Balancer, BalancerError, Front, Name, find, free_port, haproxy_text, nginx_text
 from rota.interfaces.commands import Call
-from rota.io.run_command import run_whole
+from rota.io.run_command import run_buffered
 from rota.objects.io.folder import FolderStore
 from rota.objects.io.folder_server import FolderServer
 from rota.objects.store import CONTENT_TYPE
@@ -29,7 +29,7 @@ from rota.slots.client import pool
 from rota.slots.client.address import Address
 from rota.slots.client.io import connection
 from rota.slots.client.io.client import ClientOptions, SlotClient
-from rota.slots.client.io.status import look_at
+from rota.slots.client.io.status import query_servers
 from rota.slots.server.config import read_exec_config
 from rota.slots.server.io.server import ExecServer
 from tests.integration.object_servers import served
@@ -97,9 +97,9 @@ async def test_demand_reaches_all_exec_servers_including_those_added_later(name:
         ]
         balancer = stack.enter_context(Balancer(name, tmp_path, [f"127.0.0.1:{port}" for port in ports]))
         client = await stack.enter_async_context(client_at(Address("127.0.0.1", balancer.port)))
-        assert (await run_whole(client, Call("cat", stdin=b"through"))).output == b"through"
+        assert (await run_buffered(client, Call("cat", stdin=b"through"))).output == b"through"
         assert [clients(pod) for pod in pods] in ([1, 0], [0, 1]), "without a backlog nothing grows"
-        calls = [asyncio.create_task(run_whole(client, Call("hang", wait_s=600))) for _ in range(4)]
+        calls = [asyncio.create_task(run_buffered(client, Call("hang", wait_s=600))) for _ in range(4)]
         stack.push_async_callback(cancel_all, calls)
         await until(lambda: [running(pod) for pod in pods] == [1, 1])
         # A duplicate connection is closed, and the address is marked as covered for a while.
@@ -132,7 +132,7 @@ async def test_waiting_calls_continue_on_the_other_servers_when_one_dies(name: N
         backends = [f"127.0.0.1:{pod.port}" for pod in pods]
         balancer = stack.enter_context(Balancer(name, tmp_path, backends))
         client = await stack.enter_async_context(client_at(Address("127.0.0.1", balancer.port)))
-        calls = [asyncio.create_task(run_whole(client, Call("hang", wait_s=600))) for _ in range(3)]
+        calls = [asyncio.create_task(run_buffered(client, Call("hang", wait_s=600))) for _ in range(3)]
         stack.push_async_callback(cancel_all, calls)
         await until(lambda: [running(pod) for pod in pods] == [1, 1])
         await pods[0].stop()
@@ -166,10 +166,10 @@ async def test_tls_terminates_at_the_balancer_and_the_token_is_forwarded(name: N
         address = Address("127.0.0.1", balancer.port, tls=True)
         client = await stack.enter_async_context(client_at(address, token="s3cret", tls=trusting))
         text = b"line\n" * 100_000
-        assert (await run_whole(client, Call("cat", stdin=text))).output == text
-        wrong = await look_at([address], token="guess", tls=trusting)
+        assert (await run_buffered(client, Call("cat", stdin=text))).output == text
+        wrong = await query_servers([address], token="guess", tls=trusting)
         assert [(seen.overview, "rejected the token" in (seen.error or "")) for seen in wrong] == [(None, True)]
-        seen = await look_at([address], token="s3cret", tls=trusting)
+        seen = await query_servers([address], token="s3cret", tls=trusting)
         assert sorted(one.overview.instance_id for one in seen if one.overview) == ["pod-0", "pod-1"]
 
 
@@ -202,7 +202,7 @@ async def test_pings_keep_an_idle_connection_open_past_the_balancers_idle_timeou
         assert [client._last_number for client in pinging] == before, "nobody had to dial again"
         runner.end_immediately = True
         for client in pinging:
-            assert (await run_whole(client, Call("cut"))).receipt.ok
+            assert (await run_buffered(client, Call("cut"))).receipt.ok
 
 
 async def test_large_objects_pass_through_the_balancer_to_a_folder_store(name: Name, tmp_path: Path) -> None:

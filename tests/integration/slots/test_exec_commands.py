@@ -426,9 +426,9 @@ async def test_a_killed_fork_server_is_restarted(tmp_path: Path) -> None:
     async with bench(tmp_path) as b:
         receipt = b.start("sh", ["sleep 0.5; echo fine"])
         await until(lambda: b.commands._running, what="it runs")
-        await until(lambda: b.commands._subreapers._nursery is not None, what="the fork server is running")
+        await until(lambda: b.commands._subreapers._fork_server is not None, what="the fork server is running")
         await b.run("sh", ["true"])
-        fork_server = b.commands._subreapers._nursery
+        fork_server = b.commands._subreapers._fork_server
         assert fork_server is not None
         fork_server.kill()
         assert (await receipt).stdout_prefix == "fine\n"
@@ -439,7 +439,7 @@ async def test_a_killed_fork_server_is_restarted(tmp_path: Path) -> None:
 async def test_a_fork_server_suspended_by_a_command_is_resumed(tmp_path: Path) -> None:
     async with bench(tmp_path) as b:
         await b.run("sh", ["true"])
-        fork_server = b.commands._subreapers._nursery
+        fork_server = b.commands._subreapers._fork_server
         assert fork_server is not None
         await b.run("sh", [f"kill -STOP {fork_server.pid}"])
         many = await asyncio.gather(*(b.run("sh", ["sleep 0.1"]) for _ in range(3)))
@@ -467,7 +467,7 @@ async def test_many_commands_leave_nothing_behind(tmp_path: Path) -> None:
         for _ in range(25):
             await asyncio.gather(*(b.run("sh", ["echo x; echo y >&2; exit 1"]) for _ in range(4)))
         assert me.num_fds() <= before  # Descriptors left open by other tests may be closed meanwhile.
-        fork_server = b.commands._subreapers._nursery
+        fork_server = b.commands._subreapers._fork_server
         assert fork_server is not None
         assert len(psutil.Process(fork_server.pid).children(recursive=True)) == 4
     assert list(tmp_path.iterdir()) == []

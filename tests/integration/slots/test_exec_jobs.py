@@ -111,7 +111,7 @@ async def test_a_want_carries_the_jobs_priority_tenant_and_id(migrated_dsn: str)
         async with bench.working():
             job = await bench.app.enqueue(speak, priority=7, tenant="acme")
             await bench.wait_until_ended(job.id)
-        wants = [message for message in server.heard if isinstance(message, Want)]
+        wants = [message for message in server.received if isinstance(message, Want)]
         assert [(want.priority, want.tenant) for want in wants] == [(7, "acme"), (99, None)]
         assert all(want.job_id.startswith(f"{job.id}.") for want in wants)
         assert len({want.job_id for want in wants}) == 2

@@ -15,7 +15,7 @@ import pytest
 
 from rota.errors import ExecFailed, NoSlot
 from rota.interfaces.commands import Call
-from rota.io.run_command import run_whole
+from rota.io.run_command import run_buffered
 from rota.settings import Settings
 from rota.slots.client.address import Address
 from rota.slots.client.io.client import ClientOptions, SlotClient
@@ -83,7 +83,7 @@ async def test_a_failed_commands_output_never_looks_complete_to_an_old_client() 
 
 async def test_old_clients_steal_no_slot_from_parked_calls() -> None:
     async with real_exec_server() as server, client_of(server) as client, aiohttp.ClientSession() as session:
-        tasks = [asyncio.create_task(run_whole(client, Call("hang"))) for _ in range(3)]
+        tasks = [asyncio.create_task(run_buffered(client, Call("hang"))) for _ in range(3)]
         await until(lambda: server.broker.waiting == 1 and running(server) == 2, "two run and one waits")
         async with session.get(f"{server.address}/token/cat") as response:
             assert response.status == 503
@@ -144,24 +144,24 @@ async def test_an_old_client_that_disconnects_leaves_no_process() -> None:
 async def test_a_new_client_polls_an_old_exec_server(caplog: pytest.LogCaptureFixture) -> None:
     async with real_exec_server(old=True) as server, client_of(server) as client:
         data = b"y" * 2_000_000
-        assert (await run_whole(client, Call("cat", stdin=data))).output == data
-        assert (await run_whole(client, Call("say", ("hello",)))).output == b"hello"
-        assert (await run_whole(client, Call("cat", stdin=b""))).output == b""
+        assert (await run_buffered(client, Call("cat", stdin=data))).output == data
+        assert (await run_buffered(client, Call("say", ("hello",)))).output == b"hello"
+        assert (await run_buffered(client, Call("cat", stdin=b""))).output == b""
         with pytest.raises(ExecFailed, match="no such codec"):
-            await run_whole(client, Call("fail"))
+            await run_buffered(client, Call("fail"))
         with pytest.raises(ExecFailed):
-            await run_whole(client, Call("break"))
+            await run_buffered(client, Call("break"))
         with pytest.raises(NoSlot):
-            await run_whole(client, Call("unknown", wait_s=0.3))
+            await run_buffered(client, Call("unknown", wait_s=0.3))
         assert "exec server has no broker" in caplog.text
         assert client.room("k", services={"k": ["cat"]}, running={}) == 4, "a little may be claimed"
 
 
 async def test_calls_wait_for_an_old_exec_server_by_polling() -> None:
     async with real_exec_server(old=True) as server, client_of(server) as client:
-        hanging = [asyncio.create_task(run_whole(client, Call("hang"))) for _ in range(2)]
+        hanging = [asyncio.create_task(run_buffered(client, Call("hang"))) for _ in range(2)]
         await until(lambda: running(server) == 2, "both run")
-        waiting = asyncio.create_task(run_whole(client, Call("say", ("at last",))))
+        waiting = asyncio.create_task(run_buffered(client, Call("say", ("at last",))))
         hanging.pop().cancel()
         assert (await waiting).output == b"at last"
         for task in hanging:
@@ -171,7 +171,7 @@ async def test_calls_wait_for_an_old_exec_server_by_polling() -> None:
 
 async def test_a_mixed_fleet_takes_work_wherever_there_is_a_slot() -> None:
     async with real_exec_server() as new, real_exec_server(old=True) as old, client_of(new, old) as client:
-        calls = [asyncio.create_task(run_whole(client, Call("hang"))) for _ in range(4)]
+        calls = [asyncio.create_task(run_buffered(client, Call("hang"))) for _ in range(4)]
         await until(lambda: (running(new), running(old)) == (2, 2), "all four run")
         for call in calls:
             call.cancel()
@@ -191,10 +191,10 @@ async def test_tls_with_a_private_certificate(tmp_path: Path, old: bool) -> None
         settings = Settings(exec_addresses=server.address, exec_token="s3cret", exec_ca=certificate)
         client = client_from(settings)
         try:
-            assert (await run_whole(client, Call("cat", stdin=b"abc"))).output == b"abc"
+            assert (await run_buffered(client, Call("cat", stdin=b"abc"))).output == b"abc"
         finally:
             await client.stop()
         client = client_from(Settings(exec_addresses=server.address, exec_token="s3cret"))
         with pytest.raises(NoSlot):
-            await run_whole(client, Call("cat", stdin=b"abc", wait_s=0.5))
+            await run_buffered(client, Call("cat", stdin=b"abc", wait_s=0.5))
         await client.stop()

@@ -11,7 +11,7 @@ import pytest
 
 from rota.errors import ExecFailed, ExecLost, ExecRefused, ExecStopped, NoSlot
 from rota.interfaces.commands import Call
-from rota.io.run_command import run_whole
+from rota.io.run_command import run_buffered
 from rota.slots.client.address import Address
 from rota.slots.client.io.client import ClientOptions, SlotClient
 from rota.slots.messages import Cancel, Decline, EndedBy, Job, Receipt, Unwant, Want
@@ -35,12 +35,12 @@ async def client_of(*servers: StandIn | ExecServer, **options: Any) -> AsyncIter
 
 
 async def run(client: SlotClient, service: str, *args: str, **options: Any) -> bytes:
-    return (await run_whole(client, Call(service, args, **options))).output
+    return (await run_buffered(client, Call(service, args, **options))).output
 
 
 async def test_a_small_command_returns_its_output() -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client:
-        done = await run_whole(client, Call("say", ("hello", "there")))
+        done = await run_buffered(client, Call("say", ("hello", "there")))
         assert done.output == b"hello there"
         assert done.receipt.ok
 
@@ -51,7 +51,7 @@ async def test_output_false_creates_no_stream() -> None:
         return Receipt(ended_by=EndedBy.EXIT, exit=0, stdout_prefix="x", bytes_out=1, digest="of x")
 
     async with StandIn({"quiet": quiet, "fail": fail, "hang": hang}) as server, client_of(server) as client:
-        done = await run_whole(client, Call("quiet", output=False))
+        done = await run_buffered(client, Call("quiet", output=False))
         assert (done.output, done.receipt.stdout_prefix) == (b"", "x")
         async with client.exec(Call("quiet", output=False)) as left_unread:
             pass
@@ -70,7 +70,7 @@ async def test_output_false_creates_no_stream() -> None:
 @pytest.mark.parametrize("old", [False, True])
 async def test_a_real_command_can_write_output_that_is_not_streamed(old: bool) -> None:
     async with real_exec_server(old=old) as server, client_of(server) as client:
-        done = await run_whole(client, Call("cat", stdin=b"y" * 100_000, output=False))
+        done = await run_buffered(client, Call("cat", stdin=b"y" * 100_000, output=False))
         assert (done.output, done.receipt.bytes_out) == (b"", 100_000)
 
 
@@ -102,8 +102,8 @@ async def test_an_invalid_call_does_not_affect_other_calls() -> None:
         await other.started()
         for wrong in (Call("say", ["\ud800"]), Call("say", [float("nan")]), Call("say", priority=2**40)):
             with pytest.raises(ExecRefused):
-                await run_whole(client, wrong)
-        assert (await run_whole(client, Call("say", ["hello"], tenant="t" * 500))).output == b"hello"
+                await run_buffered(client, wrong)
+        assert (await run_buffered(client, Call("say", ["hello"], tenant="t" * 500))).output == b"hello"
         assert not other.has_ended
         assert len(server.connections) == 1
         other.cancel()
@@ -121,7 +121,7 @@ async def test_a_failing_input_is_reported_with_its_cause(tmp_path: Path) -> Non
             ([b"a", "b"], "TypeError: a chunk is str"),
         ):
             with pytest.raises(ExecFailed, match=r"its input could not be read here") as failed:
-                await run_whole(client, Call("cat", stdin=stdin))  # type: ignore[arg-type]
+                await run_buffered(client, Call("cat", stdin=stdin))  # type: ignore[arg-type]
             assert message in str(failed.value)
             assert failed.value.__cause__ is not None
 
@@ -305,7 +305,7 @@ async def test_two_offers_race_and_one_is_declined_at_once() -> None:
                 task.cancel()
             await loser.until(lambda: not loser.offers and loser.count(Decline) == 1)
             assert one.count(Job) + two.count(Job) == 1
-            assert client.tally().offers == {"taken": 1, "surplus": 1}
+            assert client.stats().offers == {"taken": 1, "surplus": 1}
             call.cancel()
 
 
@@ -328,7 +328,7 @@ async def test_parked_calls_keep_waiting_elsewhere_and_are_parked_again_on_recon
         await one.until(lambda: one.wants)
         await two.until(lambda: two.wants)
         await one.crash()
-        one.heard.clear()
+        one.received.clear()
         await one.listen()
         await one.until(lambda: one.count(Want) == 1)
         assert len(two.wants) == 1, "it went on waiting there"
@@ -343,11 +343,11 @@ async def test_a_reconnect_sends_no_job_for_an_old_offer() -> None:
         call = asyncio.create_task(run(client, "say", "once"))
         await server.until(lambda: server.wants)
         await server.crash()
-        server.heard.clear()
+        server.received.clear()
         server.offering = True
         await server.listen()
         assert await call == b"once"
-        assert [type(message) for message in server.heard] == [Want, Job]
+        assert [type(message) for message in server.received] == [Want, Job]
 
 
 @pytest.mark.parametrize("reading", [False, True])
@@ -358,7 +358,7 @@ async def test_a_want_is_sent_again_if_its_offer_expired_before_the_job(reading:
             if not reading:
                 await server.until(lambda: server.count(Job) == 2)
             assert b"".join([chunk async for chunk in call.stdout]) == b"abc"
-        assert [type(message) for message in server.heard] == [Want, Job, Want, Job]
+        assert [type(message) for message in server.received] == [Want, Job, Want, Job]
 
 
 async def test_a_command_that_is_handed_back_raises_exec_stopped() -> None:

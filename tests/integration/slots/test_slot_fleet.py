@@ -9,12 +9,12 @@ import pytest
 
 from rota.errors import ExecFailed, ExecLost
 from rota.interfaces.commands import Call
-from rota.io.run_command import run_whole
+from rota.io.run_command import run_buffered
 from rota.slots.client import pool
 from rota.slots.client.address import Address
 from rota.slots.client.io import connection
 from rota.slots.client.io.client import ClientOptions, SlotClient
-from rota.slots.client.io.status import look_at
+from rota.slots.client.io.status import query_servers
 from rota.slots.messages import Want
 from tests.integration.slots.balancer import Balancer
 from tests.integration.slots.exec_stand_in import StandIn, hang, say
@@ -55,9 +55,9 @@ async def test_demand_reaches_every_server_behind_one_address_exactly_once() -> 
         balancer = await stack.enter_async_context(Balancer([pod.port for pod in pods[:2]]))
         client = await stack.enter_async_context(client_at(balancer.port))
         await all_connections(pods, [1, 0, 0])
-        assert (await run_whole(client, Call("say", ("a",)))).output == b"a"
+        assert (await run_buffered(client, Call("say", ("a",)))).output == b"a"
         await all_connections(pods, [1, 0, 0])
-        calls = [asyncio.create_task(run_whole(client, Call("hang"))) for _ in range(4)]
+        calls = [asyncio.create_task(run_buffered(client, Call("hang"))) for _ in range(4)]
         await pods[1].until(lambda: pods[1].running)
         await all_connections(pods, [1, 1, 0])
         # Probes that reach a known server are closed and get no wants.
@@ -80,7 +80,9 @@ async def test_a_status_query_finds_the_servers_behind_a_balancer() -> None:
         real_exec_server(name="two") as two,
         Balancer([one.port, two.port]) as balancer,
     ):
-        statuses = await look_at([Address("127.0.0.1", balancer.port), Address("127.0.0.1", 9)], token=None, tls=None)
+        statuses = await query_servers(
+            [Address("127.0.0.1", balancer.port), Address("127.0.0.1", 9)], token=None, tls=None
+        )
         assert [found.overview and found.overview.instance_id for found in statuses] == ["one", "two", None]
         assert statuses[2].error
 
@@ -92,9 +94,9 @@ async def test_a_half_open_connection_is_detected_and_wants_are_parked_again(
     monkeypatch.setattr(connection, "PING_TIMEOUT_S", 0.2)
     monkeypatch.setattr(connection, "OPEN_TIMEOUT_S", 0.5)
     async with StandIn(COMMANDS, slots=1) as pod, Balancer([pod.port]) as balancer, client_at(balancer.port) as client:
-        running = asyncio.create_task(run_whole(client, Call("hang")))
+        running = asyncio.create_task(run_buffered(client, Call("hang")))
         await pod.until(lambda: pod.running)
-        waiting = asyncio.create_task(run_whole(client, Call("say", ("again",))))
+        waiting = asyncio.create_task(run_buffered(client, Call("say", ("again",))))
         await pod.until(lambda: pod.wants)
         balancer.drops_traffic = True
         with pytest.raises(ExecLost):
@@ -131,10 +133,10 @@ async def test_unread_output_blocks_the_command_until_its_timeout() -> None:
 
 async def test_an_idle_client_sends_no_messages() -> None:
     async with StandIn(COMMANDS) as pod, client_at(pod.port) as client:
-        assert (await run_whole(client, Call("say", ("a",)))).output == b"a"
-        heard = len(pod.heard)
+        assert (await run_buffered(client, Call("say", ("a",)))).output == b"a"
+        received = len(pod.received)
         async with asyncio.timeout(30):
             while client._tick_at is not None:
                 await asyncio.sleep(0.01)
         await asyncio.sleep(0.3)
-        assert len(pod.heard) == heard
+        assert len(pod.received) == received

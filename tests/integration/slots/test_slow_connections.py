@@ -19,7 +19,7 @@ from rota.runners.frames import PAYLOAD_BYTES_MAX
 from rota.runners.gateway.core import events
 from rota.runners.gateway.io import server
 from rota.runners.gateway.io.main import Replica
-from tests.integration.runners.gateways import STILL, WAIT_S, Engine, connected, gateway, pair
+from tests.integration.runners.gateways import NO_POLLING, WAIT_S, Engine, connected, gateway, pair
 from tests.integration.runners.test_runner_fabric import our_runner, session_of
 from tests.integration.slots.slow_connection import DOWN, UP, proxy_to
 
@@ -43,7 +43,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
 
 @pytest.fixture
 async def replica(migrated_dsn: str, clock: Clock) -> AsyncIterator[Replica]:
-    async with gateway(migrated_dsn, pace=STILL, clock=clock) as one:
+    async with gateway(migrated_dsn, pace=NO_POLLING, clock=clock) as one:
         yield one
 
 
@@ -54,7 +54,7 @@ async def until(condition: Callable[[], Any]) -> None:
 
 
 def tick(replica: Replica) -> None:
-    replica.exchange.post(events.Tick())
+    replica.driver.post(events.Tick())
 
 
 async def test_a_large_message_on_a_slow_link_keeps_the_connection_alive(replica: Replica, clock: Clock) -> None:
@@ -66,8 +66,8 @@ async def test_a_large_message_on_a_slow_link_keeps_the_connection_alive(replica
             assign = await runner.take()
             session = await session_of(engine, job)
             asked = asyncio.create_task(engine.op(session, "read", {"path": "a", "maxBytes": 4_000_000}))
-            request = await runner.hear("op.request")
-            (link,) = replica.exchange.gateway.registry.links.values()
+            request = await runner.receive("op.request")
+            (link,) = replica.driver.gateway.registry.connections.values()
             content = "x" * (PAYLOAD_BYTES_MAX - 2000)
             slow.allow(0)
             sending = asyncio.create_task(
@@ -81,13 +81,13 @@ async def test_a_large_message_on_a_slow_link_keeps_the_connection_alive(replica
                 slow.allow(len(content) // 20 if piece < 19 else None)
                 await until(lambda: link.last_seen_at == clock.now)
                 tick(replica)
-                assert link.number in replica.exchange.gateway.registry.links
+                assert link.number in replica.driver.gateway.registry.connections
             status, answer = await asyncio.wait_for(asked, WAIT_S)
             assert (status, answer["result"]["bytes"]) == (200, len(content)) and clock.now == 1040
             await sending
             held = [{"jobId": assign["jobId"], "leaseEpoch": assign["payload"]["leaseEpoch"]}]
-            await runner.say("heartbeat", {"freeSlots": 0, "running": held})
-            assert (await runner.hear("heartbeat"))["payload"]["leases"] == [{"jobId": assign["jobId"], "ok": True}]
+            await runner.send("heartbeat", {"freeSlots": 0, "running": held})
+            assert (await runner.receive("heartbeat"))["payload"]["leases"] == [{"jobId": assign["jobId"], "ok": True}]
             # Bytes also count as activity when they complete no message for three times the limit.
             text = json.dumps({"v": 1, "type": "invented", "id": str(uuid4()), "payload": {"text": "x" * 4_000_000}})
             slow.allow(0)
@@ -97,15 +97,15 @@ async def test_a_large_message_on_a_slow_link_keeps_the_connection_alive(replica
                 slow.allow(100_000)
                 await until(lambda: link.last_seen_at == clock.now)
                 tick(replica)
-            assert link.number in replica.exchange.gateway.registry.links
+            assert link.number in replica.driver.gateway.registry.connections
             # The connection is closed after exactly 45 s of silence, and not earlier.
             slow.allow(None)
             await sending
-            await runner.say("heartbeat", {"freeSlots": 0, "running": []})
-            await runner.hear("heartbeat")
+            await runner.send("heartbeat", {"freeSlots": 0, "running": []})
+            await runner.receive("heartbeat")
             clock.now += messages.DEAD_AFTER_S - 0.001
             tick(replica)
-            assert link.number in replica.exchange.gateway.registry.links
+            assert link.number in replica.driver.gateway.registry.connections
             clock.now += 0.001
             tick(replica)
             assert (await runner.closed())[0] == 4408
@@ -122,9 +122,9 @@ async def test_heartbeats_keep_both_directions_of_an_idle_session_busy(
     ):
         job = await engine.create()
         session = await session_of(engine, job)
-        agent, rules = runner._agent, replica.exchange.gateway
-        (link,) = rules.registry.links.values()
-        beats = 0
+        agent, rules = runner._agent, replica.driver.gateway
+        (link,) = rules.registry.connections.values()
+        heartbeats = 0
         while clock.now < 1600:
             at = agent.next_at()
             assert at is not None, "a runner that is connected has something to do in time"
@@ -132,10 +132,10 @@ async def test_heartbeats_keep_both_directions_of_an_idle_session_busy(
             proxy.check_idle()
             tick(replica)
             runner._on_timer()
-            if agent._beats:
-                beats += 1
-                await until(lambda: not agent._beats and not link.beats)
-        assert beats >= 40
+            if agent._pending_heartbeats:
+                heartbeats += 1
+                await until(lambda: not agent._pending_heartbeats and not link.heartbeats)
+        assert heartbeats >= 40
         assert (proxy.connections, proxy.cuts, agent.phase) == (1, 0, Phase.OPEN)
         assert 14 < proxy.longest_s[UP] < 20 and 14 < proxy.longest_s[DOWN] < 20
         # The lease was renewed throughout, and the session still works.
@@ -150,8 +150,8 @@ async def test_dropped_pings_do_not_affect_the_connection(replica: Replica, cloc
             pong = await runner.socket.ping()
             for _ in range(3):
                 clock.now += 40
-                await runner.say("heartbeat", {"freeSlots": 0, "running": []})
-                await runner.hear("heartbeat")  # a pong would have come before it
+                await runner.send("heartbeat", {"freeSlots": 0, "running": []})
+                await runner.receive("heartbeat")  # a pong would have come before it
                 tick(replica)
             assert not pong.done() and proxy.swallowed >= 1
-            assert len(replica.exchange.gateway.registry.links) == 1
+            assert len(replica.driver.gateway.registry.connections) == 1

@@ -34,7 +34,7 @@ HOLDER = Holder("here:1:aa")
 SQLALCHEMY_CALLERS = [one for one in CALLERS if issubclass(one, Sqlalchemy | SqlalchemyAsync)]
 
 
-class Ending:
+class FakeHost:
     """A fake host that records, for each success written, whether it was known to have committed."""
 
     schema = "rota"
@@ -44,13 +44,13 @@ class Ending:
         self.follow_ups: Sequence[NewJob] = follow_ups
         self.reports: list[bool] = []
 
-    def closing(self) -> bool:
+    def begin_finish(self) -> bool:
         return True
 
-    def takes(self, finish: Finish) -> bool:
+    def intercept_success(self, finish: Finish) -> bool:
         return False
 
-    def ended(self, *, batch_id: BatchId | None, sure: bool) -> None:
+    def record_success(self, *, batch_id: BatchId | None, sure: bool) -> None:
         self.reports.append(sure)
 
 
@@ -121,60 +121,60 @@ def insert(caller: Caller, what: str) -> None:
 
 
 def test_a_block_opens_a_transaction_if_there_is_none(caller: Caller) -> None:
-    lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
-    finish_with = FinishWith(caller.conn, lease=lease, ending=ending, result={"n": 1})
+    lease, host = lease_on(caller.dsn), FakeHost(NewJob("next"))
+    finish_with = FinishWith(caller.conn, lease=lease, host=host, result={"n": 1})
     block(caller, finish_with, lambda: insert(caller, "a"))
-    assert ending.reports == [False, True], "written, and then committed"
+    assert host.reports == [False, True], "written, and then committed"
     assert committed(caller.dsn, "SELECT what FROM data") == ["a"]
     assert committed(caller.dsn, "SELECT result FROM rota.ended_jobs WHERE state = 'done'") == [{"n": 1}]
     assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["next"]
 
 
 def test_a_block_that_raises_commits_nothing(caller: Caller) -> None:
-    lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
+    lease, host = lease_on(caller.dsn), FakeHost(NewJob("next"))
 
     def work() -> None:
         insert(caller, "a")
         raise ValueError("no")
 
     with pytest.raises(ValueError, match="no"):
-        block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), work)
-    assert ending.reports == []
+        block(caller, FinishWith(caller.conn, lease=lease, host=host, result=None), work)
+    assert host.reports == []
     assert committed(caller.dsn, "SELECT what FROM data") == []
     assert committed(caller.dsn, "SELECT state FROM rota.open_jobs") == ["leased"]
 
 
 def test_a_rejected_success_rolls_back_the_data(caller: Caller) -> None:
     """A write with an old epoch is rejected."""
-    lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
+    lease, host = lease_on(caller.dsn), FakeHost(NewJob("next"))
     stale = Lease(lease.job_id, lease.epoch - 1)
     with pytest.raises(rota.LeaseLost):
-        block(caller, FinishWith(caller.conn, lease=stale, ending=ending, result=None), lambda: insert(caller, "a"))
-    assert ending.reports == []
+        block(caller, FinishWith(caller.conn, lease=stale, host=host, result=None), lambda: insert(caller, "a"))
+    assert host.reports == []
     assert committed(caller.dsn, "SELECT what FROM data") == []
     assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs WHERE state = 'leased'") == ["work"]
 
 
 def test_a_success_of_a_former_holder_is_refused(caller: Caller) -> None:
     """After a failover that lost claims, another holder may have the same epoch."""
-    lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
-    ending.holder = Holder("there:2:bb")
+    lease, host = lease_on(caller.dsn), FakeHost(NewJob("next"))
+    host.holder = Holder("there:2:bb")
     with pytest.raises(rota.LeaseLost):
-        block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), lambda: insert(caller, "a"))
-    assert ending.reports == []
+        block(caller, FinishWith(caller.conn, lease=lease, host=host, result=None), lambda: insert(caller, "a"))
+    assert host.reports == []
     assert committed(caller.dsn, "SELECT what FROM data") == []
     assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs WHERE state = 'leased'") == ["work"]
 
 
 def test_the_callers_transaction_decides_whether_the_success_commits(caller: Caller) -> None:
-    lease, ending = lease_on(caller.dsn), Ending(NewJob("next"))
+    lease, host = lease_on(caller.dsn), FakeHost(NewJob("next"))
     for commits in (False, True):
         caller.begin()
         insert(caller, "a")
-        block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=1), lambda: None)
+        block(caller, FinishWith(caller.conn, lease=lease, host=host, result=1), lambda: None)
         assert committed(caller.dsn, "SELECT what FROM data") == []
         (caller.commit if commits else caller.rollback)()
-    assert ending.reports == [False, False], "the block cannot know whether the caller commits"
+    assert host.reports == [False, False], "the block cannot know whether the caller commits"
     assert committed(caller.dsn, "SELECT what FROM data") == ["a"]
     assert committed(caller.dsn, "SELECT state FROM rota.ended_jobs") == ["done"]
 
@@ -213,7 +213,7 @@ def test_a_batch_as_the_first_statement_joins_the_callers_transaction(caller: Ca
 def test_a_success_as_the_first_statement_joins_the_callers_transaction(caller: Caller) -> None:
     lease = lease_on(caller.dsn)
     caller.begin()
-    write_now(caller, FinishWith(caller.conn, lease=lease, ending=Ending(NewJob("next")), result=None))
+    write_now(caller, FinishWith(caller.conn, lease=lease, host=FakeHost(NewJob("next")), result=None))
     caller.rollback()
     assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs") == ["work"]
 
@@ -221,44 +221,44 @@ def test_a_success_as_the_first_statement_joins_the_callers_transaction(caller: 
 @pytest.mark.parametrize("caller", [Psycopg2], indirect=True)
 @pytest.mark.parametrize("autocommit", [False, True])
 def test_a_psycopg2_with_block_counts_as_a_transaction_before_its_first_statement(caller: Any, autocommit) -> None:
-    lease, ending = lease_on(caller.dsn), Ending()
+    lease, host = lease_on(caller.dsn), FakeHost()
     caller.conn.autocommit = autocommit
     with caller.conn:
         add_batch(caller, "taken back")
         caller.rollback()
     with caller.conn:
-        block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), lambda: insert(caller, "a"))
+        block(caller, FinishWith(caller.conn, lease=lease, host=host, result=None), lambda: insert(caller, "a"))
         assert committed(caller.dsn, "SELECT what FROM data") == []
-    assert ending.reports == [False]
+    assert host.reports == [False]
     assert committed(caller.dsn, "SELECT state FROM rota.jobs") == ["done"]
 
 
 async def test_an_in_memory_queue_does_not_use_the_connection() -> None:
-    ending, lease, kept = Ending(), Lease(JobId(uuid4()), 1), []
-    ending.takes = lambda finish: kept.append(finish.result) is None
-    FinishWith(Session(), lease=lease, ending=ending, result=1).write()
-    await FinishWith(AsyncSession(), lease=lease, ending=ending, result=2)
+    host, lease, kept = FakeHost(), Lease(JobId(uuid4()), 1), []
+    host.intercept_success = lambda finish: kept.append(finish.result) is None
+    FinishWith(Session(), lease=lease, host=host, result=1).write()
+    await FinishWith(AsyncSession(), lease=lease, host=host, result=2)
     assert kept == ["1", "2"]
 
 
 @pytest.mark.parametrize("caller", [Psycopg, PsycopgAsync], indirect=True)
 def test_a_psycopg_rollback_is_not_reported_as_a_success(caller: Caller) -> None:
-    lease, ending = lease_on(caller.dsn), Ending()
+    lease, host = lease_on(caller.dsn), FakeHost()
 
     def work() -> None:
         raise psycopg.Rollback
 
     with pytest.raises(psycopg.Rollback):
-        block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), work)
-    assert ending.reports == []
+        block(caller, FinishWith(caller.conn, lease=lease, host=host, result=None), work)
+    assert host.reports == []
 
 
 @pytest.mark.parametrize("caller", [Django], indirect=True)
 def test_django_without_autocommit_leaves_the_commit_to_the_caller(caller: Any) -> None:
-    lease, ending = lease_on(caller.dsn), Ending()
+    lease, host = lease_on(caller.dsn), FakeHost()
     caller.conn.set_autocommit(False)
-    block(caller, FinishWith(caller.conn, lease=lease, ending=ending, result=None), lambda: None)
-    assert (ending.reports, committed(caller.dsn, "SELECT state FROM rota.jobs")) == ([False], ["leased"])
+    block(caller, FinishWith(caller.conn, lease=lease, host=host, result=None), lambda: None)
+    assert (host.reports, committed(caller.dsn, "SELECT state FROM rota.jobs")) == ([False], ["leased"])
 
 
 @pytest.mark.parametrize("caller", [one for one in CALLERS if one not in SQLALCHEMY_CALLERS], indirect=True)
@@ -281,16 +281,16 @@ class TestInAutocommitMode:
         lease = lease_on(caller.dsn)
         caller.autocommit()
         with pytest.raises(rota.EnqueueError):
-            write_now(caller, FinishWith(caller.conn, lease=lease, ending=Ending(NewJob("")), result=None))
+            write_now(caller, FinishWith(caller.conn, lease=lease, host=FakeHost(NewJob("")), result=None))
         assert committed(caller.dsn, "SELECT state FROM rota.jobs") == ["leased"]
-        write_now(caller, FinishWith(caller.conn, lease=lease, ending=Ending(NewJob("next")), result=None))
+        write_now(caller, FinishWith(caller.conn, lease=lease, host=FakeHost(NewJob("next")), result=None))
         assert committed(caller.dsn, "SELECT state FROM rota.jobs ORDER BY state") == ["done", "queued"]
 
 
 @pytest.mark.parametrize("caller", SQLALCHEMY_CALLERS, indirect=True)
 def test_sqlalchemy_in_autocommit_is_refused_before_anything_is_written(caller: Caller) -> None:
     caller.autocommit()
-    finish_with = FinishWith(caller.conn, lease=lease_on(caller.dsn), ending=Ending(NewJob("next")), result=None)
+    finish_with = FinishWith(caller.conn, lease=lease_on(caller.dsn), host=FakeHost(NewJob("next")), result=None)
     for write in (
         lambda: block(caller, finish_with, lambda: insert(caller, "a")),
         lambda: write_now(caller, finish_with),

@@ -404,7 +404,7 @@ async def test_waiting_for_a_result_fails_when_the_app_stops(bench: Bench) -> No
     job = await bench.app.enqueue("nobody")
     waiting = asyncio.create_task(bench.app.result(job))
     await asyncio.sleep(0)
-    desk = bench.app._own_desk
+    desk = bench.app._database_backend
     await until(lambda: desk._results.get().waiting == 1)
     await bench.app.stop()
     with pytest.raises(rota.DatabaseAway, match="The program is stopping"):

@@ -242,7 +242,7 @@ async def test_a_child_process_runs_commands_through_its_worker(migrated_dsn: st
         assert (rows["refused"].state, rows["refused"].tries) == ("failed", 1)
         assert "There is no argument 'width'." in (rows["refused"].last_error or "")
         assert "fail failed" in (rows["fail"].last_error or "")
-        wants = [message for message in server.heard if isinstance(message, Want)]
+        wants = [message for message in server.received if isinstance(message, Want)]
         assert {(want.priority, want.tenant) for want in wants} == {(3, "acme")}
         assert {want.job_id.partition(".")[0] for want in wants} == {str(job.id) for job in jobs.values()}
 

@@ -4,7 +4,7 @@ import rota
 from rota.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, State
-from tests.integration.runners.test_runner_why import checks, told
+from tests.integration.runners.test_runner_why import checks, run_json
 from tests.integration.worker.test_worker import made_bench, until, working
 
 
@@ -40,7 +40,7 @@ async def test_the_job_is_reported_until_a_server_of_its_role_fails_it(migrated_
             await until(lambda: len(polls) >= 3, what="the server polls")
             assert not any(polls[1:]), "it does not sweep in vain at every poll"
 
-            (gate,) = (await told(migrated_dsn, "jobs", "why", str(build)))["gates"]
+            (gate,) = (await run_json(migrated_dsn, "jobs", "why", str(build)))["gates"]
             assert gate["code"] == "overdue"
             assert "kind build can mark it as failed, and no other live worker runs that kind" in gate["words"]
             assert f"rota jobs cancel {build}" in gate["opens"]

@@ -5,7 +5,7 @@ import asyncio
 import aiohttp
 
 from rota import App, Settings
-from rota.cli.worker_metrics import scraped
+from rota.cli.worker_metrics import serve_metrics
 from rota.demo.balancers import free_port
 from rota.queue.monitor.worker_stats import WorkerStats
 from tests.postgres_servers import Psql
@@ -20,7 +20,7 @@ async def test_open_jobs_are_exported_while_the_history_count_is_running(migrate
     port = free_port()
     async with (
         asyncio.timeout(25),
-        scraped(App(settings=Settings(dsn=migrated_dsn, metrics_port=port)), WorkerStats),
+        serve_metrics(App(settings=Settings(dsn=migrated_dsn, metrics_port=port)), WorkerStats),
         aiohttp.request("GET", f"http://127.0.0.1:{port}/metrics") as response,
     ):
         lines = [line for line in (await response.text()).splitlines() if line.startswith(("rota_jobs{", "rota_data"))]

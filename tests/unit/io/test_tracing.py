@@ -74,10 +74,10 @@ def test_without_a_valid_parent_a_try_starts_a_new_trace(spans: InMemorySpanExpo
 
 def test_a_span_is_current_only_in_the_context_that_it_is_attached_to(spans: InMemorySpanExporter) -> None:
     span, variables = start_span(), copy_context()
-    span.around(variables)
+    span.make_current(variables)
     assert variables.run(tracing.current) == span.trace
     assert tracing.current() is None
     elsewhere = copy_context()
-    tracing.stand_in(PARENT, elsewhere)
+    tracing.attach_trace(PARENT, elsewhere)
     assert elsewhere.run(tracing.current) == PARENT
-    tracing.stand_in(None, elsewhere)
+    tracing.attach_trace(None, elsewhere)

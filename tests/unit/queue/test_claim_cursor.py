@@ -67,10 +67,10 @@ def test_first_claim_is_a_full_scan_and_the_next_starts_after_the_last_job(clock
 def test_full_scan_is_due_after_a_multiple_of_its_duration() -> None:
     full_scans = FullScans()
     assert full_scans.due(0.0)
-    full_scans.was(sent_at=100.0, took_s=0.1)
+    full_scans.record(sent_at=100.0, took_s=0.1)
     assert not full_scans.due(100.0 + FULL_SCAN_COST_FACTOR * 0.1 - 0.01)
     assert full_scans.due(100.0 + FULL_SCAN_COST_FACTOR * 0.1 + 0.01)
-    full_scans.was(sent_at=100.0, took_s=60.0)
+    full_scans.record(sent_at=100.0, took_s=60.0)
     assert not full_scans.due(100.0 + FULL_SCAN_INTERVAL_S_MAX - 0.01)
     assert full_scans.due(100.0 + FULL_SCAN_INTERVAL_S_MAX)
 

@@ -10,9 +10,9 @@ from rota.runners.matching import (
     failure_class,
     is_eligible,
     is_permanent,
-    lacks,
-    offered,
     target_of,
+    unmet_requirement,
+    usable_job_types,
 )
 from rota.runners.messages import Capabilities, Requires
 
@@ -55,13 +55,13 @@ def test_no_job_crosses_to_another_target_or_organisation(
     ],
 )
 def test_an_unmet_requirement_is_named(needs: Needs, lacking: str | None) -> None:
-    found = lacks(needs, CAPABILITIES)
+    found = unmet_requirement(needs, CAPABILITIES)
     assert (found is None) if lacking is None else (found is not None and lacking in found)
 
 
 def test_workspace_jobs_require_a_container() -> None:
-    assert offered(msgspec.structs.replace(CAPABILITIES, container="none")) == ("video.compile",)
-    assert offered(CAPABILITIES) == CAPABILITIES.job_types
+    assert usable_job_types(msgspec.structs.replace(CAPABILITIES, container="none")) == ("video.compile",)
+    assert usable_job_types(CAPABILITIES) == CAPABILITIES.job_types
 
 
 def test_on_the_pool_the_organisation_with_the_fewest_jobs_goes_first() -> None:

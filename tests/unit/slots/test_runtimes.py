@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from rota.slots.runtimes import Load, Reserve
+from rota.slots.runtimes import Reserve, RunTimes
 
 
-def learned(**runs: list[float]) -> Load:
-    load = Load()
+def learned(**runs: list[float]) -> RunTimes:
+    load = RunTimes()
     for service, durations_s in runs.items():
         for duration_s in durations_s:
             load.observe(service, "exit", duration_s)
@@ -33,7 +33,7 @@ def test_a_service_needs_three_runs_to_count_as_quick() -> None:
 
 
 def test_runs_that_were_interrupted_are_not_counted() -> None:
-    load = Load()
+    load = RunTimes()
     for ended_by in ("cancelled", "stopped", "refused", "broken", "word of a newer version"):
         load.observe("cut", ended_by, 1.0)
     assert load.of("cut") is None
@@ -43,7 +43,7 @@ def test_runs_that_were_interrupted_are_not_counted() -> None:
 
 def test_statistics_round_trip_as_plain_data() -> None:
     load = learned(cut=[1, 2, 3], mix=[600, 500, 600])
-    again = Load(load.data())
+    again = RunTimes(load.data())
     assert again.data() == load.data()
     assert again.quick("cut") and not again.quick("mix")
 
@@ -60,11 +60,11 @@ def test_statistics_round_trip_as_plain_data() -> None:
 )
 def test_invalid_saved_entries_are_skipped(broken: Any) -> None:
     good = {"runs": 3, "mean_s": 1.0, "spread_s": 0.0}
-    assert list(Load({"cut": broken, "mix": good}).data()) == ["mix"]
+    assert list(RunTimes({"cut": broken, "mix": good}).data()) == ["mix"]
 
 
 def test_learning_can_be_switched_off() -> None:
-    load = Load(learned(cut=[600] * 3).data(), learns=False)
+    load = RunTimes(learned(cut=[600] * 3).data(), learns=False)
     load.observe("cut", "exit", 1.0)
     assert load.data() == {}
     assert load.closed(Reserve(frozenset({"cut", "mix"}), 8), {"cut": 8}) == frozenset()

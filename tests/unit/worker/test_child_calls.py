@@ -10,8 +10,8 @@ from rota.errors import ExecError, ExecFailed, ExecLost, ExecRefused, NoSlot, Ro
 from rota.interfaces.commands import Call, Completed
 from rota.worker import child_calls
 from rota.worker.child_calls import (
-    Answered,
-    Asks,
+    ExecReply,
+    ExecRequest,
     Report,
     call_from_message,
     error_message,
@@ -24,7 +24,7 @@ from rota.worker.child_messages import Frames, Ready, frame
 REPORT = Report("exit", 0, None, None, None, 1.5, 7, 3, 2, 0, None, False, True)
 
 
-def round_trip(message: Asks | Answered) -> Any:
+def round_trip(message: ExecRequest | ExecReply) -> Any:
     (arrived,) = Frames().feed(frame(message))
     return arrived
 

@@ -30,16 +30,16 @@ from rota.worker.transitions import (
     WAIT_S_MAX,
     Stop,
     completed,
-    could_not_stop,
     describe_error,
     failed_try,
+    fenced_try,
     give_back,
     invalid_payload,
     not_committed,
-    of_pass,
     settle,
     stopped,
     with_follow_ups,
+    with_next_pass_run,
     yielding,
 )
 
@@ -81,14 +81,14 @@ def kinds(**limits: int) -> dict[str, Kind]:
 
 
 def free(slots: Slots) -> dict[str, int]:
-    return {request.kind: request.free for request in slots.asks()}
+    return {request.kind: request.free for request in slots.claim_requests()}
 
 
 def test_claim_requests_match_the_free_slots() -> None:
     slots = Slots(kinds(a=2, b=5, off=0))
-    assert slots.asks() == [ClaimRequest("a", 2, 60.0, 2), ClaimRequest("b", 5, 60.0, 2)]
+    assert slots.claim_requests() == [ClaimRequest("a", 2, 60.0, 2), ClaimRequest("b", 5, 60.0, 2)]
     assert slots.free_kinds() == ["a", "b"]
-    slots.took([claimed(kind="a"), claimed(kind="a"), claimed(kind="b")])
+    slots.occupy([claimed(kind="a"), claimed(kind="a"), claimed(kind="b")])
     assert (free(slots), slots.free_kinds(), slots.count) == ({"b": 4}, ["b"], 3)
     slots.left("a")
     assert (free(slots), slots.count) == ({"a": 1, "b": 4}, 2)
@@ -99,25 +99,25 @@ def test_paused_kinds_are_not_claimed() -> None:
     assert (free(slots), slots.free_kinds(), slots.paused_kinds()) == ({"b": 5}, ["b"], ["a"])
     assert not slots.has_room_for_batch("a") and slots.has_room_for_batch("b")
     slots.paused = Paused(all=True)
-    assert (slots.asks(), slots.paused_kinds()) == ([], ["a", "b"])
+    assert (slots.claim_requests(), slots.paused_kinds()) == ([], ["a", "b"])
     slots.paused = Paused(tenants=frozenset({"a"}))
     assert free(slots) == {"a": 2, "b": 5}
 
 
 def test_nothing_is_claimed_while_pauses_are_unknown() -> None:
     slots = Slots(kinds(a=2), paused=None)
-    assert (slots.asks(), slots.free_kinds(), slots.paused_kinds()) == ([], [], [])
+    assert (slots.claim_requests(), slots.free_kinds(), slots.paused_kinds()) == ([], [], [])
 
 
 def test_a_stopping_worker_claims_nothing() -> None:
     slots = Slots(kinds(a=2))
     slots.open = False
-    assert (slots.asks(), slots.free_kinds()) == ([], [])
+    assert (slots.claim_requests(), slots.free_kinds()) == ([], [])
 
 
 def test_a_slot_is_freed_once() -> None:
     slots = Slots(kinds(a=2))
-    slots.took([claimed(kind="a")])
+    slots.occupy([claimed(kind="a")])
     slots.left("a")
     with pytest.raises(AssertionError, match="freeing a slot of a that was not taken"):
         slots.left("a")
@@ -294,17 +294,17 @@ def test_the_stall_message_is_stable() -> None:
 
 
 def test_an_unstoppable_job_counts_as_a_fenced_failed_try() -> None:
-    write = could_not_stop(claimed(tries=3), kind=KIND, random=Random(1))
+    write = fenced_try(claimed(tries=3), kind=KIND, random=Random(1))
     assert write.outcome is Outcome.FAILED
     assert (write.error or "").endswith("its worker stopped it by ending the process")
     assert write.how is TryEnd.FENCED
-    again = could_not_stop(claimed(), kind=KIND, random=Random(1))
+    again = fenced_try(claimed(), kind=KIND, random=Random(1))
     assert (again.outcome, again.how, again.wait_s) == (Outcome.RETRY, TryEnd.FENCED, 30.0)
 
 
 def test_an_unstoppable_job_is_not_retried_before_its_process_is_gone() -> None:
     at_once = Kind("work", retry=Fixed(0.0))
-    write = could_not_stop(claimed(), kind=at_once, random=Random(1), gone_in_s=2.0)
+    write = fenced_try(claimed(), kind=at_once, random=Random(1), gone_in_s=2.0)
     assert (write.outcome, write.wait_s) == (Outcome.RETRY, 2.0)
 
 
@@ -417,10 +417,10 @@ def test_every_final_outcome_of_a_pass_schedules_the_next_run() -> None:
     runs = Kind("nightly", runs_pass=True)
     for outcome in (Outcome.DONE, Outcome.FAILED, Outcome.CANCELLED):
         end = Finish(LEASE, outcome)
-        assert of_pass(end, runs) == Finish(LEASE, outcome, keyed=True, follows="nightly")
-        assert of_pass(end, KIND) == end
+        assert with_next_pass_run(end, runs) == Finish(LEASE, outcome, keyed=True, follows="nightly")
+        assert with_next_pass_run(end, KIND) == end
     for requeued in (Finish(LEASE, Outcome.RETRY), Finish(LEASE, Outcome.AGAIN), Release(LEASE)):
-        assert of_pass(requeued, runs) == requeued
+        assert with_next_pass_run(requeued, runs) == requeued
 
 
 def test_a_completion_carries_progress_follow_ups_and_kind_settings() -> None:

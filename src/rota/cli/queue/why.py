@@ -24,7 +24,7 @@ from rota.runners.monitor.explain import explain_runner
 from rota.runners.monitor.io.status import RunnerStatus
 from rota.settings import Settings
 from rota.slots.client.io.from_settings import options_of
-from rota.slots.client.io.status import JobCall, calls_of, look_at
+from rota.slots.client.io.status import JobCall, calls_of, query_servers
 from rota.text import visible
 
 INDENT = 2
@@ -106,7 +106,7 @@ async def _calls(facts: Facts | None, settings: Settings) -> list[JobCall]:
         return []
     row = facts.job
     options = options_of(settings)
-    return calls_of(str(row.id), await look_at(options.addresses, token=options.token, tls=options.tls))
+    return calls_of(str(row.id), await query_servers(options.addresses, token=options.token, tls=options.tls))
 
 
 def _calls_as_json(calls: list[JobCall]) -> dict[str, Any]:

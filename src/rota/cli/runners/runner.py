@@ -15,7 +15,7 @@ from rota.runners.agent.io.capabilities import probe, system
 from rota.runners.agent.io.display import make_display, startup_facts
 from rota.runners.agent.io.identity import FILE_NAME, read_identity
 from rota.runners.agent.io.instance_lock import lock_state_folder
-from rota.runners.agent.io.main import gateway_of, name_of, run_runner, state_folder, who
+from rota.runners.agent.io.main import gateway_of, name_of, run_runner, runner_identity, state_folder
 from rota.runners.agent.io.pairing import pair as pair_with
 from rota.runners.agent.io.pairing import rotate as rotate_with
 from rota.runners.pairing import OVERLAP_S_MAX
@@ -122,7 +122,7 @@ def run(
     Ctrl-C waits for open sessions to finish. A second Ctrl-C, or SIGTERM, stops them immediately.
     """
     settings = _settings(gateway, name)
-    identity = who(settings, pool=pool)
+    identity = runner_identity(settings, pool=pool)
     with lock_state_folder(state_folder(settings)):
         log.setup(settings)
         host = probe(settings)

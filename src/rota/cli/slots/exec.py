@@ -18,7 +18,7 @@ from rota.cli.options import duration_option, read_settings
 from rota.cli.runtime import run as run_loop
 from rota.durations import span
 from rota.errors import NoSlot, RotaError, SettingsError
-from rota.interfaces.commands import Call, Place, Run, Stdin
+from rota.interfaces.commands import Call, QueuePosition, Run, Stdin
 from rota.io import terminal
 from rota.io.logs import log
 from rota.io.process import flush
@@ -296,7 +296,7 @@ async def _show_wait(client: SlotClient, service: str, run: Run) -> None:
             _show_status("")
 
 
-def describe_position(position: Place) -> str:
+def describe_position(position: QueuePosition) -> str:
     """Formats a queue position: `number 3 in the queue, 2 running; starts in 40 s to 3 min`."""
     text = f"number {position.ahead + 1:,} in the queue"
     if position.unclaimed:

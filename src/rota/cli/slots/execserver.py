@@ -13,7 +13,7 @@ from rota.errors import SettingsError
 from rota.io import terminal
 from rota.io.host import cpu_count
 from rota.io.logs import log
-from rota.io.process.prctl import keep_private
+from rota.io.process.prctl import hide_from_same_user
 from rota.slots.server.config import ExecConfig, read_exec_config
 from rota.slots.server.io.main import missing_programs, run_exec_server
 from rota.slots.server.io.server import ExecServer
@@ -55,7 +55,7 @@ def execserver(
         token, own_port = section.token or settings.exec_token, section.port if port is None else port
         return replace(parsed, server=replace(section, token=token, port=own_port))
 
-    keep_private()  # Commands run as the same user and must not be able to read the token from this process.
+    hide_from_same_user()  # Commands run as the same user and must not be able to read the token from this process.
     exec_config = load_config()
     log.setup(settings)
 

@@ -16,7 +16,7 @@ from rota.cli.slots.unclaimed import Unclaimed, count_by_service
 from rota.durations import measured, span
 from rota.io import terminal
 from rota.slots.client.io.from_settings import options_of
-from rota.slots.client.io.status import ServerStatus, look_at
+from rota.slots.client.io.status import ServerStatus, query_servers
 from rota.slots.messages import JobView, Overview
 from rota.text import visible
 
@@ -41,7 +41,7 @@ def slots(
 
     async def query() -> tuple[list[ServerStatus], Unclaimed | None]:
         statuses, unclaimed = await asyncio.gather(
-            look_at(options.addresses, token=options.token, tls=options.tls), count_by_service(settings)
+            query_servers(options.addresses, token=options.token, tls=options.tls), count_by_service(settings)
         )
         return statuses, unclaimed
 

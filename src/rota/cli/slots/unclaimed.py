@@ -15,7 +15,7 @@ from rota.errors import RotaError
 from rota.interfaces.commands import Call
 from rota.io.clock import lease_clock
 from rota.io.postgres.database import Database
-from rota.queue.capacity_report import kinds_before, unclaimed_of
+from rota.queue.capacity_report import count_unclaimed, kinds_using_service
 from rota.queue.io.store import Store
 from rota.queue.job import State
 from rota.queue.monitor.io.queries import MonitorQueries
@@ -40,7 +40,7 @@ async def count_by_service(settings: Settings) -> Unclaimed | None:
     except (RotaError, OSError):
         return None
     due = {row.kind: row.due for row in counts if row.state is State.QUEUED}
-    return lambda services: unclaimed_of(services, due, reports)
+    return lambda services: count_unclaimed(services, due, reports)
 
 
 class UnclaimedCounter:
@@ -73,7 +73,7 @@ async def _count_higher_priority(settings: Settings, call: Call) -> int:
             if database is None:
                 return 0
             store = Store(database)
-            kinds = kinds_before(call.service, [row.facts for row in await store.servers() if row.live])
+            kinds = kinds_using_service(call.service, [row.facts for row in await store.servers() if row.live])
             return await store.unclaimed_above(call.priority, kinds=kinds)
     except (RotaError, OSError, TimeoutError):
         # A position based on the exec servers' queues alone is better than none.

@@ -222,9 +222,7 @@ class _Scenario:
                 env={**os.environ, **self._deployment.environ(self._deployment.runner("desk-1"))},
             )  # fmt: skip
             if await pairing.wait() != 0:
-                raise MediaError(
-                    f"The desktop could not be paired. See {self._deployment.folder / 'desktop_job-1.log'}."
-                )
+                raise MediaError(f"The desktop could not be paired. See {self._deployment.folder / 'desk-1.log'}.")
 
     async def _cut(self, target: Target, *, slowly: bool = False) -> JobId:
         number = len(self._jobs) + 1

@@ -24,7 +24,7 @@ from rota.io.logs.records import (
     exc_info_of,
     handlers_of,
     has_program_handler,
-    is_programs,
+    is_program_handler,
     job_fields,
     report,
     traceback_text,
@@ -133,7 +133,7 @@ def _is_responsible(handler: logging.Handler, record: logging.LogRecord) -> bool
     """
     django_filters = [one for one in handler.filters if type(one).__module__ == _DJANGO_LOG]
     return (
-        is_programs(handler)
+        is_program_handler(handler)
         and type(handler).__module__ != _DJANGO_LOG
         and all(one.filter(record) for one in django_filters if isinstance(one, logging.Filter))
     )

@@ -81,14 +81,14 @@ def handlers_of(logger: logging.Logger) -> Iterator[logging.Handler]:
         current = current.parent if current.propagate else None
 
 
-def is_programs(handler: logging.Handler) -> bool:
+def is_program_handler(handler: logging.Handler) -> bool:
     """Returns whether a handler is part of the program's set-up. Libraries add a NullHandler to their loggers."""
     return not isinstance(handler, FallbackHandler | logging.NullHandler)
 
 
 def has_program_handler(logger: logging.Logger) -> bool:
     """Returns whether a record of this logger reaches a handler of the program."""
-    return any(map(is_programs, handlers_of(logger)))
+    return any(map(is_program_handler, handlers_of(logger)))
 
 
 def all_loggers() -> list[logging.Logger]:

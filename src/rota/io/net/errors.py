@@ -7,7 +7,7 @@ and the cause instead.
 import aiohttp
 
 
-def why_not_reached(error: Exception) -> str:
+def describe_connection_error(error: Exception) -> str:
     """Returns a clause that describes the error. It may contain the address, which the caller redacts if secret."""
     match error:
         case aiohttp.ClientConnectorCertificateError():

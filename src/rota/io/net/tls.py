@@ -10,7 +10,7 @@ from urllib.parse import unquote, urlsplit
 from urllib.request import getproxies, proxy_bypass
 
 from rota.errors import SettingsError
-from rota.hosts import is_here
+from rota.hosts import is_loopback_host
 from rota.io.net.pem import ca_file
 
 
@@ -57,7 +57,7 @@ def proxy_to(host: str, port: int, *, tls: bool) -> str | None:
     Raises:
         SettingsError: The configured proxy is invalid. The message does not include the credentials.
     """
-    if is_here(host) or proxy_bypass(f"{host}:{port}"):
+    if is_loopback_host(host) or proxy_bypass(f"{host}:{port}"):
         return None
     configured = getproxies().get("https" if tls else "http", "").strip()
     if not configured:

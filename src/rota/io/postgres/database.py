@@ -168,7 +168,7 @@ async def connect(target: Target) -> Connection:
             raise
         return conn
     except Exception as error:
-        raise translated(error, target) from _cause(error)
+        raise to_rota_error(error, target) from _cause(error)
 
 
 _connected_dsns: set[str] = set()
@@ -191,11 +191,11 @@ async def _open_connection(target: Target, **options: Any) -> Connection:
 
 
 def _cause(error: Exception) -> BaseException | None:
-    """Rota's own errors pass through `translated` unchanged, and must not become their own cause."""
+    """Rota's own errors pass through `to_rota_error` unchanged, and must not become their own cause."""
     return error.__cause__ if isinstance(error, RotaError) else error
 
 
-_SESSION: Final = {
+_SESSION_SETTINGS: Final = {
     "statement_timeout": str(STATEMENT_TIMEOUT_MS),
     "lock_timeout": str(LOCK_TIMEOUT_MS),
     "idle_in_transaction_session_timeout": str(IDLE_IN_TRANSACTION_TIMEOUT_MS),
@@ -220,7 +220,7 @@ def _options(target: Target) -> dict[str, Any]:
             "default_transaction_isolation": "read committed",
             # The pool keeps idle connections, and the listener's connection is always idle.
             "idle_session_timeout": "0",
-            **_SESSION,
+            **_SESSION_SETTINGS,
         }
     }
 
@@ -272,7 +272,7 @@ def _permanent_connect_error(error: Exception, target: Target) -> RotaError | No
             return None
 
 
-def translated(error: Exception, target: Target) -> Exception:  # noqa: PLR0912 - one case for each error
+def to_rota_error(error: Exception, target: Target) -> Exception:  # noqa: PLR0912 - one case for each error
     """Converts a driver error to one of Rota's errors. An error that has no equivalent is returned unchanged."""
     match error:
         case DatabaseError() | SettingsError():
@@ -403,7 +403,7 @@ class Database:
                 parameters = resolve(self.target.dsn)
                 timeout_s = total_timeout_s(parameters, default_s=CONNECT_TIMEOUT_S)
             except Exception as error:
-                raise translated(error, self.target) from _cause(error)
+                raise to_rota_error(error, self.target) from _cause(error)
             self._lender = Lender(self._pool, size=self._size, timeout_s=timeout_s)
 
     async def stop(self) -> None:
@@ -443,7 +443,7 @@ class Database:
                 raise
             await lender.take_back(pooled)
         except Exception as error:
-            raise translated(error, self.target) from error
+            raise to_rota_error(error, self.target) from error
         return rows
 
     @contextlib.asynccontextmanager
@@ -463,7 +463,7 @@ class Database:
         except RotaError:
             raise
         except Exception as error:
-            raise translated(error, self.target) from error
+            raise to_rota_error(error, self.target) from error
 
     async def _lend(self) -> tuple[Lender, Connection]:
         if self._pool is None:
@@ -474,7 +474,7 @@ class Database:
         try:
             return lender, await lender.lend()
         except Exception as error:
-            raise translated(error, self.target) from error
+            raise to_rota_error(error, self.target) from error
 
     async def _release_after_error(self, lender: Lender, conn: Connection, error: BaseException) -> None:
         """Releases a connection after an error.
@@ -508,7 +508,7 @@ class Database:
         Args:
             lock_timeout_ms: How long its statements wait for a lock, in milliseconds. It must be positive.
         """
-        settings = {} if self.target.pooler == "none" else _SESSION
+        settings = {} if self.target.pooler == "none" else _SESSION_SETTINGS
         if lock_timeout_ms != LOCK_TIMEOUT_MS:
             settings = {**settings, "lock_timeout": str(lock_timeout_ms)}
         async with self.acquire() as conn, conn.transaction(isolation="read_committed"):
@@ -522,7 +522,7 @@ class Database:
             return rows
         # Behind a pooler, no session setting overrides the role's default isolation level.
         async with conn.transaction(isolation="read_committed"):
-            await conn.execute(_set_local(_SESSION, conn))
+            await conn.execute(_set_local(_SESSION_SETTINGS, conn))
             return list(await conn.fetch(text, *args))
 
 

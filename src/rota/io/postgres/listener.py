@@ -36,14 +36,14 @@ class Listener:
         self,
         target: Target,
         *,
-        heard: Callable[[str], None],
+        on_payload: Callable[[str], None],
         connected: Callable[[], None],
         random: Random,
         on: str | None = None,
     ) -> None:
         self._channel = on or channel(target.schema)
         self._target = replace(target, application="rota wake-up")
-        self._on_payload = heard
+        self._on_payload = on_payload
         self._connected = connected
         self._backoff = Backoff(random)
 

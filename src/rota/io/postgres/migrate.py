@@ -16,7 +16,7 @@ from typing import Any, Final
 import asyncpg
 
 from rota.errors import DatabaseAway, DatabaseError, SchemaError
-from rota.io.postgres.database import Connection, Target, connect, fill_in, translated, why_read_only
+from rota.io.postgres.database import Connection, Target, connect, fill_in, to_rota_error, why_read_only
 from rota.version import SERVER_VERSION_MIN, __version__
 
 LOCK: Final = 0x526F7461
@@ -145,7 +145,7 @@ async def _connected(target: Target) -> AsyncIterator[Connection]:
     except asyncpg.ReadOnlySQLTransactionError as error:
         raise DatabaseAway(await why_read_only(conn, target)) from error
     except Exception as error:
-        raise translated(error, target) from error
+        raise to_rota_error(error, target) from error
     finally:
         await conn.close()
 

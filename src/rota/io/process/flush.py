@@ -12,7 +12,7 @@ AT_EXIT_S: Final = 2.0
 """How long an exiting process waits for Sentry. This is the default of the Sentry SDK."""
 
 
-def by_lines() -> None:
+def use_line_buffering() -> None:
     """Makes stdout line-buffered even if it is a file or a pipe, because a killed process cannot flush it."""
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)

@@ -13,7 +13,7 @@ import time
 from typing import Final, NoReturn
 
 from rota.io.process.fd_passing import receive
-from rota.io.process.prctl import become_subreaper, keep_private
+from rota.io.process.prctl import become_subreaper, hide_from_same_user
 from rota.io.process.subreaper import ChildWatcher, ignore_signal, serve
 from rota.io.process.tree import kill_orphans
 
@@ -84,7 +84,7 @@ def _shut_down(children: ChildWatcher, subreapers: set[int]) -> None:
 def main() -> None:
     """Runs the fork server on the socket whose file descriptor is the last command-line argument."""
     become_subreaper()
-    keep_private()  # This process has the exec server's environment, which may hold secrets.
+    hide_from_same_user()  # This process has the exec server's environment, which may hold secrets.
     os.umask(0o077)
     gc.freeze()  # Garbage collection would otherwise copy the pages that the subreapers share.
     empty = os.open(os.devnull, os.O_RDONLY)

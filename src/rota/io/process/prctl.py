@@ -34,7 +34,7 @@ def become_subreaper() -> None:
         _prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 
 
-def keep_private() -> None:
+def hide_from_same_user() -> None:
     """Hides the memory, environment and open files of this process from other processes of the same user.
 
     An exec server needs this because its commands run as the same user, and a malicious input may take one over. It

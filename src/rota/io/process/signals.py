@@ -18,20 +18,20 @@ _before_fork: Final = threading.local()
 _registered: Final = threading.Event()
 
 
-def hear_for_themselves() -> None:
+def reset_signals_in_forks() -> None:
     """Makes every process forked from this one start with default signal handling. Safe to repeat."""
     if not _registered.is_set():
         _registered.set()
         os.register_at_fork(before=_block, after_in_parent=_unblock, after_in_child=_reset_in_child)
 
 
-def take_no_notice() -> None:
+def ignore_stop_signals() -> None:
     """Ignores the stop signals in this process, but not in the processes that it starts. Call it in the main thread."""
     for number in STOP_SIGNALS:
         signal.signal(number, lambda *_: None)
         # Restart interrupted system calls, because not every library handles EINTR.
         signal.siginterrupt(number, False)
-    hear_for_themselves()
+    reset_signals_in_forks()
 
 
 def _block() -> None:

@@ -52,7 +52,7 @@ class CommandListener(Protocol):
         that was given its own streams.
         """
 
-    def unheard(self) -> None:
+    def outputs_lost(self) -> None:
         """Called instead of `outputs` if this process has too many open files to receive the pipes."""
 
     def ended(self, ended: CommandExited) -> None:
@@ -179,7 +179,7 @@ class Subreaper:
                     self._listener.outputs(message, stdout, stderr)
                 else:  # The kernel dropped them, because this process has too many open files.
                     self._close_descriptors()
-                    self._listener.unheard()
+                    self._listener.outputs_lost()
             elif isinstance(message, CommandExited) and self._listener is not None:
                 listener, self._listener = self._listener, None
                 listener.ended(message)
@@ -194,7 +194,7 @@ class _FutureListener:
     def outputs(self, so_far: Outputs, stdout: int, stderr: int) -> None:
         raise AssertionError("the command has its own streams")
 
-    def unheard(self) -> None:
+    def outputs_lost(self) -> None:
         raise AssertionError("the command has its own streams")
 
     def ended(self, ended: CommandExited) -> None:
@@ -214,7 +214,7 @@ class SubreaperPool:
         self._idle: list[Subreaper] = []
         self._all: set[Subreaper] = set()
         self._control: socket.socket | None = None
-        self._nursery: subprocess.Popen[bytes] | None = None
+        self._fork_server: subprocess.Popen[bytes] | None = None
 
     def take_idle(self) -> Subreaper | None:
         """Returns an idle subreaper, or None if `take` would have to start one."""
@@ -245,7 +245,7 @@ class SubreaperPool:
         if self._control is not None:
             self._control.close()
             self._control = None
-        fork_server, self._nursery = self._nursery, None
+        fork_server, self._fork_server = self._fork_server, None
         if fork_server is not None:
             await asyncio.to_thread(_wait_for, fork_server)
 
@@ -276,22 +276,22 @@ class SubreaperPool:
         if self._control is not None:
             try:
                 socket.send_fds(self._control, [b"k"], [theirs.fileno()])
-                if self._nursery is not None:
-                    self._nursery.send_signal(signal.SIGCONT)  # A command may have sent it SIGSTOP.
+                if self._fork_server is not None:
+                    self._fork_server.send_signal(signal.SIGCONT)  # A command may have sent it SIGSTOP.
                 return
             except OSError:
                 log.warning("the process that starts commands has ended; it is started again")
                 self._control.close()
                 self._control = None
-        if self._nursery is not None:
-            _wait_for(self._nursery)
+        if self._fork_server is not None:
+            _wait_for(self._fork_server)
         self._control = control = self._start_fork_server()
         socket.send_fds(control, [b"k"], [theirs.fileno()])
 
     def _start_fork_server(self) -> socket.socket:
         ours, theirs = socket.socketpair()
         with theirs:
-            self._nursery = subprocess.Popen(  # noqa: S603 - our own program
+            self._fork_server = subprocess.Popen(  # noqa: S603 - our own program
                 [sys.executable, "-P", "-c", _PROGRAM, str(PACKAGE), str(theirs.fileno())],
                 pass_fds=(theirs.fileno(),), start_new_session=True, stdin=subprocess.DEVNULL,
             )  # fmt: skip

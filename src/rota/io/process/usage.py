@@ -12,7 +12,7 @@ import psutil
 
 from rota.io.process.tree import descendants
 
-LOOK_S: Final = 0.25
+SAMPLE_INTERVAL_S: Final = 0.25
 """How often an exec server samples its commands. A command that exits sooner is never sampled, and costs nothing."""
 
 
@@ -31,10 +31,10 @@ class UsageSample:
     pids: tuple[int, ...]
 
 
-NOTHING: Final = UsageSample(0.0, 0, ())
+NO_USAGE: Final = UsageSample(0.0, 0, ())
 
 
-def look_at(roots: Collection[int]) -> dict[int, UsageSample]:
+def sample_usage(roots: Collection[int]) -> dict[int, UsageSample]:
     """Returns the usage of the descendants of each of these processes. The roots themselves are not counted."""
     processes: dict[int, psutil.Process] = {}
     children: dict[int, list[int]] = {}
@@ -50,10 +50,10 @@ def look_at(roots: Collection[int]) -> dict[int, UsageSample]:
 
 def descendants_memory_bytes(pid: int) -> int:
     """Returns the resident memory of the descendants of a process."""
-    return look_at([pid])[pid].memory_bytes
+    return sample_usage([pid])[pid].memory_bytes
 
 
-def shared_once_bytes(pids: Collection[int]) -> int:
+def proportional_memory_bytes(pids: Collection[int]) -> int:
     """Returns the memory of these processes with each shared page divided among its users (PSS). Slow but exact."""
     total = 0
     for pid in pids:

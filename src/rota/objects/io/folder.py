@@ -65,11 +65,11 @@ class FolderStore:
 
     async def mint_get(self, key: str, *, expires_s: int = GET_S) -> str:
         """See `ObjectStore`."""
-        return self._minted("GET", key, expires_s, "")
+        return self._sign_url("GET", key, expires_s, "")
 
     async def mint_put(self, key: str, *, content_type: str = CONTENT_TYPE, expires_s: int = PUT_S) -> str:
         """See `ObjectStore`."""
-        return self._minted("PUT", key, expires_s, check_content_type(content_type))
+        return self._sign_url("PUT", key, expires_s, check_content_type(content_type))
 
     async def head(self, key: str) -> Head | None:
         """See `ObjectStore`."""
@@ -153,7 +153,7 @@ class FolderStore:
     async def close(self) -> None:
         """Does nothing: this store holds no connections."""
 
-    def _minted(self, method: str, key: str, expires_s: int, content_type: str) -> str:
+    def _sign_url(self, method: str, key: str, expires_s: int, content_type: str) -> str:
         grant = Grant(method, check_key(key), int(self.clock()), check_expires_s(expires_s), content_type)
         return signed_url(self._base_url, self.secret, grant)
 

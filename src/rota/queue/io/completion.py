@@ -26,14 +26,14 @@ from rota.queue import periodic
 from rota.queue.history import TRIES_KEPT, TryEnd
 from rota.queue.io.enqueue import close_batches, enqueue_many
 from rota.queue.io.passes import hold_pass, put_pass, read_passes
-from rota.queue.io.rows import STATES, are_bare_successes, many_finishes, null_if_all, one_end, swept_from_row
+from rota.queue.io.rows import STATES, are_bare_successes, many_finishes, null_if_all, one_finish, swept_from_row
 from rota.queue.job import Finish, NewJob, Outcome, Release, Scope, State, Swept
 from rota.queue.key_order import has_keys, split_follow_ups
 
 SWEEP_MAX: Final = 1000
 """The most leases that one sweep ends, and so the most rows that it locks at once."""
 
-GOING_ON: Final = (Outcome.RETRY, Outcome.AGAIN)
+REQUEUE_OUTCOMES: Final = (Outcome.RETRY, Outcome.AGAIN)
 """The outcomes after which the job is queued again."""
 
 SUCCESSFUL: Final = (Outcome.DONE, Outcome.AGAIN)
@@ -81,7 +81,9 @@ class Completions:
         ordered = sorted(finishes, key=_id_of)
         if ordered and are_bare_successes(ordered):
             return await self._succeed(ordered, now=now)
-        simple = [one for one in ordered if not one.follow_ups and one.follows is None and one.outcome not in GOING_ON]
+        simple = [
+            one for one in ordered if not one.follow_ups and one.follows is None and one.outcome not in REQUEUE_OUTCOMES
+        ]
         written: dict[JobId, State] = {}
         if simple:
             written = await self._states_after_closing(await self._finish(simple, now=now), now=now)
@@ -99,9 +101,9 @@ class Completions:
 
     async def _finish_others(self, ordered: Sequence[Finish], *, now: datetime | None) -> dict[JobId, State]:
         """Writes the completions that do more than end a job: requeues, follow-ups and runs of passes."""
-        runs = [finish for finish in ordered if finish.follows is not None and finish.outcome not in GOING_ON]
-        others = [finish for finish in ordered if finish.follows is None or finish.outcome in GOING_ON]
-        requeues = [_as_requeue(one) for one in others if not one.follow_ups and one.outcome in GOING_ON]
+        runs = [finish for finish in ordered if finish.follows is not None and finish.outcome not in REQUEUE_OUTCOMES]
+        others = [finish for finish in ordered if finish.follows is None or finish.outcome in REQUEUE_OUTCOMES]
+        requeues = [_as_requeue(one) for one in others if not one.follow_ups and one.outcome in REQUEUE_OUTCOMES]
         with_follow_ups = [finish for finish in others if finish.follow_ups]
         written: dict[JobId, State] = {}
         if requeues:
@@ -150,7 +152,7 @@ class Completions:
             if row["cancel_asked"]:
                 ending.append(Finish(finish.lease, Outcome.CANCELLED, progress=finish.progress))
                 continue
-            requeued = finish.outcome in GOING_ON
+            requeued = finish.outcome in REQUEUE_OUTCOMES
             if requeued:
                 requeues.append(_as_requeue(finish)._replace(keyed=row["dedupe_scope"] == Scope.QUEUED))
             else:
@@ -191,7 +193,7 @@ class Completions:
             written: dict[JobId, State] = {}
             for finish in finishes:
                 rows = await self._sql.fetch(
-                    "finish_one.sql", *one_end(finish, holder=self._holder, now=now), conn=conn
+                    "finish_one.sql", *one_finish(finish, holder=self._holder, now=now), conn=conn
                 )
                 written |= await self._states_after_closing(rows, now=now)
             return written
@@ -361,7 +363,7 @@ class Completions:
 
 def _locks_keys(finish: Finish) -> bool:
     """Returns whether writing this completion and its follow-ups may wait for a key."""
-    return (finish.keyed and finish.outcome in GOING_ON) or has_keys(finish.follow_ups)
+    return (finish.keyed and finish.outcome in REQUEUE_OUTCOMES) or has_keys(finish.follow_ups)
 
 
 def _group_requeues(requeues: Sequence[Requeue]) -> list[list[Requeue]]:

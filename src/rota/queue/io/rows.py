@@ -54,7 +54,7 @@ def many_jobs(jobs: Sequence[NewJob], *, now: datetime | None = None) -> tuple[A
     )
 
 
-def one_end(
+def one_finish(
     finish: Finish, *, unless_cancelled: bool = False, holder: Holder | None = None, now: datetime | None = None
 ) -> tuple[Any, ...]:
     """Returns the parameters of finish_one.sql."""

@@ -94,7 +94,7 @@ class MemoryLeases:
                 due = by_turns(due, capacity=capacity, after=request.after, tenant_limit=limits.tenant, live=tenants)
             jobs = [self._lease(row, request, holder, at) for row in due[:capacity]]
             self._rows.counted.difference_update(job.id for job in jobs)
-            if limits.ends_make_room:
+            if limits.limits_concurrency:
                 self._rows.counted.update(job.id for job in jobs)
             if limits.rate is not None:
                 self._starts.add(request.kind, limits.rate, at, len(jobs))

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from rota.durations import duration, span
-from rota.interfaces.commands import Place, QueuedCall
+from rota.interfaces.commands import QueuedCall, QueuePosition
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.blockers import SELF_CLEARING, Blocker, blockers_of, no_blocker, quoted, tries_left
 from rota.queue.monitor.facts import AHEAD_MAX, Facts, seconds_ago
@@ -88,7 +88,7 @@ def _position_in_kind(facts: Facts) -> tuple[str, tuple[float, float] | None]:
     return f"{words} At the last hour's throughput it starts in {span(low_s, high_s)}.", (low_s, high_s)
 
 
-def describe_exec_position(place: Place) -> str:
+def describe_exec_position(place: QueuePosition) -> str:
     """Describes a position in the queue for exec server slots."""
     when = "; the wait cannot be estimated yet"
     if place.eta_low_s is not None and place.eta_high_s is not None:

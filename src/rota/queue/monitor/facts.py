@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
-from rota.interfaces.commands import KindShare, Place, QueuedCall
+from rota.interfaces.commands import KindShare, QueuedCall, QueuePosition
 from rota.queue.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.job import JobRow
 
@@ -159,7 +159,7 @@ class Facts:
     ahead_top: int | None = None
     ended: int = 0
     ended_s: float = 0.0
-    place: Place | None = None
+    place: QueuePosition | None = None
     calls: Sequence[QueuedCall] = ()
 
 

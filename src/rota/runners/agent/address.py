@@ -12,7 +12,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from rota.errors import SettingsError
-from rota.hosts import is_here
+from rota.hosts import is_loopback_host
 
 REDIAL_FIRST_S: Final = 1.0
 REDIAL_CAP_S: Final = 30.0
@@ -92,7 +92,7 @@ def parse_gateway(text: str, *, plain_allowed: bool = False) -> GatewayAddress:
         raise _invalid(text, "it must not contain credentials, a query or a fragment")
     if port == 0:
         raise _invalid(text, "its port is 0")
-    if not tls and not plain_allowed and not is_here(host):
+    if not tls and not plain_allowed and not is_loopback_host(host):
         raise _invalid(text, "TLS is required unless the gateway is on this machine")
     path = parts.path.rstrip("/").removesuffix("/v1/connect")
     return GatewayAddress(host, port or _PORTS[tls], tls, path)

@@ -97,7 +97,7 @@ class OpProgressed:
 
 
 @dataclass(frozen=True, slots=True)
-class Recalled:
+class ResultLoaded:
     """Executor: the reply to `LoadResult`. `answer` is `None` if the cached result could not be read."""
 
     job_id: str
@@ -107,7 +107,7 @@ class Recalled:
 
 
 @dataclass(frozen=True, slots=True)
-class SessionBroke:
+class SessionFailed:
     """Executor: a session cannot continue, for example without a folder. `code` is an op error code."""
 
     job_id: str
@@ -125,7 +125,7 @@ class SessionEnded:
 
 
 @dataclass(frozen=True, slots=True)
-class Changed:
+class CapabilitiesChanged:
     """Process: the capabilities changed. For example, a runner that is low on disk space offers no job types."""
 
     capabilities: Capabilities
@@ -164,10 +164,10 @@ Event = (
     | Dropped
     | OpEnded
     | OpProgressed
-    | Recalled
-    | SessionBroke
+    | ResultLoaded
+    | SessionFailed
     | SessionEnded
-    | Changed
+    | CapabilitiesChanged
     | Paused
     | Drain
     | Tick
@@ -238,7 +238,7 @@ class RunOp:
 
 
 @dataclass(frozen=True, slots=True)
-class KeepAnswer:
+class CacheResult:
     """Executor: cache an op's result in case it is repeated. Large results go to disk, out of ffmpeg's reach."""
 
     job_id: str
@@ -248,7 +248,7 @@ class KeepAnswer:
 
 
 @dataclass(frozen=True, slots=True)
-class ForgetAnswer:
+class EvictResult:
     """Executor: remove an op's result from the cache."""
 
     job_id: str
@@ -257,7 +257,7 @@ class ForgetAnswer:
 
 
 @dataclass(frozen=True, slots=True)
-class Recall:
+class LoadResult:
     """Executor: load an op's cached result. `ResultLoaded` follows."""
 
     job_id: str
@@ -301,9 +301,9 @@ Command = (
     | Disconnect
     | OpenSession
     | RunOp
-    | KeepAnswer
-    | ForgetAnswer
-    | Recall
+    | CacheResult
+    | EvictResult
+    | LoadResult
     | EndSession
     | Notify
     | Exit

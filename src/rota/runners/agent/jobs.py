@@ -168,7 +168,7 @@ class HeldJobs:
         """Returns whether any session is running."""
         return any(held.state is State.RUNNING for held in self.by_id.values())
 
-    def session_failed(self, event: events.SessionBroke) -> None:
+    def session_failed(self, event: events.SessionFailed) -> None:
         """Fails a job whose session cannot continue because of a problem on the runner."""
         held = self.get(event.job_id, event.epoch)
         if held is not None:

@@ -23,7 +23,7 @@ from rota.runners.agent.ops import AgentOps
 from rota.runners.agent.outbox import Outbox, Phase
 from rota.runners.codes import CloseCode, JobType, RejectReason
 from rota.runners.frames import Frame
-from rota.runners.matching import Needs, lacks, offered
+from rota.runners.matching import Needs, unmet_requirement, usable_job_types
 from rota.runners.messages import LEASE_S
 
 SILENCE_S: Final = 33.0
@@ -87,7 +87,7 @@ class Agent:
         self._hello_at = 0.0
         self._heartbeat_at = inf
         self._heartbeat_interval_s: float = messages.HEARTBEAT_S
-        self._beats: deque[PendingHeartbeat] = deque()
+        self._pending_heartbeats: deque[PendingHeartbeat] = deque()
         self._reply_ids: deque[str] = deque(maxlen=REPLY_IDS_MAX)
         self._outdated = False
         self._gateway_drains = False
@@ -104,9 +104,9 @@ class Agent:
                 events.Received: self._received, events.BytesReceived: self._bytes_received,
                 events.Dropped: self._dropped,
                 events.OpEnded: operations.ended, events.OpProgressed: operations.progressed,
-                events.Recalled: operations.result_loaded,
-                events.SessionBroke: jobs.session_failed, events.SessionEnded: self._session_ended,
-                events.Changed: self._changed, events.Paused: self._paused, events.Drain: self._drain,
+                events.ResultLoaded: operations.result_loaded,
+                events.SessionFailed: jobs.session_failed, events.SessionEnded: self._session_ended,
+                events.CapabilitiesChanged: self._changed, events.Paused: self._paused, events.Drain: self._drain,
                 events.Tick: self._tick,
             }
         )  # fmt: skip
@@ -167,7 +167,13 @@ class Agent:
     @property
     def free_slots(self) -> int:
         """The number of additional jobs that this runner would accept."""
-        if self.draining or self.paused or self._outdated or self._gateway_drains or not offered(self.capabilities):
+        if (
+            self.draining
+            or self.paused
+            or self._outdated
+            or self._gateway_drains
+            or not usable_job_types(self.capabilities)
+        ):
             return 0
         return max(0, self.capabilities.slots - self._jobs.busy)
 
@@ -255,7 +261,7 @@ class Agent:
 
     def _lost_link(self) -> None:
         self._outbox.phase, self._phase_deadline, self._heartbeat_at = Phase.DOWN, inf, inf
-        self._beats.clear()
+        self._pending_heartbeats.clear()
 
     def _received(self, event: events.Received) -> None:
         if event.link != self._outbox.link or self._outbox.phase not in (Phase.GREETING, Phase.OPEN):
@@ -296,17 +302,17 @@ class Agent:
         if not self._outbox.is_open or self._outbox.now < self._heartbeat_at:
             return
         running = self._jobs.running()
-        self._beats.append(
+        self._pending_heartbeats.append(
             PendingHeartbeat(self._outbox.now, frozenset((job.job_id, job.lease_epoch) for job in running))
         )
         self._heartbeat_at = self._outbox.now + self._heartbeat_interval_s
         self._outbox.send(messages.RunnerHeartbeat(free_slots=self.free_slots, running=running))
 
     def _heartbeat_answered(self, frame: Frame, answer: messages.GatewayHeartbeat) -> None:
-        if not self._beats or frame.id in self._reply_ids:
+        if not self._pending_heartbeats or frame.id in self._reply_ids:
             return
         self._reply_ids.append(frame.id)
-        heartbeat = self._beats.popleft()
+        heartbeat = self._pending_heartbeats.popleft()
         for lease in answer.leases:
             held = self._jobs.by_id.get(lease.job_id)
             if held is None or (held.job_id, held.epoch) not in heartbeat.leases:
@@ -357,13 +363,13 @@ class Agent:
         if assign.job_type == JobType.REMOTION and self.capabilities.container == "none":
             return RejectReason.NO_CONTAINER_RUNTIME
         needs = Needs("", assign.org_id, assign.job_type, assign.requires, assign.limits.max_output_bytes)
-        if assign.job_type not in ops.OPS or lacks(needs, self.capabilities) is not None or self._outdated:
+        if assign.job_type not in ops.OPS or unmet_requirement(needs, self.capabilities) is not None or self._outdated:
             return RejectReason.CAPABILITY_MISMATCH
         return RejectReason.BUSY if self.free_slots <= 0 else None
 
     # Operator, system and timer events
 
-    def _changed(self, event: events.Changed) -> None:
+    def _changed(self, event: events.CapabilitiesChanged) -> None:
         self.capabilities = event.capabilities
         if self._outbox.is_open and not self._jobs.by_id and event.capabilities != self._announced_capabilities:
             self._redial_now("capabilities changed")  # only a hello can report them
@@ -393,10 +399,12 @@ class Agent:
         self._outbox.send(messages.Drain(reason=self.draining.reason))
         self._heartbeat_at = self._outbox.now
         self._send_heartbeat()
-        self._drain_heartbeat, self._leave_at = self._beats[-1], self._outbox.now + LEAVE_TIMEOUT_S
+        self._drain_heartbeat, self._leave_at = self._pending_heartbeats[-1], self._outbox.now + LEAVE_TIMEOUT_S
 
     def _awaits_drain_reply(self) -> bool:
-        return self._outbox.is_open and any(heartbeat is self._drain_heartbeat for heartbeat in self._beats)
+        return self._outbox.is_open and any(
+            heartbeat is self._drain_heartbeat for heartbeat in self._pending_heartbeats
+        )
 
     def _enforce_drain_deadline(self) -> None:
         if self._outbox.now >= self._drain_deadline:

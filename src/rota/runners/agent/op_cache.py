@@ -6,7 +6,7 @@ from enum import Enum
 from hashlib import blake2b
 from typing import Final
 
-ANSWERS_KEPT: Final = 256
+RESULTS_CACHED: Final = 256
 
 
 OPS_MAX: Final = 100_000
@@ -67,4 +67,4 @@ class OpLog:
             return None
         self.running = None
         self._cached[op_id] = None
-        return [self._cached.popitem(last=False)[0] for _ in range(max(0, len(self._cached) - ANSWERS_KEPT))]
+        return [self._cached.popitem(last=False)[0] for _ in range(max(0, len(self._cached) - RESULTS_CACHED))]

@@ -65,7 +65,7 @@ class AgentOps:
                     )
                 )  # fmt: skip
             case Repeat.KEPT:
-                self._outbox.emit(events.Recall(held.job_id, held.epoch, request.op_id))
+                self._outbox.emit(events.LoadResult(held.job_id, held.epoch, request.op_id))
             case Repeat.EXPIRED:
                 self._respond(held, request.op_id, _EXPIRED)
             case Repeat.BUSY:
@@ -83,9 +83,9 @@ class AgentOps:
         if evicted is None:
             return
         answer = self._limit_size(held, event.op_id, event.answer)
-        self._outbox.emit(events.KeepAnswer(held.job_id, held.epoch, event.op_id, answer))
+        self._outbox.emit(events.CacheResult(held.job_id, held.epoch, event.op_id, answer))
         for op_id in evicted:
-            self._outbox.emit(events.ForgetAnswer(held.job_id, held.epoch, op_id))
+            self._outbox.emit(events.EvictResult(held.job_id, held.epoch, op_id))
         self._respond(held, event.op_id, answer)
 
     def progressed(self, event: events.OpProgressed) -> None:
@@ -104,7 +104,7 @@ class AgentOps:
             held.job_id,
         )  # fmt: skip
 
-    def result_loaded(self, event: events.Recalled) -> None:
+    def result_loaded(self, event: events.ResultLoaded) -> None:
         """Answers a repeated request with the cached result."""
         held = self._jobs.get(event.job_id, event.epoch)
         if held is not None and held.state is State.RUNNING:

@@ -19,7 +19,7 @@ from rota.runners import pairing, records
 from rota.runners.codes import FailureClass
 from rota.runners.gateway.core.state import GatewayStats, RunnerView
 from rota.runners.messages import OpError
-from rota.runners.records import Depth, DisabledOrg, End, NewRunnerJob, RunnerJob, SessionRow, version_key
+from rota.runners.records import Depth, DisabledOrg, JobOutcome, NewRunnerJob, RunnerJob, SessionRow, version_key
 
 WAIT_S_MAX: Final = 60
 """Longer waits are capped at this, because many proxies close a request that is silent for longer."""
@@ -282,7 +282,7 @@ def job_body(job: RunnerJob) -> JobBody:
         claimed_class=job.claimed_class,
     )  # fmt: skip
     return JobBody(
-        job_id=job.id, state=job.shown_state, target=job.target, org_id=job.org_id, job_type=job.job_type,
+        job_id=job.id, state=job.protocol_state, target=job.target, org_id=job.org_id, job_type=job.job_type,
         execution_id=job.execution_id, idempotency_key=job.idempotency_key, priority=job.priority, attempt=job.tries,
         lease_epoch=job.epoch, created_at=_utc(job.created_at), started_at=_utc_or_none(job.started_at),
         accepted_at=_utc_or_none(job.accepted_at), finished_at=_utc_or_none(job.finished_at), session_id=job.session_id,
@@ -292,9 +292,9 @@ def job_body(job: RunnerJob) -> JobBody:
     )  # fmt: skip
 
 
-def unverified(job: RunnerJob, verdict: Verdict) -> End:
+def unverified(job: RunnerJob, verdict: Verdict) -> JobOutcome:
     """Returns the outcome to write for a job whose output failed verification."""
-    return End(
+    return JobOutcome(
         Lease(job.id, job.epoch), "failed", verdict.message or "The published output does not match the request.",
         failure_class=FailureClass.RUNNER, code=UNVERIFIED, retryable=True,
     )  # fmt: skip

@@ -99,7 +99,7 @@ class Sandbox:
 
     python: str
     launcher: str
-    walls: Sequence[SandboxLayer] = field(default=())
+    layers: Sequence[SandboxLayer] = field(default=())
     bubblewrap: str | None = None
     installations: Mapping[str, Installation] = field(default_factory=dict)
 
@@ -120,13 +120,13 @@ class Sandbox:
                 "memory": limits.memory_bytes,
             },
         }  # fmt: skip
-        if SandboxLayer.BUBBLEWRAP in self.walls and self.bubblewrap is not None:
-            options["seccomp"] = "inside" if SandboxLayer.SECCOMP in self.walls else None
+        if SandboxLayer.BUBBLEWRAP in self.layers and self.bubblewrap is not None:
+            options["seccomp"] = "inside" if SandboxLayer.SECCOMP in self.layers else None
             command = [*self._bubblewrap_command(self.bubblewrap, installed, folder), *argv]
         else:
-            options["netns"] = SandboxLayer.NETWORK_NAMESPACE in self.walls
-            options["seccomp"] = SandboxLayer.SECCOMP in self.walls
-            if SandboxLayer.LANDLOCK in self.walls:
+            options["netns"] = SandboxLayer.NETWORK_NAMESPACE in self.layers
+            options["seccomp"] = SandboxLayer.SECCOMP in self.layers
+            if SandboxLayer.LANDLOCK in self.layers:
                 options["landlock"] = {
                     "read": [*SYSTEM_FOLDERS, "/sys/devices/system/cpu", *_DEVICES, *installed.reads],
                     "execute": [program, *_LOADERS, *installed.loaders],

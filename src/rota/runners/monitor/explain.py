@@ -14,7 +14,7 @@ from rota.queue.monitor.blockers import Blocker, paused
 from rota.queue.monitor.explain import Explanation, explain, headline
 from rota.queue.monitor.facts import Facts, PauseFacts
 from rota.runners.gateway.api import RunnerBody
-from rota.runners.matching import Needs, is_eligible, lacks
+from rota.runners.matching import Needs, is_eligible, unmet_requirement
 from rota.runners.messages import Capabilities, Requires
 from rota.runners.records import POOL, RunnerJob
 
@@ -118,7 +118,9 @@ def _runner_blockers(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
         yield Blocker("no_runner", f"No {runner_noun} is connected.", opens=start)
         return
     missing = {
-        runner.runner_id: lack for runner in eligible if (lack := lacks(needs, capabilities_of(runner))) is not None
+        runner.runner_id: lack
+        for runner in eligible
+        if (lack := unmet_requirement(needs, capabilities_of(runner))) is not None
     }
     fitting = [runner for runner in eligible if runner.runner_id not in missing]
     if not fitting:

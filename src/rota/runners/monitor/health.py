@@ -4,10 +4,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from rota.queue.monitor.health import Check, Level
-from rota.runners.matching import Needs, is_eligible, lacks
+from rota.runners.matching import Needs, is_eligible, unmet_requirement
 from rota.runners.messages import Requires
 from rota.runners.monitor.explain import GatewayStatus, capabilities_of
-from rota.runners.records import POOL, Waiting
+from rota.runners.records import POOL, QueuedGroup
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +33,7 @@ class RunnerHealth:
     waiting: int = 0
     held: int = 0
     overdue: int = 0
-    groups: Sequence[Waiting] = ()
+    groups: Sequence[QueuedGroup] = ()
     disabled: Mapping[str, int] = field(default_factory=dict)
     held_by: Mapping[str, int] = field(default_factory=dict)
     cap: int | None = None
@@ -83,7 +83,8 @@ def _runners(health: RunnerHealth) -> Iterator[Check]:
         requires = Requires(runtime_image_digest=group.runtime_digest, fontset_version=group.fontset_version)
         needs = Needs(group.target, group.org_id, group.job_type, requires, group.output_bytes_max)
         if not any(
-            is_eligible(needs, kind=runner.kind, org_id=runner.org_id) and lacks(needs, capabilities_of(runner)) is None
+            is_eligible(needs, kind=runner.kind, org_id=runner.org_id)
+            and unmet_requirement(needs, capabilities_of(runner)) is None
             for runner in runners
         ):
             where = "the pool" if group.target == POOL else f"devices of {group.org_id}"

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from rota.slots import messages
 from rota.slots.messages import EndedBy, ErrorCode, Receipt, ServerMessage
-from rota.slots.runtimes import Load, Reserve
+from rota.slots.runtimes import Reserve, RunTimes
 from rota.slots.server import overview
 from rota.slots.server.events import (
     Begin,
@@ -58,9 +58,9 @@ class Broker:
         load: The run times measured before this start.
     """
 
-    def __init__(self, rules: Rules, load: Load | None = None) -> None:
+    def __init__(self, rules: Rules, load: RunTimes | None = None) -> None:
         self.rules = rules
-        self.load = load or Load()
+        self.load = load or RunTimes()
         self.draining = False
         self.clients: dict[int, Client] = {}
         self.groups: dict[str, Group] = {}

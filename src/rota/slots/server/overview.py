@@ -5,7 +5,7 @@ from itertools import islice, repeat
 from typing import Protocol
 
 from rota.slots import messages
-from rota.slots.runtimes import Load
+from rota.slots.runtimes import RunTimes
 from rota.slots.server.policy import Rules
 from rota.slots.server.position import ahead, eta, etas, replay
 from rota.slots.server.state import Call, Group
@@ -17,7 +17,7 @@ class BrokerView(Protocol):
     """The part of `Broker` that is read here. The broker imports this module, so it cannot be imported in turn."""
 
     rules: Rules
-    load: Load
+    load: RunTimes
     draining: bool
     groups: dict[str, Group]
 
@@ -81,7 +81,7 @@ def overview(broker: BrokerView, now: float) -> messages.Overview:
 
 
 def _times(
-    group: Group, busy: list[Call], load: Load, now: float
+    group: Group, busy: list[Call], load: RunTimes, now: float
 ) -> tuple[list[tuple[float, float, float]], float, float] | None:
     """Returns the inputs for an estimate: the running commands, and the low and high mean run time of the wants.
 

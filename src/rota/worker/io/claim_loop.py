@@ -135,8 +135,8 @@ class ClaimLoop:
         """Claims once. Returns whether to claim again immediately."""
         if self._completer.waiting >= PENDING_MAX or self._completer.late:
             return False
-        asks = self._slots.asks(self._maybe_due)
-        if not asks:
+        claim_requests = self._slots.claim_requests(self._maybe_due)
+        if not claim_requests:
             return False
         if self._failed:
             # The failed claim may have committed although its reply was lost. Release those jobs, which no run owns.
@@ -147,33 +147,33 @@ class ClaimLoop:
             self._failed = False
         got = 0
         for group in (
-            [request for request in asks if not request.limits],
-            [request for request in asks if request.limits],
+            [request for request in claim_requests if not request.limits],
+            [request for request in claim_requests if request.limits],
         ):
             if group:
                 got += len(await self._take(group))
-        full = got >= sum(request.free for request in asks)
+        full = got >= sum(request.free for request in claim_requests)
         self._track_load(full=full)
         if not full and await self._subscribe():
             # A job may have been enqueued just before the subscription took effect, so claim once more.
-            self._maybe_due.update(request.kind for request in asks)
+            self._maybe_due.update(request.kind for request in claim_requests)
         return self._claims_again()
 
-    async def _take(self, asks: list[ClaimRequest]) -> list[ClaimedJob]:
+    async def _take(self, claim_requests: list[ClaimRequest]) -> list[ClaimedJob]:
         """Claims jobs and starts them."""
-        self._maybe_due.difference_update(request.kind for request in asks)
+        self._maybe_due.difference_update(request.kind for request in claim_requests)
         sent_at = lease_clock()
         try:
-            claimed = await self._claimer.take(asks)
+            claimed = await self._claimer.take(claim_requests)
         except BaseException:
             self._failed = True
-            self._maybe_due.update(request.kind for request in asks)
+            self._maybe_due.update(request.kind for request in claim_requests)
             raise
         self._ready.set()
         if self._metering is not None:
             self._metering.claimed(claimed, took_s=lease_clock() - sent_at)
         if claimed:
-            self._slots.took(claimed)
+            self._slots.occupy(claimed)
             duplicates = self._executor.start(claimed, sent_at=sent_at)
             for job in duplicates:
                 self._slots.left(job.kind)
@@ -181,7 +181,7 @@ class ClaimLoop:
                 # Give back only the new jobs. Those that were already running may still finish.
                 self._executor.give_back(job for job in claimed if job not in duplicates)
         got = Counter([job.kind for job in claimed])
-        for request in asks:
+        for request in claim_requests:
             self._slots.record_reply(request, got[request.kind])
             # If only urgent jobs were requested, others may be due.
             if got[request.kind] >= request.free or request.lowest is not None:

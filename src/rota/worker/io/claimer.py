@@ -37,9 +37,9 @@ class Claimer:
         self._claim_expires_at = inf
         """The earliest time at which a lease from the claim in flight could expire."""
         self._sweeps_at: float | None = None
-        self._marks = ClaimCursors()
+        self._cursors = ClaimCursors()
         self._last_tenant: dict[str, str | None] = {}
-        self._looks = FullScans()
+        self._full_scans = FullScans()
         self._none_expired_at: float | None = None
 
     async def take(self, requests: Sequence[ClaimRequest]) -> list[ClaimedJob]:
@@ -52,9 +52,9 @@ class Claimer:
 
     async def _plain(self, requests: Sequence[ClaimRequest]) -> list[ClaimedJob]:
         sent_at = lease_clock()
-        marks = self._marks.of((request.kind for request in requests), now=sent_at)
+        marks = self._cursors.of((request.kind for request in requests), now=sent_at)
         jobs = await self._store.claim(requests, holder=self._holder, marks=marks)
-        self._marks.claimed(requests, jobs, marks=marks, sent_at=sent_at, took_s=lease_clock() - sent_at)
+        self._cursors.claimed(requests, jobs, marks=marks, sent_at=sent_at, took_s=lease_clock() - sent_at)
         return jobs
 
     async def _limited(self, requests: Sequence[ClaimRequest]) -> list[ClaimedJob]:
@@ -67,24 +67,24 @@ class Claimer:
                 )
         return jobs
 
-    async def look(
+    async def poll(
         self, kinds: Sequence[str], *, full: Sequence[FullKind], grace_s: float, takes: Iterable[str] | None = None
     ) -> Poll:
         """Runs `Store.poll`, which documents the arguments. Most polls start at the cursors; a few scan everything."""
         sent_at = lease_clock()
-        full_scan = self._looks.due(sent_at)
+        full_scan = self._full_scans.due(sent_at)
         none_expired_s = None if full_scan or self._none_expired_at is None else sent_at - self._none_expired_at
         poll = await self._store.poll(
             kinds,
             holder=self._holder,
             full=full,
             grace_s=grace_s,
-            marks=() if full_scan else self._marks.all([*kinds, *(one.kind for one in full)], now=sent_at),
+            marks=() if full_scan else self._cursors.all([*kinds, *(one.kind for one in full)], now=sent_at),
             none_expired_s=none_expired_s,
             takes=None if takes is None else list(takes),
         )
         if full_scan:
-            self._looks.was(sent_at=sent_at, took_s=lease_clock() - sent_at)
+            self._full_scans.record(sent_at=sent_at, took_s=lease_clock() - sent_at)
         self._none_expired_at = None if poll.expired else sent_at
         return structs.replace(poll, expired=False) if self._delay_sweep(expired=poll.expired) else poll
 
@@ -103,4 +103,4 @@ class Claimer:
 
     def returned(self, kinds: Iterable[str]) -> None:
         """Resets the claim cursors of kinds whose jobs have returned to their old positions in the queue."""
-        self._marks.forget(kinds)
+        self._cursors.forget(kinds)

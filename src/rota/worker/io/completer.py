@@ -17,7 +17,7 @@ from rota.errors import RotaError
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.queue.io.completion import GOING_ON
+from rota.queue.io.completion import REQUEUE_OUTCOMES
 from rota.queue.io.store import Store
 from rota.queue.job import Finish, Outcome, Release, State
 from rota.queue.key_order import has_keys
@@ -48,7 +48,10 @@ log = get_logger("rota.worker")
 def is_single(write: Write) -> TypeGuard[Finish]:
     """Returns whether finish_each.sql can write this completion."""
     return (
-        isinstance(write, Finish) and write.outcome not in GOING_ON and not write.follow_ups and write.follows is None
+        isinstance(write, Finish)
+        and write.outcome not in REQUEUE_OUTCOMES
+        and not write.follow_ups
+        and write.follows is None
     )
 
 

@@ -97,7 +97,7 @@ class PendingCompletions:
         for kind, count in Counter([kind for kind, _ in new]).items():
             self._slots.left(kind, count)
             settings = self._handlers[kind].kind
-            if settings.limits.ends_make_room:
+            if settings.limits.limits_concurrency:
                 self._limited_kinds.add(kind)
             self._claim_loop.freed(kind, cpu=settings.cpu_bound)
 

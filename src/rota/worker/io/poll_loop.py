@@ -110,7 +110,7 @@ class PollLoop:
         free = self._slots.free_kinds()
         # Skip paused kinds: a job should not yield to one that cannot be claimed.
         full = self._executor.full([*free, *self._slots.paused_kinds()])
-        poll = await self._claimer.look(free, full=full, grace_s=self._cancel_timeout_s, takes=self._kinds)
+        poll = await self._claimer.poll(free, full=full, grace_s=self._cancel_timeout_s, takes=self._kinds)
         self._ready.set()
         self._executor.request_yields(poll.urgent)
         for job_id in poll.cancels:

@@ -12,10 +12,10 @@ from typing import Final
 
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.queue.capacity_report import NO_FACTS, ServerFacts, news
+from rota.queue.capacity_report import NO_FACTS, ServerFacts, change_key
 from rota.queue.io.store import Store
 from rota.queue.periodic import GONE_S, MarkPass, PutPass, latest, reconcile
-from rota.queue.servers import SEEN_EVERY_S, Glance, Server, set_back_between
+from rota.queue.servers import SEEN_EVERY_S, ClockReading, Server, set_back_between
 
 ORPHANS_EVERY: Final = 4
 """The number of refreshes between two checks for kinds that no worker runs: about once a minute."""
@@ -46,7 +46,7 @@ class Registration:
         self._written_at = 0.0
         self._last_report: object = None
         self._refreshes = 0
-        self._clock: Glance | None = None
+        self._clock: ClockReading | None = None
         self._orphans: frozenset[str] = frozenset()
 
     async def refresh(
@@ -63,7 +63,7 @@ class Registration:
         """
         clock, running = lease_clock(), {kind: count for kind, count in running.items() if count}
         if clock < self._due_at and not now:
-            if news(facts) != self._last_report and clock >= self._written_at + NEWS_EVERY_S:
+            if change_key(facts) != self._last_report and clock >= self._written_at + NEWS_EVERY_S:
                 await self._write_row(running, facts, draining, clock)
             return
         await self._write_row(running, facts, draining, clock)
@@ -76,10 +76,10 @@ class Registration:
 
     async def _write_row(self, running: Mapping[str, int], facts: ServerFacts, draining: bool, clock: float) -> None:
         database_time = await self._store.serve(self._server, running=running, draining=draining, facts=facts)
-        self._last_report, self._written_at = news(facts), clock
-        await self._check_clock(Glance(clock, database_time, lease_clock()))
+        self._last_report, self._written_at = change_key(facts), clock
+        await self._check_clock(ClockReading(clock, database_time, lease_clock()))
 
-    async def _check_clock(self, seen: Glance) -> None:
+    async def _check_clock(self, seen: ClockReading) -> None:
         """Corrects leases and due times if the database's clock was set back, so that no job waits for it to catch up.
 
         The first call always checks, because that may have happened before this process started.

@@ -150,7 +150,7 @@ class Worker:
             self.holder, host, os.getpid(), __version__, self._options.role, self._options.settings_digest,
             kinds={name: handler.kind.limit for name, handler in handlers.items() if handler.kind.limit},
             passes=self._options.passes,
-            limits={name: handler.kind.limits.said() for name, handler in handlers.items() if handler.kind.limits},
+            limits={name: handler.kind.limits.as_dict() for name, handler in handlers.items() if handler.kind.limits},
         )  # fmt: skip
         self._registration = Registration(self._store, server, random=self._random)
         self._log_writer = LogWriter(self._store, random=self._random)
@@ -308,7 +308,7 @@ class Worker:
         if self._target.pooler == "none":
             listener = Listener(
                 self._target,
-                heard=self._on_notification,
+                on_payload=self._on_notification,
                 connected=self._claim_loop.notify_all_due,
                 random=self._random,
             )

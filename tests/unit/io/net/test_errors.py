@@ -8,7 +8,7 @@ import aiohttp
 import pytest
 from aiohttp.client_reqrep import ConnectionKey
 
-from rota.io.net.errors import why_not_reached
+from rota.io.net.errors import describe_connection_error
 
 KEY: Any = ConnectionKey("gw.example", 443, True, ssl.create_default_context(), None, None, None)
 
@@ -39,5 +39,5 @@ untrusted.verify_message = "self-signed"
     ],
 )
 def test_the_description_names_the_host_and_the_cause(error: Exception, expected: str) -> None:
-    assert expected in why_not_reached(error)
-    assert "object at" not in why_not_reached(error)
+    assert expected in describe_connection_error(error)
+    assert "object at" not in describe_connection_error(error)

@@ -17,7 +17,7 @@ from rota.io.postgres.database import (
     connect,
     fill_in,
     show_dsn,
-    translated,
+    to_rota_error,
 )
 
 TARGET = Target("postgresql://app:hunter2@db:5432/shop?sslmode=require", schema="jobs")
@@ -137,7 +137,7 @@ def test_loading_one_statement_loads_all(monkeypatch: pytest.MonkeyPatch) -> Non
     ],
 )
 def test_a_driver_error_is_translated(error: Exception, expected: type[Exception], message: str) -> None:
-    found = translated(error, TARGET)
+    found = to_rota_error(error, TARGET)
     assert type(found) is expected
     assert message in str(found)
     assert "hunter2" not in str(found) and "app" not in str(found)
@@ -152,7 +152,7 @@ def test_a_driver_error_is_translated(error: Exception, expected: type[Exception
     ],
 )  # fmt: skip
 def test_other_errors_stay_as_they_are(error: Exception) -> None:
-    assert translated(error, TARGET) is error
+    assert to_rota_error(error, TARGET) is error
 
 
 # --- invalid DSNs are rejected before connecting ---

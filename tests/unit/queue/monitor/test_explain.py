@@ -8,7 +8,7 @@ from uuid import UUID
 import pytest
 
 from rota.ids import JobId
-from rota.interfaces.commands import ExecCapacity, KindShare, Place, QueuedCall
+from rota.interfaces.commands import ExecCapacity, KindShare, QueuedCall, QueuePosition
 from rota.queue.capacity_report import ServerFacts
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.blockers import Blocker
@@ -304,15 +304,17 @@ def test_every_worker_has_claimed_its_share() -> None:
     assert found.details == ["web-1:7:aa   3 of 3", "web-2:1:bb   3 of 3"], "kinds that draw from the same slots share"
     assert found.opens is not None and found.opens.endswith("--priority 31")
     assert blocker(takers=[exec_worker(thumbnail=2, page=7), full[1]]).code == "free"
-    line = explained(takers=full, ahead=4, ended=10, ended_s=100.0, place=Place(9, 0, None, None, 4)).line
+    line = explained(takers=full, ahead=4, ended=10, ended_s=100.0, place=QueuePosition(9, 0, None, None, 4)).line
     assert line is not None and line.endswith(
         "In the queue for exec server slots: 9 calls are ahead of it (4 from jobs that no worker has "
         "claimed yet); the wait cannot be estimated yet."
     )
-    estimated = explained(takers=full, place=Place(0, 0, 5.0, 30.0))
+    estimated = explained(takers=full, place=QueuePosition(0, 0, 5.0, 30.0))
     assert estimated.line is not None and estimated.line.endswith("it is next; its turn comes in 5 to 30 s.")
     assert estimated.starts_in_s == (5.0, 30.0)
-    assert explained(takers=full, ahead=4, ended=10, ended_s=100.0, place=Place(9, 0, 1.0, 2.0)).starts_in_s == (30, 50)
+    assert explained(
+        takers=full, ahead=4, ended=10, ended_s=100.0, place=QueuePosition(9, 0, 1.0, 2.0)
+    ).starts_in_s == (30, 50)
 
 
 def test_busy_cpu_slots_are_listed_with_their_jobs() -> None:
@@ -333,8 +335,8 @@ def test_busy_cpu_slots_are_listed_with_their_jobs() -> None:
 
 def test_a_running_job_lists_its_exec_calls() -> None:
     calls = [
-        QueuedCall("j", "cut", 20, 12.0, Place(7, 2, 120.0, 240.0, 3)),
-        QueuedCall("j", "mix", 20, 3.0, Place(0, 1)),
+        QueuedCall("j", "cut", 20, 12.0, QueuePosition(7, 2, 120.0, 240.0, 3)),
+        QueuedCall("j", "mix", 20, 3.0, QueuePosition(0, 1)),
         QueuedCall("j", "ocr", 20, 3.0),
         QueuedCall("j", "say", 20, 60.0, runs=True),
     ]

@@ -159,9 +159,9 @@ def test_an_op_runs_once_and_a_repeat_is_answered_from_the_cache() -> None:
     (busy,) = sent(harness.request_op("op-2"))
     assert (busy.error.code, busy.error.retryable) == ("op_in_flight", True)
     commands = harness(events.OpEnded(JOB, 1, "op-1", Answer({"exists": True, "bytes": 1})))
-    assert [type(command) for command in commands] == [events.KeepAnswer, events.Send]
-    assert harness.request_op() == [events.Recall(JOB, 1, "op-1")]
-    (again,) = sent(harness(events.Recalled(JOB, 1, "op-1", commands[0].answer)))
+    assert [type(command) for command in commands] == [events.CacheResult, events.Send]
+    assert harness.request_op() == [events.LoadResult(JOB, 1, "op-1")]
+    (again,) = sent(harness(events.ResultLoaded(JOB, 1, "op-1", commands[0].answer)))
     assert again.result == {"exists": True, "bytes": 1}
 
 
@@ -169,12 +169,12 @@ def test_only_the_last_256_results_are_cached() -> None:
     harness = with_job()
     evicted: list[str] = []
     for number in range(257):
-        evicted += [command.op_id for command in of_type(events.ForgetAnswer, harness.complete_op(f"op-{number}"))]
+        evicted += [command.op_id for command in of_type(events.EvictResult, harness.complete_op(f"op-{number}"))]
     assert evicted == ["op-0"]
     (expired,) = sent(harness.request_op("op-0"))
     assert (expired.ok, expired.error.code) == (False, "op_expired")
-    assert harness.request_op("op-1") == [events.Recall(JOB, 1, "op-1")]
-    assert [m.error.code for m in sent(harness(events.Recalled(JOB, 1, "op-1", None)))] == ["op_expired"]
+    assert harness.request_op("op-1") == [events.LoadResult(JOB, 1, "op-1")]
+    assert [m.error.code for m in sent(harness(events.ResultLoaded(JOB, 1, "op-1", None)))] == ["op_expired"]
 
 
 @pytest.mark.parametrize(
@@ -427,7 +427,7 @@ def test_a_drain_without_a_connection_exits_immediately() -> None:
 
 def test_a_failed_session_fails_its_job() -> None:
     harness = with_job()
-    assert len(of_type(events.EndSession, harness(events.SessionBroke(JOB, 1, "disk_full", "no space")))) == 1
+    assert len(of_type(events.EndSession, harness(events.SessionFailed(JOB, 1, "disk_full", "no space")))) == 1
     (fail, _) = sent(harness(events.SessionEnded(JOB, 1)))
     assert (fail.failure_class, fail.code) == ("runner", "disk_full")
 
@@ -452,10 +452,10 @@ def test_progress_is_sent_once_a_second() -> None:
 def test_changed_capabilities_cause_a_reconnect_only_when_idle() -> None:
     """A runner that is low on disk space offers no job types."""
     harness = connected()
-    commands = harness(events.Changed(msgspec.structs.replace(CAPABILITIES, job_types=())))
+    commands = harness(events.CapabilitiesChanged(msgspec.structs.replace(CAPABILITIES, job_types=())))
     assert len(of_type(events.Dial, commands)) == 1
     harness = with_job()
-    commands = harness(events.Changed(msgspec.structs.replace(CAPABILITIES, job_types=())))
+    commands = harness(events.CapabilitiesChanged(msgspec.structs.replace(CAPABILITIES, job_types=())))
     assert [message.free_slots for message in sent(commands)] == [0]
 
 

@@ -15,7 +15,7 @@ from rota.queue.monitor.health import Level
 from rota.runners.gateway.api import RunnerBody
 from rota.runners.monitor.explain import Explanation, GatewayStatus, RunnerFacts, explain_runner
 from rota.runners.monitor.health import RunnerHealth, examine_runners
-from rota.runners.records import DESKTOP, POOL, RunnerJob, Waiting
+from rota.runners.records import DESKTOP, POOL, QueuedGroup, RunnerJob
 
 NOW = datetime(2026, 5, 4, 12, 0, tzinfo=UTC)
 ID = JobId(UUID("0197c7a0-0000-7000-8000-0000000000a1"))
@@ -148,7 +148,7 @@ def test_a_failed_job_shows_its_failure_class() -> None:
     assert blocker.code == "done"
 
 
-GROUP = Waiting(POOL, "acme", "video.compile", None, "2025.1", 10**9, 12)
+GROUP = QueuedGroup(POOL, "acme", "video.compile", None, "2025.1", 10**9, 12)
 
 
 def test_the_doctor_has_no_checks_if_runners_are_not_used() -> None:

@@ -23,7 +23,7 @@ from rota.slots.messages import (
     Want,
     Work,
 )
-from rota.slots.runtimes import Load
+from rota.slots.runtimes import RunTimes
 from rota.slots.server.broker import BAD_FRAMES_MAX, HELLO_EVERY_S, Broker
 from rota.slots.server.events import (
     Begin,
@@ -46,9 +46,9 @@ from rota.slots.server.policy import Rules
 class Harness:
     """Drives a broker with a manual clock, and records the messages sent to each client."""
 
-    def __init__(self, processes: int = 1, *, load: Load | None = None, clients: int = 2, **rules: Any) -> None:
+    def __init__(self, processes: int = 1, *, load: RunTimes | None = None, clients: int = 2, **rules: Any) -> None:
         services = rules.pop("services", {"cut": "cpu", "mix": "cpu"})
-        self.broker = Broker(Rules("box:1", services, {"cpu": processes}, **rules), load or Load(learns=False))
+        self.broker = Broker(Rules("box:1", services, {"cpu": processes}, **rules), load or RunTimes(learns=False))
         self.now = 100.0
         self.received: dict[int, list[Any]] = {}
         self.offers: list[tuple[int, str]] = []  # All offers, in order.
@@ -396,7 +396,7 @@ def test_a_draining_broker_grants_nothing_and_accepts_no_wants() -> None:
 
 
 def test_a_query_reports_position_and_estimate() -> None:
-    load = Load()
+    load = RunTimes()
     for duration_s in (8, 12, 8, 12, 8, 12):
         load.observe("cut", "exit", duration_s)
     harness = Harness(load=load, services={"cut": "cpu"})
@@ -418,7 +418,7 @@ def test_a_query_reports_position_and_estimate() -> None:
 
 
 def test_there_is_no_estimate_for_an_unmeasured_service() -> None:
-    harness = Harness(load=Load())
+    harness = Harness(load=RunTimes())
     harness.run(1, "a")
     harness.wants(1, "b")
     harness.send(1, Query("b"))
@@ -447,7 +447,7 @@ def test_a_connection_gets_its_requested_weight_up_to_the_maximum() -> None:
 
 
 def test_slow_services_cannot_use_the_fast_reserve() -> None:
-    load = Load()
+    load = RunTimes()
     for _ in range(3):
         load.observe("cut", "exit", 600)
         load.observe("mix", "exit", 0.5)
@@ -465,7 +465,7 @@ def test_slow_services_cannot_use_the_fast_reserve() -> None:
 
 
 def test_a_service_measured_as_quick_may_use_the_reserve() -> None:
-    harness = Harness(4, load=Load())
+    harness = Harness(4, load=RunTimes())
     harness.wants(1, *(f"a{number}" for number in range(9)))
     assert len(harness.offered) == 3, "an unknown service may be long"
     for number in range(3):

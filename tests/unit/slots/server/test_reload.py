@@ -3,7 +3,7 @@
 from typing import Any
 
 from rota.slots.messages import Decline, Error, ErrorCode, Hello, Job, Offer, Position, Query, Queued, Work
-from rota.slots.runtimes import Load
+from rota.slots.runtimes import RunTimes
 from rota.slots.server.events import ConfigReloaded, Connected
 from rota.slots.server.policy import Rules
 from tests.unit.slots.server.test_broker import Harness
@@ -128,7 +128,7 @@ def test_a_connection_keeps_its_requested_weight() -> None:
 
 
 def test_the_estimate_allows_for_commands_that_free_no_slot_after_a_shrink() -> None:
-    load = Load()
+    load = RunTimes()
     for _ in range(3):
         load.observe("cut", "exit", 10.0)
     harness = Harness(2, load=load, fast_reserve=False)

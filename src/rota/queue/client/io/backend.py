@@ -12,7 +12,7 @@ from typing import Any, Protocol, TypeVar
 
 from rota.errors import RotaError
 from rota.ids import BatchId, JobId
-from rota.interfaces.commands import Place
+from rota.interfaces.commands import QueuePosition
 from rota.io import sync_bridge
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres import migrate
@@ -68,7 +68,7 @@ class Backend(Protocol):
         """Opens the backend's resources and checks that it is usable."""
         ...
 
-    def asked(self) -> Awaitable[JobControl]:
+    def job_control(self) -> Awaitable[JobControl]:
         """Returns the object that controls existing jobs."""
         ...
 
@@ -76,7 +76,7 @@ class Backend(Protocol):
         """Runs a coroutine that uses this backend and blocks until it returns, for synchronous callers."""
         ...
 
-    def position(self, job_id: JobId) -> Awaitable[Place | None]:
+    def position(self, job_id: JobId) -> Awaitable[QueuePosition | None]:
         """Returns a job's position in the queue for exec-server slots."""
         ...
 
@@ -139,7 +139,7 @@ class DatabaseBackend:
         """Fails all pending `result` calls, because the program is stopping."""
         await self._results.stop()
 
-    async def asked(self) -> Store:
+    async def job_control(self) -> Store:
         """Returns a store on the app's own pool."""
         return Store(await self._database())
 
@@ -149,7 +149,7 @@ class DatabaseBackend:
         self._target()
         return sync_bridge.wait_for(work())
 
-    async def position(self, job_id: JobId) -> Place | None:
+    async def position(self, job_id: JobId) -> QueuePosition | None:
         """Returns a job's position, computed from the workers' capacity reports and the unclaimed jobs."""
         database = await self._database()
         rows = await Store(database).show(job_id)
@@ -162,7 +162,7 @@ class DatabaseBackend:
         return await self._results.get().wait(job_id, timeout_s=timeout_s)
 
     async def _fetch_results(self, ids: Iterable[JobId]) -> dict[JobId, Answer]:
-        return await (await self.asked()).results(ids)
+        return await (await self.job_control()).results(ids)
 
     def result_sync(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """The synchronous version of `result`.
@@ -179,7 +179,7 @@ class DatabaseBackend:
     async def enqueue(self, job: NewJob, *, conn: Any) -> Enqueued:
         """Adds one job, in the caller's transaction or in a new one."""
         if conn is None:
-            return await (await self.asked()).enqueue(job)
+            return await (await self.job_control()).enqueue(job)
         rows = await adapters.fetch_on(conn, self._sql("enqueue.sql"), one_job(job), schema=self._schema())
         return _enqueued(rows[0])
 
@@ -198,7 +198,7 @@ class DatabaseBackend:
             async with (await self._database()).transaction() as own:
                 added = await self.enqueue_batch(jobs, then=then, conn=own)
             if not any(enqueued.created for enqueued in added.jobs):
-                await (await self.asked()).close_batches([added.id])
+                await (await self.job_control()).close_batches([added.id])
             return added
         return await batches.add_on(conn, jobs, then=then, schema=self._schema())
 

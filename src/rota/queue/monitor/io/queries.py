@@ -10,9 +10,9 @@ from datetime import UTC, datetime
 from typing import Any
 
 from rota.ids import JobId
-from rota.interfaces.commands import Place, QueuedCall
+from rota.interfaces.commands import QueuedCall, QueuePosition
 from rota.io.postgres.database import Database
-from rota.queue.capacity_report import calls_of, place_of_queued, sharing, taken
+from rota.queue.capacity_report import calls_of, competing_kinds, convert_facts, position_of_queued
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, Scope, State
@@ -121,7 +121,7 @@ class MonitorQueries:
             ended_s=row["ended_s"] or 0.0,
         )
 
-    async def place(self, job: JobRow, *, now: datetime | None = None) -> Place | None:
+    async def place(self, job: JobRow, *, now: datetime | None = None) -> QueuePosition | None:
         """Returns an open job's position in the queue for exec server slots.
 
         The position counts the waiting calls and the unclaimed jobs ahead of it. It is None if the job needs no slot,
@@ -132,11 +132,11 @@ class MonitorQueries:
 
     async def _exec_position_and_calls(
         self, job: JobRow, now: datetime | None
-    ) -> tuple[Place | None, list[QueuedCall]]:
+    ) -> tuple[QueuePosition | None, list[QueuedCall]]:
         """Returns the position of a queued job, or the exec calls of a running job."""
         store = Store(self.database)
         live = [row for row in await store.servers(now=now) if row.live]
-        kinds = sharing(job.kind, [row.facts for row in live])
+        kinds = competing_kinds(job.kind, [row.facts for row in live])
         if job.state not in (State.QUEUED, State.LEASED):
             return None, []
         unclaimed = await store.unclaimed(job.id, kinds=kinds, now=now) if kinds else {}
@@ -145,7 +145,7 @@ class MonitorQueries:
             return None, calls_of(str(job.id), facts, unclaimed=sum(unclaimed.values()))
         if not kinds or job.run_after > job.now:
             return None, []
-        return place_of_queued(job.kind, job.priority, [row.facts for row in live], unclaimed=unclaimed), []
+        return position_of_queued(job.kind, job.priority, [row.facts for row in live], unclaimed=unclaimed), []
 
     async def key_holders(self, key: str) -> list[KeyHolder]:
         """Returns the jobs that hold a key, at most one for each scope."""
@@ -161,5 +161,5 @@ class MonitorQueries:
 
 
 def _worker_facts(values: dict[str, Any]) -> WorkerFacts:
-    facts = taken(values.pop("facts"))
+    facts = convert_facts(values.pop("facts"))
     return WorkerFacts(**{**values, "facts": facts, "cpu_jobs": [RunningJob(**one) for one in values["cpu_jobs"]]})

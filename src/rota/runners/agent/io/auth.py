@@ -13,11 +13,11 @@ from rota.runners.messages import DeviceAuth, PoolAuth
 NONCE_BYTES: Final = 24
 """The protocol requires at least 16 bytes. 24 bytes need no padding in base64."""
 
-Prove = Callable[[float], DeviceAuth | PoolAuth]
+Authenticator = Callable[[float], DeviceAuth | PoolAuth]
 """Returns the credentials for one hello, given the Unix time in seconds."""
 
 
-def of_device(load_identity: Callable[[], Identity], gateway: GatewayAddress) -> Prove:
+def of_device(load_identity: Callable[[], Identity], gateway: GatewayAddress) -> Authenticator:
     """Returns a function that signs a hello for this gateway's host, with a fresh nonce.
 
     The identity is loaded for each hello, because the key may be rotated while the runner is running.
@@ -33,7 +33,7 @@ def sign(identity: Identity, gateway: GatewayAddress, wall: float, *, next_key: 
     )  # fmt: skip
 
 
-def of_pool(credential: str, worker_name: str) -> Prove:
+def of_pool(credential: str, worker_name: str) -> Authenticator:
     """Returns a function that presents the pool's secret."""
     auth = PoolAuth(credential=credential, worker_name=worker_name)
     return lambda _wall: auth

@@ -51,12 +51,12 @@ class GatewayConnection:
     """
 
     def __init__(
-        self, number: int, gateway: GatewayAddress, *, tls: ssl.SSLContext, say: Callable[[ConnectionEvent], None]
+        self, number: int, gateway: GatewayAddress, *, tls: ssl.SSLContext, emit: Callable[[ConnectionEvent], None]
     ) -> None:
         self.number = number
         self._gateway = gateway
         self._tls = tls
-        self._emit = say
+        self._emit = emit
         self._outbox: asyncio.Queue[bytes | tuple[int, str]] = asyncio.Queue()
         self._reported_at = 0.0
         self._task = asyncio.get_running_loop().create_task(self._run())
@@ -67,11 +67,11 @@ class GatewayConnection:
         if self._outbox.qsize() > OUTBOX_MAX:
             self._task.cancel()
 
-    def hang(self, code: int, reason: str) -> None:
+    def close(self, code: int, reason: str) -> None:
         """Sends the queued frames, then closes the connection."""
         self._outbox.put_nowait((code, reason))
 
-    def drop(self) -> None:
+    def abort(self) -> None:
         """Aborts the connection without waiting for the peer."""
         self._task.cancel()
 

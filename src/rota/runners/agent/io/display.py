@@ -54,7 +54,7 @@ def startup_facts(host: HostCapabilities, *, gateway: str, name: str) -> list[tu
 class LogDisplay:
     """Logs one line per event, for output that is not a terminal."""
 
-    def saw(self, item: Event | Command) -> None:
+    def show(self, item: Event | Command) -> None:
         """Logs an event or command, if it is of interest to the operator."""
         match item:
             case Notify(event, text, urgent):
@@ -85,7 +85,7 @@ class TerminalDisplay:
         self.progress.start()
         self._tasks: dict[str, TaskID] = {}
 
-    def saw(self, item: Event | Command) -> None:
+    def show(self, item: Event | Command) -> None:
         """Updates the terminal for an event or command, if it is of interest to the operator."""
         match item:
             case Notify(_, text, urgent):

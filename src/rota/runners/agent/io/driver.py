@@ -18,7 +18,7 @@ from rota.io.logs.rotating import RotatingLog
 from rota.io.scratch import Scratch
 from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.events import (
-    Changed,
+    CapabilitiesChanged,
     Command,
     Dial,
     DialFailed,
@@ -33,7 +33,7 @@ from rota.runners.agent.events import (
     Start,
     Tick,
 )
-from rota.runners.agent.io.auth import Prove
+from rota.runners.agent.io.auth import Authenticator
 from rota.runners.agent.io.connection import GatewayConnection
 from rota.runners.agent.io.sessions.disk import DiskQuota, DiskShortage
 from rota.runners.agent.io.sessions.executor import MakeMedia, SessionExecutor
@@ -50,7 +50,7 @@ DISK_CHECK_INTERVAL_S: Final = 5.0
 class Display(Protocol):
     """Shows the runner's activity to its user."""
 
-    def saw(self, what: Event | Command) -> None:
+    def show(self, what: Event | Command) -> None:
         """Receives an event that occurred, or a command that is about to be executed."""
         ...
 
@@ -78,27 +78,27 @@ class Runner(Driver[Event]):
         agent: Agent,
         gateway: GatewayAddress,
         tls: ssl.SSLContext,
-        prove: Prove,
+        authenticate: Authenticator,
         capabilities: Capabilities,
         scratch: Scratch,
         make_media: MakeMedia,
-        room: DiskQuota,
-        ring: RotatingLog,
-        shown: Display,
+        quota: DiskQuota,
+        audit_log: RotatingLog,
+        display: Display,
         clock: Callable[[], float] = lease_clock,
     ) -> None:
         super().__init__(time.monotonic)
         self._agent = agent
         self._gateway = gateway
         self._tls = tls
-        self._prove = prove
+        self._prove = authenticate
         self._capabilities = capabilities
-        self._quota = room
-        self._log = ring
-        self._display = shown
+        self._quota = quota
+        self._log = audit_log
+        self._display = display
         self._lease_clock = clock
         self._scratch = scratch
-        self._sessions = SessionExecutor(scratch, make_media=make_media, say=self.post, ring=ring)
+        self._sessions = SessionExecutor(scratch, make_media=make_media, emit=self.post, audit_log=audit_log)
         self._connections: dict[int, GatewayConnection] = {}
         self._status: asyncio.Future[int] | None = None
         self._shortage: DiskShortage | None = None
@@ -116,7 +116,7 @@ class Runner(Driver[Event]):
             disk_watcher.cancel()
             self._stop_timer()
             for connection in list(self._connections.values()):
-                connection.drop()
+                connection.abort()
                 await connection.closed()
             await self._sessions.close()
             self._log.write("runner ends")
@@ -143,16 +143,16 @@ class Runner(Driver[Event]):
         if isinstance(event, DialFailed | Dropped):
             self._connections.pop(event.link, None)
             self._log.write("link ended", why=event.reason, code=getattr(event, "code", 0))
-        self._display.saw(event)
+        self._display.show(event)
         for command in self._agent.handle(event, self._lease_clock(), time.time()):
-            self._display.saw(command)
+            self._display.show(command)
             self._execute(command)
         self._schedule_check()
 
     def _execute(self, command: Command) -> None:
         match command:
             case Dial(number):
-                self._connections[number] = GatewayConnection(number, self._gateway, tls=self._tls, say=self.post)
+                self._connections[number] = GatewayConnection(number, self._gateway, tls=self._tls, emit=self.post)
             case SendHello(number, frame_id, capabilities, running, clock_offset_s):
                 hello = Hello(
                     protocol_version=capabilities.protocol_version,
@@ -171,7 +171,7 @@ class Runner(Driver[Event]):
             case Exit(status):
                 self._exit(status)
             case _:
-                self._sessions.obey(command)
+                self._sessions.execute(command)
 
     def _send(self, number: int, frame: Frame) -> None:
         connection = self._connections.get(number)
@@ -182,9 +182,9 @@ class Runner(Driver[Event]):
         connection = self._connections.get(number)
         if connection is not None:
             if at_once:
-                connection.drop()
+                connection.abort()
             else:
-                connection.hang(code, reason)
+                connection.close(code, reason)
 
     def _exit(self, status: int) -> None:
         if self._status is not None and not self._status.done():
@@ -210,11 +210,11 @@ class Runner(Driver[Event]):
     async def _check_disk(self) -> None:
         try:
             # `open` recreates the folder if it was removed.
-            shortage = await asyncio.to_thread(self._quota.lacks, self._scratch.open())
+            shortage = await asyncio.to_thread(self._quota.shortage, self._scratch.open())
         except OSError as error:
             shortage = DiskShortage(f"the folder of sessions cannot be used: {error.strerror}", over_quota=False)
         if shortage is not None and shortage.over_quota:
-            self._sessions.break_largest(shortage.why)
+            self._sessions.fail_largest(shortage.why)
         if (shortage is None) != (self._shortage is None):
             self._report_disk_change(shortage)
         self._shortage = shortage
@@ -224,7 +224,7 @@ class Runner(Driver[Event]):
         if shortage is not None:
             event, text = ("no room on disk", f"no new work: {shortage.why}. Work resumes when there is enough space.")
         notice = Notify(event, text, urgent=shortage is not None)
-        self._display.saw(notice)
+        self._display.show(notice)
         self._execute(notice)
         job_types = self._capabilities.job_types if shortage is None else ()
-        self.post(Changed(msgspec.structs.replace(self._capabilities, job_types=job_types)))
+        self.post(CapabilitiesChanged(msgspec.structs.replace(self._capabilities, job_types=job_types)))

@@ -22,7 +22,7 @@ FILE_NAME: Final = "device.json"
 NEXT_NAME: Final = "device.next.json"
 """Holds the new key during a rotation, so that the key survives if the gateway's response is lost."""
 MODE: Final = 0o600
-BEGUN_NAME: Final = "device.begun.json"
+PENDING_NAME: Final = "device.begun.json"
 """Holds the key of a pairing request that has not been answered yet."""
 FILE_BYTES_MAX: Final = 64 * 1024
 
@@ -80,18 +80,18 @@ def pending_key(folder: Path, code_hash: str) -> str:
     If a previous request with the same code got no response, its key is reused. May raise `OSError`.
     """
     try:
-        pending = _read(folder / BEGUN_NAME, PendingPairing)
+        pending = _read(folder / PENDING_NAME, PendingPairing)
     except SettingsError:
         pending = None  # an unreadable or exposed key must not be reused
     if pending is None or pending.code_hash != code_hash:
         pending = PendingPairing(code_hash, new_key()[0])
-        _write(folder, BEGUN_NAME, pending)
+        _write(folder, PENDING_NAME, pending)
     return pending.private_key
 
 
 def end_pairing(folder: Path) -> None:
     """Deletes the pending pairing, once the identity has been stored. May raise `OSError`."""
-    (folder / BEGUN_NAME).unlink(missing_ok=True)
+    (folder / PENDING_NAME).unlink(missing_ok=True)
 
 
 def _write(folder: Path, name: str, content: Identity | PendingPairing) -> Path:

@@ -11,7 +11,7 @@ from random import Random
 from typing import Final, TypeVar
 
 from rota.errors import SettingsError
-from rota.hosts import is_here
+from rota.hosts import is_loopback_host
 from rota.io.host import memory_bytes
 from rota.io.logs.rotating import RotatingLog
 from rota.io.net.tls import trusted
@@ -55,7 +55,7 @@ class RunnerIdentity:
     """
 
     gateway: GatewayAddress
-    prove: auth.Prove
+    authenticate: auth.Authenticator
     name: str
     pooled: bool
 
@@ -94,7 +94,7 @@ def name_of(settings: Settings) -> str:
     return settings.runner_name or platform.node() or "runner"
 
 
-def who(settings: Settings, *, pool: bool) -> RunnerIdentity:
+def runner_identity(settings: Settings, *, pool: bool) -> RunnerIdentity:
     """Returns the runner's identity: a member of the pool, or the device that was paired on this machine.
 
     Raises:
@@ -141,13 +141,13 @@ async def run_runner(settings: Settings, *, identity: RunnerIdentity, host: Host
     closing terminal sends, acts like SIGTERM if it is the first signal. It has no effect after another signal, or if it
     was ignored at startup (nohup).
     """
-    ring = await _prepare_folder(
+    audit_log = await _prepare_folder(
         lambda: RotatingLog(state_folder(settings) / "log"), "runner_state", state_folder(settings)
     )
     tls = trusted(settings.runner_ca)
     development, gateway = settings.runner_tls == "development", identity.gateway.host
     transfers = Transfers(
-        TransferSettings(tls=tls, plain=development, near=development or is_here(gateway), gateway=gateway)
+        TransferSettings(tls=tls, plain=development, near=development or is_loopback_host(gateway), gateway=gateway)
     )
     tools = None
     if host.tools and host.isolation:
@@ -162,20 +162,20 @@ async def run_runner(settings: Settings, *, identity: RunnerIdentity, host: Host
         return MediaSession(files, tools, bounds, transfers)
 
     scratch = Scratch(
-        scratch_folder(settings), prefix=SCRATCH_PREFIX, left=lambda path: ring.write("folder left", path=path)
+        scratch_folder(settings), prefix=SCRATCH_PREFIX, left=lambda path: audit_log.write("folder left", path=path)
     )
     await _prepare_folder(lambda: _open_scratch(scratch), "runner_scratch", scratch_folder(settings))
     runner = Runner(
         agent=Agent(host.capabilities, Random()),  # noqa: S311 - jitter, and ids for logs
         gateway=identity.gateway,
         tls=tls,
-        prove=identity.prove,
+        authenticate=identity.authenticate,
         capabilities=host.capabilities,
         scratch=scratch,
         make_media=make_media,
-        room=DiskQuota(settings.runner_floor_mib * MIB, settings.runner_quota_mib * MIB),
-        ring=ring,
-        shown=display,
+        quota=DiskQuota(settings.runner_floor_mib * MIB, settings.runner_quota_mib * MIB),
+        audit_log=audit_log,
+        display=display,
     )
     _on_signals(runner.drain, display)
     try:
@@ -184,7 +184,7 @@ async def run_runner(settings: Settings, *, identity: RunnerIdentity, host: Host
         await transfers.close()
         if tools is not None:
             await tools.close()
-        ring.close()
+        audit_log.close()
 
 
 async def _prepare_folder(make: Callable[[], T], setting: str, folder: Path) -> T:
@@ -217,7 +217,7 @@ def _on_signals(drain: Callable[..., None], display: Display) -> None:
             return
         graceful = number == signal.SIGINT and not received
         received.append(number)
-        display.saw(Notify("draining", GRACEFUL_NOTICE if graceful else IMMEDIATE_NOTICE))
+        display.show(Notify("draining", GRACEFUL_NOTICE if graceful else IMMEDIATE_NOTICE))
         drain("stopped here", deadline_s=None if graceful else 0.0)
 
     loop = asyncio.get_running_loop()

@@ -18,7 +18,7 @@ import msgspec
 from msgspec import Meta
 
 from rota.errors import RunnerError, SettingsError
-from rota.io.net.errors import why_not_reached
+from rota.io.net.errors import describe_connection_error
 from rota.io.net.tls import proxy_to
 from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.io.auth import sign
@@ -179,7 +179,7 @@ async def _post(
         reason = f"the proxy answered {error.status}" if from_proxy else "the server does not speak HTTP"
         raise RunnerError(f"The gateway {gateway.shown} was not reached: {reason}.") from None
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        reason = why_not_reached(error)
+        reason = describe_connection_error(error)
         raise RunnerError(f"The gateway {gateway.shown} was not reached: {reason}. Check the address.") from None
 
 

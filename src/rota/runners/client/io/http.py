@@ -16,7 +16,7 @@ import msgspec
 from rota.errors import GatewayAway, JobNotFound, OpInFlight, OpTimeout, SessionError
 from rota.io.clock import lease_clock
 from rota.io.logs.log import redact
-from rota.io.net.errors import why_not_reached
+from rota.io.net.errors import describe_connection_error
 from rota.runners.client.responses import (
     UNAVAILABLE_RETRY_S,
     JobView,
@@ -206,7 +206,7 @@ class GatewayClient:
                     content = await _read_body(response)
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
             raise GatewayAway(
-                f"The gateway does not answer: {redact(why_not_reached(error))}.", after_s=UNAVAILABLE_RETRY_S
+                f"The gateway does not answer: {redact(describe_connection_error(error))}.", after_s=UNAVAILABLE_RETRY_S
             ) from None
         if response.status < 300:
             return content

@@ -10,7 +10,7 @@ from rota.objects.store import ObjectStore
 from rota.runners.client.io.verifier import Verifier
 from rota.runners.media.expectation import Media
 from rota.runners.media.io.run import ToolRunner
-from rota.runners.media.io.sandbox_probe import find_walls
+from rota.runners.media.io.sandbox_probe import detect_sandbox
 from rota.runners.media.io.tools import Tools, find_tools
 from rota.runners.media.sandbox import Sandbox
 
@@ -69,4 +69,4 @@ class Promotion:
 
     def _find_tools(self) -> tuple[Tools, Sandbox]:
         found = find_tools(None if self._ffmpeg is None else str(self._ffmpeg))
-        return found, find_walls(found.ffprobe)
+        return found, detect_sandbox(found.ffprobe)

@@ -48,10 +48,10 @@ class Rules:
 class Admission:
     """Takes a connection from its hello to its welcome."""
 
-    def __init__(self, rules: Rules, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs) -> None:
+    def __init__(self, rules: Rules, out: Outbox, connections: Connections, ops: Ops, jobs: LiveJobs) -> None:
         self._rules = rules
         self._out = out
-        self._connections = links
+        self._connections = connections
         self._ops = ops
         self._jobs = jobs
         self._idle_limiter = RateLimiter(rules.hellos_per_s)

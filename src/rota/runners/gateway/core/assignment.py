@@ -14,7 +14,7 @@ from rota.runners.gateway.core.events import Identity, Job
 from rota.runners.gateway.core.jobs import LiveJobs, runner_id_of
 from rota.runners.gateway.core.outbox import Outbox
 from rota.runners.gateway.core.state import LiveJob, Phase, RunnerConnection, State
-from rota.runners.matching import Needs, is_eligible, lacks, target_of
+from rota.runners.matching import Needs, is_eligible, target_of, unmet_requirement
 from rota.runners.token import Claims, TokenKeys, expiry
 
 ACCEPT_S: Final = 10.0
@@ -31,10 +31,10 @@ class Assignment:
     """Decides which runner is offered which job."""
 
     def __init__(
-        self, out: Outbox, links: Connections, jobs: LiveJobs, coalescer: ClaimCoalescer, keys: TokenKeys
+        self, out: Outbox, connections: Connections, jobs: LiveJobs, coalescer: ClaimCoalescer, keys: TokenKeys
     ) -> None:
         self._out = out
-        self._connections = links
+        self._connections = connections
         self._jobs = jobs
         self._coalescer = coalescer
         self._keys = keys
@@ -47,7 +47,7 @@ class Assignment:
         for conn in self._connections.registry.idle(event.needs.target, event.needs.org_id):
             if wanted <= 0:
                 return
-            if lacks(event.needs, conn.capabilities) is None:
+            if unmet_requirement(event.needs, conn.capabilities) is None:
                 wanted -= conn.free
                 self._claim(conn)
                 self._connections.registry.update_idle(conn)
@@ -60,7 +60,7 @@ class Assignment:
 
     def claimed(self, event: events.Claimed) -> None:
         """Offers the claimed jobs to the runner, and releases those that it cannot take any more."""
-        conn = self._connections.registry.links.get(event.connection)
+        conn = self._connections.registry.connections.get(event.connection)
         requested, queue_empty, missed = 0, False, False
         if conn is not None:
             requested, conn.claiming = conn.claiming, 0
@@ -142,7 +142,7 @@ class Assignment:
             self._coalescer.note_empty(group, self._out.now)
             return
         while waiting and not self._coalescer.join(group, waiting):
-            conn = self._connections.registry.links.get(waiting.popleft())
+            conn = self._connections.registry.connections.get(waiting.popleft())
             if conn is not None:
                 self._claim_coalesced(conn)
 
@@ -175,4 +175,4 @@ def _unfit(conn: RunnerConnection, job: Job) -> str | None:
     needs = Needs(job.target, job.org_id, job.job_type, job.requires, job.limits.max_output_bytes)
     if not is_eligible(needs, kind=conn.identity.kind, org_id=conn.identity.org_id):
         return "the job is not for this runner"
-    return lacks(needs, conn.capabilities)
+    return unmet_requirement(needs, conn.capabilities)

@@ -34,7 +34,7 @@ class Connections:
     def opened(self, event: events.Opened) -> None:
         """Registers a new connection and starts its timeouts."""
         conn = RunnerConnection(event.connection, event.host, self._out.now)
-        self.registry.links[conn.number] = conn
+        self.registry.connections[conn.number] = conn
         self._timers.set(("hello", conn.number), self._out.now + HELLO_S)
         self._timers.set(("silence", conn.number), self._out.now + messages.DEAD_AFTER_S)
 
@@ -50,7 +50,7 @@ class Connections:
 
     def lost(self, event: events.Lost) -> None:
         """Removes a connection whose socket was closed by either side."""
-        conn = self.registry.links.pop(event.connection, None)
+        conn = self.registry.connections.pop(event.connection, None)
         if conn is not None:
             self._leave(conn, "the connection is gone")
             self._timers.drop(("hello", conn.number))
@@ -58,7 +58,7 @@ class Connections:
 
     def touch(self, connection: int) -> RunnerConnection | None:
         """Records activity on a connection and returns it. Returns None if it is unknown or closing."""
-        conn = self.registry.links.get(connection)
+        conn = self.registry.connections.get(connection)
         if conn is None or conn.phase is Phase.CLOSING:
             return None
         conn.last_seen_at = self._out.now
@@ -66,7 +66,7 @@ class Connections:
 
     def in_phase(self, connection: int, *phases: Phase) -> RunnerConnection | None:
         """Returns the connection if it is in one of these phases."""
-        conn = self.registry.links.get(connection)
+        conn = self.registry.connections.get(connection)
         return conn if conn is not None and conn.phase in phases else None
 
     def bar(self, name: str) -> None:
@@ -79,7 +79,7 @@ class Connections:
         if self.draining is not None:
             return
         self.draining = event
-        for conn in self.registry.links.values():
+        for conn in self.registry.connections.values():
             if conn.phase is Phase.OPEN:
                 self.send_drain(conn)
 
@@ -91,13 +91,13 @@ class Connections:
     def stop(self, reason: str) -> None:
         """Closes all connections. Their jobs stay leased."""
         self.draining = self.draining or events.Drain(reason)
-        for conn in list(self.registry.links.values()):
+        for conn in list(self.registry.connections.values()):
             if conn.phase is not Phase.CLOSING:
                 self.close_with_bye(conn, CloseCode.GOING_AWAY, reason)
 
     def due(self, kind: str, number: int) -> None:
         """Handles a connection's timer: closes the connection if it has timed out, or sets the timer again."""
-        conn = self.registry.links.get(number)
+        conn = self.registry.connections.get(number)
         if conn is None or conn.phase is Phase.CLOSING:
             return
         silent_at = conn.last_seen_at + messages.DEAD_AFTER_S

@@ -22,9 +22,9 @@ PENDING_HEARTBEATS_MAX: Final = 4
 class Heartbeats:
     """Renews the leases listed in heartbeats and sends the answers."""
 
-    def __init__(self, out: Outbox, links: Connections, jobs: LiveJobs) -> None:
+    def __init__(self, out: Outbox, connections: Connections, jobs: LiveJobs) -> None:
         self._out = out
-        self._connections = links
+        self._connections = connections
         self._jobs = jobs
 
     def heartbeat(self, conn: RunnerConnection, heartbeat: messages.RunnerHeartbeat) -> None:
@@ -32,25 +32,25 @@ class Heartbeats:
         listed = {held.job_id for held in heartbeat.running}
         conn.reported_free = heartbeat.free_slots - sum(job_id not in listed for job_id in conn.jobs)
         self._connections.registry.update_idle(conn)
-        if len(conn.beats) >= PENDING_HEARTBEATS_MAX:
+        if len(conn.heartbeats) >= PENDING_HEARTBEATS_MAX:
             return
-        conn.beats.append(heartbeat)
-        if len(conn.beats) == 1:
+        conn.heartbeats.append(heartbeat)
+        if len(conn.heartbeats) == 1:
             self._renew(conn)
 
     def renewed(self, event: events.Renewed) -> None:
         """Answers the oldest pending heartbeat with the result of its renewal."""
         conn = self._connections.in_phase(event.connection, Phase.OPEN)
-        if conn is None or not conn.beats:
+        if conn is None or not conn.heartbeats:
             return
-        unknown = _leases(conn.beats[0]) if event.lost is None else event.unknown
+        unknown = _leases(conn.heartbeats[0]) if event.lost is None else event.unknown
         self._answer(conn, frozenset(event.lost or ()), unknown=frozenset(unknown))
         self._renew(conn)
 
     def _renew(self, conn: RunnerConnection) -> None:
         """Requests the renewal for the oldest pending heartbeat. Answers it at once if it has no valid lease."""
-        while conn.beats:
-            valid = tuple(lease for lease in _leases(conn.beats[0]) if _holds(conn, lease))
+        while conn.heartbeats:
+            valid = tuple(lease for lease in _leases(conn.heartbeats[0]) if _holds(conn, lease))
             if valid:
                 self._out.emit(events.Renew(conn.number, valid))
                 return
@@ -58,7 +58,7 @@ class Heartbeats:
 
     def _answer(self, conn: RunnerConnection, lost: frozenset[Lease], *, unknown: frozenset[Lease]) -> None:
         answers: list[messages.LeaseAnswer] = []
-        for lease in _leases(conn.beats.popleft()):
+        for lease in _leases(conn.heartbeats.popleft()):
             ok, known = _holds(conn, lease) and lease not in lost, lease not in unknown
             if ok and known:
                 live = conn.jobs[lease.job_id]

@@ -27,11 +27,11 @@ class LiveJobs:
     """The jobs that are live on this replica."""
 
     def __init__(
-        self, out: Outbox, links: Connections, timers: Timers[TimerKey], ops: Ops, coalescer: ClaimCoalescer
+        self, out: Outbox, connections: Connections, timers: Timers[TimerKey], ops: Ops, coalescer: ClaimCoalescer
     ) -> None:
         self.by_id: dict[str, LiveJob] = {}
         self._out = out
-        self._connections = links
+        self._connections = connections
         self._timers = timers
         self._ops = ops
         self._coalescer = coalescer

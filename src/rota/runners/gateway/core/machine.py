@@ -48,32 +48,34 @@ class Gateway:
         self._timers: Timers[TimerKey] = Timers()
         self._out = out = Outbox(random)
         coalescer = ClaimCoalescer()
-        self._connections = links = Connections(out, self.registry, self._timers)
+        self._connections = connections = Connections(out, self.registry, self._timers)
         self._ops = ops = Ops(out)
-        self._jobs = jobs = LiveJobs(out, links, self._timers, ops, coalescer)
-        self._admission = admission = Admission(rules, out, links, ops, jobs)
-        self._heartbeats = beats = Heartbeats(out, links, jobs)
-        self._assignment = assignment = Assignment(out, links, jobs, coalescer, keys)
-        self._reports = Reports(out, links, ops, jobs, assignment=assignment, keys=keys)
-        self._termination = termination = Termination(out, links, ops, jobs, assignment)
+        self._jobs = jobs = LiveJobs(out, connections, self._timers, ops, coalescer)
+        self._admission = admission = Admission(rules, out, connections, ops, jobs)
+        self._heartbeats = heartbeats = Heartbeats(out, connections, jobs)
+        self._assignment = assignment = Assignment(out, connections, jobs, coalescer, keys)
+        self._reports = Reports(out, connections, ops, jobs, assignment=assignment, keys=keys)
+        self._termination = termination = Termination(out, connections, ops, jobs, assignment)
         self._handlers: Mapping[type, Callable[[Any], None]] = MappingProxyType(
             {
-                events.Opened: links.opened, events.BytesReceived: links.bytes_received, events.Lost: links.lost,
+                events.Opened: connections.opened, events.BytesReceived: connections.bytes_received, events.Lost:
+                connections.lost,
                 events.Received: self._received, events.Garbled: self._garbled,
                 events.Verified: admission.verified, events.Refused: admission.refused, events.Kept: admission.kept,
                 events.Elsewhere: admission.elsewhere, events.Listening: admission.listening,
-                events.Demand: assignment.demand, events.Claimed: assignment.claimed, events.Renewed: beats.renewed,
+                events.Demand: assignment.demand, events.Claimed: assignment.claimed, events.Renewed:
+                heartbeats.renewed,
                 events.Unsendable: termination.unsendable, events.LeaseLost: termination.lease_lost,
                 events.RunnerReconnectedElsewhere: termination.moved,
                 events.CancelJob: termination.cancelled, events.JobEnded: termination.ended,
                 events.Revoked: termination.revoked, events.Forbidden: termination.forbidden,
                 events.OpRequested: self._op_requested, events.OpRequestAbandoned: ops.abandon,
-                events.Drain: links.drain, events.Stop: self._stop, events.Tick: self._tick,
+                events.Drain: connections.drain, events.Stop: self._stop, events.Tick: self._tick,
             }
         )  # fmt: skip
         self._message_handlers: Mapping[type, Callable[[RunnerConnection, Any], None]] = MappingProxyType(
             {
-                messages.RunnerHeartbeat: beats.heartbeat, messages.Ready: assignment.ready,
+                messages.RunnerHeartbeat: heartbeats.heartbeat, messages.Ready: assignment.ready,
                 messages.Drain: self._runner_drains, messages.Bye: self._bye,
             }
         )  # fmt: skip

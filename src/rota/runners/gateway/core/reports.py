@@ -30,10 +30,17 @@ class Reports:
     """Authorises a runner's messages about jobs and turns them into commands."""
 
     def __init__(
-        self, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs, *, assignment: Assignment, keys: TokenKeys
+        self,
+        out: Outbox,
+        connections: Connections,
+        ops: Ops,
+        jobs: LiveJobs,
+        *,
+        assignment: Assignment,
+        keys: TokenKeys,
     ) -> None:
         self._out = out
-        self._connections = links
+        self._connections = connections
         self._ops = ops
         self._jobs = jobs
         self._assignment = assignment

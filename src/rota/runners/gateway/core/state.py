@@ -12,7 +12,7 @@ from typing import Final
 from rota.runners.codes import CancelReason
 from rota.runners.gateway.core.events import Identity, Job
 from rota.runners.gateway.core.op_gate import OpGate
-from rota.runners.matching import RunnerKind, Target, offered, target_of
+from rota.runners.matching import RunnerKind, Target, target_of, usable_job_types
 from rota.runners.messages import Capabilities, Hello, RunnerHeartbeat
 
 SLOTS_MAX: Final = 256
@@ -97,7 +97,7 @@ class RunnerConnection:
     elsewhere: dict[str, int] = field(default_factory=dict)
     """The latest `order` of each runner that connected to another replica during authentication."""
     jobs: dict[str, LiveJob] = field(default_factory=dict)
-    beats: deque[RunnerHeartbeat] = field(default_factory=deque)
+    heartbeats: deque[RunnerHeartbeat] = field(default_factory=deque)
     declined: OrderedDict[str, float] = field(default_factory=OrderedDict)
     """The jobs that the runner declined, and until when each is withheld from it."""
 
@@ -115,7 +115,12 @@ class RunnerConnection:
     @property
     def is_available(self) -> bool:
         """Whether the runner may be given jobs, regardless of its free slots."""
-        return self.phase is Phase.OPEN and not self.draining and not self.outdated and bool(offered(self.capabilities))
+        return (
+            self.phase is Phase.OPEN
+            and not self.draining
+            and not self.outdated
+            and bool(usable_job_types(self.capabilities))
+        )
 
     @property
     def free(self) -> int:
@@ -154,7 +159,7 @@ class GatewayStats:
 class Registry:
     """The connections of one replica, with indexes."""
 
-    links: dict[int, RunnerConnection] = field(default_factory=dict)
+    connections: dict[int, RunnerConnection] = field(default_factory=dict)
     of_runner: dict[str, RunnerConnection] = field(default_factory=dict)
     """The newest authenticated connection of each runner."""
     checking: dict[int, RunnerConnection] = field(default_factory=dict)
@@ -197,11 +202,11 @@ class Registry:
             RunnerView(
                 conn.identity, conn.capabilities, conn.free, len(conn.jobs), conn.draining, conn.is_available
             )
-            for conn in self.links.values()
+            for conn in self.connections.values()
             if conn.phase is Phase.OPEN and conn.identity is not None
         ]  # fmt: skip
 
-    def figures(self) -> GatewayStats:
+    def stats(self) -> GatewayStats:
         """Counts the runners and their free slots."""
         views = self.runners()
         pool = [view for view in views if view.identity.kind == RunnerKind.CLOUD_POOL]
@@ -211,6 +216,6 @@ class Registry:
             available_cloud_pool=sum(view.available for view in pool),
             free_slots_cloud_pool=sum(view.free for view in pool),
             free_slots_org_runner=sum(view.free for view in views) - sum(view.free for view in pool),
-            runners_without_job_types=sum(not offered(view.capabilities) for view in views),
+            runners_without_job_types=sum(not usable_job_types(view.capabilities) for view in views),
             draining_runners=sum(view.draining for view in views),
         )

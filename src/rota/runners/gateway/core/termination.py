@@ -19,9 +19,9 @@ from rota.runners.matching import Target
 class Termination:
     """Handles the external events and the timeouts that end jobs."""
 
-    def __init__(self, out: Outbox, links: Connections, ops: Ops, jobs: LiveJobs, assignment: Assignment) -> None:
+    def __init__(self, out: Outbox, connections: Connections, ops: Ops, jobs: LiveJobs, assignment: Assignment) -> None:
         self._out = out
-        self._connections = links
+        self._connections = connections
         self._ops = ops
         self._jobs = jobs
         self._assignment = assignment

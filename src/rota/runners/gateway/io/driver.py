@@ -30,9 +30,9 @@ from rota.runners.gateway.io.authenticator import Authenticator
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.gateway.io.store import RunnerStore
 from rota.runners.gateway.io.write_queue import Batcher, WriteQueue
-from rota.runners.matching import RunnerKind, Target, offered
+from rota.runners.matching import RunnerKind, Target, usable_job_types
 from rota.runners.messages import DeviceAuth, Limits, Requires
-from rota.runners.records import Assigned, AuditNote, Back, End, RunnerAsk, version_key
+from rota.runners.records import Assigned, AuditNote, JobOutcome, Requeue, RunnerClaimRequest, version_key
 
 WRITE_RETRY_S: Final = 60.0
 """How long a write under a lease is retried. By then the lease has expired and the reaper has handled the job."""
@@ -145,7 +145,7 @@ class GatewayDriver(Driver[events.Event]):
             if answer.cancelled():
                 self.post(events.OpRequestAbandoned(request_id))
 
-    async def look_for_barred(self) -> None:
+    async def disconnect_revoked(self) -> None:
         """Disconnects revoked devices, devices of disabled organisations, and pool runners whose secret has expired.
 
         Raises:
@@ -283,8 +283,8 @@ class GatewayDriver(Driver[events.Event]):
             self.post(events.Kept(check.connection, own))
 
     async def _claim(self, claim: events.Claim) -> None:
-        request = RunnerAsk(
-            claim.identity.runner_id, claim.target, claim.org_id, offered(claim.capabilities),
+        request = RunnerClaimRequest(
+            claim.identity.runner_id, claim.target, claim.org_id, usable_job_types(claim.capabilities),
             claim.capabilities.runtime_image_digest, version_key(claim.capabilities.fontset_version),
             claim.capabilities.max_output_bytes, claim.slots, tuple(UUID(job_id) for job_id in claim.without),
         )  # fmt: skip
@@ -299,7 +299,7 @@ class GatewayDriver(Driver[events.Event]):
     async def _renew(self, batch: list[events.Renew]) -> None:
         held: dict[Lease, str] = {}
         for renew in batch:
-            conn = self.gateway.registry.links.get(renew.connection)
+            conn = self.gateway.registry.connections.get(renew.connection)
             runner_id = "" if conn is None or conn.identity is None else conn.identity.runner_id
             held |= {lease: runner_id for item in renew.leases if (lease := _store_lease(item)) is not None}
         try:
@@ -327,7 +327,7 @@ class GatewayDriver(Driver[events.Event]):
             case events.StoreAccept():
                 write = lambda: self.store.accept(lease)  # noqa: E731
             case events.Release(_, runner_id, reason):
-                requeue = Back(lease, f"Declined: {reason}", rejected_by=runner_id or None)
+                requeue = Requeue(lease, f"Declined: {reason}", rejected_by=runner_id or None)
                 write = lambda: self.store.release([requeue])  # noqa: E731
             case events.NoteProgress(_, progress):
                 fields = {
@@ -337,15 +337,15 @@ class GatewayDriver(Driver[events.Event]):
                 write = lambda: self.store.progress(lease, fields)  # noqa: E731
             case events.Succeed(_, claims):
                 text = None if claims is None else msgspec.json.encode(claims).decode()
-                write = lambda: self.store.end([End(lease, "done", result=text)])  # noqa: E731
+                write = lambda: self.store.end([JobOutcome(lease, "done", result=text)])  # noqa: E731
             case events.FailJob():
-                end = End(
+                end = JobOutcome(
                     lease, "failed", command.message, failure_class=str(command.failure_class), code=command.code,
                     retryable=command.retryable, claimed_class=command.claimed_class or None,
                 )  # fmt: skip
                 write = lambda: self.store.end([end])  # noqa: E731
             case events.EndCancelled():
-                write = lambda: self.store.end([End(lease, "cancelled", code="cancelled")])  # noqa: E731
+                write = lambda: self.store.end([JobOutcome(lease, "cancelled", code="cancelled")])  # noqa: E731
             case events.Expire(_, reason):
                 write = lambda: self.store.expire(lease, reason=reason)  # noqa: E731
             case _:

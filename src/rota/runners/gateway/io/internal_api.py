@@ -66,7 +66,7 @@ class InternalApi:
 
     def __init__(
         self,
-        exchange: GatewayDriver,
+        driver: GatewayDriver,
         waiters: Waiters,
         *,
         token: str | None,
@@ -76,7 +76,7 @@ class InternalApi:
     ) -> None:
         self._tls = tls
         self._secrets = frozenset(secrets)
-        self._exchange = exchange
+        self._exchange = driver
         self._waiters = waiters
         self._token = token
         self._buffer = buffer
@@ -174,7 +174,7 @@ class InternalApi:
             await store.end([api.unverified(job, requested)])
             job = await store.job(job_id)
         if job.failure_code != api.UNVERIFIED:
-            raise Refused(409, "job_not_running", f"The job is {job.shown_state}. Send the verdict while it runs.")
+            raise Refused(409, "job_not_running", f"The job is {job.protocol_state}. Send the verdict while it runs.")
         return to_json(api.job_body(job), 200)
 
     async def _organisation(self, request: Request) -> Response:
@@ -208,7 +208,7 @@ class InternalApi:
 
     async def _scaling(self, _request: Request) -> Response:
         depths = await self._exchange.store.depth()
-        stats = self._exchange.gateway.registry.figures()
+        stats = self._exchange.gateway.registry.stats()
         return to_json(api.scaling(depths, stats, buffer=self._buffer), 200)
 
     async def _op(self, request: Request) -> Response:

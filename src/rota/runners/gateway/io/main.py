@@ -37,7 +37,7 @@ from rota.runners.gateway.io.usage import RECORDED_MAX, UsageRecorder
 from rota.runners.gateway.io.waiters import Waiters
 from rota.runners.matching import Needs
 from rota.runners.messages import Requires
-from rota.runners.records import Waiting
+from rota.runners.records import QueuedGroup
 from rota.runners.token import TokenKeys
 from rota.settings import Settings, secrets_of
 
@@ -111,9 +111,9 @@ class Replica:
         return self._server
 
     @property
-    def exchange(self) -> GatewayDriver:
+    def driver(self) -> GatewayDriver:
         """The driver. Only available while the replica is started."""
-        return self.server.exchange
+        return self.server.driver
 
     async def start(self) -> None:
         """Connects to the database and starts listening.
@@ -135,11 +135,11 @@ class Replica:
         store, devices = RunnerStore(self._database), Devices(self._database)
         await store.depth()  # fails on a missing schema before any runner connects
         gateway = Gateway(self._rules, self._keys, SystemRandom())
-        exchange = GatewayDriver(gateway, store, devices, org_cap=settings.gateway_org_slots, clock=self._clock)
+        driver = GatewayDriver(gateway, store, devices, org_cap=settings.gateway_org_slots, clock=self._clock)
         self._metrics = GatewayMetrics(gateway.registry)
         self._waiters = Waiters(store)
         api = InternalApi(
-            exchange, self._waiters, token=settings.gateway_token, buffer=settings.gateway_buffer_slots,
+            driver, self._waiters, token=settings.gateway_token, buffer=settings.gateway_buffer_slots,
             secrets=secrets_of(settings), tls=self._tls,
         )  # fmt: skip
         listen_address = ListenAddress(
@@ -147,14 +147,14 @@ class Replica:
         )
         device_api = DeviceApi(devices, names=self._names)
         server = GatewayServer(
-            exchange, api, self._metrics, listen_address, names=self._names,
+            driver, api, self._metrics, listen_address, names=self._names,
             metrics_token=settings.metrics_token, more=[*device_api.routes(), *self._more],
         )  # fmt: skip
         await server.start()
         self._server = server
         self._address = (settings.gateway_address or server.serving.address).rstrip("/")
         listener = Listener(
-            self._target, heard=self._on_notification, connected=self._connected, random=Random(),  # noqa: S311 - jitter
+            self._target, on_payload=self._on_notification, connected=self._connected, random=Random(),  # noqa: S311 - jitter
             on=f"{self._target.schema}_runners",
         )  # fmt: skip
         self._poll_now, self._check_revoked_now = asyncio.Event(), asyncio.Event()
@@ -169,7 +169,7 @@ class Replica:
             asyncio.create_task(self._every(pace.reap_s, self._reap)),
             asyncio.create_task(self._every(pace.tidy_s, retention.remove)),
             asyncio.create_task(
-                self._every(pace.revocation_check_s, exchange.look_for_barred, soon=self._check_revoked_now)
+                self._every(pace.revocation_check_s, driver.disconnect_revoked, soon=self._check_revoked_now)
             ),
         ]
         log.info("gateway started", address=server.serving.address, instance=self._rules.instance)
@@ -179,14 +179,14 @@ class Replica:
 
     def drain(self, deadline_s: float | None = None) -> None:
         """Stops assigning jobs and notifies the runners. Running jobs continue."""
-        self.exchange.post(events.Drain("the gateway ends", None if deadline_s is None else int(deadline_s)))
+        self.driver.post(events.Drain("the gateway ends", None if deadline_s is None else int(deadline_s)))
 
     async def stop(self) -> None:
         """Disconnects the runners, which keep their jobs and connect to another replica. Idempotent."""
         if self._server is None:
             return
         await cancel_and_wait(self._tasks)
-        await self._server.exchange.stop()
+        await self._server.driver.stop()
         await self._server.stop()
         await self._database.stop()
         self._server = None
@@ -199,44 +199,44 @@ class Replica:
         self._poll_now.set()
         self._check_revoked_now.set()
         self._waiters.wake_all()
-        self.exchange.post(events.Listening())
+        self.driver.post(events.Listening())
 
     def _on_notification(self, payload: str) -> None:
         topic, _, rest = payload.partition(":")
-        exchange = self.exchange
+        driver = self.driver
         try:
             match topic:
                 case "job":
                     fields = msgspec.json.decode(rest, type=tuple[str, str, str, str | None, str | None, int, int])
-                    self._demand(Waiting(*fields))
+                    self._demand(QueuedGroup(*fields))
                 case "accepted":
                     self._waiters.wake(rest)
                 case "ended":
                     self._waiters.wake(rest)
-                    exchange.post(events.JobEnded(rest))
+                    driver.post(events.JobEnded(rest))
                 case "cancel" | "enabled":
                     self._poll_now.set()
                 case "revoked":
-                    exchange.post(events.Revoked(rest))
+                    driver.post(events.Revoked(rest))
                 case "disabled":
-                    exchange.post(events.Forbidden(rest))
+                    driver.post(events.Forbidden(rest))
                 case "credential":
                     self._check_revoked_now.set()
                 case "connected":
                     runner_id, instance, order = msgspec.json.decode(rest, type=tuple[str, str, int])
                     if instance != self._rules.instance:
-                        exchange.post(events.Elsewhere(runner_id, order))
+                        driver.post(events.Elsewhere(runner_id, order))
                 case "moved":
                     job_id, epoch, instance = msgspec.json.decode(rest, type=tuple[str, int, str])
                     if instance != self._rules.instance:
-                        exchange.post(events.RunnerReconnectedElsewhere(events.Lease(job_id, epoch)))
+                        driver.post(events.RunnerReconnectedElsewhere(events.Lease(job_id, epoch)))
         except msgspec.DecodeError:
             log.warning("a notification is not understood", word=topic[:20])
 
-    def _demand(self, waiting: Waiting) -> None:
+    def _demand(self, waiting: QueuedGroup) -> None:
         requires = Requires(runtime_image_digest=waiting.runtime_digest, fontset_version=waiting.fontset_version)
         needs = Needs(waiting.target, waiting.org_id, waiting.job_type, requires, waiting.output_bytes_max)
-        self.exchange.post(events.Demand(needs, waiting.jobs))
+        self.driver.post(events.Demand(needs, waiting.jobs))
 
     # Periodic tasks
 
@@ -257,26 +257,26 @@ class Replica:
             wake.clear()
 
     async def _poll(self) -> None:
-        exchange = self.exchange
-        registry = exchange.gateway.registry
-        if exchange.gateway.jobs:
+        driver = self.driver
+        registry = driver.gateway.registry
+        if driver.gateway.jobs:
             # Repeat every cancellation: a job may not have been live here yet when it was first reported.
-            for lease, reason in (await exchange.store.cancels(self._rules.instance)).items():
-                exchange.post(events.CancelJob(str(lease.job_id), reason))
+            for lease, reason in (await driver.store.cancels(self._rules.instance)).items():
+                driver.post(events.CancelJob(str(lease.job_id), reason))
         if registry.any_free():
-            for waiting in await exchange.store.demand():
+            for waiting in await driver.store.demand():
                 self._demand(waiting)
 
     async def _reap(self) -> None:
-        store = self.exchange.store
-        await store.see_gateway(self._rules.instance, self._address)
+        store = self.driver.store
+        await store.register_gateway(self._rules.instance, self._address)
         done = await store.reap()
         for job_id, state in done.items():
             log.info("runner job is over", job_id=str(job_id), state=state)
         usage = UsageRecorder(self._database)
         while await usage.record() >= RECORDED_MAX:
             pass
-        self._metrics.waits(await store.depth())
+        self._metrics.set_queue_depths(await store.depth())
 
 
 def keys_of(settings: Settings) -> TokenKeys:

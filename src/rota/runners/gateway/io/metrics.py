@@ -27,7 +27,7 @@ class GatewayMetrics:
         self.registry = registry
         self.queued: dict[tuple[str, str], int] = {}
 
-    def waits(self, depths: Iterable[Depth]) -> None:
+    def set_queue_depths(self, depths: Iterable[Depth]) -> None:
         """Stores the queue depths that the reaper read."""
         # The series of a queue that has emptied drops to 0 instead of disappearing.
         queued = dict.fromkeys(self.queued, 0)
@@ -41,12 +41,12 @@ class GatewayMetrics:
 
 
 def _free_slots(gateway: GatewayMetrics) -> Mapping[str, int]:
-    counts = gateway.registry.figures()
+    counts = gateway.registry.stats()
     return {POOL: counts.free_slots_cloud_pool, DESKTOP: counts.free_slots_org_runner}
 
 
 def _connected(gateway: GatewayMetrics) -> Mapping[str, int]:
-    counts = gateway.registry.figures()
+    counts = gateway.registry.stats()
     return {RunnerKind.CLOUD_POOL: counts.connected_cloud_pool, RunnerKind.DESKTOP: counts.connected_org_runner}
 
 

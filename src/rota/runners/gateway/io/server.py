@@ -57,7 +57,7 @@ class GatewayServer:
 
     def __init__(
         self,
-        exchange: GatewayDriver,
+        driver: GatewayDriver,
         api: InternalApi,
         metrics: GatewayMetrics,
         address: ListenAddress,
@@ -66,7 +66,7 @@ class GatewayServer:
         metrics_token: str | None = None,
         more: Sequence[BaseRoute] = (),
     ) -> None:
-        self.exchange = exchange
+        self.driver = driver
         self._api = api
         self._prometheus = metrics
         self._names = frozenset(names)
@@ -105,7 +105,7 @@ class GatewayServer:
         await self.serving.stop()
 
     async def _ready(self, _request: Request) -> Response:
-        if self.exchange.gateway.draining is not None:
+        if self.driver.gateway.draining is not None:
             return PlainTextResponse("draining\n", 503)
         return PlainTextResponse("ready\n")
 
@@ -130,7 +130,7 @@ class GatewayServer:
         assert task is not None, "a connection runs in a task"
         self._socket_tasks.add(task)
         try:
-            await _RunnerSocket(websocket, self.exchange).run(host)
+            await _RunnerSocket(websocket, self.driver).run(host)
         finally:
             self._socket_tasks.discard(task)
 
@@ -138,9 +138,9 @@ class GatewayServer:
 class _RunnerSocket:
     """One runner's WebSocket. Incoming frames go to the driver, and outgoing frames through a bounded queue."""
 
-    def __init__(self, websocket: WebSocket, exchange: GatewayDriver) -> None:
+    def __init__(self, websocket: WebSocket, driver: GatewayDriver) -> None:
         self._websocket = websocket
-        self._exchange = exchange
+        self._exchange = driver
         self._loop = asyncio.get_running_loop()
         self._outbox = SendQueue(websocket.send_text, self._loop.time, bytes_max=OUTBOX_BYTES_MAX)
         self._closing: tuple[int, str] | None = None
@@ -155,8 +155,8 @@ class _RunnerSocket:
             self._outbox.close()
 
     async def run(self, host: str) -> None:
-        exchange = self._exchange
-        number = exchange.join(self, host)
+        driver = self._exchange
+        number = driver.join(self, host)
         protocol = self._websocket.scope["state"].get(_PROTOCOL)
         if protocol is not None:
             protocol.on_bytes = lambda: self._on_bytes(number)
@@ -165,7 +165,7 @@ class _RunnerSocket:
         try:
             await asyncio.wait({reader, writer}, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            exchange.leave(number)
+            driver.leave(number)
             if protocol is not None:
                 protocol.on_bytes = None
             for task in (reader, writer):
@@ -189,7 +189,7 @@ class _RunnerSocket:
             self._exchange.bytes_received(number)
 
     async def _read(self, number: int) -> None:
-        receive, exchange = self._websocket.receive, self._exchange
+        receive, driver = self._websocket.receive, self._exchange
         since_yield = 0
         while True:
             event = await receive()
@@ -197,7 +197,7 @@ class _RunnerSocket:
                 return
             text = event.get("text")
             if text is None:
-                exchange.receive_invalid(number, "binary", "this protocol allows only text frames")
+                driver.receive_invalid(number, "binary", "this protocol allows only text frames")
             else:
                 self._frame(number, text)
             since_yield += 1

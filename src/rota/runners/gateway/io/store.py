@@ -22,15 +22,15 @@ from rota.runners.messages import LEASE_S
 from rota.runners.records import (
     POOL,
     Assigned,
-    Back,
     Depth,
-    End,
+    JobOutcome,
     NewRunnerJob,
     OverdueJob,
-    RunnerAsk,
+    QueuedGroup,
+    Requeue,
+    RunnerClaimRequest,
     RunnerJob,
     SessionRow,
-    Waiting,
     reaper_decision,
 )
 
@@ -101,7 +101,7 @@ class RunnerStore(GatewayTables):
 
     async def claim(
         self,
-        request: RunnerAsk,
+        request: RunnerClaimRequest,
         *,
         instance: str,
         org_cap: int | None = None,
@@ -177,7 +177,9 @@ class RunnerStore(GatewayTables):
             kept.setdefault(row["runner_id"], []).append(_assigned(row))
         return kept
 
-    async def end(self, ends: Sequence[End], *, lapsed: bool = False, now: datetime | None = None) -> dict[JobId, str]:
+    async def end(
+        self, ends: Sequence[JobOutcome], *, lapsed: bool = False, now: datetime | None = None
+    ) -> dict[JobId, str]:
         """Writes the final outcomes of jobs, fenced by their leases.
 
         Args:
@@ -205,7 +207,7 @@ class RunnerStore(GatewayTables):
         return {row["id"]: row["state"] for row in rows}
 
     async def release(
-        self, requeues: Sequence[Back], *, lapsed: bool = False, now: datetime | None = None
+        self, requeues: Sequence[Requeue], *, lapsed: bool = False, now: datetime | None = None
     ) -> dict[JobId, str]:
         """Requeues jobs. A job whose cancellation was requested is cancelled instead.
 
@@ -225,7 +227,7 @@ class RunnerStore(GatewayTables):
             now,
         )
         found = {JobId(row["id"]): "queued" for row in rows}
-        rest = [End(requeue.lease, "cancelled") for requeue in ordered if requeue.lease.job_id not in found]
+        rest = [JobOutcome(requeue.lease, "cancelled") for requeue in ordered if requeue.lease.job_id not in found]
         return found | (await self.end(rest, lapsed=lapsed, now=now) if rest else {})
 
     async def cancel(
@@ -251,7 +253,7 @@ class RunnerStore(GatewayTables):
         for _ in range(KEY_TRIES):
             rows = await self._fetch("cancel_jobs.sql", ids, execution_id, reason, text, now)
             found |= {JobId(row["id"]): row["state"] for row in rows}
-            queued = [End(Lease(JobId(row["id"]), 0), "cancelled", text, code=reason)
+            queued = [JobOutcome(Lease(JobId(row["id"]), 0), "cancelled", text, code=reason)
                       for row in rows if row["state"] == "queued"]  # fmt: skip
             if not queued:
                 break
@@ -279,9 +281,9 @@ class RunnerStore(GatewayTables):
             The new state of each changed job. `leased` means that its runner is being asked to stop.
         """
         rows = await self._fetch("lapsed_jobs.sql", grace_s, REAP_MAX, now)
-        ends: list[End] = []
-        expired: list[End] = []
-        requeues: list[Back] = []
+        ends: list[JobOutcome] = []
+        expired: list[JobOutcome] = []
+        requeues: list[Requeue] = []
         to_cancel: list[JobId] = []
         for row in rows:
             lapsed = OverdueJob(
@@ -291,9 +293,9 @@ class RunnerStore(GatewayTables):
             match reaper_decision(lapsed):
                 case None:
                     to_cancel.append(lapsed.lease.job_id)
-                case Back() as requeue:
+                case Requeue() as requeue:
                     requeues.append(requeue)
-                case End() as end:
+                case JobOutcome() as end:
                     (expired if lapsed.why == "lease" else ends).append(end)
         done: dict[JobId, str] = {}
         if expired:
@@ -321,7 +323,7 @@ class RunnerStore(GatewayTables):
             OverdueJob(lease, "lease", False, job.one_shot, job.cancel_asked_at is not None, job.tries, job.max_tries)
         )
         assert decision is not None, "an expired lease always has a verdict"
-        if isinstance(decision, Back):
+        if isinstance(decision, Requeue):
             return await self.release([replace(decision, reason=reason)], now=now)
         return await self.end([replace(decision, error=decision.error and f"The session ended: {reason}.")], now=now)
 
@@ -350,11 +352,11 @@ class RunnerStore(GatewayTables):
         """Counts the queued and leased jobs by target and job type."""
         return [Depth(**dict(row)) for row in await self._fetch("depth.sql")]
 
-    async def demand(self) -> list[Waiting]:
+    async def demand(self) -> list[QueuedGroup]:
         """Counts the queued jobs, grouped by their requirements."""
-        return [Waiting(**dict(row)) for row in await self._fetch("demand.sql", DEMAND_MAX)]
+        return [QueuedGroup(**dict(row)) for row in await self._fetch("demand.sql", DEMAND_MAX)]
 
-    async def see_gateway(self, instance: str, address: str, *, now: datetime | None = None) -> None:
+    async def register_gateway(self, instance: str, address: str, *, now: datetime | None = None) -> None:
         """Records that this replica is alive, and the address at which other replicas reach it."""
         await self._fetch("see_gateway.sql", instance, address, now)
 

@@ -50,7 +50,7 @@ class Waiters:
                 event.clear()
                 job = await self._store.job(job_id)
                 left_s = until - loop.time()
-                if job.ended or left_s <= 0 or (running and job.shown_state == "Running"):
+                if job.ended or left_s <= 0 or (running and job.protocol_state == "Running"):
                     return job
                 try:
                     async with asyncio.timeout(min(left_s, POLL_S)):

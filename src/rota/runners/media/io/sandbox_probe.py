@@ -16,7 +16,7 @@ PROBE_TIMEOUT_S: Final = 20.0
 _LIMITS: Final = Limits(cpu_s=10, file_bytes=1 << 20, memory_bytes=4 << 30)
 
 
-def find_walls(program: Path | str, *others: Path | str, bubblewrap: str | None = None) -> Sandbox:
+def detect_sandbox(program: Path | str, *others: Path | str, bubblewrap: str | None = None) -> Sandbox:
     """Returns the strongest sandbox that works on this machine. It blocks, so call it in a thread.
 
     Args:
@@ -35,16 +35,16 @@ def find_walls(program: Path | str, *others: Path | str, bubblewrap: str | None 
     plain = replace(plain, installations={str(path): _installation(path) for path in (program, *others)})
     bwrap = bubblewrap if bubblewrap is not None else shutil.which("bwrap")
     if bwrap is not None:
-        for walls in ((SandboxLayer.BUBBLEWRAP, SandboxLayer.SECCOMP), (SandboxLayer.BUBBLEWRAP,)):
-            candidate = replace(plain, walls=walls, bubblewrap=os.path.abspath(bwrap))
+        for layers in ((SandboxLayer.BUBBLEWRAP, SandboxLayer.SECCOMP), (SandboxLayer.BUBBLEWRAP,)):
+            candidate = replace(plain, layers=layers, bubblewrap=os.path.abspath(bwrap))
             if _works(candidate, program):
                 return candidate
     working = [
         layer
         for layer in (SandboxLayer.NETWORK_NAMESPACE, SandboxLayer.LANDLOCK, SandboxLayer.SECCOMP)
-        if _works(replace(plain, walls=(layer,)), program)
+        if _works(replace(plain, layers=(layer,)), program)
     ]
-    return replace(plain, walls=tuple(working))
+    return replace(plain, layers=tuple(working))
 
 
 def _installation(program: Path | str) -> Installation:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from rota.errors import ExecError, ExecFailed, ExecLost, ExecRefused, ExecStopped
-from rota.interfaces.commands import Call, Place, Stdin
+from rota.interfaces.commands import Call, QueuePosition, Stdin
 from rota.io.clock import lease_clock
 from rota.slots.digest import Digest
 from rota.slots.io.pipe_server import Pipe, PipeError
@@ -44,13 +44,13 @@ class ExecRun:
         work: Work,
         *,
         stop: Callable[[str], None],
-        locate: Callable[[str], asyncio.Future[Place | None]],
+        locate: Callable[[str], asyncio.Future[QueuePosition | None]],
     ) -> None:
         self.call = call
         self.job_id = job_id
         self.work = work
         self.wanted_at = lease_clock()
-        self.last_position: Place | None = None
+        self.last_position: QueuePosition | None = None
         """The last known position in the exec server's queue, not counting unclaimed jobs."""
         self.cancelled = False
         self.reading = False
@@ -93,7 +93,7 @@ class ExecRun:
             self._error_raised = True
             raise self._error
 
-    async def position(self) -> Place | None:
+    async def position(self) -> QueuePosition | None:
         """Returns the queue position, or `None` if the call has a slot or the position is unknown."""
         if self._has_slot.is_set():
             return None

@@ -20,7 +20,7 @@ from uuid import uuid4
 from msgspec import structs
 
 from rota.errors import ExecLost, ExecRefused, NoSlot, ProtocolError
-from rota.interfaces.commands import REPORTED_CALLS_MAX, Call, ExecCapacity, KindShare, Place, QueuedCall
+from rota.interfaces.commands import REPORTED_CALLS_MAX, Call, ExecCapacity, KindShare, QueuedCall, QueuePosition
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.metrics import ExecStats
@@ -50,7 +50,7 @@ from rota.slots.messages import (
     ServerMessage,
     encode,
 )  # fmt: skip
-from rota.slots.runtimes import Load
+from rota.slots.runtimes import RunTimes
 
 POSITION_WAIT_S: Final = 2.0
 """How long to wait for the exec servers to report a queue position."""
@@ -107,7 +107,7 @@ class SlotClient:
         self._options = options
         self._random = random or Random()  # noqa: S311 - jitter
         self._demand = Demand()
-        self._run_times = Load()
+        self._run_times = RunTimes()
         self._endpoints = [
             _Endpoint(number, address, Pool(self._random, connections_max=options.connections_max))
             for number, address in enumerate(options.addresses)
@@ -213,7 +213,7 @@ class SlotClient:
         if self._demand.placed_on(job_id) is None and not run.has_ended:
             run.settle(Receipt(ended_by=EndedBy.CANCELLED, error="It was cancelled before it had a slot."))
 
-    def _locate(self, job_id: str) -> asyncio.Future[Place | None]:
+    def _locate(self, job_id: str) -> asyncio.Future[QueuePosition | None]:
         query = self._position_queries.get(job_id)
         if query is None:
             query = self._position_queries[job_id] = _PositionQuery(asyncio.get_running_loop().create_future())
@@ -250,7 +250,7 @@ class SlotClient:
         """Registers a callback for whenever the result of `room` may have changed. Idempotent."""
         self._watchers[changed] = None
 
-    def standing(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
+    def capacity(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
         """Returns the current state, for monitoring; see `rota.interfaces.commands.ExecServers`."""
         instances = self.instances()
         polled = sum(endpoint.pool.polled for endpoint in self._endpoints)
@@ -284,7 +284,7 @@ class SlotClient:
             None if runs else run.last_position, runs,
         )  # fmt: skip
 
-    def tally(self) -> ExecStats:
+    def stats(self) -> ExecStats:
         """Returns a copy of the counters, with the current values of the gauges."""
         stats, waiting = ExecStats(), len(self._demand.waiting())
         stats.add(self._stats)
@@ -456,7 +456,7 @@ class SlotClient:
                     run.call.moved()
             case Position(job_id):
                 if (query := self._position_queries.get(job_id)) is not None:
-                    query.add(Place(message.ahead, message.running, message.eta_low_s, message.eta_high_s))
+                    query.add(QueuePosition(message.ahead, message.running, message.eta_low_s, message.eta_high_s))
             case Error(code, text, job_id):
                 if job_id is None:
                     log.warning("exec server refused a frame", code=code, error=text)
@@ -574,7 +574,7 @@ class SlotClient:
             self._wake.set()
 
 
-def _store_position(run: ExecRun, future: asyncio.Future[Place | None]) -> None:
+def _store_position(run: ExecRun, future: asyncio.Future[QueuePosition | None]) -> None:
     if not future.cancelled():
         run.last_position = future.result()
 
@@ -583,11 +583,11 @@ def _store_position(run: ExecRun, future: asyncio.Future[Place | None]) -> None:
 class _PositionQuery:
     """Collects the answers of several exec servers to one position query."""
 
-    future: asyncio.Future[Place | None]
+    future: asyncio.Future[QueuePosition | None]
     missing: int = 0
-    best: Place | None = None
+    best: QueuePosition | None = None
 
-    def add(self, place: Place) -> None:
+    def add(self, place: QueuePosition) -> None:
         """Records one answer. The best position wins."""
         if self.best is None or place.ahead < self.best.ahead:
             self.best = place

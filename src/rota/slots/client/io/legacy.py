@@ -16,7 +16,7 @@ from typing import Final
 import aiohttp
 import msgspec
 
-from rota.io.net.errors import why_not_reached
+from rota.io.net.errors import describe_connection_error
 from rota.slots.client.address import Address
 from rota.slots.messages import (
     Cancel,
@@ -178,7 +178,8 @@ class LegacyConnection:
             message = Done(job.job_id, Receipt(ended_by=EndedBy.CANCELLED, error="It was cancelled by its caller."))
         except (aiohttp.ClientError, OSError) as error:
             broken = Receipt(
-                ended_by=EndedBy.BROKEN, error=f"The request to the exec server failed: {why_not_reached(error)}."
+                ended_by=EndedBy.BROKEN,
+                error=f"The request to the exec server failed: {describe_connection_error(error)}.",
             )
             message = Done(job.job_id, broken)
         finally:

@@ -31,7 +31,9 @@ class ServerStatus:
     error: str | None = None
 
 
-async def look_at(addresses: Sequence[Address], *, token: str | None, tls: ssl.SSLContext | None) -> list[ServerStatus]:
+async def query_servers(
+    addresses: Sequence[Address], *, token: str | None, tls: ssl.SSLContext | None
+) -> list[ServerStatus]:
     """Queries every exec server behind the addresses. An unreachable address is included with its error."""
     found = await asyncio.gather(*(_query_address(address, token=token, tls=tls) for address in addresses))
     return [server for group in found for server in group]

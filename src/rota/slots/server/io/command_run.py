@@ -167,7 +167,7 @@ class CommandRun:
             self._stdio.stop()
         self._start_timeout()
 
-    def unheard(self) -> None:
+    def outputs_lost(self) -> None:
         """Terminates a command that is still running and whose output descriptors could not be received."""
         self.end(EndedBy.BROKEN, "The exec server has too many files open to read its outputs. Raise that limit.")
 

@@ -18,7 +18,7 @@ from msgspec import Struct
 from rota.errors import ArgumentsError, SettingsError
 from rota.io.logs.log import get_logger
 from rota.io.process.subreaper_pool import Subreaper, SubreaperDied, SubreaperPool
-from rota.io.process.usage import LOOK_S, NOTHING, look_at, shared_once_bytes
+from rota.io.process.usage import NO_USAGE, SAMPLE_INTERVAL_S, proportional_memory_bytes, sample_usage
 from rota.io.scratch import Scratch
 from rota.slots.messages import EndedBy, Receipt, Work
 from rota.slots.server.io.command_run import CommandRun
@@ -227,20 +227,20 @@ class Commands:
 
     async def _watch(self) -> None:
         while self._running:
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(SAMPLE_INTERVAL_S)
             due = {
                 job_id: (running, running.subreaper.pid if running.subreaper is not None else 0)
                 for job_id, running in self._running.items()
-                if time.monotonic() - running.started_at >= LOOK_S
+                if time.monotonic() - running.started_at >= SAMPLE_INTERVAL_S
             }
             if not due:
                 continue
-            samples = await asyncio.to_thread(look_at, {pid for _, pid in due.values()} - {0})
+            samples = await asyncio.to_thread(sample_usage, {pid for _, pid in due.values()} - {0})
             for job_id, (running, pid) in due.items():
                 # If the process has exited while its stream is still being sent, only bytes count as progress.
-                usage = samples.get(pid, NOTHING)
+                usage = samples.get(pid, NO_USAGE)
                 if running.observe(usage, time.monotonic()):
-                    running.check_memory(await asyncio.to_thread(shared_once_bytes, usage.pids))
+                    running.check_memory(await asyncio.to_thread(proportional_memory_bytes, usage.pids))
                 self._report_progress(job_id, running, time.monotonic())
         self._watching = None
 

@@ -138,10 +138,10 @@ class ClientConnection:
         try:
             message = from_client(frame)
         except ProtocolError as error:
-            self._driver.garble(number, Error(error.code, str(error), error.job_id))
+            self._driver.receive_invalid(number, Error(error.code, str(error), error.job_id))
         else:
             if message is not None:
-                self._driver.say(number, message)
+                self._driver.receive(number, message)
 
 
 def _weight(websocket: WebSocket) -> int:

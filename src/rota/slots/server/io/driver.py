@@ -91,11 +91,11 @@ class BrokerDriver(Driver[Event]):
         self.post(Connected(number, weight, counts))
         return number
 
-    def say(self, client: int, message: ClientMessage) -> None:
+    def receive(self, client: int, message: ClientMessage) -> None:
         """Handles a message from a client."""
         self.post(MessageReceived(client, message))
 
-    def garble(self, client: int, error: messages.Error) -> None:
+    def receive_invalid(self, client: int, error: messages.Error) -> None:
         """Handles an invalid frame from a client."""
         self.post(Garbled(client, error))
 
@@ -108,7 +108,7 @@ class BrokerDriver(Driver[Event]):
         """Stops granting slots. Idempotent."""
         self.post(Drain())
 
-    def redeclare(self, rules: Rules) -> None:
+    def reload(self, rules: Rules) -> None:
         """Applies new services, waitgroups and grant policies. Running commands continue."""
         self.post(ConfigReloaded(rules))
 
@@ -133,7 +133,7 @@ class BrokerDriver(Driver[Event]):
                 case Send(client, message):
                     self._deliver(client, message)
                 case Deal(client, message, service, waited_s):
-                    self._metrics.dealt(service, waited_s)
+                    self._metrics.record_grant(service, waited_s)
                     self._deliver(client, message)
                 case Begin(job_id, service, work):
                     self._services[job_id] = service

@@ -98,7 +98,7 @@ class _Session:
 
     def reserve(self, service: str) -> bool:
         """Reserves a slot if one is free immediately. Returns whether it did."""
-        self._driver.say(self._number, Want(self.job_id, service))
+        self._driver.receive(self._number, Want(self.job_id, service))
         if self._offered:
             self._tokens[self.job_id] = self
         else:
@@ -107,7 +107,7 @@ class _Session:
 
     def begin(self, work: Work) -> None:
         """Starts the command."""
-        self._driver.say(self._number, Job(self.job_id, work))
+        self._driver.receive(self._number, Job(self.job_id, work))
 
     def leave(self) -> None:
         """Disconnects from the broker, which kills a running command. Idempotent."""

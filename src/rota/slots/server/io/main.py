@@ -17,9 +17,9 @@ from rota.errors import SettingsError
 from rota.ids import new_holder
 from rota.io.logs.log import get_logger
 from rota.io.process import gc_tuning
-from rota.io.process.usage import LOOK_S
+from rota.io.process.usage import SAMPLE_INTERVAL_S
 from rota.settings import path_of
-from rota.slots.runtimes import Load
+from rota.slots.runtimes import RunTimes
 from rota.slots.server.broker import Broker
 from rota.slots.server.config import ExecConfig, ServerSection
 from rota.slots.server.io import legacy
@@ -82,7 +82,7 @@ async def run_exec_server(
     """
     section = config.server
     times = None if section.state is None else StateFile(path_of(section.state) / TIMES_FILE)
-    load = Load((times.load(dict[str, Any]) if times is not None else None) or {})
+    load = RunTimes((times.load(dict[str, Any]) if times is not None else None) or {})
     instance_id = new_holder(host=socket.gethostname()[:60], pid=os.getpid())
     broker = Broker(rules_of(config, instance_id), load)
     runners: list[Commands] = []
@@ -120,7 +120,7 @@ async def run_exec_server(
         _log_missing_programs(new_config)
         for runner in runners:
             runner.reconfigure(new_config.services, pipe_hosts=_pipe_hosts(new_config))
-        server.driver.redeclare(rules_of(new_config, instance_id))
+        server.driver.reload(rules_of(new_config, instance_id))
         log.info("configuration read again", services=len(new_config.services), waitgroups=len(new_config.waitgroups))
 
     on_signals(on_signal)
@@ -190,12 +190,12 @@ async def _log_host_checks(config: ExecConfig) -> None:
         return
     enforced = await asyncio.to_thread(data_limit_enforced)
     log.info(
-        "memory ceilings", together=f"looked at each {LOOK_S:g} s",
+        "memory ceilings", together=f"looked at each {SAMPLE_INTERVAL_S:g} s",
         each_process="limited by the system too" if enforced else "not limited by this system",
     )  # fmt: skip
 
 
-async def _save(load: Load, times: StateFile) -> None:
+async def _save(load: RunTimes, times: StateFile) -> None:
     saved = load.data()
     while True:
         await asyncio.sleep(SAVE_S)

@@ -35,7 +35,7 @@ class ExecServerMetrics:
         self.run_times: dict[tuple[str, str], Histogram] = defaultdict(lambda: Histogram.over(RUN_BUCKETS_S))
         self.stream_bytes: Counter[tuple[str, str]] = Counter()
 
-    def dealt(self, service: str, waited_s: float) -> None:
+    def record_grant(self, service: str, waited_s: float) -> None:
         """Records that a want was offered a slot."""
         self.grant_times[service].observe((waited_s,))
 

@@ -35,7 +35,7 @@ from rota.queue.history import JobLog, LogEntry
 from rota.queue.kind import Kind
 from rota.queue.outcomes import Fail, HandlerOutcome, Yield
 from rota.worker import transitions
-from rota.worker.child_calls import Answered, Asks, request_message, result_from_reply
+from rota.worker.child_calls import ExecReply, ExecRequest, request_message, result_from_reply
 from rota.worker.child_messages import (
     MOVES_S,
     START_S_MAX,
@@ -82,7 +82,7 @@ class ChildHost(Host):
         self._log: JobLog | None = None
         self._reply_arrived = threading.Condition()
         self._pending_calls: set[int] = set()
-        self._replies: dict[int, Answered] = {}
+        self._replies: dict[int, ExecReply] = {}
         self._calls = 0
         self.logs = ChildLogs(self.send)
         self._schema = "rota"
@@ -112,7 +112,7 @@ class ChildHost(Host):
                 self._send_log(self._log.close(now=lease_clock()))
             self._log = None
 
-    def closing(self) -> bool:
+    def begin_finish(self) -> bool:
         """Notifies the worker that the handler is about to write its success. Returns False if the job must stop."""
         if self.should_stop():
             return False
@@ -176,7 +176,7 @@ class ChildHost(Host):
             raise LeaseLost(f"Job {call.name} must stop: it has lost its lease or was cancelled.")
         return result_from_reply(answer)
 
-    def answer(self, answer: Answered | None = None) -> None:
+    def answer(self, answer: ExecReply | None = None) -> None:
         """Delivers a reply to the thread that waits for it. None only wakes all waiters to check for a stop."""
         with self._reply_arrived:
             if answer is not None and answer.number in self._pending_calls:
@@ -194,7 +194,7 @@ class ChildHost(Host):
         if entry is not None:
             self.send(LogWritten(entry.number, entry.said_at, entry.level, entry.event, entry.fields))
 
-    def send(self, message: ProgressReported | LogWritten | Logged | Closing | Ready | Asks) -> None:
+    def send(self, message: ProgressReported | LogWritten | Logged | Closing | Ready | ExecRequest) -> None:
         """Sends a message to the worker. Thread-safe."""
         self._send(frame(message))
 
@@ -212,8 +212,8 @@ def main(fd: int, parent: int) -> None:
     if sys.platform == "linux":
         child_subreaper.fork(worker=parent, wire=fd)
     # Only the worker decides when this process stops, so signals sent to its group are ignored.
-    signals.take_no_notice()
-    flush.by_lines()
+    signals.ignore_stop_signals()
+    flush.use_line_buffering()
     sock = socket.socket(fileno=fd)
     stopping, mailbox, guard = threading.Event(), _JobMailbox(), _DeadlineGuard()
     host = ChildHost(sock, stopping, guard)
@@ -310,7 +310,7 @@ def _read(
                 case Stop():
                     stopping.set()
                     host.answer()
-                case Answered():
+                case ExecReply():
                     host.answer(message)
                 case Waiting():
                     host.yield_asked = message.asked
@@ -334,7 +334,7 @@ def _run(request: Run, host: ChildHost) -> RunEnded:
     try:
         job, variables = request.job(), copy_context()
         variables.run(enter_job, job)
-        tracing.stand_in(request.trace, variables)
+        tracing.attach_trace(request.trace, variables)
         returned = variables.run(handler.call, Context(job, payload, host=host), payload)
     except Yielded:
         returned = Yield()
@@ -354,7 +354,7 @@ def _failed(request: Run, host: ChildHost, error: BaseException, prefix: str = "
     text = prefix + transitions.describe_error(error)
     if not host.stopping:
         variables = copy_context()
-        tracing.stand_in(request.trace, variables)
+        tracing.attach_trace(request.trace, variables)
         variables.run(log_failure, request.job(), error, text=text)
     return RunEnded(error=text, error_type=tracing.error_type(error))
 

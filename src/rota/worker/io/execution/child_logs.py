@@ -24,7 +24,7 @@ from rota.io.logs.records import (
     exc_info_of,
     handlers_of,
     in_job,
-    is_programs,
+    is_program_handler,
     report,
     traceback_text,
 )
@@ -50,7 +50,7 @@ def _parts() -> frozenset[str]:
     parts = set()
     for logger in all_loggers():
         parts |= {f"{logger.name} filter {_name(one)}" for one in logger.filters if not _name(one).startswith("rota.")}
-        for handler in filter(is_programs, logger.handlers):
+        for handler in filter(is_program_handler, logger.handlers):
             parts.add(f"{logger.name} {logger.propagate} {_handler_name(handler)}")
     if _is_hooked():
         parts.add(_HOOK)
@@ -140,7 +140,7 @@ class ChildLogs:
         if exc_info is not None:
             attributes["exc_text"] = (record.exc_text or traceback_text(exc_info))[-MESSAGE_CHARS_MAX:]
         # The handlers that a job has added in this process have already written the record.
-        done = {_handler_name(one) for one in handlers_of(logging.getLogger(record.name)) if is_programs(one)}
+        done = {_handler_name(one) for one in handlers_of(logging.getLogger(record.name)) if is_program_handler(one)}
         self._forward("record", (attributes, _is_hooked(), done), exc_info)
 
     def _event(self, name: str, level: int, event: str, fields: Mapping[str, Any], exc_info: ExcInfo | None) -> None:
@@ -215,7 +215,9 @@ def _replay_record(attributes: dict[str, Any], hooked: bool, done: set[str], *, 
     elif logger.filter(record):
         handlers = list(handlers_of(logger)) or list(filter(None, [logging.lastResort]))
         if done:
-            handlers = [one for one in filter(is_programs, handlers_of(logger)) if _handler_name(one) not in done]
+            handlers = [
+                one for one in filter(is_program_handler, handlers_of(logger)) if _handler_name(one) not in done
+            ]
         for handler in handlers:
             if record.levelno >= handler.level:
                 handler.handle(record)

@@ -12,7 +12,7 @@ from rota.ids import JobId
 from rota.interfaces.commands import Args, Call, Completed, Options, Run, Stdin
 from rota.interfaces.sessions import Session, SessionOptions, SessionRequest, Target, org_of
 from rota.io import tracing
-from rota.io.run_command import run_whole
+from rota.io.run_command import run_buffered
 from rota.queue.job import ClaimedJob, Dedupe
 from rota.queue.new_job import describe, kind_of, payload_type_for
 from rota.queue.payloads.codec import cut_text, encode
@@ -170,7 +170,7 @@ class Context:
             PayloadError: The result cannot be stored.
             EnqueueError: The connection does not support transactions.
         """
-        return FinishWith(conn, lease=self.job.lease, ending=self._host, result=result)
+        return FinishWith(conn, lease=self.job.lease, host=self._host, result=result)
 
     @property
     def log(self) -> JobLogger:
@@ -259,7 +259,7 @@ class Context:
         Returns:
             The command's `output` and `receipt`.
         """
-        return await run_whole(self._host.commands(), self._call(service, args, input, options))
+        return await run_buffered(self._host.commands(), self._call(service, args, input, options))
 
     def run_sync(
         self, service: str, args: Args = (), *, input: Stdin | None = None, **options: Unpack[Options]

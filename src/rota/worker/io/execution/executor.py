@@ -289,7 +289,7 @@ class Executor:
             elif job.lease == stuck:
                 kind = run.handler.kind
                 final.finishes.append(
-                    transitions.could_not_stop(job, kind=kind, random=self._random, gone_in_s=FENCE_WAIT_S)
+                    transitions.fenced_try(job, kind=kind, random=self._random, gone_in_s=FENCE_WAIT_S)
                 )
             else:
                 final.releases.append(transitions.give_back(job, wait_s=FENCE_WAIT_S))
@@ -414,7 +414,7 @@ class Executor:
         variables = copy_context()
         variables.run(enter_job, job)
         if run.span is not None:
-            run.span.around(variables)
+            run.span.make_current(variables)
         try:
             returned = await run.call(payload, variables=variables, threads=self._threads, on_suspend=self._add_task)
         except (asyncio.CancelledError, Stopped):
@@ -444,7 +444,7 @@ class Executor:
         """Logs the exception that ended a try, inside the try's span."""
         variables = copy_context()
         if run.span is not None:
-            run.span.around(variables)
+            run.span.make_current(variables)
             run.span.error_type = tracing.error_type(error)
         variables.run(log_failure, run.job, error, text=text)
 
@@ -499,7 +499,7 @@ class Executor:
                 loss=run.loss,
                 cancel_asked=run.cancel_asked,
                 given_back=run.given_back,
-                over=lease_clock() >= run.held.deadline - run.held.rest_s,
+                over=lease_clock() >= run.held.deadline - run.held.stop_margin_s,
                 started=run.started,
                 killed=run.killed,
             ),

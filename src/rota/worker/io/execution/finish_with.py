@@ -18,7 +18,7 @@ from rota.ids import BatchId, Holder
 from rota.lease import Lease
 from rota.queue.client.io.adapters import Row, fetch_on, fetch_on_sync
 from rota.queue.client.io.transactions import together, together_sync
-from rota.queue.io.rows import many_jobs, one_end
+from rota.queue.io.rows import many_jobs, one_finish
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Finish, NewJob, Outcome
 from rota.queue.key_order import has_keys, split_follow_ups
@@ -43,15 +43,15 @@ class FinishHost(Protocol):
         """The jobs to enqueue together with the success."""
         ...
 
-    def closing(self) -> bool:
+    def begin_finish(self) -> bool:
         """Stops renewing the lease. Returns False if the lease is lost or the job must stop."""
         ...
 
-    def takes(self, finish: Finish) -> bool:
+    def intercept_success(self, finish: Finish) -> bool:
         """Returns True if the host stores this success itself, so that no SQL must be run."""
         ...
 
-    def ended(self, *, batch_id: BatchId | None, sure: bool) -> None:
+    def record_success(self, *, batch_id: BatchId | None, sure: bool) -> None:
         """Records that the success was written, and whether it is known to have committed."""
         ...
 
@@ -69,11 +69,11 @@ class FinishWith:
 
     __slots__ = ("_block", "_conn", "_host", "_lease", "result")
 
-    def __init__(self, conn: Any, *, lease: Lease, ending: FinishHost, result: Any) -> None:
+    def __init__(self, conn: Any, *, lease: Lease, host: FinishHost, result: Any) -> None:
         self.result = result
         self._conn = conn
         self._lease = lease
-        self._host = ending
+        self._host = host
         self._block: Any = None
 
     # Async handlers
@@ -100,13 +100,13 @@ class FinishWith:
             # Set this inside the block, because psycopg's transaction swallows its Rollback exception.
             committed = owns_transaction
         if committed:
-            self._host.ended(batch_id=None, sure=True)
+            self._host.record_success(batch_id=None, sure=True)
 
     async def _write(self) -> None:
         schema, finish = self._begin(), self._finish()
-        if self._host.takes(finish):
+        if self._host.intercept_success(finish):
             return
-        args_of_finish = one_end(finish, unless_cancelled=True, holder=self._host.holder)
+        args_of_finish = one_finish(finish, unless_cancelled=True, holder=self._host.holder)
 
         async def run(name: str, args: Sequence[Any]) -> list[Row]:
             return await fetch_on(self._conn, _sql(name, schema), args, schema=schema)
@@ -120,7 +120,7 @@ class FinishWith:
             batch_id = self._batch_of(await run("finish_one.sql", args_of_finish))
             if after:
                 await run("enqueue_many.sql", many_jobs(after))
-        self._host.ended(batch_id=batch_id, sure=committed)
+        self._host.record_success(batch_id=batch_id, sure=committed)
 
     # Synchronous handlers
 
@@ -133,9 +133,9 @@ class FinishWith:
             SchemaError: The database does not have Rota's schema.
         """
         schema, finish = self._begin(), self._finish()
-        if self._host.takes(finish):
+        if self._host.intercept_success(finish):
             return
-        args_of_finish = one_end(finish, unless_cancelled=True, holder=self._host.holder)
+        args_of_finish = one_finish(finish, unless_cancelled=True, holder=self._host.holder)
 
         def run(name: str, args: Sequence[Any]) -> list[Row]:
             return fetch_on_sync(self._conn, _sql(name, schema), args, schema=schema)
@@ -149,7 +149,7 @@ class FinishWith:
             batch_id = self._batch_of(run("finish_one.sql", args_of_finish))
             if after:
                 run("enqueue_many.sql", many_jobs(after))
-        self._host.ended(batch_id=batch_id, sure=committed)
+        self._host.record_success(batch_id=batch_id, sure=committed)
 
     def __enter__(self) -> Self:
         self._block = self._written_after_sync()
@@ -169,12 +169,12 @@ class FinishWith:
             self.write()
             committed = owns_transaction
         if committed:
-            self._host.ended(batch_id=None, sure=True)
+            self._host.record_success(batch_id=None, sure=True)
 
     # Shared helpers
 
     def _begin(self) -> str:
-        if not self._host.closing():
+        if not self._host.begin_finish():
             raise self._lease_lost()
         return self._host.schema
 

@@ -73,15 +73,15 @@ class Host(ABC):
             self.follow_ups = []
         self.follow_ups.append(job)
 
-    def closing(self) -> bool:
+    def begin_finish(self) -> bool:
         """Called before the handler writes its own success. Returns False if it may not."""
         return not self.must_stop()
 
-    def takes(self, finish: Finish) -> bool:
+    def intercept_success(self, finish: Finish) -> bool:
         """Returns True if the host stores this success itself, so that no SQL must be run."""
         return False
 
-    def ended(self, *, batch_id: BatchId | None, sure: bool) -> None:
+    def record_success(self, *, batch_id: BatchId | None, sure: bool) -> None:
         """Records that the handler has written its own success, and whether that is known to have committed."""
         before = self.written or Written()
         self.written = Written(batch_id=batch_id or before.batch_id, sure=sure)

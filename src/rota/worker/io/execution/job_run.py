@@ -26,12 +26,12 @@ from rota.ids import Holder
 from rota.interfaces.commands import Call, Commands, Completed
 from rota.interfaces.sessions import Sessions
 from rota.io.clock import lease_clock
-from rota.io.run_command import run_whole
+from rota.io.run_command import run_buffered
 from rota.io.tracing import RunSpan
 from rota.lease import HeldLease, Loss
 from rota.queue.history import LogEntry
 from rota.queue.job import ClaimedJob
-from rota.worker.child_calls import Asks, call_from_message, error_message, reply_message
+from rota.worker.child_calls import ExecRequest, call_from_message, error_message, reply_message
 from rota.worker.child_messages import (
     Closing,
     HandlerPath,
@@ -204,8 +204,8 @@ class JobRun(Host):
             case Logged():
                 child_logs.replay(message, self.job)
             case Closing():
-                self.closing()
-            case Asks():
+                self.begin_finish()
+            case ExecRequest():
                 self._call_in_task(message, child)
             case _:
                 pass
@@ -244,9 +244,9 @@ class JobRun(Host):
 
     async def _run_whole(self, call: Call) -> Completed:
         # Get the client inside the event loop, because each loop has its own.
-        return await run_whole(self.commands(), call)
+        return await run_buffered(self.commands(), call)
 
-    def closing(self) -> bool:
+    def begin_finish(self) -> bool:
         """Stops renewing the lease, because the handler is about to write its success. Returns False if it may not."""
         return not self.must_stop() and self._services.leases.close(self.job.lease)
 
@@ -256,7 +256,7 @@ class JobRun(Host):
             self.child.send(Waiting(request))
         self.yield_asked = request
 
-    def _call_in_task(self, request: Asks, child: ChildProcess) -> None:
+    def _call_in_task(self, request: ExecRequest, child: ChildProcess) -> None:
         task = asyncio.get_running_loop().create_task(self._call_for_child(request, child))
         if self.calls is None:
             # Most jobs make no calls, so the set is created on first use.
@@ -271,7 +271,7 @@ class JobRun(Host):
         for task in list(self.calls or ()):
             task.cancel()
 
-    async def _call_for_child(self, request: Asks, child: ChildProcess) -> None:
+    async def _call_for_child(self, request: ExecRequest, child: ChildProcess) -> None:
         call = call_from_message(request, name=str(self.job.id), moved=lambda: _ignore(self.progressed(None)))
         try:
             answer = reply_message(request.number, await self._run_whole(call))
@@ -378,7 +378,7 @@ async def run_in_child(run: JobRun, pool: ProcessPool) -> RunEnded:
                 run.handle_message(child, message)
     except ChildDied:
         # If the worker did not kill the child and the lease has expired, the child enforced the deadline itself.
-        run.held.guarded = not run.killed and lease_clock() >= run.held.deadline - run.held.rest_s
+        run.held.guarded = not run.killed and lease_clock() >= run.held.deadline - run.held.stop_margin_s
         run.killed = run.killed or run.held.guarded
         raise
     except asyncio.CancelledError:
@@ -456,6 +456,6 @@ def _stepped(
             step = coroutine.send
         except BaseException as thrown:
             step, value = coroutine.throw, thrown
-        if lease_clock() >= held.deadline - held.rest_s:
+        if lease_clock() >= held.deadline - held.stop_margin_s:
             held.guarded = True
             step, value, stop_thrown = coroutine.throw, Stopped(), True

@@ -259,7 +259,7 @@ class HeartbeatThread:
 
     def _pause_s(self) -> float:
         with self._leases.lock:
-            check_at, pace_s = self._leases.table.next_look(), self._leases.table.pace_s()
+            check_at, pace_s = self._leases.table.next_check(), self._leases.table.pace_s()
         if check_at is None or pace_s is None:
             return PAUSE_MAX_S / 2
         return min(PAUSE_MAX_S, pace_s, max(PAUSE_MIN_S, check_at - lease_clock()))

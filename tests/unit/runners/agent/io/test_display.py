@@ -40,7 +40,7 @@ def test_without_a_terminal_events_are_logged(caplog: pytest.LogCaptureFixture) 
     caplog.set_level("INFO")
     display = LogDisplay()
     for item in SEEN:
-        display.saw(item)
+        display.show(item)
     display.close()
     events = [record.message.partition(" job_id")[0].partition(" text")[0] for record in caplog.records]
     assert events == ["goodbye", "session begins", "op ended", "op ended", "session ends"]
@@ -53,7 +53,7 @@ def test_on_a_terminal_each_session_has_a_progress_bar(capfd: pytest.CaptureFixt
     bars: list[tuple[str, str]] = []
     try:
         for item in SEEN:
-            display.saw(item)
+            display.show(item)
             bars += [(task.fields["percent"], task.fields["detail"]) for task in display.progress.tasks]
     finally:
         display.close()
@@ -71,8 +71,8 @@ def test_on_a_terminal_each_session_has_a_progress_bar(capfd: pytest.CaptureFixt
 def test_a_sessions_elapsed_time_keeps_running_after_an_op_completes() -> None:
     display = TerminalDisplay()
     try:
-        display.saw(OpenSession(JOB, ASSIGN))
-        display.saw(OpProgressed(JOB, 1, "op", "stage", 100.0, None))
+        display.show(OpenSession(JOB, ASSIGN))
+        display.show(OpProgressed(JOB, 1, "op", "stage", 100.0, None))
         (task,) = display.progress.tasks
         assert task.fields["percent"] == "100 %"
         assert not task.finished

@@ -10,8 +10,8 @@ from rota.errors import SettingsError
 from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.io import auth
 from rota.runners.agent.io.identity import (
-    BEGUN_NAME,
     FILE_NAME,
+    PENDING_NAME,
     Identity,
     end_pairing,
     new_key,
@@ -82,8 +82,8 @@ def test_a_signature_is_valid_only_for_the_dialled_host() -> None:
     private, public = new_key()
     identity = Identity("wss://runner.example", "device-1", "org-1", "mac-7", private)
     key, other = (decoded(text) for text in (public, new_key()[1]))
-    prove = auth.of_device(lambda: identity, GatewayAddress("runner.example", 443, True))
-    first, second = prove(1_800_000_000.0), prove(1_800_000_000.0)
+    authenticate = auth.of_device(lambda: identity, GatewayAddress("runner.example", 443, True))
+    first, second = authenticate(1_800_000_000.0), authenticate(1_800_000_000.0)
     assert isinstance(first, DeviceAuth)
     assert isinstance(second, DeviceAuth)
     assert first.nonce != second.nonce
@@ -104,13 +104,13 @@ def test_the_pools_secret_is_omitted_from_repr() -> None:
 def test_a_pending_pairing_reuses_its_key_for_the_same_code(tmp_path: Path) -> None:
     first = pending_key(tmp_path, "code-1")
     assert pending_key(tmp_path, "code-1") == first
-    assert (tmp_path / BEGUN_NAME).stat().st_mode & 0o777 == 0o600
+    assert (tmp_path / PENDING_NAME).stat().st_mode & 0o777 == 0o600
     second = pending_key(tmp_path, "code-2")
     assert second != first and public_key_of(second) != public_key_of(first)
-    (tmp_path / BEGUN_NAME).chmod(0o644)  # the key may have been exposed
+    (tmp_path / PENDING_NAME).chmod(0o644)  # the key may have been exposed
     third = pending_key(tmp_path, "code-2")
     assert third != second
-    (tmp_path / BEGUN_NAME).write_text("{}")
+    (tmp_path / PENDING_NAME).write_text("{}")
     assert pending_key(tmp_path, "code-2") != third
     end_pairing(tmp_path)
     end_pairing(tmp_path)

@@ -41,7 +41,7 @@ def test_jobs_are_claimed_for_free_slots_only() -> None:
     assert [type(message) for message in messages_of(commands)] == [messages.Assign] * 2
     assert of(events.Claim, commands) == []
     commands = gateway.receive(messages.RunnerHeartbeat(free_slots=2, running=()))
-    assert gateway.core.registry.links[1].free == 0, "a heartbeat that crossed the assigns"
+    assert gateway.core.registry.connections[1].free == 0, "a heartbeat that crossed the assigns"
 
 
 def ready(gateway: Harness, *runners: int) -> list[int]:

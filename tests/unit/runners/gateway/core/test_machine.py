@@ -97,7 +97,7 @@ def test_stats_count_the_runners_that_can_take_jobs() -> None:
         gateway.receive(messages.Ready(free_slots=2), at=number)
         gateway(events.Claimed(number, ()))
     gateway.receive(messages.Drain(reason="x"), at=3)
-    stats = gateway.core.registry.figures()
+    stats = gateway.core.registry.stats()
     assert (stats.connected_cloud_pool, stats.connected_org_runner) == (3, 1)
     assert (stats.available_cloud_pool, stats.free_slots_cloud_pool, stats.free_slots_org_runner) == (1, 2, 2)
     assert (stats.runners_without_job_types, stats.draining_runners) == (1, 1)
@@ -117,4 +117,4 @@ def test_no_state_is_left_after_all_jobs_and_connections_end() -> None:
     assert gateway.wait(1000) == []
     core, registry = gateway.core, gateway.core.registry
     assert not (core.jobs or core._jobs._sessions or core._ops._requests)
-    assert not (registry.links or registry.of_runner or registry.checking)
+    assert not (registry.connections or registry.of_runner or registry.checking)

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from rota.slots.messages import Done, Error, Job, Offer, Queued, Receipt, ServerMessage, Want, Work
-from rota.slots.runtimes import Load
+from rota.slots.runtimes import RunTimes
 from rota.slots.server.broker import Broker
 from rota.slots.server.io.driver import BrokerDriver
 from rota.slots.server.io.metrics import ExecServerMetrics
@@ -61,7 +61,7 @@ class FlakyClient:
         self.cut_at = rng.choice(["want", "queued", "offer", "offer", "job", "later", "never"])
         self.over = asyncio.Event()
         self.number = driver.join(self)
-        driver.say(self.number, Want(job_id, "cut", rng.randrange(3)))
+        driver.receive(self.number, Want(job_id, "cut", rng.randrange(3)))
         if self.cut_at == "want":
             self.cut()
 
@@ -82,7 +82,7 @@ class FlakyClient:
 
     def answer(self) -> None:
         work = Work(args=["refused"] if self.rng.random() < 0.2 else [])
-        self.driver.say(self.number, Job(self.job_id, work))
+        self.driver.receive(self.number, Job(self.job_id, work))
         if self.cut_at == "job":
             self.cut()
         elif self.cut_at == "later":
@@ -93,7 +93,7 @@ class FlakyClient:
 
 
 def driver_of(**rules: Any) -> tuple[Broker, BrokerDriver, FakeCommands]:
-    broker = Broker(Rules("box:1", {"cut": "cpu"}, {"cpu": PROCESSES}, **rules), Load(learns=False))
+    broker = Broker(Rules("box:1", {"cut": "cpu"}, {"cpu": PROCESSES}, **rules), RunTimes(learns=False))
     driver = BrokerDriver(broker, FakeCommands, ExecServerMetrics(broker))
     commands = driver.runner
     assert isinstance(commands, FakeCommands)
@@ -134,7 +134,7 @@ async def test_successive_offers_expire_on_the_loops_clock() -> None:
 
     number = driver.join(Silent())
     for _ in range(3):
-        driver.say(number, Want("a", "cut"))
+        driver.receive(number, Want("a", "cut"))
         assert broker.in_use == 1
         assert driver._timer_at <= asyncio.get_running_loop().time() + 0.01, "not when the next HELLO is due"
         assert await asyncio.wait_for(over.get(), 30) == "offer_expired"
@@ -150,7 +150,7 @@ def test_a_deadline_in_the_past_works_on_uvloop() -> None:
         broker, driver, _ = driver_of(offer_timeout_s=0.0)
         number = driver.join(FlakyClient(driver, random.Random(1), "other"))
         for job in range(3):
-            driver.say(number, Want(f"j{job}", "cut"))
+            driver.receive(number, Want(f"j{job}", "cut"))
         assert broker.in_use == 3
         while broker.in_use:
             await asyncio.sleep(0)
@@ -169,7 +169,7 @@ async def test_a_long_chain_of_immediate_events_does_not_recurse() -> None:
 
         def deliver(self, message: ServerMessage) -> None:
             if isinstance(message, Offer):
-                driver.say(self.number, Job(message.job_id, Work(args=["refused"])))
+                driver.receive(self.number, Job(message.job_id, Work(args=["refused"])))
             self.done += isinstance(message, Done)
 
         def close(self, code: int, reason: str) -> None:
@@ -179,8 +179,8 @@ async def test_a_long_chain_of_immediate_events_does_not_recurse() -> None:
     prompt.number = driver.join(prompt)
     broker.groups["cpu"].ledger.processes = 0  # grant nothing until all wants are queued
     for number in range(3000):
-        driver.say(prompt.number, Want(f"j{number}", "cut"))
+        driver.receive(prompt.number, Want(f"j{number}", "cut"))
     broker.groups["cpu"].ledger.processes = PROCESSES
-    driver.say(prompt.number, Want("last", "cut"))
+    driver.receive(prompt.number, Want("last", "cut"))
     assert (prompt.done, broker.in_use, broker.waiting) == (3001, 0, 0)
     driver.stop()

@@ -59,7 +59,7 @@ async def test_a_completion_in_flight_is_written_again(monkeypatch: pytest.Monke
     worker = Worker({"film": make_handler(film, kind=Kind("film"))}, target=Target("postgresql:///"))
     ended, stuck, innocent = (claimed(number) for number in (1, 2, 3))
     completing = asyncio.create_task(worker._completer.run())
-    worker._slots.took([ended, stuck, innocent])
+    worker._slots.occupy([ended, stuck, innocent])
     worker._executor.start([ended, stuck, innocent], sent_at=lease_clock())
     async with asyncio.timeout(30):
         await in_flight.wait()
@@ -93,7 +93,7 @@ async def test_a_job_that_notices_its_abandoned_lease_early_is_still_given_back(
     monkeypatch.setattr(LockedLeaseTable, "abandon", abandon_and_wait)
     worker = Worker({"film": make_handler(film, kind=Kind("film"))}, target=Target("postgresql:///"))
     stuck, innocent = claimed(1), claimed(2)
-    worker._slots.took([stuck, innocent])
+    worker._slots.occupy([stuck, innocent])
     worker._executor.start([stuck, innocent], sent_at=lease_clock())
     collecting = asyncio.create_task(asyncio.to_thread(worker._final_writes, stuck.lease))
     async with asyncio.timeout(30):
@@ -111,7 +111,7 @@ async def test_a_second_completion_of_a_job_is_kept_when_the_first_is_confirmed(
 
     worker = Worker({"film": make_handler(film, kind=Kind("film"))}, target=Target("postgresql:///"))
     first, second = claimed(1), claimed(1, epoch=2)
-    worker._slots.took([first, second])
+    worker._slots.occupy([first, second])
     released, done = transitions.give_back(first), Finish(second.lease, Outcome.DONE)
     worker._pending.add("film", released)
     worker._pending.flush()

@@ -13,7 +13,7 @@ def test_it_starts_after_a_healthy_worker_has_stopped_a_stalled_job_and_before_t
     table = LeaseTable()
     table.grant(Lease("job", 1), lease_s=lease_s, heartbeat_s=heartbeat_s, sent_at=0)
     check_by = table.check_by(now=0)
-    assert table.next_look() < prepare_time(check_by, updated_at=0) <= check_by - 1
+    assert table.next_check() < prepare_time(check_by, updated_at=0) <= check_by - 1
 
 
 @pytest.mark.parametrize("check_by", [inf, 102.75, 99.0])

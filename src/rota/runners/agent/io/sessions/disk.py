@@ -42,7 +42,7 @@ class DiskQuota:
     floor_bytes: int
     quota_bytes: int
 
-    def lacks(self, folder: Path) -> DiskShortage | None:
+    def shortage(self, folder: Path) -> DiskShortage | None:
         """Returns the current shortage, or `None` if there is enough space. This blocks, so call it in a thread.
 
         Args:

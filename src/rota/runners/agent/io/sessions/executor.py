@@ -18,18 +18,18 @@ from rota.io.logs.rotating import RotatingLog
 from rota.io.scratch import Scratch
 from rota.runners.agent.events import (
     Answer,
+    CacheResult,
     EndSession,
     Event,
-    ForgetAnswer,
-    KeepAnswer,
+    EvictResult,
+    LoadResult,
     OpEnded,
     OpenSession,
     OpProgressed,
-    Recall,
-    Recalled,
+    ResultLoaded,
     RunOp,
-    SessionBroke,
     SessionEnded,
+    SessionFailed,
 )
 from rota.runners.agent.io.sessions.disk import used_bytes
 from rota.runners.agent.io.sessions.op_results import OpResults
@@ -44,7 +44,7 @@ TIMEOUT_SLACK_S: Final = 5.0
 GRACE_SHARE: Final = 0.5
 """The share of the grace period in which an op may stop on its own. The rest is for killing it and cleaning up."""
 
-ExecutorCommand = OpenSession | RunOp | KeepAnswer | ForgetAnswer | Recall | EndSession
+ExecutorCommand = OpenSession | RunOp | CacheResult | EvictResult | LoadResult | EndSession
 
 log = get_logger("rota.runner")
 
@@ -84,20 +84,20 @@ class SessionExecutor:
     """
 
     def __init__(
-        self, scratch: Scratch, *, make_media: MakeMedia, say: Callable[[Event], None], ring: RotatingLog
+        self, scratch: Scratch, *, make_media: MakeMedia, emit: Callable[[Event], None], audit_log: RotatingLog
     ) -> None:
         self._scratch = scratch
         self._make_media = make_media
-        self._emit = say
-        self._audit_log = ring
+        self._emit = emit
+        self._audit_log = audit_log
         self._sessions: dict[tuple[str, int], _Session] = {}
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def obey(self, command: ExecutorCommand) -> None:
+    def execute(self, command: ExecutorCommand) -> None:
         """Executes one command. The resulting event may be emitted immediately or later."""
         if isinstance(command, OpenSession):
             session = _Session(
-                command, self._scratch, make_media=self._make_media, say=self._emit, ring=self._audit_log
+                command, self._scratch, make_media=self._make_media, emit=self._emit, audit_log=self._audit_log
             )
             self._sessions[command.job_id, command.assign.lease_epoch] = session
             return
@@ -111,19 +111,19 @@ class SessionExecutor:
         match command:
             case RunOp():
                 session.run(command)
-            case KeepAnswer():
+            case CacheResult():
                 session.results.store(command.op_id, command.answer)
-            case ForgetAnswer():
+            case EvictResult():
                 session.results.evict(command.op_id)
-            case Recall():
-                self._emit(Recalled(*key, command.op_id, session.results.load(command.op_id)))
+            case LoadResult():
+                self._emit(ResultLoaded(*key, command.op_id, session.results.load(command.op_id)))
 
-    def break_largest(self, message: str) -> None:
+    def fail_largest(self, message: str) -> None:
         """Reports the session with the highest disk usage as failed, to free space for the others."""
         sizes = {key: used_bytes(session.folder) for key, session in self._sessions.items() if session.folder}
         if sizes:
             job_id, epoch = max(sizes, key=lambda key: sizes[key])
-            self._emit(SessionBroke(job_id, epoch, OpCode.DISK_FULL, message))
+            self._emit(SessionFailed(job_id, epoch, OpCode.DISK_FULL, message))
 
     async def close(self) -> None:
         """Stops all sessions immediately and deletes their folders. Safe to repeat."""
@@ -148,8 +148,8 @@ class _Session:
         scratch: Scratch,
         *,
         make_media: MakeMedia,
-        say: Callable[[Event], None],
-        ring: RotatingLog,
+        emit: Callable[[Event], None],
+        audit_log: RotatingLog,
     ) -> None:
         self.folder = ""
         self.results = OpResults(Path("."))
@@ -157,8 +157,8 @@ class _Session:
         self._assign = command.assign
         self._scratch = scratch
         self._make_media = make_media
-        self._emit = say
-        self._audit_log = ring
+        self._emit = emit
+        self._audit_log = audit_log
         self._media: Media | None = None
         self._cancelled = asyncio.Event()
         self._op: asyncio.Task[None] | None = None
@@ -174,7 +174,7 @@ class _Session:
             self._media = self._make_media(files, self._assign)
         except OSError as error:
             reason = f"cannot create a folder for this session: {error.strerror}"
-            self._emit(SessionBroke(self._job_id, self._assign.lease_epoch, OpCode.DISK_FULL, reason))
+            self._emit(SessionFailed(self._job_id, self._assign.lease_epoch, OpCode.DISK_FULL, reason))
 
     def run(self, command: RunOp) -> None:
         """Starts an op. The state machine sends only one at a time."""

@@ -22,7 +22,7 @@ from aiohttp.abc import AbstractResolver, ResolveResult
 from yarl import URL
 
 from rota.errors import SettingsError
-from rota.hosts import is_here, is_near
+from rota.hosts import is_loopback_host, is_machine_local
 from rota.io.net.tls import proxy_to
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
@@ -247,7 +247,7 @@ class _RemoteOnlyResolver(AbstractResolver):
     ) -> list[ResolveResult]:
         found = await aiohttp.ThreadedResolver().resolve(host, port, family)
         if host not in self.trusted:
-            found = [result for result in found if not is_near(result["host"])]
+            found = [result for result in found if not is_machine_local(result["host"])]
             if not found:
                 raise _LocalAddressError
         return found
@@ -283,9 +283,9 @@ def _validate_url(url: str, settings: TransferSettings, code: str) -> URL:
         raise OpFailure(code, "The object's URL is malformed.") from None
     if parts.scheme not in ("https", "http") or not host or parts.username is not None:
         raise OpFailure(code, "The object's URL must use https, have a host, and contain no credentials.")
-    if not settings.near and host != settings.gateway and is_near(host):
+    if not settings.near and host != settings.gateway and is_machine_local(host):
         raise OpFailure(code, LOCAL_ADDRESS_ERROR)
-    if parts.scheme == "http" and not settings.plain and not is_here(host):
+    if parts.scheme == "http" and not settings.plain and not is_loopback_host(host):
         raise OpFailure(code, "The object's URL is not https, which is allowed only in development mode.")
     return address
 

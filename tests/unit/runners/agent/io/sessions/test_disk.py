@@ -20,12 +20,12 @@ def test_usage_counts_blocks_and_directory_entries(tmp_path: Path) -> None:
 
 
 def test_the_quota_reports_which_limit_is_exceeded(tmp_path: Path) -> None:
-    assert DiskQuota(floor_bytes=0, quota_bytes=MIB).lacks(tmp_path) is None
-    floor = DiskQuota(floor_bytes=2**62, quota_bytes=MIB).lacks(tmp_path)
+    assert DiskQuota(floor_bytes=0, quota_bytes=MIB).shortage(tmp_path) is None
+    floor = DiskQuota(floor_bytes=2**62, quota_bytes=MIB).shortage(tmp_path)
     assert floor is not None
     assert "are free" in floor.why
     assert not floor.over_quota
     (tmp_path / "big").write_bytes(b"x" * MIB)
-    quota = DiskQuota(floor_bytes=0, quota_bytes=MIB).lacks(tmp_path)
+    quota = DiskQuota(floor_bytes=0, quota_bytes=MIB).shortage(tmp_path)
     assert quota is not None
     assert quota.over_quota

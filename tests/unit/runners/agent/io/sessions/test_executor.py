@@ -12,24 +12,24 @@ from rota.io.logs.rotating import FILE_NAME, RotatingLog
 from rota.io.scratch import Scratch
 from rota.runners.agent.events import (
     Answer,
+    CacheResult,
     EndSession,
     Event,
-    ForgetAnswer,
-    KeepAnswer,
+    EvictResult,
+    LoadResult,
     OpEnded,
     OpenSession,
     OpProgressed,
-    Recall,
-    Recalled,
+    ResultLoaded,
     RunOp,
-    SessionBroke,
     SessionEnded,
+    SessionFailed,
 )
 from rota.runners.agent.io.sessions import executor
 from rota.runners.agent.io.sessions.executor import SessionExecutor
 from rota.runners.messages import Assign, Limits, Requires
 from rota.runners.ops import PathArgs, args_of
-from tests.runner_media import Made
+from tests.runner_media import FakeMediaFactory
 
 JOB = "0197c0de-0000-7000-8000-000000000001"
 OTHER = "0197c0de-0000-7000-8000-000000000002"
@@ -50,12 +50,14 @@ class Harness:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.made = Made()
+        self.made = FakeMediaFactory()
         self.events: asyncio.Queue[Event] = asyncio.Queue()
-        self.ring = RotatingLog(folder / "log")
+        self.audit_log = RotatingLog(folder / "log")
         self.left: list[str] = []
         scratch = Scratch(folder / "scratch", prefix="runner-", left=self.left.append)
-        self.executor = SessionExecutor(scratch, make_media=self.made, say=self.events.put_nowait, ring=self.ring)
+        self.executor = SessionExecutor(
+            scratch, make_media=self.made, emit=self.events.put_nowait, audit_log=self.audit_log
+        )
 
     async def next(self, kind: type[E]) -> E:
         async with asyncio.timeout(WAIT_S):
@@ -64,11 +66,11 @@ class Harness:
         return event
 
     def open(self, job_id: str = JOB, *, epoch: int = 1) -> None:
-        self.executor.obey(OpenSession(job_id, assign(epoch)))
+        self.executor.execute(OpenSession(job_id, assign(epoch)))
 
     def run(self, op: str, args: dict[str, object], *, op_id: str = "op-1", timeout_s: float = 60.0) -> None:
         typed = args_of("video.compile", op, args)
-        self.executor.obey(RunOp(JOB, 1, "video.compile", op_id, op, typed, timeout_s))
+        self.executor.execute(RunOp(JOB, 1, "video.compile", op_id, op, typed, timeout_s))
 
     def ffmpeg(self, *argv: str, timeout_s: float = 60.0) -> None:
         self.run("ffmpeg", {"argv": list(argv), "timeoutSec": 60}, timeout_s=timeout_s)
@@ -81,7 +83,7 @@ class Harness:
 def harness(tmp_path: Path) -> Iterator[Harness]:
     harness = Harness(tmp_path)
     yield harness
-    harness.ring.close()
+    harness.audit_log.close()
 
 
 async def test_ops_run_in_the_sessions_own_folder(harness: Harness) -> None:
@@ -93,7 +95,7 @@ async def test_ops_run_in_the_sessions_own_folder(harness: Harness) -> None:
     assert staged.answer.result["bytes"] == 23
     (folder,) = harness.folders()
     assert (folder.stat().st_mode & 0o777, os.listdir(folder / "files")) == (0o700, ["in.mp4"])
-    harness.executor.obey(EndSession(JOB, 1, 10.0, "done"))
+    harness.executor.execute(EndSession(JOB, 1, 10.0, "done"))
     assert await harness.next(SessionEnded) == SessionEnded(JOB, 1)
     await harness.executor.close()
     assert harness.made.sessions[0].closed
@@ -114,7 +116,7 @@ async def test_ending_a_session_cancels_its_op(harness: Harness, argv: str) -> N
     harness.open()
     harness.ffmpeg(argv)
     await harness.made.sessions[0].began.wait()
-    harness.executor.obey(EndSession(JOB, 1, 0.2, "cancelled"))
+    harness.executor.execute(EndSession(JOB, 1, 0.2, "cancelled"))
     while not isinstance(event := await harness.next(OpEnded | OpProgressed), OpEnded):  # type: ignore[arg-type]
         pass
     assert event.answer.error is not None
@@ -151,50 +153,50 @@ async def test_an_op_that_raises_returns_an_error_without_secrets(
 async def test_results_are_cached_outside_the_session_files_until_evicted(harness: Harness) -> None:
     large = Answer(result={"content": "x" * 10_000})
     harness.open()
-    harness.executor.obey(KeepAnswer(JOB, 1, "op-1", large))
-    harness.executor.obey(Recall(JOB, 1, "op-1"))
-    assert await harness.next(Recalled) == Recalled(JOB, 1, "op-1", large)
+    harness.executor.execute(CacheResult(JOB, 1, "op-1", large))
+    harness.executor.execute(LoadResult(JOB, 1, "op-1"))
+    assert await harness.next(ResultLoaded) == ResultLoaded(JOB, 1, "op-1", large)
     (folder,) = harness.folders()
     assert sorted(os.listdir(folder)) == ["answers", "files"]
     assert os.listdir(folder / "files") == []
-    harness.executor.obey(ForgetAnswer(JOB, 1, "op-1"))
-    harness.executor.obey(Recall(JOB, 1, "op-1"))
-    assert await harness.next(Recalled) == Recalled(JOB, 1, "op-1", None)
+    harness.executor.execute(EvictResult(JOB, 1, "op-1"))
+    harness.executor.execute(LoadResult(JOB, 1, "op-1"))
+    assert await harness.next(ResultLoaded) == ResultLoaded(JOB, 1, "op-1", None)
     await harness.executor.close()
 
 
 async def test_a_session_fails_if_its_folder_cannot_be_created(harness: Harness) -> None:
     (harness.folder / "scratch").write_text("no folder")
     harness.open()
-    failure = await harness.next(SessionBroke)
+    failure = await harness.next(SessionFailed)
     assert (failure.job_id, failure.epoch, failure.code) == (JOB, 1, "disk_full")
     harness.run("stat", {"path": "a"})
     error = (await harness.next(OpEnded)).answer.error
     assert error is not None
     assert error.code == "disk_full"
-    harness.executor.obey(EndSession(JOB, 1, 10.0, "broke"))
+    harness.executor.execute(EndSession(JOB, 1, 10.0, "broke"))
     await harness.next(SessionEnded)
     await harness.executor.close()
 
 
 async def test_the_session_with_the_highest_disk_usage_is_failed(harness: Harness) -> None:
     """This enforces the quota for all sessions together."""
-    harness.executor.break_largest("nothing runs")
+    harness.executor.fail_largest("nothing runs")
     harness.open()
     harness.open(OTHER, epoch=7)
     (harness.made.sessions[0].folder / "small").write_bytes(b"x" * 1000)
     (harness.made.sessions[1].folder / "large").write_bytes(b"x" * 100_000)
-    harness.executor.break_largest("too much")
-    assert await harness.next(SessionBroke) == SessionBroke(OTHER, 7, "disk_full", "too much")
+    harness.executor.fail_largest("too much")
+    assert await harness.next(SessionFailed) == SessionFailed(OTHER, 7, "disk_full", "too much")
     await harness.executor.close()
 
 
 async def test_two_epochs_of_one_job_are_two_sessions(harness: Harness) -> None:
     harness.open(epoch=1)
-    harness.executor.obey(EndSession(JOB, 1, 0.0, "lease_lost"))
+    harness.executor.execute(EndSession(JOB, 1, 0.0, "lease_lost"))
     harness.open(epoch=2)
     assert harness.made.sessions[0].folder != harness.made.sessions[1].folder
     assert await harness.next(SessionEnded) == SessionEnded(JOB, 1)
-    harness.executor.obey(RunOp(JOB, 2, "video.compile", "op-1", "stat", PathArgs(path="a"), 60.0))
+    harness.executor.execute(RunOp(JOB, 2, "video.compile", "op-1", "stat", PathArgs(path="a"), 60.0))
     assert (await harness.next(OpEnded)).epoch == 2
     await harness.executor.close()
