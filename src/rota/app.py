@@ -282,7 +282,7 @@ class App(Declarations):
         Raises:
             BatchNotFound: No batch has this ID.
         """
-        return await (await self._backend.job_control()).batch(batch_id_of(batch_id))
+        return await (await self._backend.asked()).batch(batch_id_of(batch_id))
 
     async def cancel(
         self, job_id: JobId, *, children: bool = False, reason: str = "Cancelled by the program"
@@ -299,9 +299,7 @@ class App(Declarations):
         if it had already ended.
         """
         job_id = job_id_of(job_id)
-        return (await (await self._backend.job_control()).cancel([job_id], children=children, reason=reason)).get(
-            job_id
-        )
+        return (await (await self._backend.asked()).cancel([job_id], children=children, reason=reason)).get(job_id)
 
     async def move(
         self,
@@ -330,7 +328,7 @@ class App(Declarations):
             check_priority(priority)
         check_times(run_after, delay_s)
         job_id = job_id_of(job_id)
-        queue = await self._backend.job_control()
+        queue = await self._backend.asked()
         return (await queue.move([job_id], priority=priority, run_after=run_after, delay_s=delay_s)).get(job_id)
 
     async def result(self, job: JobId | Enqueued, *, timeout_s: float | None = None) -> Any:
@@ -518,7 +516,7 @@ class App(Declarations):
         """
         scope, name = self._scope(kind, tenant, everything)
         check_pause(note=note, paused_by=paused_by, for_s=for_s)
-        queue = await self._backend.job_control()
+        queue = await self._backend.asked()
         await queue.pause(scope, name, note=note, paused_by=paused_by or current_actor(), for_s=for_s)
 
     async def resume(
@@ -530,11 +528,11 @@ class App(Declarations):
             The pause that was ended, or None if there was no such pause.
         """
         scope, name = self._scope(kind, tenant, everything)
-        return await (await self._backend.job_control()).resume(scope, name)
+        return await (await self._backend.asked()).resume(scope, name)
 
     async def pauses(self) -> list[Pause]:
         """Returns the pauses in effect, each with its note, its author and its end time."""
-        return await (await self._backend.job_control()).pauses()
+        return await (await self._backend.asked()).pauses()
 
     def _scope(self, kind: KindOrHandler | None, tenant: str | None, everything: bool) -> tuple[PauseScope, str]:
         if (kind is not None) + (tenant is not None) + everything != 1:
@@ -593,7 +591,7 @@ class App(Declarations):
 
     def _exec_stats(self, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:
         servers = self._exec_servers or (None if loop is None else self._own_exec_servers.of(loop))
-        return None if servers is None else servers.stats()
+        return None if servers is None else servers.tally()
 
     def _bind_to_exec_servers(self, worker: Worker) -> None:
         """Limits the claims of kinds that need exec servers to this worker's share of the servers' slots."""
@@ -612,7 +610,7 @@ class App(Declarations):
                 return worker.running.get(kind, 0) + servers.room(kind, services=services, running=worker.running)
 
             worker.allow(name, allowance)
-        worker.stands(lambda: self.exec_servers.capacity(services))
+        worker.stands(lambda: self.exec_servers.standing(services))
 
 
 def _blocking(

@@ -188,16 +188,16 @@ async def test_only_the_holder_can_report_its_stop(queue: Queue) -> None:
 
 
 def entry(
-    lease: Lease, number: int, event: str = "said", *, said_at: float = 0.0, fields: str | None = None
+    lease: Lease, number: int, event: str = "said", *, logged_at: float = 0.0, fields: str | None = None
 ) -> LogEntry:
-    return LogEntry(lease, number, said_at, "info", event, fields)
+    return LogEntry(lease, number, logged_at, "info", event, fields)
 
 
 async def test_log_records_are_returned_in_order(queue: Queue) -> None:
     first, second = await queue.add(), await queue.add()
     one, two = [job.lease for job in await queue.claim()]
     await queue.log(entry(two, 1, "b1"), entry(one, 2, "a2"), clock=10.0)
-    await queue.log(entry(one, 1, "a1", said_at=7.5, fields='{"n": 1, "wort": "日本"}'), clock=10.0)
+    await queue.log(entry(one, 1, "a1", logged_at=7.5, fields='{"n": 1, "wort": "日本"}'), clock=10.0)
     lines = await queue.logs(first, second, UNKNOWN_ID)
     assert [(kept.job_id, kept.number, kept.event) for kept in lines] == [
         (first, 1, "a1"), (first, 2, "a2"), (second, 1, "b1")

@@ -63,7 +63,7 @@ if "FAULTS_STAND_STILL" in os.environ:
     read_clock = Store.clock
 
     async def suspend_then_read_clock(store: Store) -> object:
-        if threading.current_thread().name == "rota-heart":
+        if threading.current_thread().name == "rota-heartbeat":
             os.kill(os.getpid(), signal.SIGSTOP)
             time.sleep(10 * STEP_S)
         return await read_clock(store)

@@ -24,9 +24,9 @@ from rota.slots.server.events import (
     CommandEnded,
     ConfigReloaded,
     Connected,
-    Deal,
     Drain,
     Dropped,
+    Grant,
     Kill,
     MessageReceived,
     Send,
@@ -166,7 +166,7 @@ class Server:
         commands = self.broker.handle(event, self.fleet.time.now)
         for command in commands:
             match command:
-                case Send(client, message) | Deal(client, message):
+                case Send(client, message) | Grant(client, message):
                     self._deliver(client, message)
                 case Begin(job_id, service):
                     self._begin(job_id, service)

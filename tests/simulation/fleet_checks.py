@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from rota.slots.messages import Cancel, Decline, Error, Job, Position, Unwant
 from rota.slots.server import position
-from rota.slots.server.events import CommandEnded, Deal, MessageReceived, Send, Tick
+from rota.slots.server.events import CommandEnded, Grant, MessageReceived, Send, Tick
 from rota.slots.server.state import Call
 from tests.simulation import fleet as fleets
 from tests.simulation.checks import InvariantViolation
@@ -66,7 +66,7 @@ class Checks:
         server.in_use = group.ledger.in_use
         if not 0 <= group.ledger.in_use <= most:
             raise InvariantViolation(f"{server.name} uses {group.ledger.in_use} of {group.ledger.processes} slots")
-        grants = [(command.client, command.message.job_id) for command in commands if isinstance(command, Deal)]
+        grants = [(command.client, command.message.job_id) for command in commands if isinstance(command, Grant)]
         if expected is not None:
             queue = [(call.client.number, call.job_id) for call in expected]
             if grants != queue[: len(grants)]:

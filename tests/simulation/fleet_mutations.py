@@ -73,7 +73,7 @@ def _no_grant_after(name: str) -> Patch:
 
 def _offers_twice(original: Any, broker: Broker, group: Any, now: float) -> None:
     original(broker, group, now)
-    broker._commands += [command for command in broker._commands if type(command).__name__ == "Deal"]
+    broker._commands += [command for command in broker._commands if type(command).__name__ == "Grant"]
 
 
 def _counts_one_more(ledger: Ledger) -> int:

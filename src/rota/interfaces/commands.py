@@ -329,14 +329,14 @@ class ExecServers(Commands, Protocol):
         """Registers a callback for whenever the result of `room` may have changed. Idempotent."""
         ...
 
-    def capacity(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
+    def standing(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
         """Returns the current state, for monitoring. `services` lists the services of each kind that needs slots.
 
         Queue positions are the last known ones. Each call also requests fresh positions for the next one.
         """
         ...
 
-    def stats(self) -> ExecStats:
+    def tally(self) -> ExecStats:
         """Returns a copy of the client's statistics."""
         ...
 

@@ -92,7 +92,7 @@ class ClaimCursors:
 
     def claimed(
         self,
-        asks: Sequence[ClaimRequest],
+        requests: Sequence[ClaimRequest],
         jobs: Iterable[ClaimedJob],
         *,
         marks: Sequence[ClaimCursor],
@@ -102,17 +102,17 @@ class ClaimCursors:
         """Advances the cursors after a claim.
 
         Args:
-            asks: The claim's requests.
+            requests: The claim's requests.
             jobs: The jobs that it returned, in queue order.
             marks: The cursors that it used.
             sent_at: The time just before it was sent.
             took_s: How long it took.
         """
-        by_kind: dict[str, list[ClaimedJob]] = {request.kind: [] for request in asks}
+        by_kind: dict[str, list[ClaimedJob]] = {request.kind: [] for request in requests}
         for job in jobs:
             by_kind[job.kind].append(job)
         with_cursors = {cursor.kind for cursor in marks}
-        for request in asks:
+        for request in requests:
             state = self._kinds.setdefault(request.kind, _KindCursors())
             if request.kind not in with_cursors:
                 state.full_scans.record(sent_at=sent_at, took_s=took_s)

@@ -97,11 +97,11 @@ class OverlapReport(Struct, frozen=True, gc=False):
 
 
 class LogEntry(Struct, frozen=True, gc=False):
-    """A log record of a handler. `fields` is JSON text, and `said_at` is a time on the lease clock."""
+    """A log record of a handler. `fields` is JSON text, and `logged_at` is a time on the lease clock."""
 
     lease: Lease
     number: int
-    said_at: float
+    logged_at: float
     level: str
     event: str
     fields: str | None
@@ -129,7 +129,7 @@ class JobLog:
     bytes: int = 0
     dropped: int = 0
 
-    def say(self, level: str, event: str, fields: Mapping[str, Any], *, now: float) -> LogEntry | None:
+    def record(self, level: str, event: str, fields: Mapping[str, Any], *, now: float) -> LogEntry | None:
         """Returns the record to store for a log call, or None if it is dropped.
 
         Args:

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
-LOOK_AT: Final = 20_000
+SCAN_ROWS: Final = 20_000
 """Roughly the most ended jobs that one statement scans. A kind with a short retention is mixed among all others."""
 
 

@@ -123,11 +123,11 @@ class Answers:
     def watch(self, changed: Callable[[], None]) -> None:
         """Does nothing, because the fake's capacity never changes."""
 
-    def capacity(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
+    def standing(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
         """Returns an empty capacity report."""
         return ExecCapacity()
 
-    def stats(self) -> ExecStats:
+    def tally(self) -> ExecStats:
         """Returns empty statistics."""
         return ExecStats()
 

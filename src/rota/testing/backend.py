@@ -43,7 +43,7 @@ class MemoryBackend:
     async def start(self) -> None:
         """Does nothing, because there is no connection to open."""
 
-    async def job_control(self) -> JobControl:
+    async def asked(self) -> JobControl:
         """Returns this object, which also implements `JobControl`."""
         return self
 

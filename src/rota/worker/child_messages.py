@@ -136,7 +136,7 @@ class LogWritten(Struct, frozen=True, tag=True):
     """To the worker: a record from `ctx.log`, in the form in which it is stored with the job."""
 
     number: int
-    said_at: float
+    logged_at: float
     level: str
     event: str
     fields: str | None = None
@@ -166,10 +166,10 @@ class RunEnded(Struct, frozen=True, tag=True):
         error: The error message.
         error_type: The class of the exception, which the child has already logged.
         final: Whether the error is permanent, so that a retry cannot help.
-        told: Whether the handler had seen the request to stop.
+        stop_seen: Whether the handler had seen the request to stop.
         follow_ups: The jobs to enqueue together with a success.
         written: Whether the handler wrote the success in its own transaction.
-        sure: Whether that transaction is known to have committed.
+        known_committed: Whether that transaction is known to have committed.
         batch_id: The batch of a job whose success the handler wrote.
     """
 
@@ -179,10 +179,10 @@ class RunEnded(Struct, frozen=True, tag=True):
     error: str | None = None
     error_type: str | None = None
     final: bool = False
-    told: bool = False
+    stop_seen: bool = False
     follow_ups: tuple[NewJob, ...] = ()
     written: bool = False
-    sure: bool = False
+    known_committed: bool = False
     batch_id: UUID | None = None
 
 
@@ -239,7 +239,8 @@ def last_frame(ended: RunEnded) -> bytes:
 def _permanent_failure(ended: RunEnded, error: str) -> RunEnded:
     # A success that the handler has already written remains valid.
     return RunEnded(
-        error=cut_text(error), final=True, told=ended.told, written=ended.written, sure=ended.sure,
+        error=cut_text(error), final=True, stop_seen=ended.stop_seen, written=ended.written,
+        known_committed=ended.known_committed,
         batch_id=ended.batch_id,
     )  # fmt: skip
 

@@ -14,11 +14,11 @@ from rota.io.postgres import migrate
 from rota.io.postgres.database import Database, Target, statement
 from rota.queue.io.store import Store
 from rota.queue.kind import Kind
-from rota.queue.retention import LOOK_AT
+from rota.queue.retention import SCAN_ROWS
 from rota.worker.io.pruner import Pruner
 from tests.postgres_servers import Server
 
-JOBS = 2 * LOOK_AT + 1000
+JOBS = 2 * SCAN_ROWS + 1000
 FAILED = 1000
 PAGES_MAX = 200
 """The table has about 800 pages."""

@@ -50,8 +50,8 @@ class FakeHost:
     def intercept_success(self, finish: Finish) -> bool:
         return False
 
-    def record_success(self, *, batch_id: BatchId | None, sure: bool) -> None:
-        self.reports.append(sure)
+    def record_success(self, *, batch_id: BatchId | None, known_committed: bool) -> None:
+        self.reports.append(known_committed)
 
 
 @pytest.fixture(scope="module")

@@ -73,7 +73,7 @@ async def test_a_stop_sent_right_after_the_job_is_not_lost(pool: ProcessPool, tm
     async with asyncio.timeout(WAIT_S):
         while not reports:
             reports = [message for message in await child.messages() if isinstance(message, RunEnded)]
-    assert (reports[0].told, reports[0].error) == (True, None)
+    assert (reports[0].stop_seen, reports[0].error) == (True, None)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has subreapers")

@@ -33,16 +33,16 @@ def at(seconds: float) -> datetime:
 
 def test_lines_are_numbered_and_keep_their_lease() -> None:
     log = JobLog(LEASE)
-    assert log.say("info", "began", {"file": "a.mp4"}, now=7.5) == LogEntry(
+    assert log.record("info", "began", {"file": "a.mp4"}, now=7.5) == LogEntry(
         LEASE, 1, 7.5, "info", "began", '{"file":"a.mp4"}'
     )
-    assert log.say("warning", "odd", {}, now=8.0) == LogEntry(LEASE, 2, 8.0, "warning", "odd", None)
+    assert log.record("warning", "odd", {}, now=8.0) == LogEntry(LEASE, 2, 8.0, "warning", "odd", None)
     assert log.close(now=9.0) is None
 
 
 def test_records_over_the_limit_are_dropped_and_counted() -> None:
     log = JobLog(LEASE)
-    lines = [log.say("info", str(number), {}, now=0.0) for number in range(LOG_LINES_MAX + 10)]
+    lines = [log.record("info", str(number), {}, now=0.0) for number in range(LOG_LINES_MAX + 10)]
     kept = [line for line in lines if line is not None]
     assert [line.event for line in kept[-2:]] == [str(LOG_LINES_MAX - 3), FULL]
     last = log.close(now=1.0)
@@ -53,13 +53,13 @@ def test_records_over_the_limit_are_dropped_and_counted() -> None:
 
 def test_log_size_is_limited_in_bytes() -> None:
     log = JobLog(LEASE)
-    kept = [log.say("info", "x" * EVENT_BYTES_MAX, {}, now=0.0) for _ in range(300)]
+    kept = [log.record("info", "x" * EVENT_BYTES_MAX, {}, now=0.0) for _ in range(300)]
     assert sum(len(line.event) for line in kept if line is not None) <= LOG_BYTES_MAX + len(FULL)
     assert log.dropped > 0
 
 
 def test_long_event_is_truncated_at_a_character_boundary() -> None:
-    line = JobLog(LEASE).say("info", "😀" * 2000, {}, now=0.0)
+    line = JobLog(LEASE).record("info", "😀" * 2000, {}, now=0.0)
     assert line is not None and line.event.endswith("😀…")
     assert len(line.event.encode()) <= EVENT_BYTES_MAX
 
@@ -74,13 +74,13 @@ def test_long_event_is_truncated_at_a_character_boundary() -> None:
     ],
 )
 def test_unstorable_field_is_converted_to_text(fields: dict[str, object], shown: dict[str, object]) -> None:
-    line = JobLog(LEASE).say("info", "said", fields, now=0.0)
+    line = JobLog(LEASE).record("info", "said", fields, now=0.0)
     assert line is not None and json.loads(line.fields or "") in (shown, fields)
 
 
 @given(st.dictionaries(st.text(), st.text() | st.integers() | st.floats() | st.none(), max_size=5))
 def test_any_fields_can_be_stored(fields: dict[str, object]) -> None:
-    line = JobLog(LEASE).say("info", "said", fields, now=0.0)
+    line = JobLog(LEASE).record("info", "said", fields, now=0.0)
     assert line is not None
     if fields:
         text = line.fields or ""
@@ -89,7 +89,7 @@ def test_any_fields_can_be_stored(fields: dict[str, object]) -> None:
 
 
 def test_large_fields_are_truncated() -> None:
-    line = JobLog(LEASE).say("info", "said", {f"k{n}": "😀" * 5000 for n in range(200)}, now=0.0)
+    line = JobLog(LEASE).record("info", "said", {f"k{n}": "😀" * 5000 for n in range(200)}, now=0.0)
     assert line is not None and len((line.fields or "").encode()) < 2 * FIELDS_BYTES_MAX
 
 

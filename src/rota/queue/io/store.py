@@ -58,7 +58,7 @@ from rota.queue.job import (
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.payloads.codec import encode
 from rota.queue.periodic import MarkPass, PassRow, PutPass
-from rota.queue.retention import LOOK_AT, Keep, Pruned, Rule
+from rota.queue.retention import SCAN_ROWS, Keep, Pruned, Rule
 from rota.queue.servers import CLOCK_AHEAD_S, LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 
 
@@ -426,7 +426,7 @@ class Store:
         *,
         since: datetime | None = None,
         limit: int = 1000,
-        look_at: int = LOOK_AT,
+        look_at: int = SCAN_ROWS,
         now: datetime | None = None,
     ) -> Pruned:
         """Deletes ended jobs whose retention period is over.
@@ -496,7 +496,7 @@ class Store:
             [entry.lease.job_id for entry in lines],
             [entry.lease.epoch for entry in lines],
             [entry.number for entry in lines],
-            [max(0.0, clock - entry.said_at) for entry in lines],
+            [max(0.0, clock - entry.logged_at) for entry in lines],
             [entry.level for entry in lines],
             [entry.event for entry in lines],
             [entry.fields for entry in lines],

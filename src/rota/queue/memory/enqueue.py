@@ -78,17 +78,18 @@ class MemoryEnqueue:
         )
         return Enqueued(job_id, created=True)
 
-    def _update_duplicate(self, twin: JobRow, job: NewJob, dedupe: Dedupe, at: datetime) -> None:
+    def _update_duplicate(self, duplicate: JobRow, job: NewJob, dedupe: Dedupe, at: datetime) -> None:
         """Applies replace, merge or debounce to the queued job that already has the new job's key."""
         due, payload = _due_at(job, at), job.payload
         if dedupe.twin is OnDuplicate.DEBOUNCE:
-            run_after = due if dedupe.window_s is None else min(due, after(twin.created_at, dedupe.window_s))
+            run_after = due if dedupe.window_s is None else min(due, after(duplicate.created_at, dedupe.window_s))
         else:
-            run_after = min(twin.run_after, due)
+            run_after = min(duplicate.run_after, due)
         if dedupe.twin is OnDuplicate.MERGE:
-            payload = _merged(twin.payload or "{}", payload)
+            payload = _merged(duplicate.payload or "{}", payload)
         self._rows.write(
-            twin, payload=payload, run_after=run_after, priority=max(twin.priority, job.priority or 0), tries=0,
+            duplicate, payload=payload, run_after=run_after, priority=max(duplicate.priority, job.priority or 0),
+            tries=0,
             last_error=None,
         )  # fmt: skip
 

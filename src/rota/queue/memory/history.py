@@ -94,7 +94,7 @@ class History:
         """Stores log records, and deletes those of all but the last `LOG_RUNS_KEPT` runs of their jobs."""
         last: dict[JobId, int] = {}
         for entry in lines:
-            lease, logged_at = entry.lease, at - timedelta(seconds=max(0.0, clock - entry.said_at))
+            lease, logged_at = entry.lease, at - timedelta(seconds=max(0.0, clock - entry.logged_at))
             kept = StoredLogEntry(
                 lease.job_id, lease.epoch, entry.number, logged_at, entry.level, entry.event, entry.fields
             )  # fmt: skip

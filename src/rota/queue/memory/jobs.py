@@ -16,7 +16,7 @@ from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.history import History
 from rota.queue.memory.leases import MemoryLeases
 from rota.queue.memory.rows import EPOCH, MemoryRows, after
-from rota.queue.retention import LOOK_AT, Keep, Pruned, Rule
+from rota.queue.retention import SCAN_ROWS, Keep, Pruned, Rule
 
 
 class MemoryJobs:
@@ -103,7 +103,7 @@ class MemoryJobs:
         *,
         since: datetime | None = None,
         limit: int = 1000,
-        look_at: int = LOOK_AT,
+        look_at: int = SCAN_ROWS,
         now: datetime | None = None,
     ) -> Pruned:
         """Deletes at most `limit` ended jobs whose retention period under `rule` is over."""

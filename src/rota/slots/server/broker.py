@@ -25,11 +25,11 @@ from rota.slots.server.events import (
     CommandProgressed,
     ConfigReloaded,
     Connected,
-    Deal,
     Drain,
     Dropped,
     Event,
     Garbled,
+    Grant,
     Kill,
     MessageReceived,
     Send,
@@ -401,7 +401,9 @@ class Broker:
         self._forget_answered()
         self._offers.append((ends_at, call))
         self.due_by = min(self.due_by, ends_at)
-        self._commands.append(Deal(call.client.number, messages.Offer(call.job_id), call.service, now - call.parked_at))
+        self._commands.append(
+            Grant(call.client.number, messages.Offer(call.job_id), call.service, now - call.parked_at)
+        )
 
     def _forget_answered(self) -> None:
         """Drops answered offers from the front. At 20,000 a second, keeping them until expiry would take 80 MB."""

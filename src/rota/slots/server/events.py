@@ -84,7 +84,7 @@ class Send(Struct, frozen=True):
     message: ServerMessage
 
 
-class Deal(Struct, frozen=True):
+class Grant(Struct, frozen=True):
     """Command: send an OFFER to a client, and record how long its want waited."""
 
     client: int
@@ -115,4 +115,4 @@ class Close(Struct, frozen=True):
     reason: str
 
 
-Command = Send | Deal | Begin | Kill | Close
+Command = Send | Grant | Begin | Kill | Close

@@ -46,7 +46,7 @@ class ClaimLoop:
         ready: Set by this loop after the first reply.
         listens: Whether the worker has a connection that listens for notifications.
         background: Runs best-effort statements.
-        metering: Records metrics, if given.
+        recorder: Records metrics, if given.
     """
 
     def __init__(
@@ -64,7 +64,7 @@ class ClaimLoop:
         ready: asyncio.Event,
         listens: bool,
         background: BackgroundTasks,
-        metering: StatsRecorder | None,
+        recorder: StatsRecorder | None,
     ) -> None:
         self._kinds = kinds
         self._holder = holder
@@ -78,7 +78,7 @@ class ClaimLoop:
         self._ready = ready
         self._listens = listens
         self._background = background
-        self._metering = metering
+        self._recorder = recorder
         self._woken = asyncio.Event()
         self._maybe_due = set(kinds)
         """The kinds that may have more due jobs than the last claim took."""
@@ -170,8 +170,8 @@ class ClaimLoop:
             self._maybe_due.update(request.kind for request in claim_requests)
             raise
         self._ready.set()
-        if self._metering is not None:
-            self._metering.claimed(claimed, took_s=lease_clock() - sent_at)
+        if self._recorder is not None:
+            self._recorder.claimed(claimed, took_s=lease_clock() - sent_at)
         if claimed:
             self._slots.occupy(claimed)
             duplicates = self._executor.start(claimed, sent_at=sent_at)

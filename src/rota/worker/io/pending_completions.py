@@ -42,7 +42,7 @@ class PendingCompletions:
         completer: Writes the completions.
         leases: The lease table. A lease is dropped when its completion is confirmed.
         overlaps: Receives the end time of each run whose completion the database rejected.
-        metering: Records metrics, if given.
+        recorder: Records metrics, if given.
 
     Attributes:
         counts: The number of tries that were stopped, killed, snoozed or yielded, by how they ended.
@@ -58,7 +58,7 @@ class PendingCompletions:
         completer: Completer,
         leases: LockedLeaseTable,
         overlaps: OverlapReporter,
-        metering: StatsRecorder | None,
+        recorder: StatsRecorder | None,
     ) -> None:
         self._handlers = handlers
         self._slots = slots
@@ -67,7 +67,7 @@ class PendingCompletions:
         self._completer = completer
         self._leases = leases
         self._overlaps = overlaps
-        self._metering = metering
+        self._recorder = recorder
         self.counts: Counter[TryEnd] = Counter()
         self._in_flight: dict[Lease, tuple[str, Write]] = {}
         """The kind and completion of each run that was passed to the completer. Also read by the heartbeat thread.
@@ -109,8 +109,8 @@ class PendingCompletions:
                 self.counts[write.how] += 1
             kind, _ = self._in_flight.pop(write.lease, UNKNOWN)
             if state is failed and isinstance(write, Finish):
-                if self._metering is not None:
-                    self._metering.meters.failed(kind)
+                if self._recorder is not None:
+                    self._recorder.stats.failed(kind)
                 log.warning("job failed", job_id=str(write.lease.job_id), kind=kind, error=write.error)
             if state is None:
                 self._on_rejected(write.lease, kind)
@@ -121,8 +121,8 @@ class PendingCompletions:
             self._limited_kinds.clear()
 
     def _on_rejected(self, lease: Lease, kind: str) -> None:
-        if self._metering is not None:
-            self._metering.meters.lost(Loss.TAKEN)
+        if self._recorder is not None:
+            self._recorder.stats.lost(Loss.TAKEN)
         log.warning(
             "job lost its lease to another server; stopped here",
             job_id=str(lease.job_id), kind=kind, epoch=lease.epoch,

@@ -52,7 +52,7 @@ class PollLoop:
         stopping: Set when the worker is shutting down.
         ready: Set by this loop after the first reply.
         random: The source of jitter.
-        metering: Records metrics, if given.
+        recorder: Records metrics, if given.
 
     Attributes:
         polled_at: When the last poll started, on the lease clock. The heartbeat thread reads it.
@@ -74,7 +74,7 @@ class PollLoop:
         stopping: asyncio.Event,
         ready: asyncio.Event,
         random: Random,
-        metering: StatsRecorder | None,
+        recorder: StatsRecorder | None,
     ) -> None:
         self._kinds = kinds
         self._store = store
@@ -89,7 +89,7 @@ class PollLoop:
         self._stopping = stopping
         self._ready = ready
         self._random = random
-        self._metering = metering
+        self._recorder = recorder
         self.polled_at = lease_clock()
 
     async def run(self, backoff: Backoff) -> None:
@@ -145,8 +145,8 @@ class PollLoop:
                 "holder": swept.holder,
             }  # fmt: skip
             if swept.state is State.FAILED:
-                if self._metering is not None:
-                    self._metering.meters.failed(swept.kind)
+                if self._recorder is not None:
+                    self._recorder.stats.failed(swept.kind)
                 log.warning("job failed: its lease ran out on its last try", **facts)
             else:
                 log.warning("lease ran out", state=swept.state.value, **facts)

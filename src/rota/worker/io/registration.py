@@ -19,7 +19,7 @@ from rota.queue.servers import SEEN_EVERY_S, ClockReading, Server, set_back_betw
 
 ORPHANS_EVERY: Final = 4
 """The number of refreshes between two checks for kinds that no worker runs: about once a minute."""
-NEWS_EVERY_S: Final = 3.0
+CHANGE_REPORT_INTERVAL_S: Final = 3.0
 """The shortest interval between reports of changed capacity. Operators are waiting for these reports, but a moving
 queue changes them constantly.
 """
@@ -63,7 +63,7 @@ class Registration:
         """
         clock, running = lease_clock(), {kind: count for kind, count in running.items() if count}
         if clock < self._due_at and not now:
-            if change_key(facts) != self._last_report and clock >= self._written_at + NEWS_EVERY_S:
+            if change_key(facts) != self._last_report and clock >= self._written_at + CHANGE_REPORT_INTERVAL_S:
                 await self._write_row(running, facts, draining, clock)
             return
         await self._write_row(running, facts, draining, clock)

@@ -155,7 +155,7 @@ class Worker:
         self._registration = Registration(self._store, server, random=self._random)
         self._log_writer = LogWriter(self._store, random=self._random)
         self.stops = OverlapReporter(self._store, holder=self.holder, overlapped=self._count_overlap)
-        self._metering = self._options.metering
+        self._recorder = self._options.metering
         self._executor = Executor(
             handlers,
             leases=self._leases,
@@ -163,7 +163,7 @@ class Worker:
             random=self._random,
             store=self._store,
             cancel_grace_s=self._options.cancel_grace_s,
-            metering=self._metering,
+            recorder=self._recorder,
             commands=None if commands is None else lambda: ExecPositions(commands(), self._unclaimed),
             sessions=sessions,
             lost=lambda lease, at: self.stops.add(lease, stopped_at=at),
@@ -193,7 +193,7 @@ class Worker:
             ready=self.ready,
             listens=target.pooler == "none",
             background=self._background,
-            metering=self._metering,
+            recorder=self._recorder,
         )
         self._poll_loop = PollLoop(
             handlers,
@@ -209,7 +209,7 @@ class Worker:
             stopping=self._stopping,
             ready=self.ready,
             random=self._random,
-            metering=self._metering,
+            recorder=self._recorder,
         )
         self._pending = PendingCompletions(
             handlers,
@@ -219,7 +219,7 @@ class Worker:
             completer=self._completer,
             leases=self._leases,
             overlaps=self.stops,
-            metering=self._metering,
+            recorder=self._recorder,
         )
         # A completion goes from the executor through the pending completions to the completer, whose confirmation
         # comes back. These are connected last because they form a cycle with the claim loop.
@@ -313,8 +313,8 @@ class Worker:
                 random=self._random,
             )
             loops.append(asyncio.create_task(listener.run()))
-        if self._metering is not None:
-            loops.append(asyncio.create_task(self._metering.run(MonitorQueries(self._database).clock_ahead_s)))
+        if self._recorder is not None:
+            loops.append(asyncio.create_task(self._recorder.run(MonitorQueries(self._database).clock_ahead_s)))
         log.info("worker started", holder=self.holder, kinds=len(self._handlers), database=self._target.shown)
         try:
             await self._stopping.wait()
@@ -412,8 +412,8 @@ class Worker:
             self._claim_loop.notify_due(message)
 
     def _count_overlap(self, overlap_s: float) -> None:
-        if self._metering is not None:
-            self._metering.meters.overlap_s += overlap_s
+        if self._recorder is not None:
+            self._recorder.stats.overlap_s += overlap_s
 
     # Callbacks for the heartbeat thread, and shutdown
 
@@ -436,9 +436,9 @@ class Worker:
         return self._pending.add_to_final_writes(self._executor.final_writes(stuck))
 
     def _on_final_writes(self, states: Mapping[JobId, State]) -> None:
-        if self._metering is not None:
+        if self._recorder is not None:
             failed = [job_id for job_id, state in states.items() if state is State.FAILED]
-            self._metering.failed_last(
+            self._recorder.failed_last(
                 self._executor.kind_of(job_id) or self._pending.kind_of(job_id) for job_id in failed
             )
 

@@ -31,10 +31,10 @@ from rota.slots.server.events import (
     CommandEnded,
     CommandProgressed,
     Connected,
-    Deal,
     Drain,
     Dropped,
     Garbled,
+    Grant,
     Kill,
     MessageReceived,
     Send,
@@ -61,7 +61,7 @@ class Harness:
     def apply(self, event: Any) -> None:
         for command in self.broker.handle(event, self.now):
             match command:
-                case Send(client, message) | Deal(client, message):
+                case Send(client, message) | Grant(client, message):
                     self.received.setdefault(client, []).append(message)
                     if isinstance(message, Offer):
                         self.offers.append((client, message.job_id))

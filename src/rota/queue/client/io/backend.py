@@ -68,7 +68,7 @@ class Backend(Protocol):
         """Opens the backend's resources and checks that it is usable."""
         ...
 
-    def job_control(self) -> Awaitable[JobControl]:
+    def asked(self) -> Awaitable[JobControl]:
         """Returns the object that controls existing jobs."""
         ...
 
@@ -139,7 +139,7 @@ class DatabaseBackend:
         """Fails all pending `result` calls, because the program is stopping."""
         await self._results.stop()
 
-    async def job_control(self) -> Store:
+    async def asked(self) -> Store:
         """Returns a store on the app's own pool."""
         return Store(await self._database())
 
@@ -162,7 +162,7 @@ class DatabaseBackend:
         return await self._results.get().wait(job_id, timeout_s=timeout_s)
 
     async def _fetch_results(self, ids: Iterable[JobId]) -> dict[JobId, Answer]:
-        return await (await self.job_control()).results(ids)
+        return await (await self.asked()).results(ids)
 
     def result_sync(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """The synchronous version of `result`.
@@ -179,7 +179,7 @@ class DatabaseBackend:
     async def enqueue(self, job: NewJob, *, conn: Any) -> Enqueued:
         """Adds one job, in the caller's transaction or in a new one."""
         if conn is None:
-            return await (await self.job_control()).enqueue(job)
+            return await (await self.asked()).enqueue(job)
         rows = await adapters.fetch_on(conn, self._sql("enqueue.sql"), one_job(job), schema=self._schema())
         return _enqueued(rows[0])
 
@@ -198,7 +198,7 @@ class DatabaseBackend:
             async with (await self._database()).transaction() as own:
                 added = await self.enqueue_batch(jobs, then=then, conn=own)
             if not any(enqueued.created for enqueued in added.jobs):
-                await (await self.job_control()).close_batches([added.id])
+                await (await self.asked()).close_batches([added.id])
             return added
         return await batches.add_on(conn, jobs, then=then, schema=self._schema())
 

@@ -34,12 +34,12 @@ WITH clock AS MATERIALIZED (
     FROM held CROSS JOIN clock
     WHERE j.id BETWEEN held.id AND held.id AND held.state = 'leased'
     RETURNING j.leased_by
-), told AS (
+), notified AS (
     SELECT pg_notify(:'channel', '!' || leased_by) FROM (SELECT DISTINCT leased_by FROM asked) AS holder
     UNION ALL
     SELECT pg_notify(:'schema' || '_runners', CASE held.state WHEN 'queued' THEN 'ended:' ELSE 'cancel:' END || held.id)
     FROM held WHERE held.place <> 'worker'
 )
 SELECT held.id, held.batch_id, CASE held.state WHEN 'queued' THEN 'cancelled' ELSE held.state END AS state,
-       (SELECT count(*) FROM told) AS told
+       (SELECT count(*) FROM notified) AS notified
 FROM held

@@ -32,9 +32,9 @@ WITH clock AS MATERIALIZED (
       AND (EXISTS (SELECT FROM moved) OR EXISTS (SELECT FROM added))
     RETURNING p.name
 ), woken AS MATERIALIZED (
-    SELECT count(:"schema".wake(ARRAY[pass.name], clock.now)::text) AS told
+    SELECT count(:"schema".wake(ARRAY[pass.name], clock.now)::text) AS notified
     FROM pass CROSS JOIN clock WHERE EXISTS (SELECT FROM moved)
 )
 SELECT coalesce(run.id, added.id) AS id, coalesce(run.state, 'queued') AS state,
-       EXISTS (SELECT FROM noted) AS extra, woken.told
+       EXISTS (SELECT FROM noted) AS extra, woken.notified
 FROM pass LEFT JOIN run ON true LEFT JOIN added ON true CROSS JOIN woken

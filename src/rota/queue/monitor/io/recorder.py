@@ -42,12 +42,12 @@ class StatsRecorder:
         file: Where to write the statistics for a parent process. If None, they are only kept in memory.
 
     Attributes:
-        meters: The statistics as of their last update.
+        stats: The statistics as of their last update.
         exec_stats: Returns the statistics of the program's exec server client, or None if it has none.
     """
 
     def __init__(self, file: Path | None = None) -> None:
-        self.meters = WorkerStats()
+        self.stats = WorkerStats()
         self.exec_stats: Callable[[], ExecStats | None] = _no_exec_stats
         self._file = file
         self._ahead_s = 0.0
@@ -65,7 +65,7 @@ class StatsRecorder:
 
     def claimed(self, jobs: Sequence[ClaimedJob], *, took_s: float) -> None:
         """Records how long a claim took, and how long each of its jobs had waited."""
-        self.meters.claim.observe((took_s,))
+        self.stats.claim.observe((took_s,))
         if jobs:
             now = time.time() + self._ahead_s
             waits = self._waits
@@ -78,13 +78,13 @@ class StatsRecorder:
 
     def fenced(self, kind: str) -> None:
         """Records that this process is about to exit because a job of this kind could not be stopped."""
-        self.meters.stalled(kind, how="fenced")
+        self.stats.stalled(kind, how="fenced")
         self.write(last=True)
 
     def failed_last(self, kinds: Iterable[str]) -> None:
         """Records the jobs, by kind, that this process marked as failed in its final writes before exiting."""
         for kind in kinds:
-            self.meters.failed(kind)
+            self.stats.failed(kind)
         self.write(last=True)
 
     async def run(self, ahead_s: Callable[[], Awaitable[float]]) -> None:
@@ -107,12 +107,12 @@ class StatsRecorder:
     def snapshot(self) -> WorkerStats:
         """Folds the buffered samples into the statistics, and returns them."""
         with self._lock:
-            for lists, record in ((self._waits, self.meters.waited), (self._runs, self.meters.ran)):
+            for lists, record in ((self._waits, self.stats.waited), (self._runs, self.stats.ran)):
                 for kind in list(lists):
                     record(kind, lists.pop(kind))
-        self.meters.loop_lag_s = max(self._lags, default=0.0)
-        self.meters.exec = self.exec_stats()
-        return self.meters
+        self.stats.loop_lag_s = max(self._lags, default=0.0)
+        self.stats.exec = self.exec_stats()
+        return self.stats
 
     def write(self, *, last: bool = False) -> None:
         """Replaces the file atomically with the current statistics.
@@ -123,10 +123,10 @@ class StatsRecorder:
         """
         self._final_written = self._final_written or last
         # This is needed without a file too: otherwise the buffers would grow with every job.
-        meters = self.snapshot()
+        stats = self.snapshot()
         if self._file is None:
             return
-        text = msgspec.json.encode(meters)
+        text = msgspec.json.encode(stats)
         # The temporary file is per thread, because the heartbeat thread may write at the same time.
         temporary = self._file.with_suffix(f".{threading.get_ident()}")
         try:

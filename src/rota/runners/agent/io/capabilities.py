@@ -34,13 +34,13 @@ class HostCapabilities:
         capabilities: The capabilities to report to the gateway.
         tools: The paths of ffmpeg and ffprobe, or `None` if they are unavailable.
         isolation: The sandbox that they run in, or `None` if they are unavailable.
-        lacks: A description of what is missing, or an empty string.
+        missing: A description of what is missing, or an empty string.
     """
 
     capabilities: Capabilities
     tools: Tools | None
     isolation: Sandbox | None = None
-    lacks: str = ""
+    missing: str = ""
 
 
 def system() -> tuple[str, str]:
@@ -55,13 +55,13 @@ def probe(settings: Settings) -> HostCapabilities:
     Args:
         settings: Provides the path of ffmpeg, the number of slots and the output size limit.
     """
-    tools, isolation, version, lacks = None, None, "none", ""
+    tools, isolation, version, missing = None, None, "none", ""
     try:
         tools = find_tools(settings.ffmpeg)
         version = _version_of(tools)
         isolation = detect_sandbox(tools.ffmpeg, tools.ffprobe)
     except MediaError as error:
-        tools, lacks = None, str(error)
+        tools, missing = None, str(error)
     name, arch = system()
     return HostCapabilities(
         Capabilities(
@@ -74,7 +74,7 @@ def probe(settings: Settings) -> HostCapabilities:
         ),
         tools,
         isolation,
-        lacks,
+        missing,
     )  # fmt: skip
 
 

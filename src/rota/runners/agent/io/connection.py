@@ -26,7 +26,7 @@ OPEN_TIMEOUT_S: Final = 20.0
 """The connect timeout, which allows for a proxy and TLS on a slow network."""
 CLOSE_TIMEOUT_S: Final = 2.0
 """How long to wait for the peer's close frame."""
-HEARD_EVERY_S: Final = 1.0
+ACTIVITY_REPORT_INTERVAL_S: Final = 1.0
 """The minimum interval between `BytesReceived` events."""
 OUTBOX_MAX: Final = 10_000
 """The connection is aborted when more frames than this are queued, such as progress reports during a long stall."""
@@ -118,7 +118,7 @@ class GatewayConnection:
 
     def _on_bytes(self) -> None:
         now = asyncio.get_running_loop().time()
-        if now - self._reported_at >= HEARD_EVERY_S:
+        if now - self._reported_at >= ACTIVITY_REPORT_INTERVAL_S:
             self._reported_at = now
             self._emit(BytesReceived(self.number))
 

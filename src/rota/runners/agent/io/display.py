@@ -44,7 +44,7 @@ def startup_facts(host: HostCapabilities, *, gateway: str, name: str) -> list[tu
         ("runner", name),
         ("system", f"{capabilities.os}/{capabilities.arch}, rota {capabilities.agent_version}"),
         ("slots", str(capabilities.slots)),
-        ("ffmpeg", capabilities.ffmpeg_version if host.tools else f"none: {host.lacks}"),
+        ("ffmpeg", capabilities.ffmpeg_version if host.tools else f"none: {host.missing}"),
         ("jobs", ", ".join(capabilities.job_types) or "none, until ffmpeg is installed"),
         ("isolation", ", ".join(capabilities.isolation) or "only the argv gate"),
         ("container", capabilities.container),

@@ -11,7 +11,7 @@ from typing import Any, Final
 from rota.interfaces.sessions import FfmpegDone, FfmpegProgress
 from rota.runners.client.responses import JobView
 
-LOOK_S: Final = 1.0
+PROGRESS_POLL_S: Final = 1.0
 
 
 class FfmpegTask:
@@ -32,7 +32,7 @@ class FfmpegTask:
         run: Callable[[], Coroutine[Any, Any, FfmpegDone]],
         fetch_job: Callable[[], Awaitable[JobView | None]],
         on_progress: Callable[[], None],
-        poll_s: float = LOOK_S,
+        poll_s: float = PROGRESS_POLL_S,
     ) -> None:
         self._op_id = op_id
         self._run = run

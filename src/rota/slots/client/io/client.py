@@ -250,7 +250,7 @@ class SlotClient:
         """Registers a callback for whenever the result of `room` may have changed. Idempotent."""
         self._watchers[changed] = None
 
-    def capacity(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
+    def standing(self, services: Mapping[str, Sequence[str]]) -> ExecCapacity:
         """Returns the current state, for monitoring; see `rota.interfaces.commands.ExecServers`."""
         instances = self.instances()
         polled = sum(endpoint.pool.polled for endpoint in self._endpoints)
@@ -284,7 +284,7 @@ class SlotClient:
             None if runs else run.last_position, runs,
         )  # fmt: skip
 
-    def stats(self) -> ExecStats:
+    def tally(self) -> ExecStats:
         """Returns a copy of the counters, with the current values of the gauges."""
         stats, waiting = ExecStats(), len(self._demand.waiting())
         stats.add(self._stats)

@@ -21,11 +21,11 @@ from rota.slots.server.events import (
     CommandProgressed,
     ConfigReloaded,
     Connected,
-    Deal,
     Drain,
     Dropped,
     Event,
     Garbled,
+    Grant,
     Kill,
     MessageReceived,
     Send,
@@ -132,7 +132,7 @@ class BrokerDriver(Driver[Event]):
             match command:
                 case Send(client, message):
                     self._deliver(client, message)
-                case Deal(client, message, service, waited_s):
+                case Grant(client, message, service, waited_s):
                     self._metrics.record_grant(service, waited_s)
                     self._deliver(client, message)
                 case Begin(job_id, service, work):

@@ -123,8 +123,8 @@ class ChildHost(Host):
         """Adds to a job's final message what the handler did through its context."""
         written = self.written or Written()
         return structs.replace(
-            report, told=self.stop_seen, follow_ups=tuple(self.follow_ups), written=self.written is not None,
-            sure=written.sure, batch_id=written.batch_id,
+            report, stop_seen=self.stop_seen, follow_ups=tuple(self.follow_ups), written=self.written is not None,
+            known_committed=written.known_committed, batch_id=written.batch_id,
         )  # fmt: skip
 
     def must_stop(self) -> bool:
@@ -188,11 +188,11 @@ class ChildHost(Host):
         with self._log_lock:
             # Ignore records from threads that outlive their job.
             if self._log is not None:
-                self._send_log(self._log.say(level, event, fields, now=lease_clock()))
+                self._send_log(self._log.record(level, event, fields, now=lease_clock()))
 
     def _send_log(self, entry: LogEntry | None) -> None:
         if entry is not None:
-            self.send(LogWritten(entry.number, entry.said_at, entry.level, entry.event, entry.fields))
+            self.send(LogWritten(entry.number, entry.logged_at, entry.level, entry.event, entry.fields))
 
     def send(self, message: ProgressReported | LogWritten | Logged | Closing | Ready | ExecRequest) -> None:
         """Sends a message to the worker. Thread-safe."""

@@ -77,7 +77,7 @@ class Executor:
         store: Used to check whether a handler's own transaction (`ctx.finish_with`) has committed.
         cancel_grace_s: How long a cancelled job may take to stop.
         lost: Called with the lease and the end time of each run that ended after its lease was lost.
-        metering: Records metrics, if given.
+        recorder: Records metrics, if given.
         commands: Returns the exec client for handlers, if the worker has one.
         sessions: Returns the client that opens sessions on runners, if the worker has one.
 
@@ -98,7 +98,7 @@ class Executor:
         store: Store,
         cancel_grace_s: float,
         lost: Callable[[Lease, float], None],
-        metering: StatsRecorder | None = None,
+        recorder: StatsRecorder | None = None,
         commands: Callable[[], Commands] | None = None,
         sessions: Callable[[], Sessions] | None = None,
     ) -> None:
@@ -107,7 +107,7 @@ class Executor:
         self._random = random
         self._log_writer = log_writer
         self._on_lost = lost
-        self._metering = metering
+        self._recorder = recorder
         self._tracer = tracing.tracer()
         self._services = WorkerServices(
             leases, log_writer, store.database.target.schema, store.holder, commands, sessions
@@ -202,8 +202,8 @@ class Executor:
         if run.loss is None:
             run.loss = loss
             log.warning(LOSS_EVENTS[loss], job_id=str(lease.job_id), kind=run.job.kind, epoch=lease.epoch)
-            if self._metering is not None and loss is not Loss.STALLED:
-                self._metering.meters.lost(loss)
+            if self._recorder is not None and loss is not Loss.STALLED:
+                self._recorder.stats.lost(loss)
         run.stop()
 
     def cancel(self, job_id: JobId) -> None:
@@ -293,8 +293,8 @@ class Executor:
                 )
             else:
                 final.releases.append(transitions.give_back(job, wait_s=FENCE_WAIT_S))
-            if job.lease == stuck and self._metering is not None:
-                self._metering.fenced(job.kind)
+            if job.lease == stuck and self._recorder is not None:
+                self._recorder.fenced(job.kind)
         return final
 
     def kind_of(self, job_id: JobId) -> str | None:
@@ -319,8 +319,8 @@ class Executor:
             run = backlog.popleft()
             run.task = task
             ended = await self._run(run, now=began)
-            if self._metering is not None:
-                self._metering.ran(run.job.kind, ended - began)
+            if self._recorder is not None:
+                self._recorder.ran(run.job.kind, ended - began)
             began = ended
             while task.cancelling():
                 # The cancellation was meant for that job. The task continues with the next one.
@@ -452,7 +452,7 @@ class Executor:
         """Returns what is left to write after `ctx.finish_with`: nothing, if the handler's transaction committed."""
         lease = run.job.lease
         try:
-            if not written.sure:
+            if not written.known_committed:
                 (row,) = await self._store.show(lease.job_id)
                 if row.state is State.LEASED and row.lease_epoch == lease.epoch:
                     kind = run.handler.kind
@@ -479,8 +479,8 @@ class Executor:
             self._leases.watchdog_state.remove(entry)
         run.follow_ups = report.follow_ups
         if report.written:
-            run.written = Written(None if report.batch_id is None else BatchId(report.batch_id), report.sure)
-        if run.must_stop() and (report.error is not None or report.told):
+            run.written = Written(None if report.batch_id is None else BatchId(report.batch_id), report.known_committed)
+        if run.must_stop() and (report.error is not None or report.stop_seen):
             return self._on_stopped(run)
         if run.span is not None and report.error_type is not None:
             run.span.error_type = report.error_type
@@ -490,8 +490,8 @@ class Executor:
         if self._leases.table.abandoned:
             # The heartbeat thread is giving the job back, and must be the only writer.
             return None
-        if self._metering is not None and run.loss is Loss.STALLED:
-            self._metering.meters.stalled(run.job.kind, how="killed" if run.killed else "stopped")
+        if self._recorder is not None and run.loss is Loss.STALLED:
+            self._recorder.stats.stalled(run.job.kind, how="killed" if run.killed else "stopped")
         return transitions.stopped(
             run.job,
             kind=run.handler.kind,

@@ -51,7 +51,7 @@ class FinishHost(Protocol):
         """Returns True if the host stores this success itself, so that no SQL must be run."""
         ...
 
-    def record_success(self, *, batch_id: BatchId | None, sure: bool) -> None:
+    def record_success(self, *, batch_id: BatchId | None, known_committed: bool) -> None:
         """Records that the success was written, and whether it is known to have committed."""
         ...
 
@@ -100,7 +100,7 @@ class FinishWith:
             # Set this inside the block, because psycopg's transaction swallows its Rollback exception.
             committed = owns_transaction
         if committed:
-            self._host.record_success(batch_id=None, sure=True)
+            self._host.record_success(batch_id=None, known_committed=True)
 
     async def _write(self) -> None:
         schema, finish = self._begin(), self._finish()
@@ -120,7 +120,7 @@ class FinishWith:
             batch_id = self._batch_of(await run("finish_one.sql", args_of_finish))
             if after:
                 await run("enqueue_many.sql", many_jobs(after))
-        self._host.record_success(batch_id=batch_id, sure=committed)
+        self._host.record_success(batch_id=batch_id, known_committed=committed)
 
     # Synchronous handlers
 
@@ -149,7 +149,7 @@ class FinishWith:
             batch_id = self._batch_of(run("finish_one.sql", args_of_finish))
             if after:
                 run("enqueue_many.sql", many_jobs(after))
-        self._host.record_success(batch_id=batch_id, sure=committed)
+        self._host.record_success(batch_id=batch_id, known_committed=committed)
 
     def __enter__(self) -> Self:
         self._block = self._written_after_sync()
@@ -169,7 +169,7 @@ class FinishWith:
             self.write()
             committed = owns_transaction
         if committed:
-            self._host.record_success(batch_id=None, sure=True)
+            self._host.record_success(batch_id=None, known_committed=True)
 
     # Shared helpers
 

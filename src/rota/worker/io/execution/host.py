@@ -18,10 +18,11 @@ from rota.worker.handler import Handler
 
 
 class Written(Struct, frozen=True):
-    """A success that the handler wrote in its own transaction. `sure` is true if that is known to have committed."""
+    """A success that the handler wrote in its own transaction. `known_committed` is true if that is known to have
+    committed."""
 
     batch_id: BatchId | None = None
-    sure: bool = False
+    known_committed: bool = False
 
 
 class Host(ABC):
@@ -81,10 +82,10 @@ class Host(ABC):
         """Returns True if the host stores this success itself, so that no SQL must be run."""
         return False
 
-    def record_success(self, *, batch_id: BatchId | None, sure: bool) -> None:
+    def record_success(self, *, batch_id: BatchId | None, known_committed: bool) -> None:
         """Records that the handler has written its own success, and whether that is known to have committed."""
         before = self.written or Written()
-        self.written = Written(batch_id=batch_id or before.batch_id, sure=sure)
+        self.written = Written(batch_id=batch_id or before.batch_id, known_committed=known_committed)
 
     @abstractmethod
     def progressed(self, progress: Any | None) -> bool:

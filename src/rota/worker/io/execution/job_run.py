@@ -212,7 +212,7 @@ class JobRun(Host):
 
     def _store_child_log(self, record: LogWritten) -> None:
         self._services.log_writer.add_entry(
-            LogEntry(self.job.lease, record.number, record.said_at, record.level, record.event, record.fields)
+            LogEntry(self.job.lease, record.number, record.logged_at, record.level, record.event, record.fields)
         )
 
     def commands(self) -> Commands:

@@ -53,7 +53,7 @@ class LogWriter:
             job_log = self._logs.get(lease)
             if job_log is None:
                 job_log = self._logs[lease] = JobLog(lease)
-            entry = job_log.say(level, event, fields, now=lease_clock())
+            entry = job_log.record(level, event, fields, now=lease_clock())
         if entry is not None:
             self.add_entry(entry)
 

@@ -149,7 +149,7 @@ class HeartbeatThread:
             self._leases.notify_watchdog = self._watchdog.announce
             self._leases.wake_heartbeat = self._wake_before
             self._leases.set_kill_timer = self._timer.set
-            self._thread = threading.Thread(target=self._run, name="rota-heart", daemon=True)
+            self._thread = threading.Thread(target=self._run, name="rota-heartbeat", daemon=True)
             self._thread.start()
 
     async def connected(self) -> None:

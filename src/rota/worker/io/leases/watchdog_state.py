@@ -33,7 +33,7 @@ class WatchdogState:
 
     def __init__(self) -> None:
         if hasattr(os, "memfd_create"):
-            self.descriptor = os.memfd_create("rota-slate")
+            self.descriptor = os.memfd_create("rota-watchdog-state")
         else:
             with tempfile.TemporaryFile() as file:
                 self.descriptor = os.dup(file.fileno())

@@ -50,11 +50,11 @@ def test_a_snapshot_counts_each_sample_once() -> None:
     recorder.claimed([], took_s=0.002)
     recorder.ran("film", 2.0)
     for _ in range(2):
-        meters = recorder.snapshot()
-        assert sum(meters.claim.counts) == 2 and meters.claim.total == 0.006
-        assert 100 <= meters.wait["film"].total < 130
-        assert meters.wait["sound"].total == 0, "a clock that is behind makes no negative wait"
-        assert meters.run["film"].total == 2.0 and sum(meters.run["film"].counts) == 1
+        stats = recorder.snapshot()
+        assert sum(stats.claim.counts) == 2 and stats.claim.total == 0.006
+        assert 100 <= stats.wait["film"].total < 130
+        assert stats.wait["sound"].total == 0, "a clock that is behind makes no negative wait"
+        assert stats.run["film"].total == 2.0 and sum(stats.run["film"].counts) == 1
 
 
 def test_the_file_is_written_atomically(tmp_path: Path) -> None:
@@ -74,9 +74,9 @@ def test_the_heartbeat_thread_writes_the_final_statistics(tmp_path: Path) -> Non
     in_another_thread(lambda: recorder.fenced("film"))
     assert written(file).fenced == 1
     in_another_thread(lambda: recorder.failed_last(["film"]))
-    meters = written(file)
-    assert (meters.fenced, meters.stall_kills, meters.failures) == (1, {"fenced": 1}, {"film": 1})
-    assert meters.run["film"].total == 2.0
+    stats = written(file)
+    assert (stats.fenced, stats.stall_kills, stats.failures) == (1, {"fenced": 1}, {"film": 1})
+    assert stats.run["film"].total == 2.0
 
 
 def test_the_final_write_is_not_overwritten_by_older_statistics(
@@ -107,4 +107,4 @@ def test_samples_are_folded_in_even_without_a_file() -> None:
     recorder = StatsRecorder()
     recorder.ran("film", 2.5)
     recorder.write()
-    assert recorder.meters.run["film"].total == 2.5
+    assert recorder.stats.run["film"].total == 2.5

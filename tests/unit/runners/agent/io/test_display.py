@@ -86,7 +86,9 @@ def test_the_startup_summary_shows_what_is_missing() -> None:
         runtime_image_digest=None, ffmpeg_version="none", fontset_version="0", job_types=(), max_output_bytes=1,
     )  # fmt: skip
     facts = dict(
-        startup_facts(HostCapabilities(capabilities, None, lacks="ffmpeg is missing"), gateway="wss://g", name="mac-7")
+        startup_facts(
+            HostCapabilities(capabilities, None, missing="ffmpeg is missing"), gateway="wss://g", name="mac-7"
+        )
     )
     assert facts["ffmpeg"] == "none: ffmpeg is missing"
     assert facts["jobs"] == "none, until ffmpeg is installed"
