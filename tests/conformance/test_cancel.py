@@ -36,7 +36,7 @@ async def test_repeated_cancel_changes_nothing(queue: Queue) -> None:
     assert (row.cancel_asked_at, row.last_error) == (before.cancel_asked_at, "First")
 
 
-async def test_ended_and_unknown_jobs_are_left_alone(queue: Queue) -> None:
+async def test_cancel_does_not_change_finished_or_unknown_jobs(queue: Queue) -> None:
     done = await queue.add()
     await queue.finish_one(await queue.claim_one(done))
     cancelled = await queue.add()

@@ -44,7 +44,7 @@ async def test_each_claim_counts_a_try_and_an_epoch(queue: Queue) -> None:
     assert (await queue.row(job_id)).tries == 4
 
 
-async def test_progress_comes_back_at_the_next_claim(queue: Queue) -> None:
+async def test_saved_progress_is_returned_by_the_next_claim(queue: Queue) -> None:
     job_id = await queue.add()
     lease = await queue.claim_one(job_id)
     await queue.renew(lease, progress={"page": 7})

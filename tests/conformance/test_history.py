@@ -14,7 +14,7 @@ from tests.conformance.queues import HOLDER, LEASE_S, OTHER, UNKNOWN_ID, Queue, 
 # Tries
 
 
-async def test_a_job_that_succeeds_at_first_leaves_no_try(queue: Queue) -> None:
+async def test_a_job_that_succeeds_on_its_first_try_has_no_try_history(queue: Queue) -> None:
     job_id = await queue.add()
     await queue.finish_one(await queue.claim_one(job_id))
     assert await queue.tries(job_id) == []

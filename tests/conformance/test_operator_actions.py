@@ -111,7 +111,7 @@ async def test_an_ended_job_is_queued_again(queue: Queue, outcome: Outcome) -> N
     assert await queue.finish_one(lease) is None
 
 
-async def test_a_job_that_is_done_stays_done(queue: Queue) -> None:
+async def test_retry_does_not_change_a_job_that_is_done(queue: Queue) -> None:
     job_id = await queue.add(dedupe=open_key("a"))
     await queue.finish_one(await queue.claim_one(job_id), result="1")
     await queue.add(dedupe=open_key("a"))

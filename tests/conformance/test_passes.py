@@ -92,7 +92,7 @@ async def test_missed_runs_collapse_into_one(queue: Queue) -> None:
 
 
 @pytest.mark.parametrize("outcome", [Outcome.FAILED, Outcome.CANCELLED])
-async def test_a_run_that_fails_has_a_next_one(queue: Queue, outcome: Outcome) -> None:
+async def test_a_failed_periodic_run_schedules_the_next_run(queue: Queue, outcome: Outcome) -> None:
     await put(queue, queue.at(HOUR))
     queue.advance(HOUR)
     await end(queue, await take(queue), outcome, error="why")
@@ -222,7 +222,7 @@ async def test_schedule_change_leaves_a_retried_or_snoozed_run_alone(queue: Queu
     assert (run.id, run.run_after, run.priority) == (lease.job_id, queue.at(600), 10)
 
 
-async def test_a_pass_without_a_run_gets_one(queue: Queue) -> None:
+async def test_a_periodic_task_without_an_open_run_gets_one(queue: Queue) -> None:
     await put(queue, queue.at(HOUR))
     (run,) = await runs(queue)
     await queue.cancel(run.id)

@@ -54,7 +54,7 @@ async def test_timed_pause_expires(queue: Queue) -> None:
     assert await resume(queue, PauseScope.KIND, "work") is None
 
 
-async def test_pausing_again_replaces_note_and_end_and_keeps_the_beginning(queue: Queue) -> None:
+async def test_pausing_again_replaces_the_note_and_end_time_but_keeps_the_start_time(queue: Queue) -> None:
     at = queue.now
     await pause(queue, PauseScope.KIND, "work", note="a", for_s=60.0)
     queue.advance(30)

@@ -65,7 +65,9 @@ async def test_prune_jobs_respects_its_limit(fleet: Fleet, retention: Retention)
     assert len(jobs) == 5
 
 
-async def test_a_kind_with_a_rule_of_its_own_is_left_to_workers(fleet: Fleet, retention: Retention) -> None:
+async def test_a_kind_with_its_own_retention_rule_is_left_for_workers_to_prune(
+    fleet: Fleet, retention: Retention
+) -> None:
     job = await ended(fleet)
     await UsageRecorder(fleet.store.database).record(now=fleet.now)
     await fleet.store.database.fetch("INSERT INTO rota.retention (kind, keep_s) VALUES ($1, 1)", job.job_type)

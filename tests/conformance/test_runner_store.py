@@ -279,7 +279,7 @@ async def test_cancel_ends_queued_jobs_at_once_and_running_ones_after_the_grace_
     assert await fleet.store.end([JobOutcome(assigned.lease, "done")], now=fleet.now) == {}
 
 
-async def test_a_job_that_is_given_back_after_a_cancel_ends(fleet: Fleet) -> None:
+async def test_a_job_that_is_released_after_a_cancel_ends(fleet: Fleet) -> None:
     job = await fleet.add()
     assigned = await fleet.one()
     await fleet.store.cancel([job.id], now=fleet.now)

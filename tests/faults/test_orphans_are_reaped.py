@@ -32,7 +32,7 @@ def test_the_supervisor_reaps_the_orphans_that_it_adopts(jobs, tmp_path, process
         assert parent.wait() == 0
 
 
-def test_a_worker_without_a_parent_leaves_no_zombies_of_child_processes(jobs, tmp_path):
+def test_an_unsupervised_worker_reaps_the_orphans_of_its_child_processes(jobs, tmp_path):
     """The orphans of coroutines and threads go to the system's init process."""
     with workers(PROGRAM, tmp_path, dsn=jobs.dsn) as team:
         team.start("--alone")

@@ -89,7 +89,9 @@ def test_a_process_suspended_before_its_exit_does_not_run_jobs_that_it_gave_back
 
 
 @pytest.mark.parametrize("kind", ["long_work", "long_plain", "long_in_child", "long_deaf"])
-def test_a_machine_that_sleeps_runs_no_job_that_it_has_lost(jobs: Jobs, team: Workers, kind: str) -> None:
+def test_a_worker_that_wakes_from_suspend_does_not_continue_a_job_whose_lease_expired(
+    jobs: Jobs, team: Workers, kind: str
+) -> None:
     """Only the lease clock counts the hours of sleep. Other timers continue where they were."""
     sleeper = ready(team.start(FAULTS_SLEEPER="1"))
     job = jobs.add(kind, until="go")

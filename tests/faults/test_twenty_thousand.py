@@ -185,7 +185,7 @@ def seed() -> int:
     return drawn
 
 
-def test_twenty_thousand_jobs_each_end_once(postgres: EmbeddedPostgres, tmp_path: Path) -> None:
+def test_twenty_thousand_jobs_each_finish_exactly_once(postgres: EmbeddedPostgres, tmp_path: Path) -> None:
     random = Random(seed())
     dsn = postgres.dsn
     with psycopg.connect(dsn, autocommit=True) as conn:

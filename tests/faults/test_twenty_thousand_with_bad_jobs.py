@@ -73,7 +73,9 @@ def was_killed_by_its_watchdog(worker: WorkerProcess) -> bool:
 
 
 @pytest.mark.timeout(600)
-def test_twenty_thousand_jobs_with_bad_ones_each_end_once(postgres: EmbeddedPostgres, tmp_path: Path) -> None:
+def test_twenty_thousand_jobs_with_faulty_handlers_each_finish_exactly_once(
+    postgres: EmbeddedPostgres, tmp_path: Path
+) -> None:
     random = Random(whole.seed())
     dsn = postgres.dsn
     with psycopg.connect(dsn, autocommit=True) as conn:

@@ -105,7 +105,7 @@ def test_the_supervisor_lets_the_watchdog_finish_when_it_cleans_up_after_a_worke
     jobs.check_runs()
 
 
-def test_the_program_that_gives_back_jobs_is_started_before_the_worker_is_killed(jobs: Jobs, team: Workers) -> None:
+def test_the_watchdog_starts_its_release_program_before_it_kills_the_worker(jobs: Jobs, team: Workers) -> None:
     """On a busy machine it takes longer to start than the leases have left after the kill."""
     worker = ready(team.start())
     watchdog = psutil.Process(until(lambda: watchdog_of(worker), what="the worker has a watchdog"))

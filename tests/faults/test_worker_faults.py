@@ -117,7 +117,7 @@ def add_and_lose_claim(jobs: Jobs, network: Proxy, kind: str = "work") -> UUID:
     return job
 
 
-def test_a_job_that_was_claimed_and_not_started_is_taken_again(jobs: Jobs, team: Workers) -> None:
+def test_a_job_that_was_claimed_but_not_started_is_claimed_again(jobs: Jobs, team: Workers) -> None:
     """The claim has committed, and the worker dies before it gets the reply."""
     with proxy(jobs.dsn) as network:
         worker = ready(team.start(ROTA_DSN=network.dsn))
@@ -145,7 +145,7 @@ def test_a_claim_whose_reply_was_lost_counts_no_try(jobs: Jobs, team: Workers) -
 # A worker that is stopped by a signal
 
 
-def test_sigterm_lets_short_jobs_end_and_gives_long_ones_back(jobs: Jobs, team: Workers) -> None:
+def test_sigterm_lets_short_jobs_finish_and_releases_long_ones(jobs: Jobs, team: Workers) -> None:
     worker = ready(team.start(ROTA_STOP_GRACE_S="5"))
     short = jobs.add("long_work", until="short")
     long = jobs.add("long_work", until="long")
@@ -194,7 +194,9 @@ def test_only_the_jobs_of_a_claim_that_returns_after_sigterm_are_given_back(jobs
     assert jobs.steps(late) == []
 
 
-def test_a_thread_that_does_not_end_is_given_back_to_start_after_its_process(jobs: Jobs, team: Workers) -> None:
+def test_a_job_whose_thread_ignores_shutdown_restarts_only_after_the_old_worker_stops(
+    jobs: Jobs, team: Workers
+) -> None:
     worker = team.start(ROTA_STOP_GRACE_S="0.2")
     job = jobs.add("endless")
     jobs.until_step(job, MOVE)
@@ -226,7 +228,7 @@ def test_jobs_interrupted_by_sigkill_during_shutdown_run_again(jobs: Jobs, team:
     jobs.check_runs()
 
 
-def test_a_second_sigterm_gives_back_at_once(jobs: Jobs, team: Workers) -> None:
+def test_a_second_sigterm_releases_jobs_immediately(jobs: Jobs, team: Workers) -> None:
     """No job is lost or run twice at once."""
     worker = ready(team.start(ROTA_STOP_GRACE_S="600", ROTA_LIMIT_LONG_WORK="3"))
     held = [jobs.add("long_work", until="go") for _ in range(3)]
@@ -298,7 +300,7 @@ def test_a_job_without_progress_is_stopped_before_its_lease_ends(jobs: Jobs, tea
     assert worker.is_running
 
 
-def test_a_coroutine_that_swallows_every_stop_gets_no_further_step(jobs: Jobs, team: Workers) -> None:
+def test_a_coroutine_that_swallows_cancellation_stops_running_when_its_lease_expires(jobs: Jobs, team: Workers) -> None:
     worker = team.start()
     other = jobs.add("long_work", until="go")
     job = jobs.add("stubborn")

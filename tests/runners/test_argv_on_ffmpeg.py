@@ -68,7 +68,7 @@ def lacks(line: Line, ffmpeg: Path) -> list[str]:
 
 
 @pytest.mark.parametrize(("line", "found"), RUNS)
-def test_an_allowed_line_runs(
+def test_an_allowed_command_line_runs_and_changes_nothing_outside_its_session(
     line: Line, found: Found, samples: Samples, session: Path, port: tuple[int, list[bytes]]
 ) -> None:
     missing = lacks(line, found.ffmpeg)

@@ -111,7 +111,7 @@ def test_an_invalid_connection_string_is_explained_without_its_password(text, re
         assert "hun" not in shown and "ter2" not in shown
 
 
-def test_only_parameters_that_demand_something_are_unsupported():
+def test_security_parameters_are_unsupported_only_when_they_set_a_requirement():
     assert not dsn.unsupported({"channel_binding": "prefer", "gssencmode": "disable", "sslsni": "1"})
     demands = {"channel_binding": "require", "gssencmode": "require", "require_auth": "md5", "requirepeer": "pg"}
     assert dsn.unsupported(demands).keys() == demands.keys()

@@ -20,7 +20,7 @@ def test_a_duration_is_rounded_to_a_suitable_unit(seconds: float, words: str) ->
     ("seconds", "words"),
     [(0, "0.0 s"), (0.04, "0.0 s"), (3.14, "3.1 s"), (9.94, "9.9 s"), (9.96, "10 s"), (10, "10 s"), (120, "2 min")],
 )
-def test_a_short_measured_time_has_tenths(seconds: float, words: str) -> None:
+def test_a_short_measured_time_is_shown_in_tenths_of_a_second(seconds: float, words: str) -> None:
     assert measured(seconds) == words
 
 

@@ -54,7 +54,7 @@ def test_a_lease_is_valid_for_its_duration_from_before_the_claim() -> None:
 
 
 @pytest.mark.parametrize("other", [lease(2), lease(epoch=0), lease(epoch=2)])
-def test_another_lease_is_not_held(other: Lease) -> None:
+def test_a_lease_that_was_not_granted_is_not_held(other: Lease) -> None:
     table = granted()
     assert not table.holds(other, now=1.0)
     assert not table.progressed(other)
@@ -107,7 +107,7 @@ def test_progress_is_written_once_at_the_next_heartbeat() -> None:
     assert table.due(now=31.0) == []
 
 
-def test_a_renewal_counts_from_when_it_was_sent() -> None:
+def test_the_new_deadline_is_measured_from_when_the_renewal_was_sent() -> None:
     table = granted()
     table.progressed(lease())
     due = table.due(now=30.0)
@@ -136,7 +136,7 @@ def test_renewals_are_ordered_by_job_id() -> None:
     assert [renewal.lease for renewal in table.due(now=30.0)] == sorted(leases)
 
 
-def test_progress_during_a_renewal_waits_for_the_next() -> None:
+def test_progress_reported_during_a_renewal_is_sent_with_the_next_renewal() -> None:
     table = granted()
     table.progressed(lease(), progress=1)
     due = table.due(now=30.0)

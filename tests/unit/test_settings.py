@@ -305,7 +305,7 @@ def test_an_invalid_limit_is_reported_with_its_source(tmp_path: Path, value: str
     assert message.startswith(f"Invalid limits.build {value!r} in {tmp_path / 'rota.toml'}: ")
 
 
-def test_limits_that_name_no_kind_are_found(tmp_path: Path) -> None:
+def test_limits_for_unknown_kinds_are_reported(tmp_path: Path) -> None:
     settings = loaded(tmp_path, toml="[limits]\nbuild = 2\nbuidl = 2", ROTA_LIMIT_MAIL="1", ROTA_LIMIT_MIAL="1")
     assert unknown_limits(settings, ["build", "mail"]) == ["ROTA_LIMIT_MIAL", "buidl"]
     assert unknown_limits(settings, ["build", "mail", "buidl", "MIAL"]) == []

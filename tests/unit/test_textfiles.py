@@ -8,7 +8,7 @@ TEXT = 'name = "Zoë"\nsize = 1\n'
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
-def test_marks_and_line_ends_do_not_change_the_text(encoding):
+def test_byte_order_marks_and_line_endings_do_not_change_the_text(encoding):
     for mark in ("", "\ufeff"):
         for end in ("\n", "\r\n", "\r", "\r\r\n"):
             assert decode((mark + TEXT.replace("\n", end)).encode(encoding)) == TEXT

@@ -386,7 +386,7 @@ def test_only_the_main_thread_starts_but_any_attaches(initialized: Path) -> None
 
 
 @pytest.mark.filterwarnings("ignore:This process:DeprecationWarning")  # fork beside a thread of an earlier test
-def test_forked_copy_does_not_stop_it(initialized: Path, psql: Psql) -> None:
+def test_a_forked_child_does_not_stop_the_server(initialized: Path, psql: Psql) -> None:
     with EmbeddedPostgres(initialized) as server:
         child = os.fork()
         if child == 0:

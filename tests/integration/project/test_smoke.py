@@ -92,7 +92,7 @@ def serving(command: str, folder: Path, **environ: str) -> Iterator[str]:
         assert server.status() == 0, server.err
 
 
-def test_a_wrong_call_is_a_usage_error(folder):
+def test_invalid_arguments_are_a_usage_error(folder):
     for words in (["worker", "--no-such-flag"], ["jobs", "show"], ["no-such-command"]):
         done = run([*ROTA, *words], folder=folder)
         assert done.status == 2 and "Traceback" not in done.err, done.err

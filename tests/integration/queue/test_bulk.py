@@ -185,7 +185,7 @@ class TestFunction:
         row = await observer.fetchrow("SELECT run_after - created_at AS delay FROM rota.jobs WHERE kind = 'later'")
         assert row["delay"] == timedelta(seconds=60)
 
-    async def test_some_run_after(self, conn: Any, observer: Any) -> None:
+    async def test_a_job_keeps_its_run_after_among_jobs_without_one(self, conn: Any, observer: Any) -> None:
         await copy_on(conn, [*plain(100), NewJob("later", run_after=DUE)], schema="rota")
         rows = await observer.fetch("SELECT run_after FROM rota.jobs WHERE run_after <> created_at")
         assert [row["run_after"] for row in rows] == [DUE]
@@ -297,7 +297,7 @@ class TestWake:
             ({"later": DUE}, set()),
         ],
     )
-    async def test_only_due_kinds(
+    async def test_only_kinds_with_due_jobs_are_notified(
         self, run_afters: dict[str, datetime | None], woken: set[str], conn: Any, observer: Any
     ) -> None:
         notifications: list[str] = []

@@ -73,7 +73,7 @@ WRITES: dict[str, Callable[[Store, Lease], Awaitable[Any]]] = {
 
 
 @pytest.mark.parametrize("write", WRITES)
-async def test_a_former_holder_changes_nothing_under_the_same_epoch(fork: Fork, write: str) -> None:
+async def test_a_former_lease_holder_cannot_update_the_job_even_with_the_same_epoch(fork: Fork, write: str) -> None:
     (before,) = await fork.new.show(fork.lease.job_id)
     assert not await WRITES[write](fork.former, fork.lease)
     (after,) = await fork.new.show(fork.lease.job_id)

@@ -155,7 +155,7 @@ async def test_cancel_during_a_requeue_is_honoured(race: Race, end: End) -> None
     assert (row.state, row.last_error, row.cancel_asked_at) == (State.CANCELLED, "Not wanted", None)
 
 
-async def test_a_cancel_during_the_sweep_is_obeyed(race: Race) -> None:
+async def test_a_cancel_during_the_sweep_takes_effect(race: Race) -> None:
     lease = await race.leased(ago_s=2 * LEASE_S)
     swept = await race.meanwhile(race.held.sweep(), race.store.cancel([lease.job_id], reason="Not wanted"))
     assert swept == [Swept(lease, "work", OTHER, State.CANCELLED, 1)]

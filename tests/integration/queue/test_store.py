@@ -162,7 +162,7 @@ async def test_concurrent_claims_never_get_the_same_job(store: Store) -> None:
     assert set((await states(store.database)).values()) == {State.LEASED}
 
 
-async def test_a_claim_that_is_cut_off_loses_nothing(store: Store, target: Target) -> None:
+async def test_a_claim_whose_connection_is_killed_loses_no_job(store: Store, target: Target) -> None:
     """Taking a job off the queue and recording its start are one atomic step."""
     await store.enqueue_many([NewJob("work") for _ in range(600)])
     random, killer = Random(6), await asyncpg.connect(target.dsn)

@@ -88,7 +88,7 @@ async def test_a_failed_op_has_status_200_and_leaves_the_session_usable(
         assert (await engine.job(job, wait="30"))["state"] == "Succeeded"
 
 
-async def test_a_reject_costs_no_try_and_the_job_goes_elsewhere(
+async def test_a_rejected_job_is_assigned_to_another_runner_without_using_a_try(
     replica: Replica, engine: Engine, device: Device
 ) -> None:
     other = await pair(replica, engine)

@@ -142,7 +142,7 @@ async def test_unknown_ids_give_404(engine: Engine) -> None:
         assert (status, answer["code"]) == (404, "session_not_found")
 
 
-async def test_a_queued_job_is_cancelled_at_once_and_an_execution_ends_all_of_its_jobs(engine: Engine) -> None:
+async def test_delete_cancels_a_queued_job_or_all_jobs_of_an_execution(engine: Engine) -> None:
     first, second = await engine.create("theirs"), await engine.create("theirs", stepId="t")
     status, answer = await engine.request("DELETE", f"/internal/v1/jobs/{first['jobId']}")
     assert (status, answer["state"]) == (200, "Cancelled")

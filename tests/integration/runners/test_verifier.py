@@ -187,7 +187,9 @@ async def upload(url: str, content: bytes) -> int:
 
 
 @pytest.mark.parametrize("when", ["during", "after"])
-async def test_a_late_upload_changes_nothing(each_harness: Harness, video: bytes, when: str) -> None:
+async def test_a_late_upload_does_not_change_the_promoted_object(
+    each_harness: Harness, video: bytes, when: str
+) -> None:
     harness = each_harness
     url = await harness.store.mint_put(harness.staged, content_type="video/mp4")
     assert await upload(url, video) == 200

@@ -98,7 +98,7 @@ async def test_a_failed_commands_output_never_looks_complete(tmp_path: Path, siz
         assert sink.started == started
 
 
-async def test_a_source_that_fails_breaks_the_command(tmp_path: Path) -> None:
+async def test_a_failing_stdin_source_aborts_the_command(tmp_path: Path) -> None:
     async def failing() -> AsyncIterator[bytes]:
         yield b"half of it"
         raise RuntimeError("the disk is gone")
@@ -327,7 +327,7 @@ async def test_malformed_requests_get_a_400_and_are_not_logged(caplog: pytest.Lo
     await pipes.stop()
 
 
-async def test_a_pipe_that_nobody_fetches_expires() -> None:
+async def test_a_pipe_that_is_never_fetched_expires() -> None:
     pipes = Pipes(pipes_max=2)
     await pipes.start()
     try:

@@ -182,14 +182,14 @@ async def test_output_with_a_wrong_digest_raises() -> None:
             await run(client, "wrong")
 
 
-async def test_leaving_the_block_unread_waits_for_the_end() -> None:
+async def test_leaving_the_block_without_reading_waits_for_the_command_to_finish() -> None:
     async with StandIn(COMMANDS) as server, client_of(server) as client:
         async with client.exec(Call("cat", stdin=b"y" * 500_000)) as call:
             pass
         assert call.receipt.bytes_out == 500_000
 
 
-async def test_leaving_the_block_in_the_middle_cancels() -> None:
+async def test_leaving_the_block_midway_cancels_the_command() -> None:
     async def endless(streams: Streams, _args: Any) -> Receipt:
         async def body() -> AsyncIterator[bytes]:
             while True:

@@ -155,7 +155,7 @@ def test_a_rejected_success_rolls_back_the_data(caller: Caller) -> None:
     assert committed(caller.dsn, "SELECT kind FROM rota.open_jobs WHERE state = 'leased'") == ["work"]
 
 
-def test_a_success_of_a_former_holder_is_refused(caller: Caller) -> None:
+def test_a_completion_from_a_former_lease_holder_is_refused(caller: Caller) -> None:
     """After a failover that lost claims, another holder may have the same epoch."""
     lease, host = lease_on(caller.dsn), FakeHost(NewJob("next"))
     host.holder = Holder("there:2:bb")

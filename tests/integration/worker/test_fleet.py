@@ -288,7 +288,7 @@ async def test_a_permanently_failed_run_is_followed_by_the_next(bench: Bench) ->
     assert await open_runs(bench, "tick") == 1
 
 
-async def test_a_run_that_is_due_when_the_worker_starts_runs_once(bench: Bench) -> None:
+async def test_an_overdue_periodic_task_runs_once_when_the_worker_starts(bench: Bench) -> None:
     """Runs that were missed while no worker was running are not made up."""
 
     @bench.app.every(hours=1)
@@ -324,7 +324,7 @@ async def test_a_cancelled_run_is_skipped(bench: Bench) -> None:
     assert after.due_at == after.open_run_after == before.due_at + timedelta(hours=1)
 
 
-async def test_passes_follow_the_code_of_live_servers(bench: Bench) -> None:
+async def test_stored_periodic_tasks_match_the_declarations_of_live_workers(bench: Bench) -> None:
     """Passes are added, changed and removed. Two versions side by side do not undo each other's changes."""
 
     def server(holder: str, **declared: str) -> Registration:
@@ -385,7 +385,7 @@ async def test_concurrent_workers_add_each_pass_once(bench: Bench) -> None:
         assert await bench.value("SELECT count(*) FROM rota.open_jobs") == 5
 
 
-def test_options_of_passes_are_checked() -> None:
+def test_periodic_task_options_are_validated() -> None:
     app = rota.App()
     with pytest.raises(SettingsError, match="'nothing' has an interval of 0 s"):
         app.every(name="nothing")(lambda: None)

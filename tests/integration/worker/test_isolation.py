@@ -121,7 +121,7 @@ async def test_each_failure_in_a_child_is_recorded_and_the_worker_survives(
         assert (await until(store, await app.enqueue("obey", Order("answer")), ended)).state == "done"
 
 
-async def test_a_payload_that_does_not_fit_fails_at_once(migrated_dsn: str) -> None:
+async def test_a_payload_of_the_wrong_type_fails_the_job_without_a_retry(migrated_dsn: str) -> None:
     async with working(migrated_dsn) as (app, store):
         row = await until(store, await app.enqueue("obey", {"do": 5}), ended)
         assert (row.state, row.tries) == ("failed", 1)
@@ -185,7 +185,7 @@ async def test_a_stalled_child_is_killed_with_its_descendants(migrated_dsn: str,
         assert (await until(store, await app.enqueue("obey", Order("answer")), ended)).state == "done"
 
 
-async def test_a_stopping_worker_gives_the_job_back(migrated_dsn: str, tmp_path: Path) -> None:
+async def test_a_stopping_worker_releases_the_job(migrated_dsn: str, tmp_path: Path) -> None:
     async with working(migrated_dsn) as (app, _):
         job = await app.enqueue("obey", Order("stubborn", str(tmp_path / "pid")))
         grandchild = int(await wait_for_file(tmp_path / "pid"))
@@ -247,7 +247,7 @@ async def test_a_child_process_runs_commands_through_its_worker(migrated_dsn: st
         assert {want.job_id.partition(".")[0] for want in wants} == {str(job.id) for job in jobs.values()}
 
 
-async def test_a_child_process_without_a_slot_sends_its_job_back_and_counts_no_try(migrated_dsn: str) -> None:
+async def test_a_child_process_job_that_gets_no_exec_slot_is_requeued_without_using_a_try(migrated_dsn: str) -> None:
     async with StandIn({"cat": cat}, slots=0) as server, calling(migrated_dsn, server) as (app, store):
         # A worker claims only if the server has slots, so report two but never offer one.
         server.slots, server.offering = 2, False

@@ -223,7 +223,7 @@ async def test_tenants_take_turns(bench: Bench) -> None:
     assert order[6:] == ["a"] * 4
 
 
-async def test_an_allowance_that_changes_holds_jobs_back(bench: Bench) -> None:
+async def test_a_job_stays_queued_until_the_allowance_of_its_kind_is_raised(bench: Bench) -> None:
     @bench.app.job
     async def cut() -> None: ...
 

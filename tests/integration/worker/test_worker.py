@@ -296,7 +296,7 @@ class Size:
     width: int
 
 
-async def test_a_payload_that_does_not_fit_fails_at_once(bench: Bench) -> None:
+async def test_a_payload_of_the_wrong_type_fails_the_job_without_a_retry(bench: Bench) -> None:
     @bench.app.job(max_tries=5)
     async def resize(ctx: rota.Context, job: list[Size]) -> None:
         bench.ran.append("called")
@@ -808,7 +808,7 @@ async def test_a_worker_starts_even_if_warming_its_connections_fails(
         await bench.ends(added.id)
 
 
-async def test_stop_may_come_at_any_time(bench: Bench) -> None:
+async def test_stop_can_be_called_before_run_and_repeatedly(bench: Bench) -> None:
     @bench.app.job
     async def kind() -> None: ...
 
@@ -824,7 +824,7 @@ async def test_stop_may_come_at_any_time(bench: Bench) -> None:
     assert await bench.value("SELECT count(*) FROM rota.waiting") == 0
 
 
-async def test_a_stop_waits_for_jobs_and_then_gives_them_back(migrated_dsn: str) -> None:
+async def test_shutdown_waits_for_jobs_and_then_releases_them(migrated_dsn: str) -> None:
     async with made_bench(migrated_dsn, stop_grace_s=0.5) as bench:
         short_may_end = asyncio.Event()
 
@@ -852,7 +852,7 @@ async def test_a_stop_waits_for_jobs_and_then_gives_them_back(migrated_dsn: str)
     assert rows[1].run_after == rows[1].created_at
 
 
-async def test_a_cancelled_run_gives_its_jobs_back(bench: Bench) -> None:
+async def test_cancelling_the_worker_task_releases_its_jobs(bench: Bench) -> None:
     @bench.app.job
     async def kind() -> None:
         bench.ran.append("started")

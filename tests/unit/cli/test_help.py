@@ -38,7 +38,7 @@ WITHOUT_JSON = {
 }  # fmt: skip
 
 
-def test_there_are_groups() -> None:
+def test_the_command_groups_are_discovered() -> None:
     assert {(), ("runner",), ("jobs",), ("demo",)} <= set(GROUPS)
 
 

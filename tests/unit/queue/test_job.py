@@ -57,7 +57,7 @@ def test_only_queued_jobs_can_be_leased() -> None:
     assert [state for state in State if State.LEASED in NEXT_STATES[state]] == [State.QUEUED]
 
 
-def test_no_state_follows_itself() -> None:
+def test_no_state_has_a_transition_to_itself() -> None:
     assert all(state not in NEXT_STATES[state] for state in State)
 
 

@@ -158,7 +158,7 @@ def test_pass_that_matches_its_declaration_is_unchanged() -> None:
     assert steps(replace(WAITS, extra=True, open_run_after=NOW), p=HOURLY) == []
 
 
-def test_a_new_pass_is_added() -> None:
+def test_a_new_periodic_task_is_added() -> None:
     assert steps(p=HOURLY) == [PutPass("p", HOURLY, NOW + HOUR, None)]
 
 

@@ -147,7 +147,7 @@ def test_versions_are_compared_by_their_numbers(version: str, minimum: str, *, o
         ("", None), ("runner.example.com.evil.example", None),
     ],
 )  # fmt: skip
-def test_only_the_gateways_own_names_are_hosts(header: str, host: str | None) -> None:
+def test_the_host_header_is_accepted_only_for_the_gateways_own_names(header: str, host: str | None) -> None:
     """An attacker who replays a hello controls the Host header, so the header must not decide what is verified."""
     assert handshake.dialled_host(header, {"runner.example.com", "::1"}) == host
 

@@ -14,7 +14,7 @@ def test_an_unusable_name_is_refused(text: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["a", "org 7", "Ünïcode-日本", "x" * NAME_MAX])
-def test_other_names_are_fine(text: str) -> None:
+def test_a_printable_name_is_accepted(text: str) -> None:
     check_name("organisation", text)
 
 

@@ -79,7 +79,7 @@ def test_content_length_is_respected_exactly(data: bytes, sizes: list[int]) -> N
     assert not short.ended
 
 
-def test_pieces_are_not_copied() -> None:
+def test_body_chunks_are_views_of_the_input_buffer() -> None:
     data = bytearray(ours([b"abc"]))
     (piece,) = Body(None).feed(memoryview(data))
     data[3:6] = b"xyz"

@@ -63,7 +63,7 @@ def test_invalid_saved_entries_are_skipped(broken: Any) -> None:
     assert list(RunTimes({"cut": broken, "mix": good}).data()) == ["mix"]
 
 
-def test_learning_can_be_switched_off() -> None:
+def test_learning_of_run_times_can_be_disabled() -> None:
     load = RunTimes(learned(cut=[600] * 3).data(), learns=False)
     load.observe("cut", "exit", 1.0)
     assert load.data() == {}
@@ -89,5 +89,7 @@ def test_without_quick_services_only_unmeasured_ones_are_excluded() -> None:
     ("services", "processes", "slots", "size"),
     [("ab", 8, None, 2), ("ab", 3, None, 0), ("a", 8, None, 0), ("ab", 8, 0, 0), ("ab", 2, 5, 1), ("ab", 1, 1, 0)],
 )
-def test_the_size_of_the_reserve(services: str, processes: int, slots: int | None, size: int) -> None:
+def test_the_reserve_size_depends_on_services_processes_and_slots(
+    services: str, processes: int, slots: int | None, size: int
+) -> None:
     assert Reserve(frozenset(services), processes, slots).size == size

@@ -243,7 +243,7 @@ async def test_a_batch_has_one_follow_up() -> None:
         assert len(counts) == 3
 
 
-async def test_passes_run_by_the_clock() -> None:
+async def test_periodic_tasks_run_when_the_test_clock_advances() -> None:
     app = program()
     due: list[datetime] = []
     clock = FakeClock(datetime(2030, 6, 1, 2, 30, tzinfo=UTC))

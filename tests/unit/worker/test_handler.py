@@ -126,7 +126,7 @@ def test_a_custom_class_is_accepted_as_context_only_before_a_payload(annotation:
 @pytest.mark.parametrize(
     "annotation", [Any, object, Context, "Context", "OnlyForTheTypeChecker", Callable[[], Any], Context | None]
 )
-def test_any_other_annotation_may_mean_the_context(annotation: Any) -> None:
+def test_context_and_unspecific_annotations_are_accepted_for_the_first_parameter(annotation: Any) -> None:
     for more in (False, True):
         handler_of(first(annotation, more=more))
 

@@ -205,7 +205,7 @@ def test_a_final_outcome_is_not_a_keyed_write(returned: Any) -> None:
     assert not settled(returned, scope=Scope.QUEUED).keyed
 
 
-def test_the_last_try_fails() -> None:
+def test_retry_on_the_last_try_fails_the_job_but_snooze_does_not() -> None:
     assert settled(Retry(5.0, "busy"), tries=3) == Finish(LEASE, Outcome.FAILED, error="busy")
     assert settled(Retry(), tries=1, max_tries=1).outcome is Outcome.FAILED  # type: ignore[union-attr]
     assert settled(Snooze(5.0), tries=3) == Release(LEASE, wait_s=5.0, how=TryEnd.SNOOZED)
@@ -383,7 +383,7 @@ def test_again_reschedules_the_job() -> None:
     assert write == Finish(job.lease, Outcome.AGAIN, wait_s=5.0)
 
 
-def test_follow_ups_go_with_a_success_only() -> None:
+def test_follow_ups_are_enqueued_only_on_success() -> None:
     lease = claimed().lease
     more = (NewJob("next"),)
     for outcome in Outcome:

@@ -200,7 +200,7 @@ def test_a_legacy_address_may_offer_any_service(harness: Harness) -> None:
 
 
 @pytest.mark.parametrize("code", [ErrorCode.NO_OFFER, ErrorCode.OFFER_EXPIRED])
-def test_a_job_that_came_too_late_waits_again(harness: Harness, code: ErrorCode) -> None:
+def test_a_job_sent_after_its_offer_expired_is_requeued(harness: Harness, code: ErrorCode) -> None:
     harness.hello(1)
     harness.hello(2)
     harness.wants("j")

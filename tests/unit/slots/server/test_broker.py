@@ -291,7 +291,7 @@ def test_a_withdrawn_want_is_never_offered() -> None:
     assert harness.offered == ["a", "d"]
 
 
-def test_a_slot_is_free_only_when_its_command_is_dead() -> None:
+def test_a_slot_is_freed_only_after_its_command_has_exited() -> None:
     harness = Harness()
     harness.run(1, "a")
     harness.wants(2, "b")

@@ -31,7 +31,7 @@ def test_work_is_refused_for_a_while_after_several_crashes() -> None:
     assert guard.refusal(ONE, FORGET_S + CRASHES_MAX) is None
 
 
-def test_crashes_long_ago_do_not_add_up() -> None:
+def test_old_crashes_are_not_counted() -> None:
     guard = PoisonGuard()
     for crash in range(CRASHES_MAX * 2):
         guard.crashed([ONE], crash * FORGET_S)

@@ -26,7 +26,7 @@ def test_the_environment_has_only_declared_variables() -> None:
     assert plan.env == {"HOME": "/s", "TZ": "UTC", "LANG": "C.UTF-8"}
 
 
-def test_a_caller_can_only_shorten_the_limit() -> None:
+def test_a_caller_can_only_shorten_the_timeout() -> None:
     assert service().plan({}, scratch="", timeout_s=5).limits.timeout_s == 5
     assert service().plan({}, scratch="", timeout_s=500).limits.timeout_s == 100
     with pytest.raises(ArgumentsError, match="more than 0"):
@@ -37,7 +37,7 @@ def test_a_caller_can_only_shorten_the_limit() -> None:
     ("env", "message"),
     [({"LD_PRELOAD": "x.so"}, "'LD_PRELOAD' cannot be set"), ({"TZ": "../x"}, "'TZ' is invalid")],
 )
-def test_other_variables_are_refused(env: dict[str, str], message: str) -> None:
+def test_undeclared_or_invalid_environment_variables_are_refused(env: dict[str, str], message: str) -> None:
     with pytest.raises(ArgumentsError, match=message):
         service().plan({}, scratch="", env=env)
 

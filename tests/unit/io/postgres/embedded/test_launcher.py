@@ -84,7 +84,7 @@ def test_watch_stops_the_server_when_the_parent_is_gone(tmp_path: Path, sleeper:
 
 
 @pytest.mark.parametrize("content", ["1\n/data\n", "", None])
-def test_watch_spares_a_process_that_is_not_the_server(
+def test_watch_does_not_signal_a_process_that_is_not_the_server(
     tmp_path: Path, sleeper: subprocess.Popen[bytes], monkeypatch: pytest.MonkeyPatch, content: str | None
 ) -> None:
     monkeypatch.setattr(launcher, "PIDFILE_WAIT_S_MAX", 0.05)

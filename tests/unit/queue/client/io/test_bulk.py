@@ -119,5 +119,5 @@ class TestChunks:
         (datetime.max.replace(tzinfo=UTC), 252_455_615_999_999_999),
     ],
 )
-def test_instants_are_exact(value: Any, sent: int) -> None:
+def test_timestamps_are_encoded_exactly(value: Any, sent: int) -> None:
     assert bulk._instant(value) == b"\0\0\0\x08" + sent.to_bytes(8, "big", signed=True)

@@ -95,7 +95,7 @@ def test_the_startup_summary_shows_what_is_missing() -> None:
     assert facts["isolation"] == "only the argv gate"
 
 
-def test_a_terminal_gets_bars_and_a_log_gets_lines() -> None:
+def test_the_display_uses_progress_bars_on_a_terminal_and_log_lines_otherwise() -> None:
     assert isinstance(make_display(terminal=False), LogDisplay)
     display = make_display(terminal=True)
     assert isinstance(display, TerminalDisplay)

@@ -64,7 +64,7 @@ def test_the_newest_connection_wins() -> None:
     assert [c.connection for c in of(events.Send, commands)] == [2]
 
 
-def test_only_a_newer_connection_elsewhere_replaces_the_one_here() -> None:
+def test_only_a_newer_connection_on_another_replica_replaces_the_local_one() -> None:
     gateway = Harness()
     gateway.hello(1)
     gateway(events.Verified(1, POOL, order=8))

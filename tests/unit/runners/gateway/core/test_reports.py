@@ -19,7 +19,7 @@ def test_an_accept_that_crosses_a_cancel_gets_the_cancel_again() -> None:
     assert [m.reason for m in messages_of(commands)] == ["execution_ended"] and of(events.StoreAccept, commands) == []
 
 
-def test_a_reject_that_crosses_a_cancel_ends_the_job_at_once() -> None:
+def test_a_reject_that_races_with_a_cancel_ends_the_job_immediately() -> None:
     gateway = Harness()
     gateway.connect()
     token = gateway.offer()

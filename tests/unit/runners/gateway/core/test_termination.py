@@ -66,7 +66,7 @@ def test_a_job_ended_elsewhere_is_stopped_and_its_op_fails() -> None:
     assert not gateway.core.jobs and gateway(events.JobEnded(JOB)) == []
 
 
-def test_a_cancel_releases_the_waiter_at_once_and_ends_after_its_grace() -> None:
+def test_a_cancel_fails_the_pending_op_immediately_and_ends_the_job_after_the_grace_period() -> None:
     gateway = Harness()
     gateway.connect()
     proof = gateway.run()

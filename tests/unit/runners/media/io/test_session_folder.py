@@ -7,7 +7,7 @@ from rota.runners.argv.files import HEAD_BYTES, TEXT_BYTES_MAX
 from rota.runners.media.io.session_folder import SessionFolder
 
 
-def test_files_folders_links_and_special_files_are_told_apart(tmp_path: Path) -> None:
+def test_files_folders_links_and_special_files_are_distinguished(tmp_path: Path) -> None:
     (tmp_path / "secret").write_text("s3cret")
     folder = tmp_path / "session"
     (folder / "in").mkdir(parents=True)
