@@ -79,7 +79,7 @@ async def test_finishing_a_run_schedules_the_next(queue: Queue) -> None:
 
 
 async def test_missed_runs_collapse_into_one(queue: Queue) -> None:
-    """Also for a run that took longer than its interval."""
+    """This also applies when a run took longer than its interval."""
     due_at = queue.at(HOUR)
     await put(queue, due_at)
     queue.advance(5.5 * HOUR)

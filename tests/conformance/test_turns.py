@@ -208,7 +208,7 @@ async def test_rate_limit_caps_starts_per_window(queue: Queue) -> None:
     assert await starts(queue, rate) == 4
     queue.advance(29)
     assert await starts(queue, rate) == 0
-    queue.advance(3)  # the slices of the first have left the window
+    queue.advance(3)  # the first six starts have left the window
     assert await starts(queue, rate) == 6
     queue.advance(30)
     assert await starts(queue, rate) == 4

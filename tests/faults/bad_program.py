@@ -34,7 +34,7 @@ async def good(ctx: rota.Context) -> None:
 
 @app.job(limit=4, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=MANY_TRIES, retry=SOON)
 def good_thread(ctx: rota.Context) -> None:
-    """The same in a thread."""
+    """Like `good`, but runs in a thread."""
     recorder.record(START, ctx.job)
     time.sleep(0.002)
     ctx.progress()

@@ -130,7 +130,7 @@ async def work(ctx: rota.Context, job: Work) -> str:
 
 @app.job(limit=20, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON)
 def plain(ctx: rota.Context, job: Work) -> str | None:
-    """The same in a thread."""
+    """Like `work`, but runs in a thread."""
     recorder.record(START, ctx.job)
     began = time.monotonic()
     while not job.done(began):
@@ -147,7 +147,7 @@ def plain(ctx: rota.Context, job: Work) -> str | None:
 
 @app.job(limit=2, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON, isolation="process")
 def in_child(ctx: rota.Context, job: Work) -> str | None:
-    """The same in a child process."""
+    """Like `work`, but runs in a child process."""
     return plain(ctx, job)
 
 
@@ -159,13 +159,13 @@ async def long_work(ctx: rota.Context, job: Work) -> str:
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON)
 def long_plain(ctx: rota.Context, job: Work) -> str | None:
-    """The same in a thread."""
+    """Like `long_work`, but runs in a thread."""
     return plain(ctx, job)
 
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=5, retry=SOON, isolation="process")
 def long_in_child(ctx: rota.Context, job: Work) -> str | None:
-    """The same in a child process."""
+    """Like `long_work`, but runs in a child process."""
     return plain(ctx, job)
 
 
@@ -242,14 +242,14 @@ async def hog(ctx: rota.Context) -> None:
 
 @app.job(limit=2, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=2, retry=SOON)
 def plain_hog(ctx: rota.Context) -> None:
-    """The same in a thread."""
+    """Like `hog`, but runs in a thread."""
     recorder.record(START, ctx.job)
     hold(ctx)
 
 
 @app.job(limit=2, lease_s=LEASE_S, heartbeat_s=HEARTBEAT_S, max_tries=2, retry=SOON, isolation="process")
 def child_hog(ctx: rota.Context) -> None:
-    """The same in a child process."""
+    """Like `hog`, but runs in a child process."""
     recorder.record(START, ctx.job)
     hold(ctx)
 
@@ -271,7 +271,7 @@ async def calm_hog(ctx: rota.Context) -> None:
 
 @app.job(limit=2, lease_s=CALM_S, heartbeat_s=CALM_S / 2.5, max_tries=2, retry=SOON)
 def plain_calm_hog(ctx: rota.Context) -> None:
-    """The same in a thread."""
+    """Like `calm_hog`, but runs in a thread."""
     recorder.record(START, ctx.job)
     hold(ctx, asleep_s=CALM_ASLEEP_S)
 
@@ -287,7 +287,7 @@ async def calm(ctx: rota.Context, job: Work) -> None:
 
 @app.job(limit=5, lease_s=2 * LONG_S, max_tries=5, retry=SOON)
 def plain_calm(ctx: rota.Context, job: Work) -> None:
-    """The same in a thread."""
+    """Like `calm`, but runs in a thread."""
     recorder.record(START, ctx.job)
     began = time.monotonic()
     while not job.done(began) and not ctx.should_stop:
@@ -374,13 +374,13 @@ def stops_others(ctx: rota.Context, payload: Call) -> object:
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=1, isolation="process")
 def stops_others_in_a_child(ctx: rota.Context, payload: Call) -> object:
-    """The same in a child process."""
+    """Runs `start_and_stop` in a child process."""
     return start_and_stop(payload.how)
 
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=1)
 async def stops_others_in_the_loop(ctx: rota.Context, payload: Call) -> object:
-    """The same in a coroutine."""
+    """Runs `start_and_stop` from a coroutine."""
     return start_and_stop(payload.how)
 
 
@@ -417,5 +417,5 @@ def starts_programs(ctx: rota.Context, job: AfterStart) -> None:
 
 @app.job(limit=2, lease_s=LONG_S, heartbeat_s=HEARTBEAT_S, max_tries=1, isolation="process")
 def starts_programs_in_child(ctx: rota.Context, job: AfterStart) -> None:
-    """The same in a child process."""
+    """Runs `start_programs` in a child process."""
     start_programs(ctx, job)

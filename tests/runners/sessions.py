@@ -152,7 +152,7 @@ def found_tools() -> tuple[Found, ...]:
     """
     folders = [Path(folder) for folder in os.environ.get("ROTA_DEV_FFMPEG", "").split(os.pathsep) if folder]
     tools = {folder / "ffmpeg": folder / "ffprobe" for folder in folders}
-    for path in (os.environ.get("PATH", ""), ""):  # without a PATH the package's is found
+    for path in (os.environ.get("PATH", ""), ""):  # an empty PATH selects the Python package's ffmpeg
         with contextlib.suppress(MediaError), pytest.MonkeyPatch.context() as patch:
             patch.setenv("PATH", path)
             found = find_tools()

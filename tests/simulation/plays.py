@@ -22,7 +22,7 @@ class Play:
     Attributes:
         run: Simulates the history of a seed. Raises an `AssertionError` if an invariant is violated.
         word: The simulation's name for `./dev sim`, or an empty string for the default one.
-        shows: Exceptions other than an invariant violation that count as catching a mutation.
+        also_caught: Exceptions other than an invariant violation that count as catching a mutation.
     """
 
     run: Callable[[int], Any]

@@ -106,7 +106,7 @@ except KeyError as error:
 
 
 def test_tls_works_when_gevent_patches_after_rota_was_imported(tls, dsn: str) -> None:
-    """That is the order under `gunicorn --preload`."""
+    """Under `gunicorn --preload`, Rota is imported before gevent patches the standard library."""
     script = f"""
 from rota.io import sync_bridge
 from rota.io.postgres import database as postgres

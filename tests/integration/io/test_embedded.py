@@ -347,7 +347,7 @@ def test_a_hung_server_is_killed_without_losing_data(
     server = EmbeddedPostgres(initialized)
     psql(server.start(), "CREATE TABLE kept AS SELECT 'a' AS name")
     assert server.pid is not None
-    os.kill(server.pid, signal.SIGSTOP)  # it cannot obey SIGINT or SIGQUIT
+    os.kill(server.pid, signal.SIGSTOP)  # a stopped process cannot handle SIGINT or SIGQUIT
     server.stop()
     assert rows(psql, server.start()) == "a"
     server.stop()
@@ -385,7 +385,7 @@ def test_only_the_main_thread_starts_but_any_attaches(initialized: Path) -> None
         assert not attached.owner
 
 
-@pytest.mark.filterwarnings("ignore:This process:DeprecationWarning")  # fork beside a thread of an earlier test
+@pytest.mark.filterwarnings("ignore:This process:DeprecationWarning")  # an earlier test may have left a thread
 def test_a_forked_child_does_not_stop_the_server(initialized: Path, psql: Psql) -> None:
     with EmbeddedPostgres(initialized) as server:
         child = os.fork()

@@ -45,7 +45,7 @@ CONTENT = """
 
 
 async def content(target: Target) -> list[str]:
-    conn = await asyncpg.connect(target.dsn, server_settings={"search_path": ""})  # names come with their schema
+    conn = await asyncpg.connect(target.dsn, server_settings={"search_path": ""})  # so names are schema-qualified
     try:
         return [row[0] for row in await conn.fetch(CONTENT, target.schema)]
     finally:

@@ -470,7 +470,7 @@ async def test_concurrent_statements_do_not_deadlock(store: Store) -> None:
     tasks = [asyncio.create_task(again_and_again(act)) for act in acts]
     await asyncio.sleep(2.5)
     stop.set()
-    assert all(await asyncio.gather(*tasks))  # a deadlock would be a DatabaseAway
+    assert all(await asyncio.gather(*tasks))  # a deadlock would raise DatabaseAway
     assert await deadlocks(store.database) == before
 
 

@@ -74,7 +74,7 @@ class StandIn:
     """One stand-in exec server.
 
     Attributes:
-        heard: Every message received from any client.
+        received: Every message received from any client.
         connections: The open sockets.
     """
 

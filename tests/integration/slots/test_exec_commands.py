@@ -137,7 +137,7 @@ time.sleep(1000 if sys.argv[2] == "stays" else 0)
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems scan the process table, which is too slow")
 @pytest.mark.parametrize("main", ["stays", "goes"])
 async def test_processes_that_keep_forking_into_new_sessions_are_killed(tmp_path: Path, main: str) -> None:
-    """Each of them lives for less than a millisecond."""
+    """Each forked process lives for less than a millisecond."""
     script, got_away = tmp_path / "runaway.py", tmp_path / "got_away"
     script.write_text(RUNAWAY)
     config = f'[services.run]\ncommand = ["{sys.executable}", "-I", "-S", "{script}", "{got_away}", "{main}"]\n'

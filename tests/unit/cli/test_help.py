@@ -32,7 +32,7 @@ GROUPS = list(groups(get_command(app)))
 COMMANDS = dict(commands(get_command(app)))
 WITHOUT_JSON = {
     "worker", "dev", "execserver", "gateway", "runner run",  # they run until a signal stops them, and log
-    "exec",  # its output is the command's
+    "exec",  # it prints the output of the command that it runs
     "runner check-argv",  # it always prints JSON lines
     "demo media", "demo runners",  # their output is only for people
 }  # fmt: skip

@@ -439,7 +439,7 @@ async def test_finish_with_succeeds_unless_the_handler_raises(raises: bool) -> N
             queue.assert_enqueued("next", count=1)
 
 
-# One run without the queue
+# Running one handler without the queue
 
 
 def child_handler(ctx: rota.Context, payload: dict[str, int]) -> Any:

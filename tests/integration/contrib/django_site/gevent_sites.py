@@ -30,7 +30,7 @@ def serve(queue: rota.App, page: str, argument: str) -> str:
 
 
 def django_page(request, page: str, argument: str) -> HttpResponse:
-    """Uses the ORM before and after."""
+    """Serves a page, with an ORM query before and after the call to Rota."""
     Video.objects.count()
     answer = serve(app, page, argument)
     Video.objects.count()

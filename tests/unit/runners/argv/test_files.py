@@ -52,7 +52,7 @@ def test_special_files_and_folders_are_rejected() -> None:
     "argv",
     [
         ["-y", "-i", "in.mp4", "-c", "copy", "./in.mp4"],
-        ["-y", "-i", "in.mp4", "-c", "copy", "IN.MP4"],  # one file on macOS and Windows
+        ["-y", "-i", "in.mp4", "-c", "copy", "IN.MP4"],  # the same file on macOS and Windows
         ["-y", "-i", "to_file", "-c", "copy", "in/a.mp4"],
         ["-y", "-i", "in/a.mp4", "-c", "copy", "to_folder/a.mp4"],
         ["-dump_attachment:t:0", "later.ts", "-i", "in.mkv", "-i", "later.ts", "-f", "null", "-"],

@@ -30,11 +30,11 @@ def count() -> int:
 
 @app.job(max_tries=1, limit=1, isolation="process")
 def count_apart() -> int:
-    """The same in a child process."""
+    """Queries the database from a child process."""
     return Video.objects.count()
 
 
 @app.job(max_tries=1, limit=1)
 async def count_awaiting() -> int:
-    """The same in a coroutine."""
+    """Queries the database from a coroutine."""
     return await Video.objects.acount()

@@ -56,7 +56,7 @@ def test_the_private_socket_folder_is_stable_and_unique() -> None:
         (b"", None),
         (b"garbage\n", None),
         (b"17\n/data\n", Postmaster(17)),
-        (b"17\n/data\n1700000000\n5499\n/so", Postmaster(17)),  # caught in the middle of a line
+        (b"17\n/data\n1700000000\n5499\n/so", Postmaster(17)),  # the last line is only partly written
         (b"17\n/data\n1700000000\n5499\n/socket\n", Postmaster(17, 5499, Path("/socket"))),
         (b"17\n/data\n1700000000\n5499\n\n*\n", Postmaster(17)),
         (b"17\n/d\n1\n5432\n/\xc3\xbc b\n\n  1  2\nready   \n", Postmaster(17, 5432, Path("/ü b"))),
