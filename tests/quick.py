@@ -13,7 +13,7 @@ PATTERNS: Final = (
     "conformance/*",
     "compat/*",
     "tidy/*",
-    # One end-to-end path through each thing that every user touches.
+    # One end-to-end test file for each feature that every user depends on.
     "integration/queue/test_app.py",
     "integration/cli/test_cli.py",
     "integration/contrib/test_django.py",
