@@ -95,7 +95,7 @@ async def gateway_with_runner(dsn: str, *, keep_jobs: bool) -> AsyncIterator[tup
     await replica.start()
     client = GatewayClient(replica.server.serving.address, token=TOKEN)
     try:
-        credential = str(await replica.exchange.devices.new_credential())
+        credential = str(await replica.driver.devices.new_credential())
         url = replica.server.serving.address.replace("http", "ws", 1) + "/v1/connect"
         async with connect(url, subprotocols=["reelbolt.runner.v1"], proxy=None) as socket:
             runner, welcomed = Runner(socket, keep_jobs=keep_jobs), asyncio.Event()

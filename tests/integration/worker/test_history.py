@@ -404,8 +404,8 @@ async def test_waiting_for_a_result_fails_when_the_app_stops(bench: Bench) -> No
     job = await bench.app.enqueue("nobody")
     waiting = asyncio.create_task(bench.app.result(job))
     await asyncio.sleep(0)
-    desk = bench.app._database_backend
-    await until(lambda: desk._results.get().waiting == 1)
+    backend = bench.app._database_backend
+    await until(lambda: backend._results.get().waiting == 1)
     await bench.app.stop()
     with pytest.raises(rota.DatabaseAway, match="The program is stopping"):
         await waiting
