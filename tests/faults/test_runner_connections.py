@@ -82,7 +82,7 @@ class NamespacedNginx(Balancer):
     def _argv(self, program: str) -> list[str]:
         return self._link.argv("server", super()._argv(program))
 
-    def _answers(self) -> bool:
+    def _is_listening(self) -> bool:
         return (self._folder / "nginx.pid").exists()
 
 
