@@ -131,7 +131,7 @@ def logged_events(paths):
                     yield from ((ast.literal_eval(event), level) for event in (one, other))
                 case ast.Assign(targets=[ast.Name("event_name")], value=ast.IfExp(body=one, orelse=other)):
                     yield from ((ast.literal_eval(event), "info") for event in (one, other))
-                case ast.AnnAssign(target=ast.Name(id="LOSS_WORDS" | "LOSS_EVENTS"), value=ast.Dict(values=events)):
+                case ast.AnnAssign(target=ast.Name(id="LOSS_EVENTS"), value=ast.Dict(values=events)):
                     yield from ((ast.literal_eval(event), "warning") for event in events)
                 case ast.AnnAssign(target=ast.Name(id="EVENT"), value=ast.Constant(str(event))):
                     yield event, "critical"  # the watchdog process writes this line without a logger

@@ -90,7 +90,7 @@ async def test_closing_sends_the_queued_frames_first() -> None:
 
 async def test_bytes_of_a_partial_frame_count_as_liveness(monkeypatch: pytest.MonkeyPatch) -> None:
     """A slowly arriving frame is noticed before it is complete, without any ping."""
-    monkeypatch.setattr(connection_module, "HEARD_EVERY_S", 0.0)
+    monkeypatch.setattr(connection_module, "ACTIVITY_REPORT_INTERVAL_S", 0.0)
     async with stand_in() as gateway:
         client, events = connect(address_of(gateway))
         client.send(HELLO)

@@ -287,7 +287,7 @@ async def test_the_example_in_the_guide_works(migrated_dsn: str) -> None:
 async def test_the_queue_position_counts_parked_calls_and_unclaimed_jobs(
     migrated_dsn: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(registration, "NEWS_EVERY_S", 0.05)
+    monkeypatch.setattr(registration, "CHANGE_REPORT_INTERVAL_S", 0.05)
     runs: dict[rota.JobId, Any] = {}
     took_4_s = [Receipt(ended_by=EndedBy.EXIT, exit=0, duration_s=4.0, digest=digest_of(b""))]
 

@@ -37,7 +37,7 @@ class Clock:
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     monkeypatch.setattr(server, "ACTIVITY_INTERVAL_S", 0.0)
-    monkeypatch.setattr(connection, "HEARD_EVERY_S", 0.0)
+    monkeypatch.setattr(connection, "ACTIVITY_REPORT_INTERVAL_S", 0.0)
     return Clock()
 
 
