@@ -38,13 +38,13 @@ class Server:
                 assert job_id not in self.book, f"{job_id} is parked twice"
                 assert job_id not in self.offered | self.running, f"{job_id} is wanted while it has a slot"
                 self.book[job_id] = None
-            case Unwant(job_id):
+            case Unwant(job_id) | Decline(job_id):  # As in the broker, either one ends a want or its offer.
                 self.book.pop(job_id, None)
-            case Decline(job_id):
                 self.offered.discard(job_id)
             case Cancel(job_id):
-                self.running.discard(job_id)
                 self.book.pop(job_id, None)
+                self.offered.discard(job_id)
+                self.running.discard(job_id)
             case ("job", str(job_id)):
                 if job_id in self.offered:
                     self.offered.remove(job_id)

@@ -106,11 +106,11 @@ async def test_a_matching_output_is_promoted(each_harness: Harness, video: bytes
         (None, MIB, Media(video="h264"), None, "mpeg4"),
         (None, MIB, Media(audio=True), None, "no audio"),
         (None, MIB, Media(width=1920), None, "width"),
-        (b"", MIB, VIDEO, None, "no media"),
-        (b"these are words and no film", MIB, VIDEO, None, "no media"),
-        (b"#EXTM3U\n#EXT-X-TARGETDURATION:10\n#EXTINF:10,\nfile:///etc/passwd\n", MIB, VIDEO, None, "no media"),
-        (b"ffconcat version 1.0\nfile /etc/passwd\n", MIB, Media(), None, "no media"),
-        (b"\0\0\0\x18ftypmp42" + b"\xff" * 100_000, MIB, Media(), None, "no media"),
+        (b"", MIB, VIDEO, None, "not a media file"),
+        (b"these are words and no film", MIB, VIDEO, None, "not a media file"),
+        (b"#EXTM3U\n#EXT-X-TARGETDURATION:10\n#EXTINF:10,\nfile:///etc/passwd\n", MIB, VIDEO, None, "not a media file"),
+        (b"ffconcat version 1.0\nfile /etc/passwd\n", MIB, Media(), None, "not a media file"),
+        (b"\0\0\0\x18ftypmp42" + b"\xff" * 100_000, MIB, Media(), None, "not a media file"),
     ],
 )
 async def test_a_mismatching_output_is_deleted(  # noqa: PLR0917 - one argument for each column
@@ -170,7 +170,7 @@ async def test_a_file_that_makes_ffprobe_misbehave_is_rejected(
         monkeypatch.setattr("rota.runners.client.io.verifier.PROBE_S", 0.5)
     await harness.store.write(harness.staged, video)
     try:
-        with pytest.raises(VerificationFailed, match="no media"):
+        with pytest.raises(VerificationFailed, match="not a media file"):
             await Verifier(harness.store, tools).promote(harness.staged, "project/x.mp4", bytes_max=MIB, expect=VIDEO)
     finally:
         await tools.close()
@@ -325,10 +325,10 @@ EXPECTED = Media(duration_s=10, video="h264", width=1920, height=1080, format="m
         (encoded(*PICTURE, "-frames:v", "1", *MPEG4), Media(duration_s=2, video="mpeg4"), "0.2 s"),
         (longer_by_its_header, Media(duration_s=10, video="mpeg4"), "lasts 2 s"),
         (encoded("-f", "lavfi", "-i", "anullsrc", "-t", "10", "-c:a", "aac"), Media(duration_s=10, video=True), "no v"),
-        (with_leading_playlist, Media(), "no media"),
-        (lambda _: b"", Media(), "no media"),
-        (lambda _: b"\0\0\0\x18ftypisom\0\0\2\0isom" + b"\0\0\0\1moov\x7f" + b"\xff" * 7, Media(), "no media"),
-        (lambda _: b"<html>", Media(), "no media"), (lambda _: b"\x7fELF" + bytes(1000), Media(), "no media"),
+        (with_leading_playlist, Media(), "not a media file"),
+        (lambda _: b"", Media(), "not a media file"),
+        (lambda _: b"\0\0\0\x18ftypisom\0\0\2\0isom" + b"\0\0\0\1moov\x7f" + b"\xff" * 7, Media(), "not a media file"),
+        (lambda _: b"<html>", Media(), "not a media file"), (lambda _: b"\x7fELF" + bytes(1000), Media(), "not a media file"),
     ],
     ids=["another film", "another container", "sound alone", "one stream more", "two pictures", "one frame",
          "a header that lies", "silence", "a playlist before it", "nothing", "a box without an end", "a page",

@@ -102,7 +102,7 @@ async def test_a_failing_session_drops_only_its_own_wants(monkeypatch: pytest.Mo
     async with exec_server() as (server, _), client_of(server) as client, client_of(server) as other:
         await client.want("a")
         await client.expect(Offer)
-        monkeypatch.setattr(server.driver, "garble", None)
+        monkeypatch.setattr(server.driver, "receive_invalid", None)
         await client.send("what is this")
         assert await client.closed() == 1011
         await other.want("b")

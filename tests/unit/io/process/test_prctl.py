@@ -7,14 +7,14 @@ import pytest
 
 PROGRAM = """
 import ctypes, os, subprocess, sys
-from rota.io.process.prctl import PR_SET_DUMPABLE, keep_private
+from rota.io.process.prctl import PR_SET_DUMPABLE, hide_from_same_user
 if os.geteuid() == 0:  # Nothing can be hidden from root.
     os.setgroups([])
     os.setgid(65534)
     os.setuid(65534)
 ctypes.CDLL(None).prctl(PR_SET_DUMPABLE, 1, 0, 0, 0)  # As if it had been started by this user.
 if sys.argv[1] == "private":
-    keep_private()
+    hide_from_same_user()
 found = subprocess.run(["/bin/cat", f"/proc/{os.getpid()}/environ"], cwd="/", capture_output=True)
 print(found.returncode, b"TOKEN=s3cret" in found.stdout)
 """
