@@ -21,6 +21,7 @@ class Server:
     book: dict[str, None] = field(default_factory=dict)
     offered: set[str] = field(default_factory=set)
     running: set[str] = field(default_factory=set)
+    refused: set[str] = field(default_factory=set)
     inbox: deque[object] = field(default_factory=deque)
     outbox: deque[object] = field(default_factory=deque)
     hello_sent: bool = False
@@ -35,9 +36,13 @@ class Server:
     def receive(self) -> None:
         match self.inbox.popleft():
             case Want(job_id):
-                assert job_id not in self.book, f"{job_id} is parked twice"
-                assert job_id not in self.offered | self.running, f"{job_id} is wanted while it has a slot"
-                self.book[job_id] = None
+                assert job_id not in self.running, f"{job_id} is wanted while it runs"
+                if job_id in self.book or job_id in self.offered:
+                    # The client accepted an offer that it had already withdrawn, was refused, and wants again.
+                    assert job_id in self.refused, f"{job_id} is wanted twice without a reason"
+                    self.outbox.append(("refuse", job_id, ErrorCode.DUPLICATE_WANT))
+                else:
+                    self.book[job_id] = None
             case Unwant(job_id) | Decline(job_id):  # As in the broker, either one ends a want or its offer.
                 self.book.pop(job_id, None)
                 self.offered.discard(job_id)
@@ -50,6 +55,7 @@ class Server:
                     self.offered.remove(job_id)
                     self.running.add(job_id)
                 else:
+                    self.refused.add(job_id)
                     self.outbox.append(("refuse", job_id, ErrorCode.NO_OFFER))
             case Query():
                 pass
