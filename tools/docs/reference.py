@@ -67,6 +67,9 @@ def api_page() -> Iterator[str]:
     for heading, names in {**API_SECTIONS, "Other names": " ".join(others)}.items():
         yield f"## {heading}"
         yield _directives("rota", names.split())
+        if names == "App":
+            yield "## Without asyncio: app.sync"
+            yield _directives("rota.app", ["SyncApp"]) + "\n    options:\n      show_if_no_docstring: true"
     for heading, (module, names) in INDIRECT_SECTIONS.items():
         yield f"## {heading}"
         yield "A handler receives these objects from its context. Their import paths are not public."
