@@ -131,6 +131,39 @@ class NotNow(RotaError):
 # --- Webhooks ---
 
 
+class StepError(RotaError):
+    """A handler used a step wrongly, or a step's stored result no longer fits its type.
+
+    The message names the step and the cause. The job fails at once, because another try would fail in the same way.
+    Fix the handler, and continue the job with `rota jobs retry`.
+    """
+
+
+class StepFailed(RotaError):
+    """The last try of a step failed. Every later run of the handler gets the same error from that step.
+
+    Catch it to clean up or to take another path. Otherwise the job fails, and `rota jobs retry` continues at the step.
+
+    Attributes:
+        step: The step's name.
+        error_class: The name of the class of the exception that the step raised.
+        error: That exception, as one line of text.
+    """
+
+    def __init__(self, message: str, *, step: str = "", error_class: str = "", error: str = "") -> None:
+        super().__init__(message)
+        self.step = step
+        self.error_class = error_class
+        self.error = error
+
+
+class SignalRefused(RotaError):
+    """A signal was not stored, because it is invalid, its job has ended, or the wait for it has timed out.
+
+    The message names the signal and the cause. `rota jobs show ID` shows the job's steps.
+    """
+
+
 class WebhookError(RotaError):
     """An argument of `app.webhooks` is invalid, or a delivery cannot be replayed because its target is off.
 

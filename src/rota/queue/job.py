@@ -214,6 +214,8 @@ class NewJob(Struct, frozen=True, gc=False):
         parent_id: The job's parent, if any.
         batch_id: The batch that the job belongs to, if any.
         timeout_s: How long one try may run. None means the kind's setting.
+        after: The jobs that must have ended before this one may start.
+        runs_after_failure: Whether it runs even if one of them did not succeed. Otherwise it is cancelled.
     """
 
     kind: str
@@ -228,6 +230,8 @@ class NewJob(Struct, frozen=True, gc=False):
     parent_id: JobId | None = None
     batch_id: BatchId | None = None
     timeout_s: float | None = None
+    after: tuple[JobId, ...] = ()
+    runs_after_failure: bool = False
 
 
 if TYPE_CHECKING:
@@ -395,6 +399,8 @@ class Release(Struct, frozen=True, gc=False):
         how: How the run ended. None means that it was given back.
         unstart_s: Set if the job never started. It is the window of the kind's rate limit, which is refunded, or 0 if
             there is nothing to refund.
+        waits_for: The steps at which the job is suspended. It is due as soon as one of them can continue.
+        failure: Set with `reason` if the job is suspended because the try of a step failed.
     """
 
     lease: Lease
@@ -405,6 +411,8 @@ class Release(Struct, frozen=True, gc=False):
     how: TryEnd | None = None
     unstart_s: float | None = None
     alone: bool = False
+    waits_for: tuple[str, ...] = ()
+    failure: Failure | None = None
 
 
 class Swept(Struct, frozen=True, gc=False):

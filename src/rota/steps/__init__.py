@@ -1,0 +1,1 @@
+"""Durable steps: a handler continues where it stopped, and waits without holding a slot."""
