@@ -1,0 +1,70 @@
+"""A job's steps as a timeline, which `JobInspector.timeline` reads."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final
+
+from rota.ids import JobId
+from rota.queue.admin.details import StoredJson
+from rota.queue.steps import StepState, StepType
+
+STEPS_SHOWN: Final = 100
+"""The default length of a timeline."""
+RESULT_CHARS_SHOWN: Final = 500
+"""The default number of characters that a timeline has of each result."""
+
+
+@dataclass(frozen=True, slots=True)
+class TimelineStep:
+    """A step, or a signal that no wait has received.
+
+    Attributes:
+        number: Its position among the job's steps, from 1. None for a signal that no wait has received.
+        result: The step's result or the signal's value. None if there is none, or the viewer may not see it.
+        tries: How many tries of the step have ended.
+        error_class: With `error`, why the latest failed try failed.
+        epoch: The lease epoch of the run that last wrote it.
+        due_at: When a sleep ends, a wait times out, or the next try starts. None unless the step is waiting.
+        child_id: The job that a spawn added, unless it belongs to another tenant.
+        jobs: For a join, the number of its jobs.
+        jobs_open: How many of those have not ended.
+    """
+
+    name: str
+    type: StepType
+    state: StepState
+    number: int | None = None
+    result: StoredJson | None = None
+    tries: int = 0
+    error_class: str | None = None
+    error: str | None = None
+    epoch: int | None = None
+    started_at: datetime | None = None
+    ended_at: datetime | None = None
+    due_at: datetime | None = None
+    child_id: JobId | None = None
+    jobs: int = 0
+    jobs_open: int = 0
+
+    @property
+    def took_s(self) -> float | None:
+        """The seconds from its start to its end, or None if it has not ended."""
+        if self.started_at is None or self.ended_at is None:
+            return None
+        return max(0.0, (self.ended_at - self.started_at).total_seconds())
+
+
+@dataclass(frozen=True, slots=True)
+class Timeline:
+    """Some or all steps of a job.
+
+    Attributes:
+        steps: In the order of their numbers.
+        total: The number of the job's steps, including those that are left out.
+        signals: The signals that no wait has received, oldest first. `ended_at` is when each was sent.
+    """
+
+    steps: Sequence[TimelineStep] = ()
+    total: int = 0
+    signals: Sequence[TimelineStep] = ()

@@ -1,0 +1,82 @@
+"""What a queued job waits for: a signal, the end of a sleep, the next try of a step, or other jobs."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from enum import StrEnum
+
+from rota.durations import duration
+from rota.queue.job import JobRow, State
+from rota.queue.steps import NEVER
+
+
+class WaitType(StrEnum):
+    """The kind of event that a job waits for."""
+
+    SIGNAL = "signal"
+    SLEEP = "sleep"
+    RETRY = "retry"
+    """The next try of a step that failed."""
+    JOIN = "join"
+    AFTER = "after"
+    """The jobs that it was enqueued after."""
+
+
+@dataclass(frozen=True, slots=True)
+class Waiting:
+    """One event that a queued job waits for. A job with several continues at the first.
+
+    Attributes:
+        type: The kind of event.
+        name: The step or signal. None for `after`.
+        since: When the job began to wait for it.
+        due_at: When the sleep ends, the wait times out or the next try starts. None if there is no such time.
+        jobs: For `join` and `after`, the number of jobs.
+        jobs_open: How many of those have not ended.
+    """
+
+    type: WaitType
+    name: str | None = None
+    since: datetime | None = None
+    due_at: datetime | None = None
+    jobs: int = 0
+    jobs_open: int = 0
+
+
+def is_deferred(job: JobRow) -> bool:
+    """Returns whether a job is queued and not due. Only such a job can be waiting."""
+    return job.state is State.QUEUED and job.run_after > job.now
+
+
+def due_at(job: JobRow) -> datetime | None:
+    """Returns when a job is or was due, or None if it has no such time because it waits without a timeout."""
+    return None if job.run_after >= NEVER else job.run_after
+
+
+def describe_waits(waits: Sequence[Waiting], now: datetime) -> str:
+    """Formats what a job waits for, to follow "waiting for": `signal approval (times out in 2 h) and 1 more`."""
+    if not waits:
+        return "a signal or another job"
+    more = f" and {len(waits) - 1:,} more" if len(waits) > 1 else ""
+    return describe_wait(waits[0], now) + more
+
+
+def describe_wait(wait: Waiting, now: datetime) -> str:
+    """Formats one event, to follow "waiting for"."""
+    left = None if wait.due_at is None else duration(max(0.0, (wait.due_at - now).total_seconds()))
+    match wait.type:
+        case WaitType.SIGNAL:
+            return f"signal {wait.name}" + (f" (times out in {left})" if left else "")
+        case WaitType.SLEEP:
+            return f"the end of sleep {wait.name}" + (f" (in {left})" if left else "")
+        case WaitType.RETRY:
+            return f"the next try of step {wait.name}" + (f" (in {left})" if left else "")
+        case WaitType.JOIN:
+            return f"{_share(wait, 'job')} of join {wait.name}"
+        case WaitType.AFTER:
+            return _share(wait, "earlier job")
+
+
+def _share(wait: Waiting, noun: str) -> str:
+    whole = f"{wait.jobs:,} {noun}" + ("" if wait.jobs == 1 else "s")
+    return whole if wait.jobs_open == wait.jobs else f"{wait.jobs_open:,} of {whole}"
