@@ -14,16 +14,22 @@ from msgspec import structs
 from rota.errors import BatchNotFound
 from rota.ids import BatchId, JobId
 from rota.queue.job import ENDED, BatchStatus, JobRow, NewJob, State
+from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.rows import MemoryRows, after
+from rota.queue.memory.steps import MemorySteps
 
 
 class MemoryBatches:
     """Keeps the batches. Jobs are ended through `end_job`, because ending a job may close its batch."""
 
-    def __init__(self, rows: MemoryRows, enqueuer: MemoryEnqueue) -> None:
+    def __init__(
+        self, rows: MemoryRows, enqueuer: MemoryEnqueue, dependencies: MemoryDependencies, steps: MemorySteps
+    ) -> None:
         self._rows = rows
         self._enqueuer = enqueuer
+        self._dependencies = dependencies
+        self._steps = steps
         self._batches: dict[BatchId, BatchStatus] = {}
         self._follow_ups: dict[BatchId, NewJob | None] = {}
 
@@ -96,7 +102,13 @@ class MemoryBatches:
         return next((batch for batch in self._batches.values() if batch.then_id == job_id), None)
 
     def end_job(self, row: JobRow, state: State, at: datetime, **changes: Any) -> None:
-        """Moves a job to a final state, and closes its batch if it was the last open job."""
-        self._rows.write(row, state=state, finished_at=at, lease_until=None, cancel_asked_at=None, **changes)
-        if row.batch_id is not None:
-            self.close_batches([row.batch_id], now=at)
+        """Moves a job to a final state, resolves its dependents, and closes its batch if it was the last open job."""
+        ended = [self._rows.write(row, state=state, finished_at=at, lease_until=None, cancel_asked_at=None, **changes)]
+        while ended:
+            row = ended.pop()
+            for dependent in self._dependencies.copy_outcome(row):
+                self._steps.wake(dependent, at)
+                cancelled = self._dependencies.settle(dependent, at)
+                ended += [] if cancelled is None else [cancelled]
+            if row.batch_id is not None:
+                self.close_batches([row.batch_id], now=at)

@@ -9,6 +9,7 @@ from rota.errors import EnqueueError
 from rota.ids import JobId
 from rota.queue.job import Dedupe, Enqueued, JobRow, NewJob, OnDuplicate, Scope, State
 from rota.queue.kind import TIMEOUT_S_MAX, TIMEOUT_S_MIN
+from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.rows import MemoryRows, after
 
 DELAY_S_MAX: Final = 3_155_760_000.0
@@ -18,7 +19,8 @@ DELAY_S_MAX: Final = 3_155_760_000.0
 class MemoryEnqueue:
     """Adds jobs, and keeps the windows of throttle keys."""
 
-    def __init__(self, rows: MemoryRows) -> None:
+    def __init__(self, rows: MemoryRows, dependencies: MemoryDependencies) -> None:
+        self._dependencies = dependencies
         self._rows = rows
         self.throttled: dict[str, tuple[JobId, datetime]] = {}
 
@@ -31,11 +33,13 @@ class MemoryEnqueue:
         at = self._rows.time(now)
         for number, job in enumerate(jobs, 1):
             error = _validation_error(job)
+            if error is None and (unknown := self._dependencies.unknown(None, job.after)) is not None:
+                error = f"is to run after the job {unknown}, which does not exist"
             if error is not None:
                 raise EnqueueError(f"rota: job {number} of this enqueue {error}")
         ids = self._rows.new_ids(len(jobs), at)
         added = [self._add(job, job_id, at) for job, job_id in zip(jobs, ids, strict=True)]
-        self._rows.wake([job.kind for job in jobs if _due_at(job, at) <= at], at)
+        self._rows.wake([job.kind for job in jobs if _due_at(job, at) <= at and not job.after], at)
         return added
 
     def _add(self, job: NewJob, job_id: JobId, at: datetime) -> Enqueued:
@@ -78,6 +82,8 @@ class MemoryEnqueue:
             batch_id=job.batch_id,
             timeout_s=job.timeout_s,
         )
+        if job.after:
+            self._dependencies.hold_new(job_id, job, at)
         return Enqueued(job_id, created=True)
 
     def _update_duplicate(self, duplicate: JobRow, job: NewJob, dedupe: Dedupe, at: datetime) -> None:
@@ -86,7 +92,8 @@ class MemoryEnqueue:
         if dedupe.twin is OnDuplicate.DEBOUNCE:
             run_after = due if dedupe.window_s is None else min(due, after(duplicate.created_at, dedupe.window_s))
         else:
-            run_after = min(duplicate.run_after, due)
+            run_after = min(self._dependencies.run_after(duplicate), due)
+        run_after = self._dependencies.reschedule(duplicate.id, run_after)
         if dedupe.twin is OnDuplicate.MERGE:
             payload = _merged(duplicate.payload or "{}", payload)
         self._rows.write(

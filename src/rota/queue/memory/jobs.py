@@ -12,10 +12,12 @@ from rota.queue.capacity_report import UNCLAIMED_MAX
 from rota.queue.history import LOG_LINES_MAX, LogEntry, OverlapReport, StoredLogEntry, Try
 from rota.queue.job import ENDED, Answer, Dedupe, FailedJob, JobFilter, JobRow, Retried, Scope, State
 from rota.queue.memory.batches import MemoryBatches
+from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.history import History
 from rota.queue.memory.leases import MemoryLeases
 from rota.queue.memory.rows import EPOCH, MemoryRows, after
+from rota.queue.memory.steps import MemorySteps
 from rota.queue.retention import SCAN_ROWS, Keep, Pruned, Rule
 
 
@@ -23,8 +25,18 @@ class MemoryJobs:
     """The operations on existing jobs that need no lease."""
 
     def __init__(
-        self, rows: MemoryRows, enqueuer: MemoryEnqueue, batches: MemoryBatches, leases: MemoryLeases, history: History
+        self,
+        rows: MemoryRows,
+        enqueuer: MemoryEnqueue,
+        batches: MemoryBatches,
+        leases: MemoryLeases,
+        history: History,
+        *,
+        dependencies: MemoryDependencies,
+        steps: MemorySteps,
     ) -> None:
+        self._dependencies = dependencies
+        self._steps = steps
         self._rows = rows
         self._enqueuer = enqueuer
         self._batches = batches
@@ -85,7 +97,8 @@ class MemoryJobs:
                 continue
             states[job_id] = row.state
             if row.state is State.QUEUED:
-                when = after(at, delay_s) if delay_s is not None else row.run_after if run_after is None else run_after
+                when = after(at, delay_s) if delay_s is not None else run_after or self._dependencies.run_after(row)
+                when = self._dependencies.reschedule(job_id, when)
                 moved = self._rows.write(row, run_after=when, priority=row.priority if priority is None else priority)
                 due += [moved.kind] if moved.run_after <= at else []
         self._rows.wake(due, at)
@@ -122,6 +135,7 @@ class MemoryJobs:
         for row in old:
             del self._rows.ended[row.id]
             self._history.delete_job(row.id)
+            self._steps.delete_job(row.id)
         return Pruned(len(old), before, more=bool(unseen))
 
     def tries(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[Try]:
@@ -201,15 +215,15 @@ class MemoryJobs:
         if row.state in (State.LEASED, State.DONE):
             return Retried(job_id, row.state.value)
         if row.state is State.QUEUED:
-            self._rows.write(row, run_after=min(row.run_after, at))
+            run_after = min(self._dependencies.run_after(row), at)
+            self._rows.write(row, run_after=self._dependencies.reschedule(job_id, run_after))
         else:
             holder = None
             if row.dedupe_key is not None and row.dedupe_scope in (Scope.OPEN, Scope.QUEUED):
                 holder = self._enqueuer.key_holder(Dedupe(row.dedupe_key, row.dedupe_scope), at)
             if holder is not None:
                 return Retried(job_id, "held", holder)
-            run_after = max(at, self._leases.runs_until.pop(job_id, at))
-            self._rows.write(row, state=State.QUEUED, run_after=run_after, tries=0, finished_at=None, result=None)
+            self._reopen(row, max(at, self._leases.runs_until.pop(job_id, at)), at)
         self._rows.wake([row.kind], at)
         return Retried(job_id, State.QUEUED.value)
 
@@ -220,10 +234,15 @@ class MemoryJobs:
             row = self._rows.ended.get(job_id)
             if row is None or row.state is not State.FAILED or row.dedupe_scope in (Scope.OPEN, Scope.QUEUED):
                 continue
-            self._rows.write(row, state=State.QUEUED, run_after=at, tries=0, finished_at=None, result=None)
+            self._reopen(row, at, at)
             self._rows.wake([row.kind], at)
             queued.append(job_id)
         return queued
+
+    def _reopen(self, row: JobRow, run_after: datetime, at: datetime) -> None:
+        row = self._rows.write(row, state=State.QUEUED, run_after=run_after, tries=0, finished_at=None, result=None)
+        self._dependencies.job_retried(row)
+        self._steps.job_retried(row.id, at)
 
     def _failed(self, kinds: Sequence[str] | None, since_s: float | None, at: datetime) -> list[JobRow]:
         ended_since = EPOCH if since_s is None else after(at, -since_s)

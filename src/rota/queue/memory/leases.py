@@ -37,6 +37,7 @@ from rota.queue.memory.fleet import MemoryFleet
 from rota.queue.memory.history import History
 from rota.queue.memory.limits import Starts, by_turns
 from rota.queue.memory.rows import MemoryRows, after
+from rota.queue.memory.steps import MemorySteps
 from rota.queue.payloads.codec import encode
 from rota.queue.servers import CLOCK_AHEAD_S
 
@@ -54,8 +55,16 @@ class MemoryLeases:
     """
 
     def __init__(
-        self, rows: MemoryRows, enqueuer: MemoryEnqueue, batches: MemoryBatches, fleet: MemoryFleet, history: History
+        self,
+        rows: MemoryRows,
+        enqueuer: MemoryEnqueue,
+        batches: MemoryBatches,
+        fleet: MemoryFleet,
+        history: History,
+        *,
+        steps: MemorySteps,
     ) -> None:
+        self._steps = steps
         self._rows = rows
         self._enqueuer = enqueuer
         self._batches = batches
@@ -161,6 +170,8 @@ class MemoryLeases:
                 self._history.record_try(row, ended=how, error=finish.error, ended_at=at, failure=failure)
             if requeues:
                 self._history.trim_tries(row)
+            if again and state is State.QUEUED:
+                self._steps.clear(row.id)
             if state is State.QUEUED:
                 self._rows.requeue(
                     row, run_after=after(at, finish.wait_s), last_error=None if again else error, progress=progress,
@@ -198,10 +209,13 @@ class MemoryLeases:
                 _coalesce(release.reason, row.last_error),
             )
             progress = _coalesce(release.progress, row.progress)
-            self._history.record_try(row, ended=release.how or TryEnd.GIVEN_BACK, error=release.reason, ended_at=at)
+            how = release.how or TryEnd.GIVEN_BACK
+            self._history.record_try(row, ended=how, error=release.reason, ended_at=at, failure=release.failure)
             self._history.trim_tries(row)
             if state is State.QUEUED:
                 run_after = row.run_after if release.wait_s is None else after(at, release.wait_s)
+                if release.waits_for:
+                    run_after = self._steps.suspend(row.id, release.waits_for, at)
                 self._rows.requeue(row, run_after=run_after, tries=tries, last_error=error, progress=progress)
             else:
                 self._batches.end_job(row, state, at, tries=tries, last_error=error, progress=progress)
@@ -335,6 +349,7 @@ class MemoryLeases:
         return sorted(due, key=_queue_order)
 
     def _lease(self, row: JobRow, request: ClaimRequest, holder: Holder, at: datetime) -> ClaimedJob:
+        self._steps.resume(row.id)
         leased = self._rows.write(
             row,
             state=State.LEASED,

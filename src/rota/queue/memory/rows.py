@@ -100,6 +100,10 @@ class MemoryRows:
         """Puts a leased job back into the queue."""
         self.write(row, state=State.QUEUED, lease_until=None, **changes)
 
+    def find(self, job_id: JobId) -> JobRow | None:
+        """Returns the row of an open or ended job."""
+        return self.open.get(job_id) or self.ended.get(job_id)
+
     def leased(self, lease: Lease) -> JobRow | None:
         """Returns the job's row if `lease` is its current lease, and None otherwise."""
         row = self.open.get(lease.job_id)

@@ -9,12 +9,14 @@ from datetime import datetime
 from random import Random
 
 from rota.queue.memory.batches import MemoryBatches
+from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.fleet import MemoryFleet
 from rota.queue.memory.history import History
 from rota.queue.memory.jobs import MemoryJobs
 from rota.queue.memory.leases import MemoryLeases
 from rota.queue.memory.rows import MemoryRows
+from rota.queue.memory.steps import MemorySteps
 
 
 class MemoryStore:
@@ -28,6 +30,7 @@ class MemoryStore:
 
     Attributes:
         rows: The job tables.
+        steps: The steps, signals and dependencies of jobs.
         fleet: The servers, passes and pauses.
         notices: The notifications that LISTEN would have delivered, oldest first. Each is a kind that an idle worker
             waits for, or `!` followed by a holder that has a job to cancel. The reader clears the list.
@@ -36,11 +39,13 @@ class MemoryStore:
     def __init__(self, *, clock: Callable[[], datetime], random: Random) -> None:  # noqa: PLR0915
         self.rows = rows = MemoryRows(clock=clock, random=random)
         history = History()
-        enqueuer = MemoryEnqueue(rows)
-        batches = MemoryBatches(rows, enqueuer)
+        dependencies = MemoryDependencies(rows)
+        enqueuer = MemoryEnqueue(rows, dependencies)
+        self.steps = steps = MemorySteps(rows, enqueuer, dependencies)
+        batches = MemoryBatches(rows, enqueuer, dependencies, steps)
         self.fleet = fleet = MemoryFleet(rows, enqueuer)
-        leases = MemoryLeases(rows, enqueuer, batches, fleet, history)
-        jobs = MemoryJobs(rows, enqueuer, batches, leases, history)
+        leases = MemoryLeases(rows, enqueuer, batches, fleet, history, steps=steps)
+        jobs = MemoryJobs(rows, enqueuer, batches, leases, history, dependencies=dependencies, steps=steps)
 
         self.notices = rows.notices
         self.clock = rows.clock

@@ -1,0 +1,126 @@
+"""Dependencies in memory: the jobs that a job waits for, in a join or because it was enqueued `after` them.
+
+Each dependent has its own copy of the outcome of every job that it waits for or has spawned, so retention cannot take
+the outcome away.
+"""
+
+from collections.abc import Iterable
+from datetime import datetime
+from typing import NamedTuple
+
+from rota.ids import JobId
+from rota.queue.job import ENDED, JobRow, NewJob, State
+from rota.queue.memory.rows import MemoryRows
+from rota.queue.steps import NEVER, Dependency
+
+
+class _After(NamedTuple):
+    jobs: tuple[JobId, ...]
+    runs_after_failure: bool
+
+
+class MemoryDependencies:
+    """Keeps the copied outcomes, and holds back the jobs whose `after` is not complete.
+
+    Attributes:
+        held: For each job that is held back, the `run_after` that it gets when its `after` is complete.
+    """
+
+    def __init__(self, rows: MemoryRows) -> None:
+        self._rows = rows
+        self._copies: dict[JobId, dict[JobId, Dependency]] = {}
+        self._dependents: dict[JobId, set[JobId]] = {}
+        self._after: dict[JobId, _After] = {}
+        self.held: dict[JobId, datetime] = {}
+
+    # Copies of outcomes
+
+    def unknown(self, dependent: JobId | None, jobs: Iterable[JobId]) -> JobId | None:
+        """Returns the first of `jobs` that does not exist, and of whose outcome `dependent` has no copy."""
+        copies = {} if dependent is None else self._copies.get(dependent, {})
+        return next((job_id for job_id in jobs if job_id not in copies and self._rows.find(job_id) is None), None)
+
+    def add(self, dependent: JobId, jobs: Iterable[JobId]) -> None:
+        """Makes `dependent` receive the outcomes of `jobs`."""
+        for job_id in jobs:
+            row = self._rows.find(job_id)
+            if row is not None:
+                self._copies.setdefault(dependent, {})[job_id] = _outcome(row)
+                self._dependents.setdefault(job_id, set()).add(dependent)
+
+    def outcomes(self, dependent: JobId, jobs: Iterable[JobId]) -> list[Dependency]:
+        """Returns the copies that `dependent` has of the outcomes of `jobs`."""
+        return [self._copies[dependent][job_id] for job_id in jobs]
+
+    def copy_outcome(self, row: JobRow) -> list[JobId]:
+        """Updates the copies of a job that has ended or was retried, and returns its dependents."""
+        dependents = sorted(self._dependents.get(row.id, ()))
+        for dependent in dependents:
+            self._copies[dependent][row.id] = _outcome(row)
+        return dependents
+
+    def delete_job(self, job_id: JobId) -> None:
+        """Deletes the copies that a job has. The copies of its own outcome stay."""
+        for other in self._copies.pop(job_id, ()):
+            self._dependents.get(other, set()).discard(job_id)
+        self._dependents.pop(job_id, None)
+        self._after.pop(job_id, None)
+        self.held.pop(job_id, None)
+
+    # `after`
+
+    def after(self, job_id: JobId) -> list[Dependency]:
+        """Returns the jobs of a job's `after`, in order."""
+        return self.outcomes(job_id, self._after[job_id].jobs) if job_id in self._after else []
+
+    def hold_new(self, job_id: JobId, job: NewJob, at: datetime) -> None:
+        """Holds back a new job until the jobs of its `after` have ended, or cancels it if one has already failed."""
+        self._after[job_id] = _After(tuple(dict.fromkeys(job.after)), job.runs_after_failure)
+        self.add(job_id, job.after)
+        self.hold(job_id)
+        self.settle(job_id, at)
+
+    def hold(self, job_id: JobId) -> None:
+        """Holds back a queued job."""
+        row = self._rows.open[job_id]
+        self.held[job_id] = row.run_after
+        self._rows.write(row, run_after=NEVER)
+
+    def settle(self, job_id: JobId, at: datetime) -> JobRow | None:
+        """Lets a held job start if its `after` is complete. If one of those jobs failed, cancels and returns it."""
+        row = self._rows.open.get(job_id)
+        if row is None or job_id not in self.held:
+            return None
+        outcomes = self.after(job_id)
+        failed = next((one for one in outcomes if one.state not in (None, State.DONE)), None)
+        if failed is not None and not self._after[job_id].runs_after_failure:
+            reason = f"It was to run after job {failed.id} ({failed.kind}), which ended as {failed.state}"
+            return self._rows.write(row, state=State.CANCELLED, finished_at=at, last_error=reason)
+        if all(one.state is not None for one in outcomes):
+            self._rows.write(row, run_after=max(at, self.held.pop(job_id)))
+            self._rows.wake([row.kind], at)
+        return None
+
+    def job_retried(self, row: JobRow) -> None:
+        """Reopens the copies of a retried job's outcome. It waits again for the jobs of its `after` that are open."""
+        self.copy_outcome(row)
+        self.held.pop(row.id, None)
+        if any(one.state is None for one in self.after(row.id)):
+            self.hold(row.id)
+
+    def run_after(self, row: JobRow) -> datetime:
+        """Returns a queued job's own due time, which for a held job is not that of its row."""
+        return self.held.get(row.id, row.run_after)
+
+    def reschedule(self, job_id: JobId, run_after: datetime) -> datetime:
+        """Changes a queued job's own due time, and returns the `run_after` for its row."""
+        if job_id not in self.held:
+            return run_after
+        self.held[job_id] = run_after
+        return NEVER
+
+
+def _outcome(row: JobRow) -> Dependency:
+    if row.state not in ENDED:
+        return Dependency(row.id, row.kind)
+    return Dependency(row.id, row.kind, row.state, row.result, None if row.state is State.DONE else row.last_error)

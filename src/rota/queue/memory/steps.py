@@ -1,0 +1,253 @@
+"""Steps and signals in memory: the equivalent of the table `steps`, its statements and the function `rota.signal`."""
+
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+
+from msgspec import structs
+
+from rota.errors import EnqueueError, JobNotFound, SignalRefused
+from rota.ids import JobId
+from rota.queue.job import JobRow, Scope, State
+from rota.queue.memory.dependencies import MemoryDependencies
+from rota.queue.memory.enqueue import MemoryEnqueue
+from rota.queue.memory.rows import MemoryRows, after
+from rota.queue.steps import (
+    NAME_LENGTH_MAX,
+    NEVER,
+    RESULT_BYTES_MAX,
+    Dependency,
+    Failed,
+    Join,
+    Rejected,
+    Sleep,
+    Spawn,
+    Step,
+    StepState,
+    StepType,
+    StepWrite,
+    StoredSteps,
+    Succeeded,
+    Wait,
+)
+
+_TYPES = {
+    Succeeded: StepType.STEP,
+    Failed: StepType.STEP,
+    Sleep: StepType.SLEEP,
+    Wait: StepType.WAIT,
+    Spawn: StepType.SPAWN,
+    Join: StepType.JOIN,
+}
+
+
+class MemorySteps:
+    """Offers the methods of `StepStore` as synchronous calls. The other parts of the store call the rest."""
+
+    def __init__(self, rows: MemoryRows, enqueuer: MemoryEnqueue, dependencies: MemoryDependencies) -> None:
+        self._rows = rows
+        self._enqueuer = enqueuer
+        self._dependencies = dependencies
+        self._steps: dict[JobId, dict[str, Step]] = {}
+        self._generations: dict[JobId, int] = {}
+        self._waits_for: dict[JobId, tuple[str, ...]] = {}
+        self._joins: dict[JobId, dict[str, list[Dependency]]] = {}
+        """The jobs of each join. Their outcomes are final once the join is done."""
+
+    # Reading
+
+    def load(self, job_id: JobId, *, now: datetime | None = None) -> StoredSteps:
+        """Returns all steps of an open or ended job."""
+        at = self._rows.time(now)
+        steps = sorted(self._steps.get(job_id, {}).values(), key=lambda s: (s.number is None, s.number or 0, s.name))
+        return StoredSteps([_as_read(step, at) for step in steps], self._generations.get(job_id, 0))
+
+    def dependencies(self, job_id: JobId, name: str | None) -> list[Dependency]:
+        """Returns the jobs of the join `name` in order, or with None those of the job's `after`."""
+        if name is None:
+            return self._dependencies.after(job_id)
+        joined = self._joins.get(job_id, {}).get(name)
+        if joined is None or self._steps[job_id][name].state is StepState.DONE:
+            return list(joined or ())
+        return self._dependencies.outcomes(job_id, (one.id for one in joined))
+
+    def waits_for(self, job_id: JobId) -> tuple[str, ...]:
+        """Returns the names of the steps at which a job is suspended."""
+        return self._waits_for.get(job_id, ()) if job_id in self._rows.open else ()
+
+    # Writing
+
+    def write(self, writes: Sequence[StepWrite], *, now: datetime | None = None) -> list[Step | Rejected]:
+        """Stores writes of any jobs, and returns each step as it is stored afterwards, in the same order."""
+        at = self._rows.time(now)
+        return [self._write(write, at) for write in writes]
+
+    def _write(self, write: StepWrite, at: datetime) -> Step | Rejected:
+        row = self._rows.leased(write.lease)
+        if row is None:
+            return Rejected()
+        steps, step_type = self._steps.setdefault(row.id, {}), _TYPES[type(write)]
+        stored = steps.get(write.name)
+        if stored is not None and stored.number is None:
+            # A signal came first. A wait receives it, and any other step replaces it.
+            received = structs.replace(stored, number=write.number, epoch=row.lease_epoch, started_at=at)
+            stored = received if step_type is StepType.WAIT else None
+        step: Step | Rejected
+        if stored is None:
+            step = self._advance(Step(write.name, step_type, StepState.WAITING, write.number), write, at)
+        elif stored.type is step_type and stored.state is StepState.WAITING:
+            step = self._advance(stored, write, at)
+        else:
+            step = stored
+        if isinstance(step, Rejected):
+            return step
+        steps[write.name] = step
+        if row.dedupe_scope is Scope.QUEUED:
+            self._rows.write(self._rows.open[row.id], dedupe_key=None, dedupe_scope=None)
+        return _as_read(step, at)
+
+    def _advance(self, step: Step, write: StepWrite, at: datetime) -> Step | Rejected:
+        """Applies a write to a step that is new or waiting."""
+        if isinstance(write, Succeeded | Failed):
+            return _after_try(step, write, at)
+        is_new = step.started_at is None
+        if is_new:
+            step = structs.replace(step, epoch=write.lease.epoch, started_at=at, due_at=_due_at(write, at))
+        if isinstance(write, Spawn):
+            return self._spawn(step, write, at)
+        if isinstance(write, Join):
+            return self._join(step, write, at, is_new=is_new)
+        if step.due_at is None or step.due_at > at:
+            return step
+        state = StepState.DONE if isinstance(write, Sleep) else StepState.TIMED_OUT
+        return structs.replace(step, state=state, epoch=write.lease.epoch, ended_at=at)
+
+    def _spawn(self, step: Step, write: Spawn, at: datetime) -> Step | Rejected:
+        try:
+            child = self._enqueuer.enqueue(structs.replace(write.job, parent_id=write.lease.job_id), now=at)
+        except EnqueueError as error:
+            return Rejected(str(error))
+        self._dependencies.add(write.lease.job_id, [child.id])
+        return structs.replace(step, state=StepState.DONE, ended_at=at, child_id=child.id)
+
+    def _join(self, step: Step, write: Join, at: datetime, *, is_new: bool) -> Step | Rejected:
+        job_id = write.lease.job_id
+        joins = self._joins.setdefault(job_id, {})
+        if is_new:
+            if job_id in write.jobs:
+                return Rejected("a job cannot join itself")
+            if (unknown := self._dependencies.unknown(job_id, write.jobs)) is not None:
+                return Rejected(f"there is no job {unknown}")
+            self._dependencies.add(job_id, write.jobs)
+        jobs = write.jobs if is_new else [one.id for one in joins[write.name]]
+        joins[write.name] = outcomes = self._dependencies.outcomes(job_id, jobs)
+        if any(one.state is None for one in outcomes):
+            return step
+        return structs.replace(step, state=StepState.DONE, epoch=write.lease.epoch, ended_at=at)
+
+    def signal(self, job_id: JobId, name: str, value: str, *, now: datetime | None = None) -> bool:
+        """Stores a signal with a JSON value, and wakes the job if it waits for it. Returns False for a duplicate.
+
+        Raises:
+            JobNotFound: There is no such job.
+            SignalRefused: The job has ended, or the wait has timed out.
+        """
+        at, row = self._rows.time(now), self._rows.find(job_id)
+        if row is None:
+            raise JobNotFound(f"There is no job {job_id}. It may have ended longer ago than its retention.")
+        step = self._steps.get(job_id, {}).get(name) or Step(name, StepType.WAIT, StepState.WAITING)
+        if (refusal := _refusal(row, step, value)) is not None:
+            raise SignalRefused(f"The signal {name!r} to job {job_id} was not stored: {refusal}.")
+        if step.state is StepState.DONE:
+            return False
+        self._steps.setdefault(job_id, {})[name] = structs.replace(
+            step, state=StepState.DONE, result=value, ended_at=at
+        )
+        self.wake(job_id, at)
+        return True
+
+    # Suspending and waking
+
+    def suspend(self, job_id: JobId, names: tuple[str, ...], at: datetime) -> datetime:
+        """Records the steps that a job waits for, and returns the time at which the first of them can continue."""
+        self._waits_for[job_id] = names
+        return min(self._continues_at(job_id, name, at) for name in names)
+
+    def resume(self, job_id: JobId) -> None:
+        """Records that a job is running, and waits for nothing."""
+        self._waits_for.pop(job_id, None)
+
+    def wake(self, job_id: JobId, at: datetime) -> None:
+        """Makes a suspended job due if one of the steps that it waits for can continue."""
+        if any(self._continues_at(job_id, name, at) <= at for name in self.waits_for(job_id)):
+            row = self._rows.open[job_id]
+            self._rows.write(row, run_after=min(row.run_after, at))
+            self._rows.wake([row.kind], at)
+
+    def _continues_at(self, job_id: JobId, name: str, at: datetime) -> datetime:
+        step = self._steps.get(job_id, {}).get(name)
+        if step is None or step.state is not StepState.WAITING:
+            return at
+        if step.type is StepType.JOIN:
+            return NEVER if any(one.state is None for one in self.dependencies(job_id, name)) else at
+        return NEVER if step.due_at is None else max(at, step.due_at)
+
+    # Clearing
+
+    def clear(self, job_id: JobId, *, from_number: int = 0) -> None:
+        """Deletes a job's steps from a position on, so that they run again. Signals that were not received stay."""
+        steps = self._steps.get(job_id, {}).values()
+        names = [step.name for step in steps if step.number is not None and step.number >= from_number]
+        if names:
+            self._delete(job_id, names)
+            self._generations[job_id] = self._generations.get(job_id, 0) + 1
+
+    def job_retried(self, job_id: JobId, at: datetime) -> None:
+        """Prepares the steps of a job that is retried by hand."""
+        self.resume(job_id)
+
+    def delete_job(self, job_id: JobId) -> None:
+        """Deletes the steps, signals and dependencies of a job."""
+        for table in (self._steps, self._generations, self._waits_for, self._joins):
+            table.pop(job_id, None)
+        self._dependencies.delete_job(job_id)
+
+    def _delete(self, job_id: JobId, names: Iterable[str]) -> None:
+        for name in names:
+            del self._steps[job_id][name]
+            self._joins.get(job_id, {}).pop(name, None)
+
+
+def _after_try(step: Step, write: Succeeded | Failed, at: datetime) -> Step:
+    if isinstance(write, Failed) and write.tries <= step.tries:
+        return step
+    started_at = step.started_at or after(at, -write.ran_s)
+    step = structs.replace(step, tries=write.tries, epoch=write.lease.epoch, started_at=started_at, due_at=None)
+    if isinstance(write, Succeeded):
+        return structs.replace(step, state=StepState.DONE, result=write.result, ended_at=at)
+    step = structs.replace(step, error_class=write.error_class, error=write.error)
+    if write.retry_in_s is None:
+        return structs.replace(step, state=StepState.FAILED, ended_at=at)
+    return structs.replace(step, due_at=after(at, write.retry_in_s))
+
+
+def _due_at(write: StepWrite, at: datetime) -> datetime | None:
+    if isinstance(write, Sleep):
+        return write.until or after(at, write.duration_s or 0.0)
+    return after(at, write.timeout_s) if isinstance(write, Wait) and write.timeout_s is not None else None
+
+
+def _as_read(step: Step, at: datetime) -> Step:
+    return step if step.due_at is None else structs.replace(step, due_in_s=(step.due_at - at).total_seconds())
+
+
+def _refusal(row: JobRow, step: Step, value: str) -> str | None:
+    """Returns why a signal cannot be stored in `step`, or None if it can or is a duplicate."""
+    if not 1 <= len(step.name) <= NAME_LENGTH_MAX:
+        return f"its name must have 1 to {NAME_LENGTH_MAX} characters"
+    if len(value.encode()) > RESULT_BYTES_MAX:
+        return f"its value is larger than {RESULT_BYTES_MAX} bytes"
+    if row.state not in (State.QUEUED, State.LEASED):
+        return f"the job has ended ({row.state})"
+    if step.type is not StepType.WAIT:
+        return f"the job's step of that name is a {step.type}, not a wait"
+    return "the wait for it has timed out" if step.state is StepState.TIMED_OUT else None
