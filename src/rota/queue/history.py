@@ -54,9 +54,11 @@ class TryEnd(StrEnum):
     GIVEN_BACK = "given_back"
     SNOOZED = "snoozed"
     YIELDED = "yielded"
+    SUSPENDED = "suspended"
+    """It reached a step that waits for a time, a signal or other jobs, or for its own next try."""
 
 
-UNCOUNTED: Final = frozenset({TryEnd.GIVEN_BACK, TryEnd.SNOOZED, TryEnd.YIELDED})
+UNCOUNTED: Final = frozenset({TryEnd.GIVEN_BACK, TryEnd.SNOOZED, TryEnd.YIELDED, TryEnd.SUSPENDED})
 """The endings that do not count as a try."""
 
 
