@@ -22,6 +22,7 @@ from rota.interfaces.commands import QueuePosition
 from rota.io.actor import current_actor
 from rota.io.postgres import served
 from rota.objects.io.client import Objects, SyncObjects
+from rota.queue.after import After, IfFailed
 from rota.queue.batch_results import BatchResult, check_limit
 from rota.queue.client.io.backend import Backend
 from rota.queue.client.io.batches import Batch
@@ -171,6 +172,8 @@ class App(DatabaseClients, HookDecorators):
         max_tries: int | None = None,
         timeout_s: Duration | None = None,
         parent: JobId | None = None,
+        after: After = None,
+        if_failed: IfFailed = "cancel",
     ) -> Enqueued:
         """Adds one job to the queue.
 
@@ -191,19 +194,23 @@ class App(DatabaseClients, HookDecorators):
             max_tries: The number of tries (attempts) before the job fails, 1 to 1,000. The default is the kind's.
             timeout_s: The time limit of each try, from a millisecond to a year. The default is the kind's.
             parent: Makes the job a child of this job, so that `cancel(parent, children=True)` cancels it too.
+            after: Up to 10,000 jobs of the same database that must have ended before this one starts (dependencies):
+                the results of their enqueues, or their IDs. A duplicate does not change those of the existing job.
+            if_failed: What happens if one of them fails, is cancelled or expires. `"cancel"` cancels this job at once,
+                and `"run"` runs it when all have ended.
 
         Returns:
             The job's `id`, and `created`. If another job holds the key, `created` is False and `id` is that job's.
 
         Raises:
             PayloadError: The payload cannot be stored, or does not match the handler's type.
-            EnqueueError: Another argument is invalid.
+            EnqueueError: Another argument is invalid, or a job in `after` does not exist.
             SchemaError: Rota's schema is missing from the database.
             DatabaseError: There is no `conn`, and the database is unavailable (`DatabaseAway`) or cannot be used.
         """
         job = self.new(
             kind, payload, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after, delay_s=delay_s,
-            max_tries=max_tries, timeout_s=timeout_s, parent=parent,
+            max_tries=max_tries, timeout_s=timeout_s, parent=parent, after=after, if_failed=if_failed,
         )  # fmt: skip
         return await self._enqueuer.enqueue(job, conn=conn)
 
@@ -234,7 +241,7 @@ class App(DatabaseClients, HookDecorators):
             The batch's ID, and the `id` and `created` of each job.
 
         Raises:
-            EnqueueError: The follow-up has a key or a start time. The errors of `enqueue` apply too.
+            EnqueueError: The follow-up has a key, a start time or `after`. The errors of `enqueue` apply too.
         """
         follow_up = None if then is None else self._follow_up(then)
         return await self._enqueuer.enqueue_batch(checked(jobs), then=follow_up, conn=conn)
@@ -319,6 +326,8 @@ class App(DatabaseClients, HookDecorators):
         delay_s: Duration | None = None,
     ) -> State | None:
         """Changes the priority or the start time of a queued job, or both.
+
+        A job that was enqueued with `after` still waits for those jobs.
 
         Args:
             job_id: The job.
@@ -618,11 +627,13 @@ class SyncApp:
         max_tries: int | None = None,
         timeout_s: Duration | None = None,
         parent: JobId | None = None,
+        after: After = None,
+        if_failed: IfFailed = "cancel",
     ) -> Enqueued:
         """Adds one job to the queue. See `App.enqueue`."""
         job = self._app.new(
             kind, payload, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after, delay_s=delay_s,
-            max_tries=max_tries, timeout_s=timeout_s, parent=parent,
+            max_tries=max_tries, timeout_s=timeout_s, parent=parent, after=after, if_failed=if_failed,
         )  # fmt: skip
         return self._app._enqueuer.enqueue_sync(job, conn=conn)
 

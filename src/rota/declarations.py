@@ -23,6 +23,7 @@ from rota.errors import EnqueueError, SettingsError
 from rota.ids import JobId
 from rota.io import tracing
 from rota.io.host import cpu_count
+from rota.queue.after import After, IfFailed
 from rota.queue.batch_results import RESULT_DECODER
 from rota.queue.error_rules import ErrorClasses, as_tuple
 from rota.queue.failures import JobFailure
@@ -441,6 +442,8 @@ class Declarations:
         max_tries: int | None = None,
         timeout_s: Duration | None = None,
         parent: JobId | None = None,
+        after: After = None,
+        if_failed: IfFailed = "cancel",
     ) -> NewJob:
         """Builds and validates a job without enqueueing it, for `enqueue_many` and batches.
 
@@ -448,8 +451,9 @@ class Declarations:
         """
         if isinstance(kind, NewJob):
             return unchanged(
-                kind, payload, priority or None, tenant, dedupe, run_after, delay_s, max_tries, timeout_s, parent
-            )
+                kind, payload, priority or None, tenant, dedupe, run_after, delay_s, max_tries, timeout_s, parent,
+                after, None if if_failed == "cancel" else if_failed,
+            )  # fmt: skip
         if type(kind) is not str:
             check_no_options(kind)
         name = self._name_of(kind)
@@ -459,7 +463,7 @@ class Declarations:
             self._check_timeout(name)
         return describe(
             name, payload, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after,
-            delay_s=delay_s, max_tries=max_tries, timeout_s=timeout_s, parent=parent,
+            delay_s=delay_s, max_tries=max_tries, timeout_s=timeout_s, parent=parent, after=after, if_failed=if_failed,
             trace=tracing.current(), payload_type=self._payload_type(name),
         )  # fmt: skip
 
@@ -470,6 +474,10 @@ class Declarations:
         if job.dedupe is not None or job.run_after is not None or job.delay_s is not None:
             raise EnqueueError(
                 "The follow-up of a batch cannot have a key or a start time: it runs when all jobs have ended."
+            )
+        if job.after:
+            raise EnqueueError(
+                "The follow-up of a batch cannot have `after`: it runs when the batch's jobs have ended."
             )
         payload_type = self._payload_type(job.kind)
         return job if payload_type is None else structs.replace(job, payload=payload_type.for_batch(job.payload))

@@ -12,6 +12,7 @@ from typing import Any, Final
 from rota.durations import Duration, to_seconds
 from rota.errors import BatchNotFound, EnqueueError, JobNotFound
 from rota.ids import BatchId, JobId
+from rota.queue.after import After, IfFailed, checked_after, runs_after_failure
 from rota.queue.job import Dedupe, Enqueued, NewJob, OnDuplicate, Scope
 from rota.queue.kind import TIMEOUT_RANGE, TIMEOUT_S_MAX, TIMEOUT_S_MIN
 from rota.queue.payloads.codec import check_text
@@ -52,6 +53,8 @@ def describe(
     max_tries: int | None = None,
     timeout_s: Duration | None = None,
     parent: JobId | None = None,
+    after: After = None,
+    if_failed: IfFailed = "cancel",
     trace: str | None = None,
     payload_type: PayloadType | None = None,
 ) -> NewJob:
@@ -90,7 +93,12 @@ def describe(
     limit_s = None if timeout_s is None else _checked_timeout(timeout_s)
     parent_id = None if parent is None else _parent_id(parent)
     text = encode_for_unknown_handler(payload) if payload_type is None else payload_type.encode(payload)
-    return NewJob(kind, text, priority, tenant, dedupe, run_after, seconds, max_tries, trace, parent_id, None, limit_s)
+    awaited = () if after is None else checked_after(after)
+    runs_anyway = if_failed != "cancel" and runs_after_failure(if_failed)
+    return NewJob(
+        kind, text, priority, tenant, dedupe, run_after, seconds, max_tries, trace, parent_id, None, limit_s, awaited,
+        runs_anyway,
+    )  # fmt: skip
 
 
 def unchanged(job: NewJob, *others: object) -> NewJob:

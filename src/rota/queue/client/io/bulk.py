@@ -1,8 +1,8 @@
 """Enqueues many jobs with COPY, which takes a quarter of the time of the SQL function.
 
-COPY is used only for jobs that need no decision: they have no key and no delay, and are certain to pass the schema's
-`job_ok` check. Everything else, including short lists and connections of other drivers than asyncpg, goes to the SQL
-function `enqueue_many`, which validates the jobs and reports errors. The result is the same either way.
+COPY is used only for jobs that need no decision: they have no key, delay or dependency, and are certain to pass the
+schema's `job_ok` check. Everything else, including short lists and connections of other drivers than asyncpg, goes to
+the SQL function `enqueue_many`, which validates the jobs and reports errors. The result is the same either way.
 
 The rows are encoded here in COPY's binary format. That way they are sent while later ones are being encoded, and a
 jsonb codec on the caller's connection cannot alter them. Timestamps come from the table's defaults, and so from the
@@ -126,7 +126,7 @@ def _plan(jobs: Sequence[NewJob]) -> _Plan | None:
     due_times: list[tuple[str, datetime]] = []
     columns: set[str] = set()
     for job in jobs:
-        if job.dedupe is not None or job.delay_s is not None or len(job.payload) > COPY_PAYLOAD_CHARS_MAX:
+        if job.dedupe is not None or job.delay_s is not None or job.after or len(job.payload) > COPY_PAYLOAD_CHARS_MAX:
             return None
         kinds.add(job.kind)
         if job.priority:
