@@ -8,6 +8,7 @@ from typing import Any, Final, Literal, TypedDict
 from rota.durations import Duration
 from rota.errors import RotaError
 from rota.ids import JobId
+from rota.queue.after import After, IfFailed
 from rota.queue.error_rules import ErrorClasses
 from rota.queue.job import Dedupe
 from rota.queue.kind import Isolation
@@ -85,6 +86,8 @@ class EnqueueOptions(TypedDict, total=False):
     max_tries: int | None
     timeout_s: Duration | None
     parent: JobId | None
+    after: After
+    if_failed: IfFailed
     database: str | None
 
 

@@ -15,6 +15,7 @@ from rota.interfaces.opening import enter_workspace, session_request
 from rota.interfaces.sessions import Session, SessionOptions, SessionRequest, Target
 from rota.interfaces.workspaces import WORKSPACE_JOB_TYPE, Workspace, WorkspaceOptions
 from rota.io import tracing
+from rota.queue.after import After, IfFailed
 from rota.queue.job import ClaimedJob, Dedupe, NewJob
 from rota.queue.metadata import metadata_of
 from rota.queue.new_job import (
@@ -136,6 +137,8 @@ class Context:
         delay_s: Duration | None = None,
         max_tries: int | None = None,
         timeout_s: Duration | None = None,
+        after: After = None,
+        if_failed: IfFailed = "cancel",
     ) -> OptionalAwait:
         """Enqueues a follow-up job in the same transaction as this job's success.
 
@@ -153,6 +156,8 @@ class Context:
             delay_s: How many seconds the new job waits before it may start.
             max_tries: Overrides the kind's maximum number of tries (attempts).
             timeout_s: Overrides the kind's time limit for each try.
+            after: Jobs that must have ended before the new job starts. If one does not exist, this job fails.
+            if_failed: What happens to the new job if one of them does not succeed: `"cancel"` or `"run"`.
 
         Returns:
             An object that may be awaited but need not be. The new job has no ID yet.
@@ -163,7 +168,10 @@ class Context:
                 follow-up jobs.
         """
         if isinstance(kind, NewJob):
-            job = unchanged(kind, payload, priority or None, tenant, dedupe, run_after, delay_s, max_tries, timeout_s)
+            job = unchanged(
+                kind, payload, priority or None, tenant, dedupe, run_after, delay_s, max_tries, timeout_s, after,
+                None if if_failed == "cancel" else if_failed,
+            )  # fmt: skip
             if child:
                 job = msgspec.structs.replace(job, parent_id=self.job.id)
         else:
@@ -175,6 +183,7 @@ class Context:
                 name, payload, priority=priority, tenant=tenant, dedupe=dedupe, timeout_s=timeout_s,
                 run_after=run_after, delay_s=delay_s, max_tries=max_tries, parent=self.job.id if child else None,
                 trace=tracing.current(), payload_type=payload_type_for(kind, caller=self._host.handler.function),
+                after=after, if_failed=if_failed,
             )  # fmt: skip
         if len(self._host.follow_ups) >= FOLLOW_UPS_MAX:
             raise EnqueueError(

@@ -12,6 +12,7 @@ from msgspec import structs
 from rota.durations import Duration
 from rota.errors import EnqueueError
 from rota.queue import metadata as job_metadata
+from rota.queue.after import After, IfFailed
 from rota.queue.job import Dedupe, Enqueued, NewJob
 from rota.queue.new_job import describe
 from rota.queue.payloads.round_trip import PayloadType
@@ -23,7 +24,9 @@ PayloadTypes = Callable[[str], PayloadType | None]
 
 SLOW_S: Final = 10.0
 """A step of an enqueue middleware that takes this long is logged."""
-_OPTIONS: Final = ("priority", "tenant", "dedupe", "run_after", "delay_s", "max_tries", "timeout_s")
+_OPTIONS: Final = (
+    "priority", "tenant", "dedupe", "run_after", "delay_s", "max_tries", "timeout_s", "after", "if_failed",
+)  # fmt: skip
 
 
 @dataclass(slots=True)
@@ -43,6 +46,8 @@ class PendingJob:
         max_tries: The number of tries (attempts), or None for the kind's.
         timeout_s: The time limit of each try, or None for the kind's.
         metadata: JSON values to store with the job, such as a request ID. Its runs find them in `ctx.metadata`.
+        after: The IDs of the jobs that must have ended before this one starts.
+        if_failed: What happens if one of them does not succeed: `"cancel"` or `"run"`.
     """
 
     kind: str
@@ -55,6 +60,8 @@ class PendingJob:
     max_tries: int | None = None
     timeout_s: Duration | None = None
     metadata: dict[str, Any] = field(default_factory=dict)
+    after: After = ()
+    if_failed: IfFailed = "cancel"
 
 
 @dataclass(slots=True)
@@ -113,6 +120,7 @@ def _pending(job: NewJob) -> PendingJob:
     return PendingJob(
         job.kind, json.loads(job.payload), job.priority or 0, job.tenant, job.dedupe, job.run_after,
         None if debounced else job.delay_s, job.max_tries, job.timeout_s, job_metadata.metadata_of(job.trace),
+        job.after, "run" if job.runs_after_failure else "cancel",
     )  # fmt: skip
 
 
