@@ -7,10 +7,10 @@ tests:
   - name: a queue grows in one of two databases, and two workers report it
     interval: 1m
     input_series:
-      - {series: 'rota_jobs{database="eu", instance="a", kind="mail", state="queued"}', values: 0+10x60}
-      - {series: 'rota_jobs{database="eu", instance="b", kind="mail", state="queued"}', values: 0+10x20 stale}
+      - {series: 'rota_jobs_due{database="eu", instance="a", kind="mail"}', values: 0+10x60}
+      - {series: 'rota_jobs_due{database="eu", instance="b", kind="mail"}', values: 0+10x20 stale}
       - {series: 'rota_job_oldest_due_seconds{database="eu", instance="a", kind="mail"}', values: 0+30x60}
-      - {series: 'rota_jobs{database="us", instance="c", kind="mail", state="queued"}', values: 9000-100x60}
+      - {series: 'rota_jobs_due{database="us", instance="c", kind="mail"}', values: 9000-100x60}
       - {series: 'rota_job_oldest_due_seconds{database="us", instance="c", kind="mail"}', values: 600+0x60}
     promql_expr_test:
       - {expr: &firing 'count without (alertstate) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: []}
@@ -27,13 +27,13 @@ tests:
               summary: The queue of mail keeps growing.
               description: The kind has too little capacity, or is paused. `rota jobs why ID` names the cause.
 
-  - name: scheduled jobs, and more workers that report the same queue, are no growth
+  - name: jobs that are not due, and more workers that report the same queue, are no growth
     interval: 1m
     input_series:
-      - {series: 'rota_jobs{instance="a", kind="reminder", state="queued"}', values: 0+10x60}
-      - {series: 'rota_jobs{instance="a", kind="mail", state="queued"}', values: 500+0x60}
-      - {series: 'rota_jobs{instance="b", kind="mail", state="queued"}', values: _x12 500+0x48}
-      - {series: 'rota_jobs{instance="c", kind="mail", state="queued"}', values: _x20 500+0x40}
+      - {series: 'rota_jobs{instance="a", kind="mail", state="queued"}', values: 500+10x60}
+      - {series: 'rota_jobs_due{instance="a", kind="mail"}', values: 500+0x60}
+      - {series: 'rota_jobs_due{instance="b", kind="mail"}', values: _x12 500+0x48}
+      - {series: 'rota_jobs_due{instance="c", kind="mail"}', values: _x20 500+0x40}
       - {series: 'rota_job_oldest_due_seconds{instance="a", kind="mail"}', values: 600+0x60}
     promql_expr_test:
       - {expr: *firing, eval_time: 29m, exp_samples: []}

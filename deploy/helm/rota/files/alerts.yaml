@@ -9,10 +9,10 @@ groups:
   - name: rota-jobs
     rules:
       - alert: RotaQueueGrowing
-        # Jobs that are scheduled for later are queued too, so a due job must also be waiting.
+        # rota_jobs also counts the jobs that wait for a time, a signal or other jobs, which need no capacity.
         expr: |
-          max by (namespace, database, kind) (rota_jobs{state="queued"})
-            > max by (namespace, database, kind) (rota_jobs{state="queued"} offset 10m)
+          max by (namespace, database, kind) (rota_jobs_due)
+            > max by (namespace, database, kind) (rota_jobs_due offset 10m)
           and max by (namespace, database, kind) (rota_job_oldest_due_seconds) > 60
         for: 15m
         labels:

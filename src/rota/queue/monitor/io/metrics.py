@@ -19,7 +19,7 @@ from rota.io.cancellation import cancel_and_wait
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.metrics import ExecStats, Family, Metric, collect
-from rota.queue.job import ENDED
+from rota.queue.job import ENDED, State
 from rota.queue.monitor.overview import JobCount
 from rota.queue.monitor.worker_stats import WorkerStats, add_up
 
@@ -145,6 +145,11 @@ DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
         "jobs", "gauge", ("kind", "state"),
         "Jobs in the database, across all tenants. The count of a long queue can be a minute old.",
         lambda queue: {(row.kind, row.state.value): row.count for row in queue.counts},
+    ),
+    Metric(
+        "jobs_due", "gauge", ("kind",),
+        "The backlog: queued jobs that are due. Jobs that wait for a time, a signal or other jobs do not count.",
+        lambda queue: {row.kind: row.due for row in queue.counts if row.state is State.QUEUED},
     ),
     Metric(
         "job_oldest_due_seconds", "gauge", ("kind",),

@@ -6,9 +6,17 @@ from pathlib import Path
 import msgspec
 
 from rota.errors import DatabaseAway
-from rota.metrics import ExecStats, Family, Value
+from rota.metrics import ExecStats, Family, Value, collect
 from rota.queue.job import State
-from rota.queue.monitor.io.metrics import CACHE_S, METRICS, WAIT_S, QueueMetrics, QueueSnapshot, StatsFolder
+from rota.queue.monitor.io.metrics import (
+    CACHE_S,
+    DATABASE_METRICS,
+    METRICS,
+    WAIT_S,
+    QueueMetrics,
+    QueueSnapshot,
+    StatsFolder,
+)
 from rota.queue.monitor.overview import JobCount
 from rota.queue.monitor.worker_stats import WorkerStats
 
@@ -202,3 +210,12 @@ def test_a_corrupt_file_is_skipped(tmp_path: Path) -> None:
     write(tmp_path, 1, 3)
     StatsFolder.file(tmp_path, 2).write_bytes(b"{")
     assert folder.read().failures == {"film": 3}
+
+
+def test_the_backlog_leaves_out_jobs_that_are_not_due() -> None:
+    counts = [
+        JobCount("order", State.QUEUED, 100_003, 3, 1.0, 0),
+        JobCount("order", State.LEASED, 2, 0, None, 0),
+        JobCount("reminder", State.QUEUED, 5, 0, None, 0),
+    ]
+    assert values(collect(DATABASE_METRICS, QueueSnapshot(counts)), "jobs_due") == {("order",): 3, ("reminder",): 0}
