@@ -103,7 +103,12 @@ class MemoryBatches:
 
     def end_job(self, row: JobRow, state: State, at: datetime, **changes: Any) -> None:
         """Moves a job to a final state, resolves its dependents, and closes its batch if it was the last open job."""
-        ended = [self._rows.write(row, state=state, finished_at=at, lease_until=None, cancel_asked_at=None, **changes)]
+        row = self._rows.write(row, state=state, finished_at=at, lease_until=None, cancel_asked_at=None, **changes)
+        self.job_ended(row, at)
+
+    def job_ended(self, row: JobRow, at: datetime) -> None:
+        """Does what follows the end of a job, and of each dependent that is cancelled because of it."""
+        ended = [row]
         while ended:
             row = ended.pop()
             for dependent in self._dependencies.copy_outcome(row):

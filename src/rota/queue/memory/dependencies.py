@@ -8,6 +8,8 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import NamedTuple
 
+from msgspec import structs
+
 from rota.ids import JobId
 from rota.queue.job import ENDED, JobRow, NewJob, State
 from rota.queue.memory.rows import MemoryRows
@@ -71,7 +73,8 @@ class MemoryDependencies:
 
     def after(self, job_id: JobId) -> list[Dependency]:
         """Returns the jobs of a job's `after`, in order."""
-        return self.outcomes(job_id, self._after[job_id].jobs) if job_id in self._after else []
+        jobs = self._after[job_id].jobs if job_id in self._after else ()
+        return [structs.replace(one, result=None) for one in self.outcomes(job_id, jobs)]
 
     def hold_new(self, job_id: JobId, job: NewJob, at: datetime) -> None:
         """Holds back a new job until the jobs of its `after` have ended, or cancels it if one has already failed."""
@@ -102,10 +105,9 @@ class MemoryDependencies:
         return None
 
     def job_retried(self, row: JobRow) -> None:
-        """Reopens the copies of a retried job's outcome. It waits again for the jobs of its `after` that are open."""
+        """Reopens the copies of a retried job's outcome. If it has never started, its `after` applies again."""
         self.copy_outcome(row)
-        self.held.pop(row.id, None)
-        if any(one.state is None for one in self.after(row.id)):
+        if row.id in self._after and row.lease_epoch == 0:
             self.hold(row.id)
 
     def run_after(self, row: JobRow) -> datetime:

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from rota.errors import JobNotFound
+from rota.errors import JobNotFound, StepError
 from rota.ids import Holder, JobId
 from rota.lease import Lease
 from rota.queue.capacity_report import UNCLAIMED_MAX
@@ -206,24 +206,38 @@ class MemoryJobs:
             if above is None or row.id > above
         ][:limit]
 
-    def retry(self, job_id: JobId, *, now: datetime | None = None) -> Retried:
-        """Requeues an ended job, or makes a queued job due immediately. Raises `JobNotFound` if it does not exist."""
+    def retry(
+        self, job_id: JobId, *, from_step: str | None = None, restart: bool = False, now: datetime | None = None
+    ) -> Retried:
+        """Requeues an ended job, or makes a queued job due immediately. A job with steps continues where it stopped.
+
+        `from_step` clears that step and all later ones, and `restart` clears all.
+
+        Raises:
+            JobNotFound: The job does not exist.
+            StepError: The job has no step `from_step`. Nothing was changed.
+        """
         at = self._rows.time(now)
         row = self._rows.open.get(job_id) or self._rows.ended.get(job_id)
         if row is None:
             raise JobNotFound(f"There is no job {job_id}. It may have ended longer ago than its retention.")
         if row.state in (State.LEASED, State.DONE):
             return Retried(job_id, row.state.value)
+        if row.state in ENDED and row.dedupe_key is not None and row.dedupe_scope in (Scope.OPEN, Scope.QUEUED):
+            holder = self._enqueuer.key_holder(Dedupe(row.dedupe_key, row.dedupe_scope), at)
+            if holder is not None:
+                return Retried(job_id, "held", holder)
+        first = 0 if restart or from_step is None else self._steps.number_of(job_id, from_step)
+        if first is None:
+            raise StepError(f"Job {job_id} has no step {from_step!r}. `rota jobs show {job_id}` lists its steps.")
         if row.state is State.QUEUED:
             run_after = min(self._dependencies.run_after(row), at)
             self._rows.write(row, run_after=self._dependencies.reschedule(job_id, run_after))
+            self._steps.retry_now(job_id, at)
         else:
-            holder = None
-            if row.dedupe_key is not None and row.dedupe_scope in (Scope.OPEN, Scope.QUEUED):
-                holder = self._enqueuer.key_holder(Dedupe(row.dedupe_key, row.dedupe_scope), at)
-            if holder is not None:
-                return Retried(job_id, "held", holder)
             self._reopen(row, max(at, self._leases.runs_until.pop(job_id, at)), at)
+        if restart or from_step is not None:
+            self._steps.clear(job_id, from_number=first)
         self._rows.wake([row.kind], at)
         return Retried(job_id, State.QUEUED.value)
 
@@ -241,8 +255,10 @@ class MemoryJobs:
 
     def _reopen(self, row: JobRow, run_after: datetime, at: datetime) -> None:
         row = self._rows.write(row, state=State.QUEUED, run_after=run_after, tries=0, finished_at=None, result=None)
+        self._steps.continue_steps(row.id, row.last_error, run_after)
         self._dependencies.job_retried(row)
-        self._steps.job_retried(row.id, at)
+        if (cancelled := self._dependencies.settle(row.id, at)) is not None:
+            self._batches.job_ended(cancelled, at)
 
     def _failed(self, kinds: Sequence[str] | None, since_s: float | None, at: datetime) -> list[JobRow]:
         ended_since = EPOCH if since_s is None else after(at, -since_s)

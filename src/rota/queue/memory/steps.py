@@ -127,7 +127,8 @@ class MemorySteps:
         except EnqueueError as error:
             return Rejected(str(error))
         self._dependencies.add(write.lease.job_id, [child.id])
-        return structs.replace(step, state=StepState.DONE, ended_at=at, child_id=child.id)
+        result = None if child.created else "false"
+        return structs.replace(step, state=StepState.DONE, result=result, ended_at=at, child_id=child.id)
 
     def _join(self, step: Step, write: Join, at: datetime, *, is_new: bool) -> Step | Rejected:
         job_id = write.lease.job_id
@@ -201,9 +202,24 @@ class MemorySteps:
             self._delete(job_id, names)
             self._generations[job_id] = self._generations.get(job_id, 0) + 1
 
-    def job_retried(self, job_id: JobId, at: datetime) -> None:
-        """Prepares the steps of a job that is retried by hand."""
+    def number_of(self, job_id: JobId, name: str) -> int | None:
+        """Returns the position of a step, or None if the job has no such step."""
+        step = self._steps.get(job_id, {}).get(name)
+        return None if step is None else step.number
+
+    def retry_now(self, job_id: JobId, at: datetime) -> None:
+        """Ends the backoff of the steps that wait for their next try."""
+        steps = self._steps.get(job_id, {})
+        for name, step in steps.items():
+            if step.type is StepType.STEP and step.due_at is not None:
+                steps[name] = structs.replace(step, due_at=min(step.due_at, at))
+
+    def continue_steps(self, job_id: JobId, error: str | None, due_at: datetime) -> None:
+        """Gives new tries to the steps at which an ended job stopped, like the SQL function `continue_steps`."""
         self.resume(job_id)
+        steps = self._steps.get(job_id, {})
+        for step in [step for step in steps.values() if _stopped_at(step, steps.values(), error or "")]:
+            steps[step.name] = structs.replace(step, state=StepState.WAITING, tries=0, ended_at=None, due_at=due_at)
 
     def delete_job(self, job_id: JobId) -> None:
         """Deletes the steps, signals and dependencies of a job."""
@@ -228,6 +244,16 @@ def _after_try(step: Step, write: Succeeded | Failed, at: datetime) -> Step:
     if write.retry_in_s is None:
         return structs.replace(step, state=StepState.FAILED, ended_at=at)
     return structs.replace(step, due_at=after(at, write.retry_in_s))
+
+
+def _stopped_at(step: Step, steps: Iterable[Step], error: str) -> bool:
+    """Returns whether a job that ended with `error` stopped at this step, and did not deal with its failure."""
+    if step.type is not StepType.STEP or step.state is StepState.DONE:
+        return False
+    if step.ended_at is None or f"tep '{step.name}'" in error:
+        return True
+    later = (other.started_at for other in steps if (other.number or 0) > (step.number or 0))
+    return not any(started_at is not None and started_at >= step.ended_at for started_at in later)
 
 
 def _due_at(write: StepWrite, at: datetime) -> datetime | None:
