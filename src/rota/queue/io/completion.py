@@ -7,6 +7,7 @@ the lease, so a worker that has lost it cannot change the job.
 
 import asyncio
 import contextlib
+import json
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from datetime import datetime
@@ -64,7 +65,10 @@ _id_of: Final[Callable[[Finish | Release], JobId]] = attrgetter("lease.job_id")
 
 
 class Requeue(NamedTuple):
-    """A job to put back into the queue. `counted` is whether its try counts, and `afresh` resets its tries to 0."""
+    """A job to put back into the queue. `counted` is whether its try counts, and `afresh` resets its tries to 0.
+
+    `afresh` also clears its steps. `waits_for` names the steps at which it is suspended.
+    """
 
     lease: Lease
     counted: bool
@@ -75,6 +79,7 @@ class Requeue(NamedTuple):
     afresh: bool = False
     how: TryEnd | None = None
     failure: Failure | None = None
+    waits_for: tuple[str, ...] = ()
 
 
 class Completions:
@@ -255,10 +260,11 @@ class Completions:
             await self.unstart((one.lease for one in ordered if one.unstart_s == per_s), per_s=per_s)
         requeues = [
             Requeue(
-                release.lease, False, release.wait_s, release.reason, release.progress, release.keyed, how=release.how
+                one.lease, False, one.wait_s, one.reason, one.progress, one.keyed, False, one.how, one.failure,
+                one.waits_for,
             )
-            for release in ordered
-        ]
+            for one in ordered
+        ]  # fmt: skip
         return await self._requeue(requeues, now=now)
 
     async def _requeue(self, requeues: Sequence[Requeue], *, now: datetime | None) -> dict[JobId, State]:
@@ -284,6 +290,7 @@ class Completions:
             TRIES_KEPT,
             self._holder,
             *failure_columns([entry.failure for entry in batch]),
+            null_if_all([json.dumps(entry.waits_for) if entry.waits_for else None for entry in batch], None),
         )
         if batch[0].keyed:
             return await self._requeue_keyed("release.sql", *args, conn=conn)

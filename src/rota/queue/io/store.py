@@ -13,7 +13,7 @@ from dataclasses import asdict
 from datetime import datetime
 from uuid import UUID
 
-from rota.errors import BatchNotFound, JobNotFound
+from rota.errors import BatchNotFound, JobNotFound, StepError
 from rota.ids import BatchId, Holder, JobId
 from rota.io.postgres.database import Connection, Database
 from rota.lease import Lease, Renewal
@@ -38,6 +38,7 @@ from rota.queue.io.rows import (
     server_from_row,
 )
 from rota.queue.io.statements import queue_statements
+from rota.queue.io.steps import SqlSteps
 from rota.queue.job import (
     CANCEL_GRACE_S,
     Answer,
@@ -76,6 +77,9 @@ class Store:
         database: The database to use.
         holder: If given, only this holder's leases can be renewed or completed. An epoch alone does not always identify
             a lease: after a restore, or a failover to a lagging standby, the same epoch can be issued a second time.
+
+    Attributes:
+        steps: The steps and signals of jobs.
     """
 
     def __init__(self, database: Database, *, holder: Holder | None = None) -> None:
@@ -83,6 +87,7 @@ class Store:
         self.holder = holder
         self._sql = queue_statements(database)
         self._completions = Completions(self._sql, holder)
+        self.steps = SqlSteps(self._sql, holder)
 
     # Enqueueing and batches
 
@@ -566,13 +571,33 @@ class Store:
         """Requeues failed jobs and returns their ids. Jobs with an open- or queued-scope key are left to `retry`."""
         return sorted(JobId(row["id"]) for row in await self._sql.fetch("retry_many.sql", sorted(ids), now))
 
-    async def retry(self, job_id: JobId, *, now: datetime | None = None) -> Retried:
-        """Requeues an ended job, or makes a queued job due immediately.
+    async def retry(
+        self, job_id: JobId, *, from_step: str | None = None, restart: bool = False, now: datetime | None = None
+    ) -> Retried:
+        """Requeues an ended job, or makes a queued job due immediately. A job with steps continues where it stopped.
+
+        Args:
+            job_id: The job.
+            from_step: Clears this step and all later ones, so that they run again.
+            restart: Clears all steps.
+            now: For tests.
 
         Raises:
             JobNotFound: The job does not exist, or has been pruned.
+            StepError: The job has no step `from_step`. Nothing was changed.
         """
-        rows = await self._sql.fetch("retry.sql", job_id, now) or await self._sql.fetch("retry.sql", job_id, now)
+        if from_step is None and not restart:
+            return await self._retry(job_id, now=now)
+        async with self.database.transaction() as conn:
+            retried = await self._retry(job_id, now=now, conn=conn)
+            first = None if restart else from_step
+            if retried.outcome == "queued" and not await self._sql.fetch("clear_steps.sql", job_id, first, conn=conn):
+                raise StepError(f"Job {job_id} has no step {from_step!r}. `rota jobs show {job_id}` lists its steps.")
+        return retried
+
+    async def _retry(self, job_id: JobId, *, now: datetime | None, conn: Connection | None = None) -> Retried:
+        rows = await self._sql.fetch("retry.sql", job_id, now, conn=conn)
+        rows = rows or await self._sql.fetch("retry.sql", job_id, now, conn=conn)
         if not rows:
             raise JobNotFound(f"There is no job {job_id}. It may have ended longer ago than its retention.")
         holder = rows[0]["holder"]

@@ -1,33 +1,37 @@
 -- Requeues leased jobs, fenced by epoch. A failed try counts; a yield, snooze, give-back or rejection does not; and a
 -- successful run that asks to run again resets the tries. A job whose queued-scope key is held by a queued duplicate
--- ends as done instead, because the duplicate does its work.
+-- ends as done instead, because the duplicate does its work. A job that is suspended is due when the first of its steps
+-- can continue, and a job that runs again loses its steps.
 -- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 counted boolean[] (null: none), $4 waits_s float8[]
 --   (null: keep run_after, and so the position in the queue), $5 reasons text[] (null: keep last_error), $6 progress
 --   jsonb[] (null: keep), $7 afresh boolean[] (reset tries and last_error, and store no try; null: none), $8 now
 --   timestamptz or null, $9 values for tries.ended text[] (null: retry if counted, given_back otherwise), $10 number of
 --   tries to keep per job integer, $11 holder text (null: any holder), for failed tries $12 error classes text[],
---   $13 causes text[] and $14 tracebacks text[] (null: none), $15 boolean: a unique violation has shown that a
---   duplicate was queued, even if it has been claimed since.
+--   $13 causes text[] and $14 tracebacks text[] (null: none), $15 the names of the steps at which each job is
+--   suspended jsonb[] (null: none), $16 boolean: a unique violation has shown that a duplicate was queued, even if it has
+--   been claimed since.
 -- Rows: id, state and batch_id of each job that was written. A job is missing if its lease was lost.
--- Locks: the rows, in id order, like renew.sql and finish.sql.
+-- Locks: the rows, in id order, like renew.sql and finish.sql; the steps that are cleared or waited for.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql); open_jobs_queued_key
 --   to find a duplicate; tries_pkey.
 WITH given AS MATERIALIZED (
     SELECT g.id, g.epoch, CASE WHEN g.counted THEN 0 ELSE 1 END AS uncounted, g.wait_s, g.reason, g.progress AS moved,
            coalesce(g.how, CASE WHEN g.counted THEN 'retry' ELSE 'given_back' END) AS how,
            coalesce(g.afresh, false) AS afresh, coalesce($8::timestamptz, now()) AS now,
-           g.error_class, g.cause, g.traceback
+           g.error_class, g.cause, g.traceback, g.waits_for
     FROM unnest($1::uuid[], $2::bigint[], $3::boolean[], $4::double precision[], $5::text[], $6::jsonb[],
-                $7::boolean[], $9::text[], $12::text[], $13::text[], $14::text[])
-         AS g(id, epoch, counted, wait_s, reason, progress, afresh, how, error_class, cause, traceback)
+                $7::boolean[], $9::text[], $12::text[], $13::text[], $14::text[], $15::jsonb[])
+         AS g(id, epoch, counted, wait_s, reason, progress, afresh, how, error_class, cause, traceback, waits_for)
 ), held AS MATERIALIZED (
     SELECT given.*, locked.kind, locked.batch_id, locked.started_at, locked.heartbeat_at, locked.leased_by,
            CASE WHEN locked.cancel_asked_at IS NOT NULL THEN 'cancelled'
-                WHEN $15::boolean THEN 'done'
+                WHEN $16::boolean THEN 'done'
                 WHEN EXISTS (SELECT FROM :"schema".open_jobs AS twin
                              WHERE locked.dedupe_scope = 'queued' AND twin.dedupe_scope = 'queued'
                                AND twin.state = 'queued' AND twin.dedupe_key = locked.dedupe_key) THEN 'done'
-                ELSE 'queued' END AS next_state
+                ELSE 'queued' END AS next_state,
+           CASE WHEN given.waits_for IS NOT NULL
+                THEN :"schema".suspend_at(given.id, given.epoch, locked.kind, given.waits_for, given.now) END AS due_at
     FROM given CROSS JOIN LATERAL (
         SELECT o.dedupe_scope, o.dedupe_key, o.cancel_asked_at, o.batch_id, o.started_at, o.heartbeat_at, o.leased_by,
                o.kind
@@ -55,7 +59,7 @@ WITH given AS MATERIALIZED (
     SET state = 'queued',
         lease_until = NULL,
         tries = CASE WHEN held.afresh THEN 0 ELSE greatest(j.tries - held.uncounted, 0) END,
-        run_after = coalesce(held.now + make_interval(secs => held.wait_s), j.run_after),
+        run_after = coalesce(held.due_at, held.now + make_interval(secs => held.wait_s), j.run_after),
         last_error = CASE WHEN held.afresh THEN NULL ELSE coalesce(held.reason, j.last_error) END,
         progress = coalesce(held.moved, j.progress)
     FROM held
@@ -72,4 +76,6 @@ WITH given AS MATERIALIZED (
     DELETE FROM :"schema".tries AS t USING held
     WHERE t.job_id BETWEEN held.id AND held.id AND t.epoch <= held.epoch - $10
 )
-SELECT held.id, held.next_state AS state, held.batch_id FROM held
+SELECT held.id, held.next_state AS state, held.batch_id,
+       CASE WHEN held.afresh AND held.next_state = 'queued' THEN :"schema".clear_steps(held.id, 0) END AS cleared
+FROM held

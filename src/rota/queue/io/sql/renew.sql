@@ -4,7 +4,7 @@
 --   $5 now timestamptz or null for the database's clock, $6 holder text (null: any holder).
 -- Rows: id and cancel_asked of each lease that was extended. If a lease was valid when the statement began but its row
 --   is locked, cancel_asked is null: try again. A lease that is missing has been lost.
--- Locks: the rows, FOR UPDATE SKIP LOCKED.
+-- Locks: the rows, FOR NO KEY UPDATE SKIP LOCKED, which does not conflict with the writes of steps (record_steps.sql).
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql).
 WITH given AS MATERIALIZED (
     SELECT g.id, g.epoch, g.lease_s, g.progress
@@ -18,7 +18,7 @@ WITH given AS MATERIALIZED (
           AND o.leased_by = coalesce($6::text, o.leased_by)
           -- Use the time of locking: once a lease has expired, a claim may have stopped counting it against a limit.
           AND o.lease_until > coalesce($5::timestamptz, clock_timestamp())
-        FOR UPDATE SKIP LOCKED
+        FOR NO KEY UPDATE SKIP LOCKED
     ) AS locked
 ), renewed AS (
     UPDATE :"schema".open_jobs AS j

@@ -1,7 +1,8 @@
 -- Requeues one failed, cancelled or expired job with its tries reset to 0, or makes a queued job due now.
 -- If a cancelled job's worker never responded and may still be running it, the job waits until that lease would have
 -- expired. A job is left unchanged if another job holds its key, or if it is a runner job, whose final state is
--- permanent.
+-- permanent. A step that waits for its next try becomes due with a queued job. For the steps of an ended job, see the
+-- function continue_steps.
 -- Parameters: $1 id uuid, $2 now timestamptz or null.
 -- Rows: one if the job exists: id, outcome (queued, held, leased, done or runner), holder uuid (for held, the job that
 --   has the key; null if that job committed after the statement began). There is also no row if the job was claimed or
@@ -38,6 +39,11 @@ WITH clock AS MATERIALIZED (
     FROM clock
     WHERE j.id = $1 AND j.state = 'queued'
     RETURNING j.id, j.kind
+), steps_sooner AS (
+    UPDATE :"schema".steps AS s
+    SET due_at = least(s.due_at, clock.now)
+    FROM sooner CROSS JOIN clock
+    WHERE s.job_id = $1 AND s.type = 'step' AND s.state = 'waiting'
 ), woken AS (
     SELECT :"schema".wake(array_agg(woken.kind))
     FROM (SELECT kind FROM again UNION ALL SELECT kind FROM sooner) AS woken

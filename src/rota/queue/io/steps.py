@@ -1,0 +1,204 @@
+"""`SqlSteps`, the steps and signals of jobs in PostgreSQL.
+
+Writes of one type share a statement, whichever jobs they belong to. Suspending a job and `rota.Again` are part of
+`sql/release.sql`. The migration `0025_steps.sql` has the rules for signals.
+"""
+
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from datetime import UTC, datetime
+from typing import Any, Final
+
+import asyncpg
+
+from rota.errors import JobNotFound, SignalRefused
+from rota.ids import Holder, JobId
+from rota.io.postgres.statements import Statements
+from rota.queue.steps import (
+    NEVER,
+    Dependency,
+    Failed,
+    Join,
+    Rejected,
+    Sleep,
+    Spawn,
+    Step,
+    StepState,
+    StepType,
+    StepWrite,
+    StoredSteps,
+    Succeeded,
+    Wait,
+)
+
+WAIT_S_MAX: Final = 5000 * 365 * 86400.0
+"""A longer sleep, timeout or backoff is cut to this, so that it ends at a time that Python can represent."""
+
+LEASE_LOST: Final = Rejected()
+
+_EARLIEST: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_TYPES: Final = {one.value: one for one in StepType}
+_STATES: Final = {one.value: one for one in StepState}
+
+_Writer = Callable[[Sequence[Any], datetime | None], Awaitable[list[Step | Rejected]]]
+"""Stores writes of one type, which are in the order of their jobs' ids and name no step twice."""
+
+
+class SqlSteps:
+    """Implements `StepStore`, which documents the methods. With a `holder`, only its leases can write."""
+
+    def __init__(self, sql: Statements, holder: Holder | None) -> None:
+        self._sql = sql
+        self._holder = holder
+
+    async def load(self, job_id: JobId, *, now: datetime | None = None) -> StoredSteps:
+        """Returns all steps of an open or ended job."""
+        rows = await self._sql.fetch("steps.sql", job_id, now)
+        return StoredSteps([step_from_row(row) for row in rows if row[1] is not None], rows[0][0])
+
+    async def write(self, writes: Sequence[StepWrite], *, now: datetime | None = None) -> list[Step | Rejected]:
+        """Stores writes of any jobs. If it raises, some may be stored, and all can be repeated."""
+        stored: list[Step | Rejected] = [LEASE_LOST] * len(writes)
+        writers: tuple[tuple[Any, _Writer], ...] = (
+            ((Succeeded, Failed), self._record),
+            ((Sleep, Wait), self._write_waits),
+            (Spawn, self._spawn),
+            (Join, self._join),
+        )
+        for positions in _rounds(writes):
+            for types, writer in writers:
+                if chosen := [position for position in positions if isinstance(writes[position], types)]:
+                    steps = await _write_or_reject(writer, [writes[position] for position in chosen], now)
+                    for position, step in zip(chosen, steps, strict=True):
+                        stored[position] = step
+        return stored
+
+    async def _record(self, writes: Sequence[Succeeded | Failed], now: datetime | None) -> list[Step | Rejected]:
+        stored: list[Step | Rejected] = [LEASE_LOST] * len(writes)
+        unchanged: list[int] = []
+        for row in await self._sql.fetch("record_steps.sql", *record_parameters(writes, holder=self._holder, now=now)):
+            position = row[0] - 1
+            if row[1] is None:
+                unchanged.append(position)
+            else:
+                stored[position] = recorded_step(writes[position], row)
+        if unchanged:
+            # This needs a statement of its own, because the earlier write may have committed during the first one.
+            ids, names = [writes[n].lease.job_id for n in unchanged], [writes[n].name for n in unchanged]
+            for row in await self._sql.fetch("named_steps.sql", ids, names, now):
+                stored[unchanged[row[0] - 1]] = step_from_row(row)
+        return stored
+
+    async def _write_waits(self, writes: Sequence[Sleep | Wait], now: datetime | None) -> list[Step | Rejected]:
+        rows = await self._sql.fetch(
+            "write_waits.sql",
+            [write.lease.job_id for write in writes],
+            [write.lease.epoch for write in writes],
+            [write.name for write in writes],
+            [write.number for write in writes],
+            [StepType.SLEEP if isinstance(write, Sleep) else StepType.WAIT for write in writes],
+            [_bounded(write.duration_s or 0.0 if isinstance(write, Sleep) else write.timeout_s) for write in writes],
+            [_until(write) for write in writes],
+            self._holder,
+            now,
+        )
+        steps = {row[0]: step_from_row(row) for row in rows}
+        return [steps.get(position, LEASE_LOST) for position in range(1, len(writes) + 1)]
+
+    async def _spawn(self, writes: Sequence[Spawn], now: datetime | None) -> list[Step | Rejected]:
+        raise NotImplementedError
+
+    async def _join(self, writes: Sequence[Join], now: datetime | None) -> list[Step | Rejected]:
+        raise NotImplementedError
+
+    async def dependencies(self, job_id: JobId, name: str | None) -> list[Dependency]:
+        """Returns the jobs of the join `name` in order, or with None those of the job's `after`."""
+        raise NotImplementedError
+
+    async def signal(self, job_id: JobId, name: str, value: str, *, now: datetime | None = None) -> bool:
+        """Stores a signal with a JSON value, and wakes the job if it waits for it. Returns False for a duplicate."""
+        (row,) = await self._sql.fetch("signal.sql", str(job_id), name, value, now)
+        return signal_from_row(row, job_id, name)
+
+
+def _rounds(writes: Sequence[StepWrite]) -> list[list[int]]:
+    """Returns the positions of the writes in lock order. A second write of a step goes into a later list."""
+    keys = [(write.lease.job_id.int, write.name) for write in writes]
+    rounds: list[list[int]] = [[]]
+    previous, repeats = None, 0
+    for position in sorted(range(len(keys)), key=keys.__getitem__):
+        repeats = repeats + 1 if keys[position] == previous else 0
+        previous = keys[position]
+        if repeats == len(rounds):
+            rounds.append([])
+        rounds[repeats].append(position)
+    return rounds
+
+
+async def _write_or_reject(writer: _Writer, writes: Sequence[StepWrite], now: datetime | None) -> list[Step | Rejected]:
+    """Calls a writer. A write with a value that the database refuses is rejected, and the others are stored."""
+    try:
+        return await writer(writes, now)
+    except asyncpg.DataError as error:
+        if len(writes) == 1:
+            return [Rejected(f"the database cannot store it: {error}")]
+    half = len(writes) // 2
+    return await _write_or_reject(writer, writes[:half], now) + await _write_or_reject(writer, writes[half:], now)
+
+
+def _bounded(wait_s: float | None) -> float | None:
+    return None if wait_s is None else min(float(wait_s), WAIT_S_MAX)
+
+
+def _until(write: Sleep | Wait) -> datetime | None:
+    return min(max(write.until, _EARLIEST), NEVER) if isinstance(write, Sleep) and write.until is not None else None
+
+
+def record_parameters(
+    writes: Sequence[Succeeded | Failed], *, holder: Holder | None, now: datetime | None = None
+) -> tuple[Any, ...]:
+    """Returns the parameters of record_steps.sql."""
+    failures: tuple[Any, ...] = (None, None, None)
+    results = [write.result if isinstance(write, Succeeded) else None for write in writes]
+    if None in results:
+        failures = (
+            [write.error_class if isinstance(write, Failed) else None for write in writes],
+            [write.error if isinstance(write, Failed) else None for write in writes],
+            [_bounded(write.retry_in_s) if isinstance(write, Failed) else None for write in writes],
+        )
+    return (
+        [str(write.lease.job_id) for write in writes],
+        [write.lease.epoch for write in writes],
+        [write.name for write in writes],
+        [write.number for write in writes],
+        [write.tries for write in writes],
+        [write.ran_s for write in writes],
+        results,
+        *failures,
+        holder,
+        now,
+    )
+
+
+def recorded_step(write: Succeeded | Failed, row: Sequence[Any]) -> Step:
+    """Converts a row of record_steps.sql, which does not repeat the values of the write."""
+    _, state, number, error_class, error, started_at, ended_at, due_at = row
+    result, due_in_s = (write.result, None) if isinstance(write, Succeeded) else (None, _bounded(write.retry_in_s))
+    return Step(
+        write.name, StepType.STEP, _STATES[state], number, result, write.tries, error_class, error, write.lease.epoch,
+        started_at, ended_at, due_at, due_in_s,
+    )  # fmt: skip
+
+
+def step_from_row(row: Sequence[Any]) -> Step:
+    """Converts a row whose columns after the first are the fields of `Step`, such as one of steps.sql."""
+    return Step(row[1], _TYPES[row[2]], _STATES[row[3]], *row[4:])
+
+
+def signal_from_row(row: Mapping[str, Any], job_id: JobId, name: str) -> bool:
+    """Converts the row of signal.sql to the result of `StepStore.signal`, or raises its error."""
+    if not row["job_exists"]:
+        raise JobNotFound(f"There is no job {job_id}. It may have ended longer ago than its retention.")
+    if row["refusal"] is not None:
+        reason = row["refusal"].rpartition(" was not stored: ")[2]
+        raise SignalRefused(f"The signal {name!r} to job {job_id} was not stored: {reason}.")
+    return bool(row["stored"])

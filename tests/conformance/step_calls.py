@@ -1,0 +1,48 @@
+"""Calls the `steps` of the store under test, with the queue's clock."""
+
+from rota.queue.history import TryEnd
+from rota.queue.job import State
+
+
+async def started(queue, **options):
+    """Adds a job, claims it and returns its lease."""
+    return await queue.claim_one(await queue.add(**options))
+
+
+async def _call(queue, name, *args):
+    result = getattr(queue.inner.steps, name)(*args, now=queue.now)
+    if queue.memory is None:
+        return await result
+    queue.memory.check_invariants()
+    return result
+
+
+async def write_all(queue, *writes):
+    return await _call(queue, "write", writes)
+
+
+async def write(queue, one):
+    return (await write_all(queue, one))[0]
+
+
+async def load(queue, job_id):
+    return await _call(queue, "load", job_id)
+
+
+async def states(queue, job_id):
+    """Returns the state of each step of a job, by name and in order."""
+    return {step.name: step.state for step in (await load(queue, job_id)).steps}
+
+
+async def signal(queue, job_id, name, value="true"):
+    return await _call(queue, "signal", job_id, name, value)
+
+
+async def suspend(queue, lease, *names, **options):
+    """Suspends a job at these steps, and returns the time at which it is due."""
+    assert await queue.release_one(lease, waits_for=names, how=TryEnd.SUSPENDED, **options) is State.QUEUED
+    return await due_at(queue, lease.job_id)
+
+
+async def due_at(queue, job_id):
+    return (await queue.row(job_id)).run_after
