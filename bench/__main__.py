@@ -4,7 +4,7 @@ import importlib
 import signal
 import sys
 
-NAMES = ("queue", "everyday", "slots", "runners", "workspaces", "console", "upgrade", "fleet")
+NAMES = ("queue", "everyday", "steps", "slots", "runners", "workspaces", "console", "upgrade", "fleet")
 
 
 def main() -> int:

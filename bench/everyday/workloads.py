@@ -3,14 +3,12 @@
 import asyncio
 import contextlib
 import json
-import os
-import signal
 import time
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Final
 
+from bench import processes
 from bench.everyday import host, relay, runs
 from bench.everyday.job import PROCESSES, RECORD, SLOTS
 from bench.everyday.redis_server import Redis
@@ -19,7 +17,6 @@ from bench.machine import BackgroundLoad
 from bench.report import NotMeasured, Sample
 from bench.server import Server
 
-REPOSITORY: Final = Path(__file__).parents[2]
 TIMEOUT_S: Final = 120.0
 """How long a step may take. On a quiet machine, each takes a few seconds."""
 POLL_S: Final = 0.05
@@ -121,31 +118,14 @@ class Workloads:
                 raise NotMeasured(f"{step} with {system.program} failed or timed out: {self._log_tail()}")
         return self._log_tail().rpartition("\n")[2]
 
-    @contextlib.asynccontextmanager
-    async def _running(
+    def _running(
         self, command: Sequence[str], system: System, address: str, settings: Mapping[str, str]
-    ) -> AsyncIterator[asyncio.subprocess.Process]:
-        """Runs a command during the block, and then kills it with its child processes."""
+    ) -> contextlib.AbstractAsyncContextManager[asyncio.subprocess.Process]:
         settings = {**settings, "ADDRESS": address, "VARIANT": system.variant}
-        environment = {
-            **os.environ,
-            **{f"BENCH_{name}": value for name, value in settings.items()},
-            "PYTHONPATH": str(REPOSITORY),
-            "TMPDIR": str(self.server.folder),
-        }
-        with (self.server.folder / "log").open("wb") as log:
-            process = await asyncio.create_subprocess_exec(
-                *command, cwd=self.server.folder, env=environment, stdout=log, stderr=log, start_new_session=True
-            )
-        try:
-            yield process
-        finally:
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(process.pid, signal.SIGKILL)
-            await process.wait()
+        return processes.running(command, settings, log=self.server.folder / "log")
 
     def _log_tail(self) -> str:
-        return (self.server.folder / "log").read_text(errors="replace").strip()[-600:]
+        return processes.tail(self.server.folder / "log")
 
 
 def _result(records: bytes, jobs: int, drain: Drain) -> float:

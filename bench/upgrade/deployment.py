@@ -28,14 +28,14 @@ PRODUCERS: Final = 2
 WORKERS: Final = 2
 
 
-def extract_release(folder: Path) -> Path:
-    """Writes the source of release 0.1.0 into a folder, and returns the entry for PYTHONPATH."""
+def extract_release(folder: Path, commit: str = RELEASE) -> Path:
+    """Writes the source of release 0.1.0, or of another commit, into a folder, and returns the entry for PYTHONPATH."""
     try:
         archive = subprocess.run(
-            ["git", "archive", RELEASE, "src"], cwd=Path(__file__).parents[2], capture_output=True, check=True
+            ["git", "archive", commit, "src"], cwd=Path(__file__).parents[2], capture_output=True, check=True
         )
     except (OSError, subprocess.CalledProcessError) as error:
-        raise NotMeasured(f"release 0.1.0 needs git and a clone that contains the commit {RELEASE}") from error
+        raise NotMeasured(f"the older source needs git and a clone that contains the commit {commit}") from error
     folder.mkdir(parents=True)
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
     return folder / "src"

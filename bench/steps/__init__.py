@@ -1,0 +1,1 @@
+"""The benchmark of durable steps, beside DBOS and Absurd."""

@@ -1,0 +1,140 @@
+"""What is measured with which settings, and the lines and targets of the report."""
+
+from collections.abc import Awaitable, Callable, Iterator
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from bench.report import Line, Target
+from bench.server import Server
+from bench.steps import workloads
+from bench.steps.systems import ABSURD, DBOS, ROTA, Setup, System
+
+WORKLOADS: Final = ("throughput", "signal", "length", "children", "sleeping", "plain")
+FLAT: Final = 1.25
+"""A cost counts as flat if it grows by less than this factor at ten times the size."""
+
+
+@dataclass(frozen=True, slots=True)
+class Sizes:
+    """The sizes of a run.
+
+    Attributes:
+        share: The share of its jobs that a drain gets.
+        steps: The steps of a short job. A long job has ten times as many.
+        children: The children of a small parent. A large one has ten times as many.
+        idle_s: How long an idle worker is measured. A worker has tasks that run once a minute.
+    """
+
+    share: float = 1.0
+    signals: int = 120
+    steps: int = 100
+    children: int = 1000
+    sleepers: int = 100_000
+    idle_s: float = 60.0
+
+
+QUICK: Final = Sizes(share=0.02, signals=10, steps=10, children=10, sleepers=100, idle_s=1.0)
+
+DRAINS: Final = {
+    "rota": (Setup(ROTA, workers=2, concurrency=100), 4000),
+    "rota_default": (Setup(ROTA), 1000),
+    "rota_thread": (Setup(ROTA, "thread"), 600),
+    "dbos": (Setup(DBOS, "thread", workers=2, concurrency=10, poll_s=0.05), 400),
+    "dbos_wide": (Setup(DBOS, "thread", workers=2, concurrency=20, poll_s=0.1), 400),
+    "absurd": (Setup(ABSURD, workers=2, concurrency=20, poll_s=0.01), 400),
+    "absurd_thread": (Setup(ABSURD, "thread", workers=4, concurrency=1, poll_s=0.01), 400),
+}
+"""The setups that drain ten-step jobs, each with the number of jobs that gives it a few seconds of work."""
+WAITERS: Final = {
+    "rota": Setup(ROTA),
+    "dbos": Setup(DBOS, concurrency=1000),
+    "absurd": Setup(ABSURD, "thread", concurrency=1, poll_s=0.001),
+    "absurd_default": Setup(ABSURD, "thread", concurrency=1, poll_s=0.25),
+}
+"""A workflow that waits in DBOS keeps its place in the queue's concurrency. Absurd finds an event only by polling."""
+SERIAL: Final = (
+    Setup(ROTA, concurrency=1),
+    Setup(DBOS, "thread", concurrency=1, poll_s=0.05),
+    Setup(ABSURD, "thread", concurrency=1),
+)
+PLAIN: Final = {"plain": ("limit=2000", 2000, 50_000), "plain_alone": ("a commit per job", 100, 8000)}
+"""For each kind without steps: its label, its limit, and its number of jobs."""
+
+
+@dataclass(frozen=True, slots=True)
+class Case:
+    """One measurement. Its samples have the keys `WORKLOAD.NAME.FIGURE`. `once` limits it to the first round."""
+
+    workload: str
+    name: str
+    system: System
+    measure: Callable[[], Awaitable[workloads.Figures]]
+    once: bool = False
+
+
+def cases(server: Server, sizes: Sizes, older: Path) -> Iterator[Case]:
+    """Yields all measurements. `older` is the source of the Rota that jobs without steps are compared with."""
+    for name, (setup, jobs) in DRAINS.items():
+        measure = partial(workloads.throughput, server, setup, round(jobs * sizes.share))
+        yield Case("throughput", name, setup.system, measure)
+    for name, setup in WAITERS.items():
+        measure = partial(workloads.signal, server, setup, sizes.signals, min(1.0, sizes.idle_s))
+        yield Case("signal", name, setup.system, measure, once=name == "absurd_default")
+    for setup in SERIAL:
+        for size, jobs, steps in (("short", 10, sizes.steps), ("long", 1, 10 * sizes.steps)):
+            measure = partial(workloads.length, server, setup, jobs, steps)
+            yield Case("length", f"{setup.system.program}_{size}", setup.system, measure, once=setup.system != ROTA)
+    wide = Setup(ROTA, concurrency=1000)
+    for size, count in (("few", sizes.children), ("many", 10 * sizes.children)):
+        yield Case("children", size, ROTA, partial(workloads.children, server, wide, count))
+    for kind, (_, limit, jobs) in PLAIN.items():
+        setup = Setup(ROTA, concurrency=limit)
+        for name, each in ((kind, setup), (f"{kind}_older", replace(setup, source=older))):
+            yield Case("plain", name, ROTA, partial(workloads.plain, server, each, kind, round(jobs * sizes.share)))
+    yield Case("sleeping", "rota", ROTA, partial(workloads.sleeping, wide, sizes.sleepers, sizes.idle_s), once=True)
+
+
+def lines(sizes: Sizes) -> Iterator[Line]:
+    """Yields the lines of the report. The keys with `best` stand for the best setup of any peer."""
+    yield from _throughput_lines()
+    yield from _signal_lines()
+    for setup in SERIAL:
+        key, title = f"length.{setup.system.program}", setup.system.title
+        label = f"{title}: a step of {10 * sizes.steps:,} : of {sizes.steps:,}"
+        target = Target("cost per step, long / short job", FLAT, below=True) if setup.system == ROTA else None
+        yield Line("length", label, f"{key}_long.cost", f"{key}_short.cost", "µs", target=target)
+    label = f"a child of {10 * sizes.children:,} : of {sizes.children:,}"
+    target = Target("cost per child, many / few", FLAT, below=True)
+    yield Line("children", label, "children.many.cost", "children.few.cost", "µs", target=target)
+    for part in ("worker", "database"):
+        label = f"{part}'s CPU with {sizes.sleepers:,} sleeping jobs : with none"
+        target = Target(f"idle {part}'s CPU, with / without sleeping jobs", FLAT, below=True)
+        yield Line("sleeping", label, f"sleeping.rota.{part}", f"sleeping.rota.empty_{part}", "ms/s", 2, target)
+    for kind, (label, _, _) in PLAIN.items():
+        target = Target(f"jobs without steps, {label} / older Rota", 0.95)
+        yield Line(
+            "plain", f"no steps, {label} : older Rota", f"plain.{kind}.rate", f"plain.{kind}_older.rate", target=target
+        )
+
+
+def _throughput_lines() -> Iterator[Line]:
+    for name, (setup, _) in DRAINS.items():
+        style = "coroutines" if setup.style == "async" else "plain functions"
+        settings, key = f"{setup.workers} × {setup.concurrency} {style}", f"throughput.{name}.rate"
+        if setup.system == ROTA:
+            target = Target("steps per second / best peer", 3) if name == "rota" else None
+            yield Line("throughput", f"steps, {settings} : best peer", key, "throughput.best.rate", target=target)
+        else:
+            yield Line("throughput", f"the first : {setup.system.title}, {settings}", "throughput.rota.rate", key)
+
+
+def _signal_lines() -> Iterator[Line]:
+    target = Target("signal to handler, p50 / best peer", 1, below=True)
+    yield Line("signal", "signal to handler, p50 : best peer", "signal.rota.p50", "signal.best.p50", "ms", 2, target)
+    for figure, label, unit in (("p50", "p50", "ms"), ("p99", "p99", "ms"), ("idle", "CPU while jobs wait", "ms/s")):
+        for name, setup in WAITERS.items():
+            if setup.system != ROTA:
+                peer = f"Absurd, polling every {1000 * setup.poll_s:g} ms" if setup.system == ABSURD else "DBOS"
+                yield Line("signal", f"{label} : {peer}", f"signal.rota.{figure}", f"signal.{name}.{figure}", unit, 2)
