@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from rota.errors import EnqueueError
 from rota.ids import Holder, JobId
 from rota.queue.client.io import adapters
 from rota.queue.io.statements import queue_sql
@@ -34,11 +35,15 @@ def _recorded(write: Succeeded, rows: list[adapters.Row]) -> Step | Rejected:
 
 async def signal_on(conn: Any, job_id: JobId, name: str, value: str, *, schema: str) -> bool:
     """Like `StepStore.signal`, in the transaction of an asynchronous connection. A refusal does not abort it."""
+    if adapters.is_sync(conn):
+        raise EnqueueError("This connection is synchronous. Use app.sync.signal(…) with it, without await.")
     text, args = queue_sql("signal.sql", schema), (str(job_id), name, value, None)
     return signal_from_row((await adapters.fetch_on(conn, text, args, schema=schema))[0], job_id, name)
 
 
 def signal_on_sync(conn: Any, job_id: JobId, name: str, value: str, *, schema: str) -> bool:
     """The synchronous version of `signal_on`."""
+    if adapters.is_async(conn):
+        raise EnqueueError("This connection is asynchronous. Use `await app.signal(…)` with it.")
     text, args = queue_sql("signal.sql", schema), (str(job_id), name, value, None)
     return signal_from_row(adapters.fetch_on_sync(conn, text, args, schema=schema)[0], job_id, name)
