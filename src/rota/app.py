@@ -37,6 +37,7 @@ from rota.queue.new_job import batch_id_of, check_priority, check_times, checked
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.pause import check as check_pause
 from rota.queue.payloads.codec import check_text
+from rota.queue.signals import encode_signal
 from rota.queue.status import JobStatus, status_of
 from rota.settings import Settings
 from rota.settings.databases import EMBEDDED as EMBEDDED  # noqa: PLC0414 - programs may import it from here
@@ -316,6 +317,26 @@ class App(DatabaseClients, HookDecorators):
         """
         job = job_id_of(job_id)
         return (await (await self._queue_with(job=job)).cancel([job], children=children, reason=reason)).get(job)
+
+    async def signal(self, job: UUID | str | Enqueued, name: str, value: Any = True, *, conn: Any = None) -> bool:
+        """Sends a signal to a job, whose `ctx.wait(name)` then returns `value`. A signal that comes first is kept.
+
+        Args:
+            job: The job's ID, also as a string, or the value that `enqueue` returned.
+            name: The name of the wait, in at most 200 characters.
+            value: Anything that a payload may be, in at most 1 MiB of JSON.
+            conn: Your own connection, as for `enqueue`. The signal is sent only if its transaction commits. The errors
+                `JobNotFound` and `SignalRefused` leave that transaction usable.
+
+        Returns:
+            True, or False if the job already has a signal of this name. It keeps the first one.
+
+        Raises:
+            SignalRefused: The name or the value is invalid, the job has ended, or the wait has timed out.
+            JobNotFound: No job has this ID.
+            DatabaseError: There is no `conn`, and the database is unavailable or cannot be used.
+        """
+        return await self._backend.signal(job_id_of(job), name, encode_signal(name, value), conn=conn)
 
     async def move(
         self,
@@ -645,6 +666,10 @@ class SyncApp:
         """Adds many jobs atomically as one batch. See `App.enqueue_batch`."""
         follow_up = None if then is None else self._app._follow_up(then)
         return self._app._enqueuer.enqueue_batch_sync(checked(jobs), then=follow_up, conn=conn)
+
+    def signal(self, job: UUID | str | Enqueued, name: str, value: Any = True, *, conn: Any = None) -> bool:
+        """Sends a signal to a job. See `App.signal`."""
+        return self._app._backend.signal_sync(job_id_of(job), name, encode_signal(name, value), conn=conn)
 
     @overload
     def result(self, job: Enqueued[T], *, timeout_s: Duration | None = None) -> T: ...

@@ -131,6 +131,18 @@ class MemoryBackend:
 
     # Managing existing jobs
 
+    async def signal(self, job_id: JobId, name: str, value: str, *, conn: Any) -> bool:
+        """Sends a signal, which may make its job due like a new one."""
+        stored = self._store.steps.signal(job_id, name, value)
+        await self._added()
+        return stored
+
+    def signal_sync(self, job_id: JobId, name: str, value: str, *, conn: Any) -> bool:
+        """The synchronous form of `signal`."""
+        stored = self._store.steps.signal(job_id, name, value)
+        self._added_sync()
+        return stored
+
     async def cancel(self, ids: Iterable[JobId], *, children: bool, reason: str) -> dict[JobId, State]:
         """Cancels open jobs."""
         return self._store.cancel(ids, children=children, reason=reason)

@@ -19,7 +19,7 @@ from rota.io.postgres import migrate
 from rota.io.postgres.bursts import Bursts, may_run_directly
 from rota.io.postgres.database import Database, Target
 from rota.queue.batch_results import BatchReader
-from rota.queue.client.io import adapters, batches, bulk
+from rota.queue.client.io import adapters, batches, bulk, steps
 from rota.queue.client.io.results import Decode, Results, as_json
 from rota.queue.client.io.single import statement_for
 from rota.queue.io.rows import many_jobs, one_job
@@ -122,6 +122,14 @@ class Backend(Protocol):
 
     def enqueue_batch_sync(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
         """The synchronous version of `enqueue_batch`."""
+        ...
+
+    def signal(self, job_id: JobId, name: str, value: str, *, conn: Any) -> Awaitable[bool]:
+        """Sends a signal with a JSON value. Returns False for a duplicate."""
+        ...
+
+    def signal_sync(self, job_id: JobId, name: str, value: str, *, conn: Any) -> bool:
+        """The synchronous version of `signal`."""
         ...
 
 
@@ -250,6 +258,18 @@ class DatabaseBackend:
         if conn is None:
             return self.wait_for(lambda: self.enqueue_batch(jobs, then=then, conn=None))
         return batches.add_on_sync(conn, jobs, then=then, schema=self._schema())
+
+    async def signal(self, job_id: JobId, name: str, value: str, *, conn: Any) -> bool:
+        """Sends a signal, in the caller's transaction or in a new one."""
+        if conn is None:
+            return await (await self.asked()).steps.signal(job_id, name, value)
+        return await steps.signal_on(conn, job_id, name, value, schema=self._schema())
+
+    def signal_sync(self, job_id: JobId, name: str, value: str, *, conn: Any) -> bool:
+        """The synchronous version of `signal`."""
+        if conn is None:
+            return self.wait_for(lambda: self.signal(job_id, name, value, conn=None))
+        return steps.signal_on_sync(conn, job_id, name, value, schema=self._schema())
 
     def _sql(self, name: str) -> str:
         return queue_sql(name, self._schema())

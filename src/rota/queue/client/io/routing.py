@@ -245,3 +245,14 @@ class Router:
     def enqueue_batch_sync(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
         """The synchronous version of `enqueue_batch`."""
         return self._batch_backend(jobs, then, conn).enqueue_batch_sync(jobs, then=then, conn=conn)
+
+    async def signal(self, job_id: JobId, name: str, value: str, *, conn: Any) -> bool:
+        """Sends a signal to a job in any database, or in that of `conn`."""
+        backend = await self.with_job(job_id) if conn is None else self.unnamed.backend
+        return await backend.signal(job_id, name, value, conn=conn)
+
+    def signal_sync(self, job_id: JobId, name: str, value: str, *, conn: Any) -> bool:
+        """The synchronous version of `signal`."""
+        if conn is None:
+            return self.wait_for(lambda: self.signal(job_id, name, value, conn=None))
+        return self.unnamed.backend.signal_sync(job_id, name, value, conn=conn)
