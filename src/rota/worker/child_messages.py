@@ -5,7 +5,7 @@ A child runs one job at a time. It sends `Ready` and receives `Run`. While the h
 These updates travel on a second socket, in `ForRun`. The child finishes with `RunEnded`.
 `Exit` asks an idle child to tear down its lifespan hooks and exit.
 
-The messages for commands on exec servers are in `rota.worker.child_calls`.
+The messages for commands on exec servers are in `rota.worker.child_calls`, and those for steps in `child_steps`.
 
 Both sides come from the same installation, so the messages have no version.
 """
@@ -26,7 +26,9 @@ from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob, NewJob, Scope
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import cut_text
+from rota.steps.suspension import Suspension
 from rota.worker.child_calls import ExecReply, ExecRequest
+from rota.worker.child_steps import StepReply, StepRequest
 from rota.worker.raised import without_subclass
 from rota.worker.time_limit import TimeLimit
 
@@ -190,7 +192,7 @@ class Waiting(Struct, frozen=True, tag=True):
     asked: bool
 
 
-RunUpdate = Until | Stop | Waiting | ExecReply
+RunUpdate = Until | Stop | Waiting | ExecReply | StepReply
 
 
 class ForRun(Struct, frozen=True, tag=True):
@@ -262,6 +264,7 @@ class RunEnded(Struct, frozen=True, tag=True):
         ancestries: The classes of the exception, to match against `retry_on` and `fail_on`.
         traceback: Where the outcome was raised, if it was not returned.
         timed_out: Whether the try exceeded its time limit. The child must then be killed.
+        suspension: What the job waits for, if a step has suspended it.
     """
 
     result: str | None = None
@@ -280,6 +283,7 @@ class RunEnded(Struct, frozen=True, tag=True):
     ancestries: tuple[frozenset[str], ...] = ()
     traceback: str | None = None
     timed_out: bool = False
+    suspension: Suspension | None = None
 
 
 Message = (
@@ -295,6 +299,7 @@ Message = (
     | Closing
     | RunEnded
     | ExecRequest
+    | StepRequest
 )
 _decoder: Final[msgspec.msgpack.Decoder[Message]] = msgspec.msgpack.Decoder(Message)
 _OUTCOMES: Final = {outcome.__name__: outcome for outcome in HandlerOutcome.__args__}

@@ -16,6 +16,7 @@ from typing import Final
 from rota.errors import JobTimeout
 from rota.queue.failures import Failure, message_pattern
 from rota.redaction import redact_whole
+from rota.steps.joins import is_final
 
 TRACEBACK_BYTES_MAX: Final = 16 * 1024
 """The most bytes stored of one traceback."""
@@ -26,7 +27,8 @@ EXCEPTIONS_MAX: Final = 100
 STATEMENT_LINES_MAX: Final = 10
 
 _CALLERS: Final = (
-    "rota.worker", "rota.queue", "rota.tasks", "rota.testing", "rota.contrib", "concurrent.futures", "asyncio",
+    "rota.worker", "rota.steps", "rota.queue", "rota.tasks", "rota.testing", "rota.contrib", "concurrent.futures",
+    "asyncio",
 )  # fmt: skip
 """The packages whose frames can be above a handler's in a traceback."""
 _RAISES_LITERAL: Final = re.compile(r"""raise[\w.]+\([rf]{0,2}["']+[^\W\d]""")
@@ -73,10 +75,15 @@ def application_frames(error: BaseException) -> TracebackType | None:
 
 
 def place_of(error: BaseException) -> str | None:
-    """Returns the file and line that raised an exception. For a timeout, the last line in the handler's package."""
+    """Returns the file and line that raised an exception.
+
+    For a timeout, it is the last line in the handler's package, and for the error of a step the call of that step.
+    """
     if isinstance(error, JobTimeout):
         frames = list(traceback.walk_tb(handler_frames(error)))
         frames = [(frame, line) for frame, line in frames if _package_of(frame) == _package_of(frames[0][0])]
+    elif is_final(error) and not isinstance(error, BaseExceptionGroup):
+        frames = list(traceback.walk_tb(application_frames(error)))
     else:
         frames = list(traceback.walk_tb(error.__traceback__))
     return f"{PurePath(frames[-1][0].f_code.co_filename).name}:{frames[-1][1]}" if frames else None

@@ -24,6 +24,8 @@ from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import TEXT_BYTES_MAX, cut_text, encode
 from rota.queue.retry import WAIT_S_MAX, Fixed, wait_after
 from rota.redaction import redact_whole
+from rota.steps.joins import is_final
+from rota.steps.suspension import Suspended, Suspension
 from rota.worker import raised
 from rota.worker.child_messages import RunEnded, outcome_message, outcome_of
 from rota.worker.tracebacks import failure_of, format_traceback, place_of
@@ -65,10 +67,12 @@ def handler_outcome(returned: Any) -> HandlerOutcome | str | None:
 
 def report_of(error: BaseException) -> RunEnded:
     """Describes what a handler raised, in a form that a child process can send. `error` is set only for a failure."""
+    if isinstance(error, Suspended):
+        return RunEnded(suspension=error.suspension)
     outcome = raised.raised_outcome(error) or raised.postponement(error)
     if outcome is None:
         # The same call would fail again.
-        final = isinstance(error, ExecRefused) or _is_bad_input(error)
+        final = isinstance(error, ExecRefused) or _is_bad_input(error) or is_final(error)
         return RunEnded(
             error=describe_error(error), failure=failure_of(error), final=final, ancestries=raised.ancestries(error)
         )
@@ -158,6 +162,8 @@ def _settle_outcome(
 
 def settle_child(job: ClaimedJob, *, kind: Kind, ended: RunEnded, random: Random) -> Finish | Release:
     """Returns the completion of a job, given a child process's final message or the result of `report_of`."""
+    if ended.suspension is not None:
+        return suspended(job, ended.suspension)
     if ended.final or forbid_retry(ended.ancestries, retry_on=kind.retry_on, fail_on=kind.fail_on):
         error = ended.error or ""
         return failed(job.lease, error, ended.failure or from_message(INVALID_RESULT, error))
@@ -166,6 +172,14 @@ def settle_child(job: ClaimedJob, *, kind: Kind, ended: RunEnded, random: Random
     if ended.outcome is not None:
         return _settle_outcome(job, outcome_of(ended), kind=kind, trace=ended.traceback, random=random)
     return Finish(job.lease, Outcome.DONE, result=ended.result)
+
+
+def suspended(job: ClaimedJob, suspension: Suspension) -> Release:
+    """Returns the completion of a run that waits at its steps. No try is counted."""
+    return Release(
+        job.lease, reason=suspension.reason, how=TryEnd.SUSPENDED, waits_for=suspension.waits_for,
+        failure=suspension.failure,
+    )  # fmt: skip
 
 
 def failed(lease: Lease, error: str, failure: Failure | None, *, how: TryEnd | None = None) -> Finish:

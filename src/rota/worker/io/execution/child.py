@@ -86,11 +86,12 @@ def _run(request: Run, host: ChildHost) -> RunEnded:
             host.timeout = TryTimeout(request.time_limit)
             host.send(Started())
         if handler.is_async:
-            returned = host.coroutines.run(partial(handler.call, context, payload), variables, timeout=host.timeout)
+            start = partial(host.with_steps, partial(handler.call, context, payload))
+            returned = host.coroutines.run(start, variables, timeout=host.timeout)
         elif host.timeout is not None:
-            returned = variables.run(host.timeout.call, handler.call, context, payload)
+            returned = variables.run(host.timeout.call, host.with_steps_sync, handler.call, context, payload)
         else:
-            returned = variables.run(handler.call, context, payload)
+            returned = variables.run(host.with_steps_sync, handler.call, context, payload)
     except Yielded:
         returned = Yield()
     except BaseException as error:

@@ -17,6 +17,7 @@ from rota.io.postgres.database import Target
 from rota.io.postgres.job_pool import JobPool
 from rota.lease import Lease
 from rota.queue.history import JobLog, LogEntry
+from rota.queue.job import ClaimedJob
 from rota.worker.child_calls import ExecReply, ExecRequest, request_message, result_from_reply
 from rota.worker.child_messages import (
     Closing,
@@ -35,9 +36,11 @@ from rota.worker.child_messages import (
     frame,
     last_frame,
 )
+from rota.worker.child_steps import StepReply, StepRequest
 from rota.worker.io.execution.child_coroutines import ChildCoroutines
 from rota.worker.io.execution.child_deadline import DeadlineGuard
 from rota.worker.io.execution.child_logs import ChildLogs
+from rota.worker.io.execution.child_steps import ChildSteps
 from rota.worker.io.execution.context import NO_SESSIONS_IN_A_CHILD, NOT_IN_A_CHILD
 from rota.worker.io.execution.host import Host, Written
 from rota.worker.io.hooks.in_child import ChildHooks
@@ -64,6 +67,7 @@ class ChildHost(Host):
         self._pending_calls: set[int] = set()
         self._replies: dict[int, ExecReply] = {}
         self._calls = 0
+        self._child_steps: ChildSteps | None = None
         self.logs = ChildLogs(self.send)
         self.runner = asyncio.Runner()
         self.coroutines = ChildCoroutines(self.runner, self._stopping)
@@ -92,6 +96,7 @@ class ChildHost(Host):
     def begin(self, request: Run) -> None:
         """Prepares for the next job."""
         self.reset()
+        self._child_steps = None
         self._stopping.clear()
         self._guard.set(request.deadline)
         self._schema, self._holder = request.schema, request.holder
@@ -108,6 +113,8 @@ class ChildHost(Host):
                 self._answer(None)
             case ExecReply():
                 self._answer(update)
+            case StepReply() if self._child_steps is not None:
+                self._child_steps.deliver(update)
             case Waiting():
                 self.yield_asked = update.asked
 
@@ -163,6 +170,15 @@ class ChildHost(Host):
         assert self.database is not None, "a worker names its database in its first message"
         return JobPool(Target(self.database.dsn, pooler=self.database.pooler), size=self.database.pool_size)
 
+    def step_services(self, job: ClaimedJob) -> ChildSteps:
+        """Returns what the run's steps need."""
+        self._child_steps = ChildSteps(self, job, self.send)
+        return self._child_steps
+
+    def awaits_steps(self) -> bool:
+        """Returns whether the caller is on an event loop, which a plain handler may have started itself."""
+        return asyncio._get_running_loop() is not None
+
     def commands(self) -> Commands:
         """Raises SettingsError: a child process has no exec client to stream a command's output."""
         raise SettingsError(NOT_IN_A_CHILD)
@@ -215,7 +231,9 @@ class ChildHost(Host):
         if entry is not None:
             self.send(LogWritten(entry.number, entry.logged_at, entry.level, entry.event, entry.fields))
 
-    def send(self, message: ProgressReported | LogWritten | Logged | Closing | Ready | Started | ExecRequest) -> None:
+    def send(
+        self, message: ProgressReported | LogWritten | Logged | Closing | Ready | Started | ExecRequest | StepRequest
+    ) -> None:
         """Sends a message to the worker. Thread-safe."""
         self._send(frame(message))
 

@@ -1,14 +1,14 @@
 """The `ctx` argument of a handler. It validates the handler's calls and forwards them to a `host.Host`."""
 
-from collections.abc import Generator, Mapping
-from contextlib import AbstractAsyncContextManager
+from collections.abc import Generator, Iterator, Mapping
+from contextlib import AbstractAsyncContextManager, contextmanager
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, Unpack
 
 import msgspec
 
 from rota.durations import Duration
-from rota.errors import EnqueueError, LeaseLost
+from rota.errors import EnqueueError, LeaseLost, StepError
 from rota.ids import JobId
 from rota.interfaces.commands import Args, Call, Completed, Options, Run, Stdin, call_of
 from rota.interfaces.opening import enter_workspace, session_request
@@ -35,6 +35,7 @@ from rota.worker.io.execution.borrowed import BorrowedConnection
 from rota.worker.io.execution.finish_with import FinishWith
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.job_logger import JobLogger, job_logger
+from rota.worker.io.execution.step_calls import SpawnOptions, StepCalls
 from rota.worker.io.hooks.enqueueing import enqueueing
 
 NOT_IN_A_CHILD: Final = (
@@ -66,10 +67,10 @@ class OptionalAwait:
 _DONE = OptionalAwait()
 
 
-class Context:
+class Context(StepCalls):
     """The first argument of a handler, usually named `ctx`.
 
-    It describes the running job, and lets the handler report progress, log, enqueue follow-up jobs and run commands.
+    It describes the running job, and lets the handler report progress, log, run steps and commands, and enqueue jobs.
     The worker creates one for each try (attempt). It can be used from async and from synchronous handlers.
 
     Attributes:
@@ -77,7 +78,7 @@ class Context:
         payload: The decoded payload, which is also the handler's second argument.
     """
 
-    __slots__ = ("_host", "job", "payload")
+    __slots__ = ("payload",)
 
     def __init__(self, job: ClaimedJob, payload: Any, host: Host) -> None:
         # `host` is not keyword-only: calling a class with a keyword builds a dict, and this runs for every job.
@@ -166,7 +167,36 @@ class Context:
             PayloadError: The payload cannot be stored.
             EnqueueError: An argument is invalid, the tenant lives in another database, or this job already has 10,000
                 follow-up jobs.
+            StepError: It is called inside a step.
         """
+        if self._host.steps is not None and (step := self._host.steps.current) is not None:
+            raise StepError(
+                f"ctx.enqueue is called inside step {step.name!r}, which a later run skips, so the job would be lost. "
+                "Call ctx.enqueue or ctx.spawn from the handler."
+            )
+        job = self._new_job(
+            kind, payload, child=child, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after,
+            delay_s=delay_s, max_tries=max_tries, timeout_s=timeout_s, after=after, if_failed=if_failed,
+        )  # fmt: skip
+        if len(self._host.follow_ups) >= FOLLOW_UPS_MAX:
+            raise EnqueueError(
+                f"Job {self.job.id} is followed by {FOLLOW_UPS_MAX:,} jobs, which is the limit. "
+                "Use app.enqueue_many, or let a follow-up job enqueue the rest."
+            )
+        if middleware := self._host.hooks.enqueue_middleware:
+            caller = self._host.handler.function
+            with enqueueing(middleware, [job], lambda name: payload_type_for(name, caller=caller)) as current:
+                self._host.add_follow_up(self._in_same_database(current.jobs[0]))
+        else:
+            self._host.add_follow_up(self._in_same_database(job))
+        return _DONE
+
+    def _new_job(
+        self, kind: Any, payload: Any, *, child: bool, priority: int = 0, tenant: str | None = None,
+        dedupe: Dedupe | None = None, run_after: datetime | None = None, delay_s: Duration | None = None,
+        max_tries: int | None = None, timeout_s: Duration | None = None, after: After = None,
+        if_failed: IfFailed = "cancel",
+    ) -> NewJob:  # fmt: skip
         if isinstance(kind, NewJob):
             job = unchanged(
                 kind, payload, priority or None, tenant, dedupe, run_after, delay_s, max_tries, timeout_s, after,
@@ -185,25 +215,25 @@ class Context:
                 trace=tracing.current(), payload_type=payload_type_for(kind, caller=self._host.handler.function),
                 after=after, if_failed=if_failed,
             )  # fmt: skip
-        if len(self._host.follow_ups) >= FOLLOW_UPS_MAX:
-            raise EnqueueError(
-                f"Job {self.job.id} is followed by {FOLLOW_UPS_MAX:,} jobs, which is the limit. "
-                "Use app.enqueue_many, or let a follow-up job enqueue the rest."
-            )
-        if middleware := self._host.hooks.enqueue_middleware:
-            caller = self._host.handler.function
-            with enqueueing(middleware, [job], lambda name: payload_type_for(name, caller=caller)) as current:
-                self._add_follow_up(current.jobs[0])
-        else:
-            self._add_follow_up(job)
-        return _DONE
+        return job
 
-    def _add_follow_up(self, job: NewJob) -> None:
+    @contextmanager
+    def _adding_child(self, kind: Any, payload: Any, options: SpawnOptions) -> Iterator[NewJob]:
+        for option in options.keys() - SpawnOptions.__optional_keys__:
+            raise EnqueueError(f"There is no option {option!r}. The arguments of a task go into its new(…).")
+        job, caller = self._new_job(kind, payload, child=True, **options), self._host.handler.function
+        if middleware := self._host.hooks.enqueue_middleware:
+            with enqueueing(middleware, [job], lambda name: payload_type_for(name, caller=caller)) as current:
+                yield self._in_same_database(current.jobs[0])
+        else:
+            yield self._in_same_database(job)
+
+    def _in_same_database(self, job: NewJob) -> NewJob:
         # The job's own tenant always passes, so that its chains of jobs can finish while it moves to another database.
         is_other = job.tenant not in (None, self.job.tenant)
         if is_other and (check := getattr(self._host.handler.function, TENANT_CHECK, None)) is not None:
             check(job.tenant)
-        self._host.add_follow_up(job)
+        return job
 
     def batch_results(self) -> BatchResults:
         """In the follow-up of a batch, reads the state and the result or error of the batch's jobs.

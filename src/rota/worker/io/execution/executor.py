@@ -34,10 +34,13 @@ from rota.queue.job import ClaimedJob, Finish, FullKind, Outcome, State
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.outcomes import HandlerOutcome, Yield, Yielded
 from rota.queue.payloads.codec import cut_text
+from rota.steps.io.writer import StepWriter
+from rota.steps.suspension import Suspended
 from rota.worker import transitions
 from rota.worker.child_messages import JobDatabase, RunEnded
 from rota.worker.handler import Handler
 from rota.worker.io.execution.child_run import run_in_child
+from rota.worker.io.execution.database_steps import SharedSteps
 from rota.worker.io.execution.host import Written
 from rota.worker.io.execution.job_logger import log_failure
 from rota.worker.io.execution.job_run import KILL_GRACE_S, JobRun, Stopped, WorkerServices
@@ -127,8 +130,10 @@ class Executor:
         self._tracer = tracing.tracer()
         target = store.database.target
         job_pools = LoopLocal(lambda: JobPool(target, size=job_pool_size))
+        writer = StepWriter(lambda writes: store.steps.write(writes), random=random)  # noqa: PLW0108
+        self._steps = SharedSteps(store, writer, HandlerThreads(THREADS_MAX), leases, random, self.lose)
         self._services = WorkerServices(
-            leases, log_writer, target.schema, store.holder, job_pools, commands, sessions, hooks
+            leases, log_writer, target.schema, store.holder, job_pools, commands, sessions, hooks, self._steps
         )
         self._store = store
         self._database_name = target.name
@@ -261,6 +266,8 @@ class Executor:
         await self._pool.close()
         await self._services.job_pools.stop()
         self._threads.close()
+        self._steps.threads.close()
+        await self._steps.writer.close()
 
     # Called from the heartbeat thread
 
@@ -281,7 +288,7 @@ class Executor:
         run = self._running.get(lease.job_id)
         if run is None or run.job.lease != lease:
             return False
-        if run.in_thread:
+        if run.in_thread or (run.worker_steps is not None and run.worker_steps.threads):
             return True
         # A process that resumes after a suspension finds its leases expired. Its event loop needs a moment to handle
         # the request to stop.
@@ -377,6 +384,8 @@ class Executor:
                     run.span.error_type = tracing.error_type(error)
                 write = transitions.settle(job, kind=run.handler.kind, error=error, random=self._random)
             self._services.end_if_forked()
+            if run.worker_steps is not None:
+                await run.worker_steps.finish()
             if run.written is not None:
                 write = await self._after_finish_with(run, run.written, write)
             if write is not None:
@@ -418,6 +427,9 @@ class Executor:
         if isinstance(write, Finish):
             failed = write.outcome in (Outcome.FAILED, Outcome.RETRY)
             span.end(write.outcome, error=(write.error or "") if failed else None)
+        elif write is not None and write.waits_for:
+            span.error_type = None if write.failure is None else write.failure.error_class
+            span.end("suspended", error=write.reason)
         else:
             span.end("lost" if write is None else "returned", error="The lease was lost" if write is None else None)
 
@@ -474,7 +486,7 @@ class Executor:
 
     def _on_error(self, run: JobRun, error: BaseException) -> Write | None:
         job = run.job
-        if raised_outcome(error) is not None:
+        if isinstance(error, Suspended) or raised_outcome(error) is not None:
             return transitions.settle(job, kind=run.handler.kind, error=error, random=self._random)
         if run.must_stop():
             return self._on_stopped(run, traceback=_stopped_at(error))

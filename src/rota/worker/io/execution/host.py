@@ -5,14 +5,16 @@ There are three hosts: `job_run.JobRun` in a worker, `child_host.ChildHost` in a
 """
 
 import asyncio
+import threading
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager
 from contextvars import Context as Variables
 from typing import Any
 
 from msgspec import Struct
 
+from rota.errors import RotaError
 from rota.ids import BatchId, Holder, JobId
 from rota.interfaces.commands import Call, Commands, Completed
 from rota.interfaces.sessions import Sessions
@@ -22,7 +24,9 @@ from rota.io.run_command import run_buffered
 from rota.queue.batch_results import BatchReader
 from rota.queue.io.batch_results import SqlBatchReader
 from rota.queue.io.statements import queue_sql
-from rota.queue.job import Finish, NewJob
+from rota.queue.job import ClaimedJob, Finish, NewJob
+from rota.steps.io.run import StepRun
+from rota.steps.io.services import StepServices
 from rota.worker.handler import Handler
 from rota.worker.io.execution.borrowed import BorrowedConnection
 from rota.worker.io.execution.try_timeout import TryTimeout
@@ -45,7 +49,10 @@ class Host(ABC):
         borrowed: The connections from `ctx.connection` that the handler holds, or None if it has used none.
         failure_variables: The context variables with which to log the run's exception, if middleware was around it.
         follow_ups: The jobs to enqueue together with the job's success.
+        steps: The run's steps, from its first step call on.
         stop_seen: Whether the handler has learned that it must stop. If so, its return value is not a result.
+        task: The task that is running the job, if any.
+        thread: The identifier of the thread that runs a plain handler.
         timeout: The timeout of the try, if it has one.
         written: The success that the handler wrote with `ctx.finish_with`, if any.
         yield_asked: Whether a more urgent job of the same kind is waiting for this job's slot.
@@ -56,7 +63,10 @@ class Host(ABC):
         "failure_variables",
         "follow_ups",
         "handler",
+        "steps",
         "stop_seen",
+        "task",
+        "thread",
         "timeout",
         "written",
         "yield_asked",
@@ -69,7 +79,10 @@ class Host(ABC):
         self.borrowed: set[BorrowedConnection] | None = None
         self.failure_variables: Variables | None = None
         self.follow_ups: Sequence[NewJob] = ()
+        self.steps: StepRun | None = None
         self.stop_seen = False
+        self.task: asyncio.Task[Any] | None = None
+        self.thread: int | None = None
         self.timeout: TryTimeout | None = None
         self.written: Written | None = None
         self.yield_asked = False
@@ -136,6 +149,42 @@ class Host(ABC):
     async def run_async(self, call: Call) -> Completed:
         """Runs a command to completion, for a coroutine."""
         return await run_buffered(self.commands(), call)
+
+    def step_services(self, job: ClaimedJob) -> StepServices:
+        """Returns what the run's steps need, such as a `hosted_steps.LocalSteps`. The first step call uses this."""
+        raise RotaError(f"Kind {job.kind!r} uses steps, which need a job. Enqueue it, or run it with rota.testing.")
+
+    def awaits_steps(self) -> bool:
+        """Returns whether the caller of a step gets a coroutine. Otherwise the call blocks."""
+        return self.handler.is_async and asyncio._get_running_loop() is not None
+
+    async def with_steps(self, start: Callable[[], Awaitable[Any]], *, last: bool = True) -> Any:
+        """Runs an async handler, and then ends its steps as `Branches.end` does.
+
+        Raises:
+            Suspended: The job must wait. `transitions.settle` turns this into its completion.
+        """
+        self.task = asyncio.current_task()
+        try:
+            returned = await start()
+        except GeneratorExit:
+            raise
+        except BaseException as error:
+            if self.steps is None:
+                raise
+            return await self.steps.branches.end(None, error, last=last)
+        return returned if self.steps is None else await self.steps.branches.end(returned, None, last=last)
+
+    def with_steps_sync(self, call: Callable[..., Any], *args: Any, last: bool = True) -> Any:
+        """Like `with_steps`, for a plain handler."""
+        self.thread = threading.get_ident()
+        try:
+            returned = call(*args)
+        except BaseException as error:
+            if self.steps is None:
+                raise
+            return self.steps.branches.conclude(None, error, last=last)
+        return returned if self.steps is None else self.steps.branches.conclude(returned, None, last=last)
 
     def reclaim_connections(self) -> None:
         """Closes the connections that the handler still holds at the end of its run."""

@@ -40,11 +40,13 @@ from rota.worker.child_messages import (
     ProgressReported,
     Waiting,
 )
+from rota.worker.child_steps import StepRequest
 from rota.worker.handler import Handler
 from rota.worker.io.execution import child_logs
 from rota.worker.io.execution.blocked_loop import GUARDS
 from rota.worker.io.execution.context import ONLY_IN_A_THREAD, Context
 from rota.worker.io.execution.current import CURRENT
+from rota.worker.io.execution.database_steps import SharedSteps, WorkerSteps
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.log_writer import LogWriter
 from rota.worker.io.execution.process_pool import ChildProcess
@@ -98,6 +100,7 @@ class WorkerServices:
         commands: Returns the exec client for handlers, if the worker has one.
         sessions: Returns the client that opens sessions on runners, if the worker has one.
         hooks: The lifespan state and the enqueue middleware.
+        steps: The writer and the threads for steps.
         pid: The worker's process ID.
     """
 
@@ -109,6 +112,7 @@ class WorkerServices:
     commands: Callable[[], Commands] | None = None
     sessions: Callable[[], Sessions] | None = None
     hooks: ActiveHooks = NO_ACTIVE_HOOKS
+    steps: SharedSteps | None = None
     pid: int = field(default_factory=os.getpid)
 
     def end_if_forked(self) -> None:
@@ -137,13 +141,13 @@ class JobRun(Host):
         kill_after_s: How long the child process may take to stop before it is killed.
         stop_handled_at: When the event loop last handled a request to stop the job. The heartbeat thread reads this to
             detect a blocked loop.
-        task: The task that is running the job.
+        worker_steps: Reads and writes the job's steps, once the handler or its child process has called one.
         span: The tracing span of the try, if tracing is on.
     """
 
     __slots__ = (
         "_loop", "_services", "calls", "cancel_asked", "child", "given_back", "held", "in_thread", "job",
-        "kill_after_s", "killed", "loss", "span", "started", "stop_handled_at", "task",
+        "kill_after_s", "killed", "loss", "span", "started", "stop_handled_at", "worker_steps",
     )  # fmt: skip
 
     def __init__(self, job: ClaimedJob, handler: Handler, held: HeldLease, services: WorkerServices) -> None:
@@ -161,14 +165,17 @@ class JobRun(Host):
         self.kill_after_s = KILL_GRACE_S
         self.calls: set[asyncio.Task[None]] | None = None
         self.stop_handled_at: float | None = None
-        self.task: asyncio.Task[None] | None = None
+        self.worker_steps: WorkerSteps | None = None
         self.span: RunSpan | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
         # `Host.reset`, inlined because this runs for every job.
         self.borrowed = None
         self.failure_variables = None
         self.follow_ups = ()
+        self.steps = None
         self.stop_seen = False
+        self.task = None
+        self.thread = None
         self.timeout = None
         self.written = None
         self.yield_asked = False
@@ -230,7 +237,10 @@ class JobRun(Host):
             case Closing():
                 self.begin_finish()
             case ExecRequest():
-                self._call_in_task(message, child)
+                self._call_in_task(self._call_for_child(message, child))
+            case StepRequest():
+                if (answering := self.step_services(self.job).answer(message, child)) is not None:
+                    self._call_in_task(answering)
             case _:
                 pass
 
@@ -249,6 +259,18 @@ class JobRun(Host):
         if task is None:
             raise LeaseLost(f"Job {self.job.id} has ended, so its context cannot provide a connection.")
         return contextlib.nullcontext(task.get_loop())
+
+    def step_services(self, job: ClaimedJob) -> WorkerSteps:
+        """Returns what the run's steps need."""
+        if self.worker_steps is None:
+            if self.task is None or self._services.steps is None:
+                raise LeaseLost(f"Job {self.job.id} has ended, so its context cannot run a step.")
+            self.worker_steps = WorkerSteps(self, self._services.steps, self.task.get_loop())
+        return self.worker_steps
+
+    def awaits_steps(self) -> bool:
+        """Returns whether the caller is on an event loop, which a plain handler may have started itself."""
+        return asyncio._get_running_loop() is not None
 
     def commands(self) -> Commands:
         """Returns the worker's exec client."""
@@ -291,8 +313,8 @@ class JobRun(Host):
             self.child.send(Waiting(request))
         self.yield_asked = request
 
-    def _call_in_task(self, request: ExecRequest, child: ChildProcess) -> None:
-        task = asyncio.get_running_loop().create_task(self._call_for_child(request, child))
+    def _call_in_task(self, call: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.get_running_loop().create_task(call)
         if self.calls is None:
             # Most jobs make no calls, so the set is created on first use.
             self.calls = set()
@@ -358,7 +380,7 @@ class JobRun(Host):
             return self._call_with_timeout(self.timeout, context, variables, on_suspend)
         if self.handler.is_async:
             coroutine = variables.run(self.handler.call, context, payload)
-            return _stepped(coroutine, self.held, variables, on_suspend, self._services)
+            return _stepped(coroutine, self, variables, on_suspend, self._services)
         return self._call_in_pool(context, variables, threads, on_suspend)
 
     async def _call_with_timeout(
@@ -367,7 +389,7 @@ class JobRun(Host):
         def start() -> Awaitable[Any]:
             variables.run(guard.add, timeout)
             coroutine = variables.run(self.handler.call, context, context.payload)
-            return _stepped(coroutine, self.held, variables, suspended, self._services)
+            return _stepped(coroutine, self, variables, suspended, self._services)
 
         def suspended() -> None:
             renewer.start()
@@ -395,7 +417,7 @@ class JobRun(Host):
         state = self._services.leases.watchdog_state
         entry = state.add(self.job.id, thread=threading.get_native_id())
         try:
-            return self.handler.call(context, context.payload)
+            return self.with_steps_sync(self.handler.call, context, context.payload)
         except (StopIteration, GeneratorExit) as error:
             # A future cannot hold StopIteration, so asyncio would wait forever. GeneratorExit would look as if the
             # awaiting coroutine were being closed.
@@ -412,13 +434,17 @@ def _ignore(_kept: bool) -> None:
 @types.coroutine
 def _stepped(
     coroutine: Coroutine[Any, Any, Any],
-    held: HeldLease,
+    job: JobRun,
     variables: Variables,
     on_suspend: Callable[[], None],
     services: WorkerServices,
 ) -> Generator[Any, Any, Any]:
-    """Steps a handler's coroutine, and checks its lease before every step but the first."""
-    run, state = variables.run, services.leases.watchdog_state
+    """Steps a handler's coroutine, and checks its lease before every step but the first.
+
+    It then does the same for the coroutine that ends the handler's durable steps, if it has called any. This is
+    `Host.with_steps`, inlined because it runs for every job.
+    """
+    run, state, held, ending = variables.run, services.leases.watchdog_state, job.held, False
     # The shared memory is written directly. Two method calls per step would double this cost for every job.
     memory, words, id_bytes = state.memory, state.words, held.lease.job_id.bytes
     step, value, stop_thrown, first = coroutine.send, None, False, True
@@ -428,11 +454,21 @@ def _stepped(
         try:
             awaited = run(step, value)
         except StopIteration as end:
-            return end.value
+            if job.steps is None or ending:
+                return end.value
+            coroutine = job.steps.branches.end(end.value, None)
+            step, value, ending = coroutine.send, None, True
+            continue
         except GeneratorExit as error:
             if error is not value:
                 raise RuntimeError("The handler raised GeneratorExit") from error
             raise
+        except BaseException as error:
+            if job.steps is None or ending:
+                raise
+            coroutine = job.steps.branches.end(None, error)
+            step, value, ending = coroutine.send, None, True
+            continue
         finally:
             words[0] = 0
         services.end_if_forked()

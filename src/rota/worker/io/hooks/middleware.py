@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from contextvars import copy_context
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from rota.errors import NotNow
@@ -67,7 +68,13 @@ async def call_with_middleware(
         entered.append(call)
     else:
         try:
-            value = await handler.call(context, payload) if handler.is_async else handler.call(context, payload)
+            # The middleware gets `Suspended` for every suspension, whatever the handler has made of it.
+            host, start = context._host, partial(handler.call, context, payload)
+            value = (
+                await host.with_steps(start, last=False)
+                if handler.is_async
+                else host.with_steps_sync(start, last=False)
+            )
         except BaseException as raised:
             error = raised
     inside = copy_context()

@@ -1,0 +1,85 @@
+"""What the steps of a run need from the process that runs the handler."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from random import Random
+from typing import Any, Protocol
+
+from rota.queue.error_rules import Ancestry
+from rota.queue.job import ClaimedJob
+from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps, Succeeded
+from rota.steps.tries import FailedTry
+
+
+class StepServices(Protocol):
+    """The store and the host of one run. With `blocking`, a method blocks its thread, and its result never suspends.
+
+    Attributes:
+        job: The running job.
+        random: The source of retry jitter.
+        replays: Whether to suspend the job after each step that it records, so that a test replays the handler.
+    """
+
+    job: ClaimedJob
+    random: Random
+    replays: bool
+
+    def load(self, *, blocking: bool) -> Awaitable[StoredSteps]:
+        """Returns the job's stored steps."""
+        ...
+
+    def write(self, write: StepWrite, *, blocking: bool) -> Awaitable[Step | Rejected]:
+        """Stores a write, even if the caller is cancelled while it waits."""
+        ...
+
+    def joined(self, name: str, *, blocking: bool) -> Awaitable[list[Dependency]]:
+        """Returns the jobs of a join."""
+        ...
+
+    def backoff(self, tries: int, ancestries: tuple[Ancestry, ...], *, blocking: bool) -> Awaitable[float | None]:
+        """Returns the result of `tries.backoff_of_kind` for the job's kind."""
+        ...
+
+    def write_on(self, conn: Any, write: Succeeded, *, blocking: bool) -> Awaitable[Step | Rejected]:
+        """Stores a result on the handler's connection, which is in a transaction."""
+        ...
+
+    def call_in_thread(self, function: Callable[[], Any]) -> asyncio.Future[Any]:
+        """Calls a function, which must not raise, in a thread with the caller's context variables."""
+        ...
+
+    def describe(self, error: BaseException) -> FailedTry | None:
+        """Describes what a step raised. Returns None if it is not a failure of the step, and must propagate."""
+        ...
+
+    def report_failure(self, name: str, error: BaseException, failed: FailedTry, *, tries: int, max_tries: int) -> None:
+        """Logs a failed try."""
+        ...
+
+    def decode_result(self, kind: str, text: str) -> Any:
+        """Decodes the result of another job."""
+        ...
+
+    def progressed(self) -> None:
+        """Records that the job made progress."""
+        ...
+
+    def must_stop(self) -> bool:
+        """Returns whether the job must stop, also because of its timeout."""
+        ...
+
+    def was_interrupted(self, *, in_thread: bool) -> bool:
+        """Returns whether a step's function may have returned early, because the job must stop."""
+        ...
+
+    def has_finished(self) -> bool:
+        """Returns whether the handler has written the job's success itself."""
+        ...
+
+    def handler_task(self) -> asyncio.Task[Any] | None:
+        """Returns the task of an async handler."""
+        ...
+
+    def handler_thread(self) -> int | None:
+        """Returns the identifier of the thread of a plain handler."""
+        ...

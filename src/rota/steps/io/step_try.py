@@ -1,0 +1,266 @@
+"""Runs one try of a step's function, and records its result or its failure."""
+
+import asyncio
+import inspect
+import time
+from collections.abc import Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from contextvars import ContextVar, copy_context
+from functools import partial
+from typing import Any, Final
+
+from msgspec import Struct
+
+from rota.errors import RotaError, StepError
+from rota.queue.client.io.adapters import is_async, is_sync
+from rota.queue.client.io.transactions import together, together_sync
+from rota.queue.failures import Failure
+from rota.queue.outcomes import HandlerOutcome
+from rota.queue.payloads.codec import cut_text
+from rota.queue.retry import RetryWaits
+from rota.queue.steps import Failed, Step, StepState, StepType, Succeeded
+from rota.steps.io.branches import Branches
+from rota.steps.io.services import StepServices
+from rota.steps.replay import Replay, idempotency_key
+from rota.steps.results import Signature, encode_result
+from rota.steps.tries import retry_in_s
+
+_Ended = tuple[Any, BaseException | None]
+_PLAIN_VALUES: Final = frozenset({type(None), str, int, float, bool, dict, list})
+
+
+class CurrentStep:
+    """The step whose function is running: `ctx.current_step`.
+
+    Attributes:
+        name: The step's name.
+        tries: The number of this try (attempt) of the step, from 1. A try that a crash has ended is not counted.
+    """
+
+    __slots__ = ("_generation", "_services", "name", "tries")
+
+    def __init__(self, name: str, tries: int, services: StepServices, generation: int) -> None:
+        self.name = name
+        self.tries = tries
+        self._services = services
+        self._generation = generation
+
+    @property
+    def key(self) -> str:
+        """An idempotency key for other services: a UUID that is the same in every try of this step of this job.
+
+        It changes only when steps of the job are cleared, by `rota.Again` or by a retry from a step.
+        """
+        return idempotency_key(self._services.job.id, self.name, generation=self._generation)
+
+    def __repr__(self) -> str:
+        return f"CurrentStep(name={self.name!r}, tries={self.tries})"
+
+
+CURRENT_STEP: Final[ContextVar[CurrentStep | None]] = ContextVar("rota_step", default=None)
+
+
+class StepCall(Struct):
+    """The arguments of `ctx.step`."""
+
+    name: str
+    function: Callable[..., Any]
+    args: tuple[Any, ...]
+    max_tries: int | None
+    retry: RetryWaits | None
+    conn: Any
+    type: Any
+
+
+class Tried(Struct):
+    """The step as it is stored after a try.
+
+    Attributes:
+        suspends: Whether the run must end even if the step has ended.
+        error: The exception of a failed try.
+        failed: The same, as it is stored with the job.
+    """
+
+    step: Step
+    suspends: bool
+    error: BaseException | None = None
+    failed: tuple[str, Failure] | None = None
+
+
+class StepTry(Struct):
+    """One try of a step."""
+
+    call: StepCall
+    signature: Signature
+    current: CurrentStep
+    number: int
+    replay: Replay
+    branches: Branches
+    services: StepServices
+    began: float = 0.0
+    commits: bool = True
+    """False if the step is part of a transaction that the handler had opened."""
+
+    async def run(self, *, blocking: bool) -> Tried:
+        """Calls the function and stores the outcome. What is not a failure of the step propagates."""
+        name, services = self.call.name, self.services
+        if services.must_stop():
+            raise self.branches.must_stop(name)
+        services.progressed()
+        self.began = time.monotonic()
+        try:
+            if self.call.conn is not None:
+                step = await self._with_connection(blocking=blocking)
+                return Tried(step, services.replays and self.commits)
+            write = await self._call(blocking=blocking)
+        except BaseException as error:
+            return await self._fail(error, blocking=blocking)
+        step = self.branches.accepted(name, StepType.STEP, await services.write(write, blocking=blocking))
+        return Tried(step, services.replays)
+
+    async def _call(self, *, blocking: bool) -> Succeeded:
+        """Calls the function, and returns the write that records its result."""
+        call, in_thread = self.call, not (blocking or self.signature.is_async)
+        outer = CURRENT_STEP.set(self.current)
+        try:
+            if in_thread:
+                value = await self._in_thread(partial(call.function, *call.args), records=call.conn is None)
+            else:
+                value = call.function(*call.args)
+            if type(value) not in _PLAIN_VALUES and inspect.isawaitable(value):
+                in_thread = False
+                value = _run_on_new_loop(value) if blocking else await value
+        except StopIteration as error:
+            raise RuntimeError("The step raised StopIteration") from error
+        finally:
+            # The garbage collector closes a stopped handler in another context.
+            with suppress(ValueError):
+                CURRENT_STEP.reset(outer)
+        return self._succeeded(value, in_thread=in_thread)
+
+    def _succeeded(self, value: Any, *, in_thread: bool) -> Succeeded:
+        name = self.call.name
+        if type(value) not in _PLAIN_VALUES and isinstance(value, HandlerOutcome):
+            raise value
+        if self.services.was_interrupted(in_thread=in_thread):
+            raise self.branches.must_stop(name)
+        result = encode_result(name, value, self.signature.decode)
+        self.replay.count_result(name, result)
+        ran_s = time.monotonic() - self.began
+        return Succeeded(self.services.job.lease, name, self.number, result, self.current.tries, ran_s)
+
+    async def _in_thread(self, function: Callable[[], Any], *, records: bool) -> Any:
+        """Calls a function in a thread. A cancellation cannot stop it, so with `records` its result is still stored."""
+        name, threads = self.call.name, self.branches.threads
+        future = threads[name] = self.services.call_in_thread(partial(_ended, function))
+        try:
+            value, error = await asyncio.shield(future)
+        except GeneratorExit:
+            raise
+        except BaseException:
+            threads[name] = asyncio.create_task(self._after_cancellation(future, records=records))
+            raise
+        del threads[name]
+        if isinstance(error, StopIteration):
+            raise RuntimeError("The step raised StopIteration") from error
+        if error is not None:
+            raise error
+        return value
+
+    async def _after_cancellation(self, future: asyncio.Future[_Ended], *, records: bool) -> None:
+        try:
+            value, error = await future
+        finally:
+            del self.branches.threads[self.call.name]
+        if inspect.iscoroutine(value):
+            value.close()
+        elif records and error is None:
+            with suppress(RotaError, *HandlerOutcome.__args__):
+                await self.services.write(self._succeeded(value, in_thread=True), blocking=False)
+
+    async def _with_connection(self, *, blocking: bool) -> Step:
+        """Calls the function and stores its result in one transaction."""
+        name, conn = self.call.name, self.call.conn
+        if is_async(conn) and not blocking:
+            async with together(conn, block=True) as self.commits:
+                return await self._call_and_write_on(conn, blocking=False)
+        if not is_sync(conn) or (self.signature.is_async and not blocking):
+            wanted = "a synchronous" if blocking else "an asynchronous"
+            raise StepError(
+                f"Step {name!r} cannot use a {type(conn).__name__} as conn: pass {wanted} database connection, such as "
+                "that of ctx.connection()."
+            )
+
+        def in_transaction() -> Step:
+            step = None
+            with together_sync(conn, block=True) as self.commits:
+                step = _without_loop(self._call_and_write_on(conn, blocking=True))
+            if step is None:
+                raise RuntimeError("The transaction of the step was rolled back")
+            return step
+
+        written: Step = in_transaction() if blocking else await self._in_thread(in_transaction, records=False)
+        return written
+
+    async def _call_and_write_on(self, conn: Any, *, blocking: bool) -> Step:
+        write = await self._call(blocking=blocking)
+        written = await self.services.write_on(conn, write, blocking=blocking)
+        return self.branches.accepted(write.name, StepType.STEP, written)
+
+    async def _fail(self, error: BaseException, *, blocking: bool) -> Tried:
+        name, tries, services = self.call.name, self.current.tries, self.services
+        if isinstance(error, StepError) or not isinstance(error, Exception | SystemExit | BaseExceptionGroup):
+            raise error
+        failed = services.describe(error)
+        if failed is None:
+            raise error
+        if services.must_stop():
+            # The error may come from the request to stop.
+            self.branches.must_stop(name)
+            raise error
+        max_tries, ran_s = self.call.max_tries or services.job.max_tries, time.monotonic() - self.began
+        services.report_failure(name, error, failed, tries=tries, max_tries=max_tries)
+        wait_s = retry_in_s(
+            failed, tries=tries, max_tries=max_tries, retry=self.call.retry, random=services.random,
+            of_kind=await services.backoff(tries, failed.ancestries, blocking=blocking),
+        )  # fmt: skip
+        write = Failed(
+            services.job.lease, name, self.number, failed.failure.error_class or "", failed.error, wait_s, tries, ran_s
+        )
+        step = self.branches.accepted(name, StepType.STEP, await services.write(write, blocking=blocking))
+        if step.state is StepState.DONE:
+            # The transaction has committed, although its reply was lost.
+            return Tried(step, suspends=False)
+        reason = cut_text(f"Step {name!r} failed (try {tries} of {max_tries}): {failed.error}")
+        # Ending the run rolls back the handler's transaction, which holds what the function has written.
+        return Tried(step, services.replays or not self.commits, error, (reason, failed.failure))
+
+
+def _ended(function: Callable[[], Any]) -> _Ended:
+    try:
+        return function(), None
+    except BaseException as error:
+        return None, error
+
+
+def _without_loop(work: Any) -> Any:
+    """Runs a coroutine that never suspends."""
+    try:
+        work.send(None)
+    except StopIteration as end:
+        return end.value
+    raise AssertionError("a blocking call does not suspend")
+
+
+def _run_on_new_loop(awaitable: Awaitable[Any]) -> Any:
+    """Runs the coroutine function of a plain handler's step."""
+
+    async def wait() -> Any:
+        return await awaitable
+
+    if asyncio._get_running_loop() is None:
+        return asyncio.run(wait())
+    # A test runs plain handlers in the thread of its event loop.
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(copy_context().run, asyncio.run, wait()).result()

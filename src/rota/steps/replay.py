@@ -1,0 +1,117 @@
+"""Decides what each step call of one run does, given the steps that earlier runs have stored."""
+
+import itertools
+from enum import Enum, auto
+from typing import Final
+from uuid import uuid5
+
+from rota.errors import StepError
+from rota.ids import JobId
+from rota.queue.failures import Failure
+from rota.queue.steps import RESULTS_BYTES_MAX, STEPS_MAX, Step, StepState, StepType, StoredSteps
+from rota.steps.suspension import Suspension
+
+RUN_AGAIN: Final = "give the step another name, or run it again with `rota jobs retry ID --from-step NAME`."
+
+
+class Action(Enum):
+    """What a step call does first."""
+
+    REPLAY = auto()
+    """Returns or raises the stored outcome."""
+    ADVANCE = auto()
+    """Calls the step's function, or for the other types of step writes to the store."""
+    SUSPEND = auto()
+
+
+def action_for(stored: Step | None) -> Action:
+    """Returns what a call does with a step as it was loaded, or with None for a new step."""
+    if stored is None or stored.number is None:
+        return Action.ADVANCE
+    if stored.state is not StepState.WAITING:
+        return Action.REPLAY
+    # Only the store can tell whether the jobs of a join have ended.
+    if stored.type is StepType.JOIN or (stored.due_in_s is not None and stored.due_in_s <= 0):
+        return Action.ADVANCE
+    return Action.SUSPEND
+
+
+def idempotency_key(job_id: JobId, name: str, *, generation: int) -> str:
+    """Returns a UUID that is the same for all tries of a step, and changes when the job's steps are cleared."""
+    return str(uuid5(job_id, f"{generation}:{name}"))
+
+
+def check_type(step: Step, called: StepType) -> None:
+    """Raises `StepError` if a step was stored by another kind of call."""
+    if step.type is not called:
+        raise StepError(
+            f"Step {step.name!r} was stored by ctx.{step.type}, but the handler uses its name for ctx.{called}: "
+            + RUN_AGAIN
+        )
+
+
+class Replay:
+    """The steps of one run: those that were stored, the names in use, and those at which the run waits.
+
+    Several threads may call its methods.
+
+    Attributes:
+        generation: How often the job's steps have been cleared.
+    """
+
+    def __init__(self, stored: StoredSteps) -> None:
+        self.generation = stored.generation
+        self._stored = {step.name: step for step in stored.steps}
+        self._numbers = itertools.count(1 + max([step.number or 0 for step in stored.steps], default=0))
+        self._bytes = sum([_size(step.result) for step in stored.steps if step.result is not None])
+        self._waits: dict[str, tuple[str, Failure] | None] = {}
+
+    def find(self, name: str, called: StepType) -> Step | None:
+        """Returns the stored step of this name, if any. Raises `StepError` if it has another type."""
+        step = self._stored.get(name)
+        if step is None or step.type is called:
+            return step
+        # A signal that no wait has received does not claim the name.
+        if step.number is not None:
+            check_type(step, called)
+        return None
+
+    def number(self, name: str, stored: Step | None) -> int:
+        """Returns a step's position: the stored one, or else the next. Raises `StepError` for too many steps."""
+        if stored is not None and stored.number is not None:
+            return stored.number
+        number = next(self._numbers)
+        if number > STEPS_MAX:
+            raise StepError(
+                f"Step {name!r} is one too many: a job has at most {STEPS_MAX:,} steps. "
+                "Divide the work among child jobs, or return rota.Again() to start again without steps."
+            )
+        return number
+
+    def count_result(self, name: str, result: str) -> None:
+        """Adds a new result to the job's total. Raises `StepError` if that would exceed the limit."""
+        total = self._bytes + _size(result)
+        if total > RESULTS_BYTES_MAX:
+            raise StepError(
+                f"With the result of step {name!r}, the job's steps have {total:,} bytes of JSON; at most "
+                f"{RESULTS_BYTES_MAX:,} are allowed. Store the bytes elsewhere and return their address."
+            )
+        self._bytes = total
+
+    def wait_at(self, name: str, failed: tuple[str, Failure] | None = None) -> None:
+        """Records that a call cannot continue in this run. `failed` is the error of a try that has just failed."""
+        self._waits[name] = failed
+
+    def stop_waiting(self, name: str) -> None:
+        """Records that the handler has cancelled a call that could not continue."""
+        self._waits.pop(name, None)
+
+    def suspension(self) -> Suspension:
+        """Returns all that the run waits for, with the first failure among it."""
+        waits = self._waits.copy()
+        reason, failure = next(filter(None, waits.values()), (None, None))
+        return Suspension(tuple(waits), reason, failure)
+
+
+def _size(text: str) -> int:
+    return len(text) if text.isascii() else len(text.encode())

@@ -1,0 +1,157 @@
+"""Encodes the result of a step, and decodes it by the type that the handler expects."""
+
+import functools
+import inspect
+import types
+import typing
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, Final
+
+from msgspec import Struct
+
+from rota.errors import PayloadError, StepError
+from rota.queue.outcomes import HandlerOutcome
+from rota.queue.payloads import annotations
+from rota.queue.payloads.codec import MASKED, decoder, encode, short_path
+from rota.queue.payloads.differences import find_loss
+from rota.queue.steps import RESULT_BYTES_MAX
+from rota.steps.replay import RUN_AGAIN
+
+Decode = Callable[[str], Any]
+
+CACHED_MAX: Final = 4096
+"""The most step functions whose signatures are kept."""
+
+_ANY: Final = decoder(Any)
+_MASK: Final = '"**********"'
+"""What pydantic writes in place of a secret."""
+
+
+class Signature(Struct, frozen=True):
+    """Whether a step's function is a coroutine function, and the decoder of its result."""
+
+    is_async: bool
+    decode: Decode
+
+
+_signatures: dict[Any, Signature] = {}
+
+
+def signature_of(name: str, function: Callable[..., Any], given: Any) -> Signature:
+    """Inspects a step's function. `given` is the step's `type`, which replaces the return annotation unless None.
+
+    Raises:
+        StepError: The function is a generator, or its type cannot be resolved or read from JSON.
+    """
+    plain = function.__func__ if type(function) is types.MethodType else function
+    if type(plain) is not types.FunctionType:
+        return _inspected(name, function, given)
+    try:
+        # The code is the key, because a nested function is a new object in each run.
+        key = (plain.__code__, plain.__module__, plain.__annotations__.get("return") if given is None else given)
+        signature = _signatures.get(key)
+    except (TypeError, NameError):
+        return _inspected(name, function, given)
+    if signature is None:
+        signature = _inspected(name, function, given)
+        if len(_signatures) >= CACHED_MAX:
+            _signatures.clear()
+        _signatures[key] = signature
+    return signature
+
+
+def _inspected(name: str, function: Callable[..., Any], given: Any) -> Signature:
+    inner: Any = function
+    while isinstance(inner, functools.partial):
+        inner = inner.func
+    if not (inspect.isroutine(inner) or isinstance(inner, type) or hasattr(inner, "__wrapped__")):
+        inner = inner.__call__
+    if inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
+        raise StepError(f"The function of step {name!r} is a generator: return one result instead of using `yield`.")
+    result_type = _return_type(name, inner) if given is None else given
+    return Signature(inspect.iscoroutinefunction(inner), decoder_of(name, result_type))
+
+
+def _return_type(name: str, function: Any) -> Any:
+    if isinstance(function, type):
+        return function
+    try:
+        declared = getattr(inspect.unwrap(function), "__annotations__", {}).get("return", Any)
+        resolved = Any if declared is Any else annotations.resolve(declared, function=function)
+    except Exception as error:
+        raise StepError(
+            f"The return type of the function of step {name!r} cannot be resolved at run time ({error}). "
+            "Define or import it at the top of the module, or pass type=… to the step."
+        ) from None
+    if typing.get_origin(resolved) in (Awaitable, Coroutine):
+        resolved = (typing.get_args(resolved) or (Any,))[-1]
+    if resolved in (typing.NoReturn, typing.Never):
+        return Any
+    # An outcome such as `rota.Snooze` is never stored.
+    members = annotations.members(resolved)
+    stored = [member for member in members if member not in HandlerOutcome.__args__]
+    return resolved if len(stored) == len(members) else typing.Union[tuple(stored or [Any])]  # noqa: UP007
+
+
+def decoder_of(name: str, result_type: Any) -> Decode:
+    """Returns the decoder for a type, or for plain JSON values if it is None. Raises `StepError` for a bad type."""
+    if result_type is None or result_type is Any:
+        return _ANY
+    try:
+        if isinstance(result_type, str) or not (callable(result_type) or hasattr(result_type, "__or__")):
+            raise TypeError("it is not a type")
+        return _cached_decoder(result_type) if _is_hashable(result_type) else decoder(result_type, catches_all=True)
+    except (TypeError, NameError) as error:
+        raise StepError(
+            f"The type {inspect.formatannotation(result_type)} of step {name!r} cannot be read from JSON: {error}. "
+            "Use JSON values, dataclasses or models."
+        ) from None
+
+
+@functools.lru_cache(maxsize=CACHED_MAX)
+def _cached_decoder(result_type: Any) -> Decode:
+    return decoder(result_type, catches_all=True)
+
+
+def _is_hashable(value: Any) -> bool:
+    try:
+        hash(value)
+    except TypeError:
+        return False
+    return True
+
+
+def encode_result(name: str, value: Any, decode: Decode) -> str:
+    """Returns the JSON text of a step's result. Raises `StepError` if it cannot be stored."""
+    if value is None:
+        return "null"
+    try:
+        text = encode(value, what=f"result of step {name!r}", bytes_max=RESULT_BYTES_MAX)
+        if _MASK in text and (loss := find_loss(value)) is not None and loss.reason == MASKED:
+            raise StepError(f"The result of step {name!r} cannot be stored: {short_path(loss.path)} {MASKED}.")
+        if decode is _ANY or type(value) in (str, int, float, bool) or _fits(text, decode):
+            return text
+        # The usual dump of a pydantic model has computed fields and aliases that its class may not read.
+        other = encode(value, what=f"result of step {name!r}", bytes_max=RESULT_BYTES_MAX, as_input=True)
+    except PayloadError as error:
+        raise StepError(str(error)) from None
+    return other if _fits(other, decode) else text
+
+
+def _fits(text: str, decode: Decode) -> bool:
+    try:
+        decode(text)
+    except PayloadError:
+        return False
+    return True
+
+
+def decode_result(name: str, text: str | None, decode: Decode, *, what: str = "stored result") -> Any:
+    """Decodes a stored result or signal. Raises `StepError` if it does not fit the type."""
+    try:
+        return decode(text or "null")
+    except PayloadError as error:
+        reason = str(error).partition(": ")[2] or str(error)
+        raise StepError(
+            f"The {what} of step {name!r} does not fit its type: {reason} If the type is right, {RUN_AGAIN}"
+        ) from None

@@ -1,0 +1,28 @@
+"""How a run ends when its job has to wait at a step."""
+
+from msgspec import Struct
+
+from rota.queue.failures import Failure
+
+
+class Suspension(Struct, frozen=True):
+    """The steps that a job waits for. `reason` and `failure` are set if the try of one of them failed in this run."""
+
+    waits_for: tuple[str, ...]
+    reason: str | None = None
+    failure: Failure | None = None
+
+
+class Suspended(BaseException):
+    """Ends a run of a handler whose job must wait for a time, a signal, other jobs or the next try of a step.
+
+    It is not an error, and `except Exception` does not catch it. `finally` blocks run and `with` blocks end, as for any
+    exception. The job is suspended even if the handler or a middleware catches it.
+    """
+
+    def __init__(self, suspension: Suspension) -> None:
+        super().__init__(suspension)
+        self.suspension = suspension
+
+    def __str__(self) -> str:
+        return f"The job waits at {', '.join(map(repr, self.suspension.waits_for[:5]))}"

@@ -1,0 +1,78 @@
+"""Decides what follows a failed try of a step: another try after a backoff, or the step's failure."""
+
+from random import Random
+
+from msgspec import Struct
+
+from rota.errors import StepFailed
+from rota.queue.error_rules import Ancestry, forbid_retry
+from rota.queue.failures import Failure
+from rota.queue.kind import Kind
+from rota.queue.retry import WAIT_S_MAX, Fixed, RetryWaits, wait_after
+from rota.queue.steps import Step
+
+
+class FailedTry(Struct, frozen=True):
+    """Why the try of a step failed.
+
+    Attributes:
+        error: The exception in one line.
+        ancestries: Its classes, to match against `retry_on` and `fail_on`.
+        final: Whether another try cannot help.
+        after_s: The delay that the step asked for with `rota.Retry`.
+    """
+
+    error: str
+    failure: Failure
+    ancestries: tuple[Ancestry, ...] = ()
+    final: bool = False
+    after_s: float | None = None
+
+
+def backoff_of_kind(kind: Kind, tries: int, ancestries: tuple[Ancestry, ...], *, random: Random) -> float | None:
+    """Returns the kind's delay after try number `tries`, or None if the kind does not retry this error."""
+    if forbid_retry(ancestries, retry_on=kind.retry_on, fail_on=kind.fail_on):
+        return None
+    return _backoff(kind.retry, tries, random)
+
+
+def retry_in_s(
+    failed: FailedTry, *, tries: int, max_tries: int, retry: RetryWaits | None, of_kind: float | None, random: Random
+) -> float | None:
+    """Returns the delay before a step's next try, or None if it has failed.
+
+    Args:
+        failed: The try that has failed.
+        tries: Its number.
+        max_tries: The step's limit.
+        retry: The step's own policy, if it has one.
+        of_kind: The result of `backoff_of_kind`.
+        random: The source of jitter.
+    """
+    if failed.final or of_kind is None or tries >= max_tries:
+        return None
+    if failed.after_s is not None:
+        return _clamped(failed.after_s)
+    return of_kind if retry is None else _backoff(retry, tries, random)
+
+
+def step_failed(step: Step) -> StepFailed:
+    """Returns the error that every run gets from a step whose last try has failed."""
+    tries = "1 try" if step.tries == 1 else f"{step.tries} tries"
+    return StepFailed(
+        f"Step {step.name!r} failed after {tries}: {step.error}",
+        step=step.name, error_class=step.error_class or "", error=step.error or "",
+    )  # fmt: skip
+
+
+def _backoff(policy: RetryWaits, tries: int, random: Random) -> float:
+    try:
+        return _clamped(wait_after(policy, tries, random=random))
+    except Exception:
+        # The failed try must be stored even if the application's retry policy raises.
+        return Fixed().seconds
+
+
+def _clamped(wait_s: float) -> float:
+    # This argument order turns NaN into 0.
+    return float(min(max(0.0, wait_s), WAIT_S_MAX))

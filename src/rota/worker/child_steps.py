@@ -1,0 +1,45 @@
+"""The messages with which a child process reads and writes its job's steps through the worker. Pure."""
+
+from msgspec import Struct
+
+from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps
+
+
+class Load(Struct, frozen=True, tag=True):
+    """Asks for the job's stored steps."""
+
+
+class Joined(Struct, frozen=True, tag=True):
+    """Asks for the jobs of a join."""
+
+    name: str
+
+
+class KindBackoff(Struct, frozen=True, tag=True):
+    """Asks for the kind's delay after a failed try. Only the worker is sure to have the kind's options."""
+
+    tries: int
+    ancestries: tuple[frozenset[str], ...]
+
+
+class StepRequest(Struct, frozen=True, tag=True):
+    """To the worker: a read or a write. `number` identifies the reply."""
+
+    number: int
+    request: Load | Joined | KindBackoff | StepWrite
+
+
+class StepReply(Struct, frozen=True, tag=True):
+    """To the child: the field that answers the request, or the `error` that it raised.
+
+    A long list arrives in several replies, of which all but the last have `more`.
+    """
+
+    number: int
+    stored: StoredSteps | None = None
+    step: Step | None = None
+    rejected: Rejected | None = None
+    jobs: list[Dependency] = []
+    backoff_s: float | None = None
+    error: str | None = None
+    more: bool = False

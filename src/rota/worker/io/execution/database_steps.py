@@ -1,0 +1,172 @@
+"""The steps of a run whose store is PostgreSQL: in a worker's own process, and on behalf of its child processes."""
+
+import asyncio
+import concurrent.futures
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from contextvars import copy_context
+from dataclasses import dataclass
+from random import Random
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from rota.io.clock import lease_clock
+from rota.lease import Lease, Loss
+from rota.queue.io.store import Store
+from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps
+from rota.steps.io.writer import OnWritten, StepWriter
+from rota.worker.child_steps import Joined, KindBackoff, Load, StepReply, StepRequest
+from rota.worker.io.execution.hosted_steps import HostedSteps
+from rota.worker.io.execution.process_pool import ChildProcess
+from rota.worker.io.execution.threads import HandlerThreads
+from rota.worker.io.leases.table import LockedLeaseTable
+
+if TYPE_CHECKING:
+    from rota.worker.io.execution.job_run import JobRun
+
+T = TypeVar("T")
+
+LAST_WRITES_S: Final = 2.0
+"""How long the completion of a stopped run waits for the records of its finished steps."""
+PAUSE_S: Final = 0.005
+REPLY_CHARS_MAX: Final = 1024 * 1024
+"""A reply to a child process takes no further job of a join once it has this much text."""
+
+
+@dataclass(frozen=True, slots=True)
+class SharedSteps:
+    """What the steps of all runs in a worker share. `lose` stops a run whose lease is lost."""
+
+    store: Store
+    writer: StepWriter
+    threads: HandlerThreads
+    leases: LockedLeaseTable
+    random: Random
+    lose: Callable[[Lease, Loss], None]
+
+
+class WorkerSteps(HostedSteps):
+    """The `StepServices` of a run in a worker.
+
+    Attributes:
+        threads: How many plain functions of an async handler's steps are running.
+    """
+
+    def __init__(self, run: "JobRun", shared: SharedSteps, loop: asyncio.AbstractEventLoop) -> None:
+        super().__init__(run, run.job, shared.random)
+        self.threads = 0
+        self._run = run
+        self._shared = shared
+        self._loop = loop
+        self._unwritten = 0
+
+    async def load(self, *, blocking: bool) -> StoredSteps:
+        """Returns the job's stored steps."""
+        return await self._read(lambda: self._shared.store.steps.load(self.job.id), blocking=blocking)
+
+    async def joined(self, name: str, *, blocking: bool) -> list[Dependency]:
+        """Returns the jobs of a join."""
+        return await self._read(lambda: self._shared.store.steps.dependencies(self.job.id, name), blocking=blocking)
+
+    async def _read(self, query: Callable[[], Awaitable[T]], *, blocking: bool) -> T:
+        if not blocking and asyncio.get_running_loop() is self._loop:
+            return await self._shared.writer.read(query)
+        future = asyncio.run_coroutine_threadsafe(self._shared.writer.read(query), self._loop)
+        try:
+            return await self.reply(future, blocking=blocking)
+        finally:
+            future.cancel()
+
+    def write(self, write: StepWrite, *, blocking: bool) -> Awaitable[Step | Rejected]:
+        """Queues a write, and returns an awaitable for its outcome."""
+        if blocking or asyncio.get_running_loop() is not self._loop:
+            outcome: concurrent.futures.Future[Step | Rejected] = concurrent.futures.Future()
+            outcome.set_running_or_notify_cancel()
+            self._loop.call_soon_threadsafe(self._add, write, outcome.set_result)
+            return self.reply(outcome, blocking=blocking)
+        future: asyncio.Future[Step | Rejected] = self._loop.create_future()
+        self._add(write, lambda step: None if future.done() else future.set_result(step))
+        return future
+
+    def _add(self, write: StepWrite, on_written: OnWritten) -> None:
+        def written(step: Step | Rejected) -> None:
+            self._unwritten -= 1
+            on_written(step)
+            if type(step) is Rejected and step.reason is None:
+                self._shared.lose(write.lease, Loss.TAKEN)
+
+        self._unwritten += 1
+        self._shared.writer.add(write, written)
+
+    def call_in_thread(self, function: Callable[[], Any]) -> asyncio.Future[Any]:
+        """Calls a function in the worker's pool. Like a plain handler, it must not outlive the lease."""
+        if asyncio.get_running_loop() is not self._loop:
+            return super().call_in_thread(function)
+        self.threads += 1
+        self._shared.leases.mark_in_thread(self._run.held)
+        future = self._shared.threads.call(copy_context().run, self.with_cleanup(function))
+        future.add_done_callback(self._thread_ended)
+        return future
+
+    def _thread_ended(self, _future: asyncio.Future[Any]) -> None:
+        self.threads -= 1
+        self._run.held.in_thread = self.threads > 0
+
+    async def finish(self) -> None:
+        """Waits for what a stopped handler has left behind, so that its completion comes after its last record.
+
+        A thread that has outlasted the try's timeout is abandoned, because a timeout must affect only its own job.
+        """
+        run, give_up_at = self._run, None
+        while True:
+            if self.threads and not (run.timeout is not None and run.timeout.exceeded):
+                give_up_at = None
+            else:
+                give_up_at = give_up_at or min(lease_clock() + LAST_WRITES_S, run.held.deadline - 1)
+                if not self._unwritten or lease_clock() >= give_up_at:
+                    return
+            try:
+                await asyncio.sleep(PAUSE_S)
+            except asyncio.CancelledError:
+                # The request to stop the job is repeated until it has ended.
+                if not run.must_stop():
+                    raise
+
+    # On behalf of a child process
+
+    def answer(self, message: StepRequest, child: ChildProcess) -> Coroutine[Any, Any, None] | None:
+        """Starts a child's write, or returns the coroutine that answers its read."""
+        number, request = message.number, message.request
+        if isinstance(request, Load | Joined | KindBackoff):
+            return self._answer_read(number, request, child)
+
+        def send(step: Step | Rejected) -> None:
+            if self._run.child is child:
+                child.send(StepReply(number, step=step) if isinstance(step, Step) else StepReply(number, rejected=step))
+
+        self._add(request, send)
+        return None
+
+    async def _answer_read(self, number: int, request: Load | Joined | KindBackoff, child: ChildProcess) -> None:
+        try:
+            match request:
+                case Load():
+                    replies = [StepReply(number, stored=await self.load(blocking=False))]
+                case Joined(name):
+                    replies = list(_in_parts(number, await self.joined(name, blocking=False)))
+                case KindBackoff(tries, ancestries):
+                    replies = [StepReply(number, backoff_s=await self.backoff(tries, ancestries, blocking=False))]
+        except Exception as error:
+            replies = [StepReply(number, error=f"{type(error).__name__}: {error}")]
+        for reply in replies if self._run.child is child else ():
+            child.send(reply)
+
+
+def _in_parts(number: int, jobs: list[Dependency]) -> Iterator[StepReply]:
+    part: list[Dependency] = []
+    size = 0
+    for job in jobs:
+        if size >= REPLY_CHARS_MAX:
+            yield StepReply(number, jobs=part, more=True)
+            part, size = [], 0
+        part.append(job)
+        size += len(job.kind) + len(job.result or "") + len(job.error or "") + 100
+    yield StepReply(number, jobs=part)

@@ -1,0 +1,305 @@
+"""The methods of `ctx` for durable steps. They forward their arguments to the `StepRun` of the host."""
+
+import threading
+from abc import abstractmethod
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from contextlib import AbstractContextManager
+from datetime import datetime
+from typing import Any, Final, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
+from uuid import UUID
+
+from rota.durations import Duration
+from rota.errors import StepError
+from rota.queue.after import After, IfFailed
+from rota.queue.job import ClaimedJob, Dedupe, Enqueued, NewJob
+from rota.queue.retry import RetryWaits
+from rota.steps.arguments import not_a_function
+from rota.steps.io.run import StepRun
+from rota.steps.io.step_try import CurrentStep, StepCall
+from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
+from rota.worker.io.execution.host import Host
+from rota.worker.io.hooks.calls import run_without_loop
+
+T = TypeVar("T")
+DefaultT = TypeVar("DefaultT")
+Ts = TypeVarTuple("Ts")
+Jobs = Iterable[Enqueued[Any] | UUID | str]
+
+_CREATING: Final = threading.Lock()
+
+
+class SpawnOptions(TypedDict, total=False):
+    """The options of `ctx.spawn`, which are those of `ctx.enqueue`."""
+
+    priority: int
+    tenant: str | None
+    dedupe: Dedupe | None
+    run_after: datetime | None
+    delay_s: Duration | None
+    max_tries: int | None
+    timeout_s: Duration | None
+    after: After
+    if_failed: IfFailed
+
+
+class StepCalls:
+    """The base class of `Context` that holds the calls for steps."""
+
+    __slots__ = ("_host", "job")
+
+    job: ClaimedJob
+    _host: Host
+
+    @overload
+    def step(
+        self, name: str, function: Callable[[*Ts], Awaitable[T]], /, *args: *Ts, max_tries: int | None = None,
+        retry: RetryWaits | None = None, conn: Any = None, type: None = None,
+    ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
+    @overload
+    def step(
+        self, name: str, function: Callable[[*Ts], T], /, *args: *Ts, max_tries: int | None = None,
+        retry: RetryWaits | None = None, conn: Any = None, type: None = None,
+    ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
+    @overload
+    def step(
+        self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
+        retry: RetryWaits | None = None, conn: Any = None, type: Any,
+    ) -> Coroutine[Any, Any, Any]: ...  # fmt: skip
+    def step(
+        self, name: str, function: Callable[..., Any], /, *args: Any, max_tries: int | None = None,
+        retry: RetryWaits | None = None, conn: Any = None, type: Any = None,
+    ) -> Any:  # fmt: skip
+        """Calls a function once and stores its result: `paid = await ctx.step("charge", charge, card)`.
+
+        When the handler runs again, after a crash, a retry or a wait, the step returns the stored result and does not
+        call the function. Every run gets the result as decoded from JSON, by the function's return annotation. The
+        function can still run twice, if the process dies before the result is stored: pass `ctx.current_step.key` to
+        other services as an idempotency key. Each step counts as progress, which keeps the job's lease alive.
+
+        If the function raises, the job is suspended for the backoff, and the step is tried again. That counts as a try
+        of the step and not of the job. `rota.Fail` and `rota.Retry` in the function apply to the step.
+
+        In a plain handler, this call and `sleep`, `wait`, `spawn` and `join` block, and take no `await`. See
+        docs/guide/steps.md.
+
+        Args:
+            name: Identifies the step within its job, in 1 to 200 characters. A run may use each name once.
+            function: A coroutine function or a plain function. For an async handler, a plain one runs in a thread.
+            *args: Its arguments. For keyword arguments, use `functools.partial`.
+            max_tries: How often the step is tried. It defaults to the job's `max_tries`.
+            retry: The backoff between its tries. It defaults to the kind's `retry`.
+            conn: A connection to Rota's database, of a type that `app.enqueue` accepts. The function runs in a
+                transaction on it, and the result is stored in that transaction. If the connection is already in a
+                transaction, you commit it.
+            type: The type of the result, instead of the return annotation. Without either, it is plain JSON values.
+
+        Returns:
+            The function's result, which may have up to 1 MiB of JSON.
+
+        Raises:
+            StepFailed: The step's last try has failed. If the handler does not catch this, the job fails.
+            StepError: The name is in use, an argument is invalid, or the result cannot be stored or does not fit its
+                type. The job fails without a retry.
+            LeaseLost: The job must stop.
+        """
+        if not callable(function):
+            raise not_a_function(name, function)
+        run = self._host.steps or self._start_steps()
+        call = StepCall(run.claim(name), function, args, max_tries, retry, conn, type)
+        if not self._host.awaits_steps():
+            return run_without_loop(run.step(call, blocking=True))
+        work = run.branches.unstarted[call.name] = run.step(call, blocking=False)
+        return work
+
+    def sleep(self, name: str, duration: Duration | datetime) -> Coroutine[Any, Any, None]:
+        """Suspends the job for a time: `await ctx.sleep("cool-off", 3600)`.
+
+        A suspended job holds no slot, counts no try and survives restarts. The run ends with `rota.Suspended`, so
+        `finally` blocks run and `with` blocks end. Later, the handler runs again from its first line, and its finished
+        steps return their stored results.
+
+        In `asyncio.gather` or a `TaskGroup`, the job is suspended once no step is in progress, and is resumed when the
+        first of its waiting calls can continue. The suspension cancels whatever else the handler is awaiting.
+
+        Args:
+            name: The step's name.
+            duration: Seconds, a `timedelta`, or a `datetime` with a time zone. The first run fixes the end.
+
+        Raises:
+            StepError: The name is in use, or the duration is invalid.
+        """
+        return self._call_step(name, lambda run, name, blocking: run.sleep(name, duration, blocking=blocking))
+
+    @overload
+    def wait(
+        self, name: str, *, timeout_s: None = None, type: type[T], default: Any = None
+    ) -> Coroutine[Any, Any, T]: ...
+    @overload
+    def wait(
+        self, name: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT = ...
+    ) -> Coroutine[Any, Any, T | DefaultT | None]: ...
+    @overload
+    def wait(
+        self, name: str, *, timeout_s: Duration | None = None, type: Any = None, default: Any = None
+    ) -> Coroutine[Any, Any, Any]: ...
+    def wait(self, name: str, *, timeout_s: Duration | None = None, type: Any = None, default: Any = None) -> Any:
+        """Suspends the job until it gets a signal from `app.signal`: `ok = await ctx.wait("approval")`.
+
+        A signal that was sent earlier is returned at once. The job is suspended as by `sleep`.
+
+        Args:
+            name: The name of the signal, which is also the step's name.
+            timeout_s: How long to wait, counted from the first run that gets here. None waits forever.
+            type: The type of the signal's value. By default, it is plain JSON values.
+            default: What to return after the timeout.
+
+        Returns:
+            The signal's value, or `default`. Every later run gets the same.
+
+        Raises:
+            StepError: The name is in use, an argument is invalid, or the value does not fit `type`.
+        """
+        return self._call_step(
+            name, lambda run, name, blocking: run.wait(name, timeout_s, type, default, blocking=blocking)
+        )
+
+    def spawn(
+        self, name: str, kind: KindFor[PayloadT], payload: PayloadFor[PayloadT] = None, **options: Unpack[SpawnOptions]
+    ) -> Coroutine[Any, Any, Enqueued]:
+        """Enqueues a child job once: `child = await ctx.spawn("part-1", render, part)`.
+
+        The child may start at once. A later run gets the same child, and `app.cancel(…, children=True)` cancels it with
+        this job.
+
+        Args:
+            name: The step's name.
+            kind: A handler, the name of a kind (job type), or a job from a task's `new`.
+            payload: The child's input.
+            **options: The options of `enqueue`, such as `priority`, `tenant` and `dedupe`.
+
+        Returns:
+            The child, to pass to `join`.
+
+        Raises:
+            StepError: The name is in use, or the child cannot be enqueued.
+        """
+        adding = self._adding_child(kind, payload, options)
+        return self._call_step(name, lambda run, name, blocking: run.spawn(name, kind, adding, blocking=blocking))
+
+    def join(self, name: str, jobs: Jobs, *, check: bool = False, type: Any = None) -> Coroutine[Any, Any, list[Any]]:
+        """Suspends the job until other jobs have ended: `films = await ctx.join("parts", children)`.
+
+        The job is suspended as by `sleep`, so it holds no slot that its children need.
+
+        Args:
+            name: The step's name.
+            jobs: Results of `spawn` or of an enqueue, or the ids of any jobs. Every run must pass the same.
+            check: Raises the first error instead of returning it. If the handler does not catch it, the job fails.
+            type: The type of each result. The default is the return type of a task, or of a handler that was passed to
+                `spawn`, if the result fits it. Other results are plain JSON values.
+
+        Returns:
+            The results, in the order of `jobs`. A `JobFailed` or `JobCancelled` takes the place of a job that did not
+            succeed. Every later run gets the same list.
+
+        Raises:
+            JobEnded: With `check`, a job failed or was cancelled.
+            StepError: The name is in use, a job does not exist, or a result does not fit `type`.
+        """
+        return self._call_step(
+            name, lambda run, name, blocking: run.join(name, jobs, type, check=check, blocking=blocking)
+        )
+
+    @property
+    def current_step(self) -> CurrentStep:
+        """Inside a step's function, that step: its `name`, its idempotency `key` and the number of its `tries`.
+
+        Anywhere else, reading it raises `StepError`.
+        """
+        current = None if self._host.steps is None else self._host.steps.current
+        if current is None:
+            raise StepError("ctx.current_step was read outside a step: read it in the function that ctx.step calls.")
+        return current
+
+    # The same calls, with the static types that they have in a plain handler
+
+    @overload
+    def step_sync(
+        self, name: str, function: Callable[[*Ts], Awaitable[T]], /, *args: *Ts, max_tries: int | None = None,
+        retry: RetryWaits | None = None, conn: Any = None, type: None = None,
+    ) -> T: ...  # fmt: skip
+    @overload
+    def step_sync(
+        self, name: str, function: Callable[[*Ts], T], /, *args: *Ts, max_tries: int | None = None,
+        retry: RetryWaits | None = None, conn: Any = None, type: None = None,
+    ) -> T: ...  # fmt: skip
+    @overload
+    def step_sync(
+        self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
+        retry: RetryWaits | None = None, conn: Any = None, type: Any,
+    ) -> Any: ...  # fmt: skip
+    def step_sync(
+        self, name: str, function: Callable[..., Any], /, *args: Any, max_tries: int | None = None,
+        retry: RetryWaits | None = None, conn: Any = None, type: Any = None,
+    ) -> Any:  # fmt: skip
+        """`step` for a plain handler, with the return type that a type checker needs there."""
+        self._check_may_block(name, "step")
+        return self.step(name, function, *args, max_tries=max_tries, retry=retry, conn=conn, type=type)
+
+    def sleep_sync(self, name: str, duration: Duration | datetime) -> None:
+        """`sleep` for a plain handler, with the return type that a type checker needs there."""
+        self._check_may_block(name, "sleep")
+        _ = self.sleep(name, duration)
+
+    @overload
+    def wait_sync(self, name: str, *, timeout_s: None = None, type: type[T], default: Any = None) -> T: ...
+    @overload
+    def wait_sync(
+        self, name: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT = ...
+    ) -> T | DefaultT | None: ...
+    @overload
+    def wait_sync(
+        self, name: str, *, timeout_s: Duration | None = None, type: Any = None, default: Any = None
+    ) -> Any: ...
+    def wait_sync(self, name: str, *, timeout_s: Duration | None = None, type: Any = None, default: Any = None) -> Any:
+        """`wait` for a plain handler, with the return type that a type checker needs there."""
+        self._check_may_block(name, "wait")
+        return self.wait(name, timeout_s=timeout_s, type=type, default=default)
+
+    def spawn_sync(
+        self, name: str, kind: KindFor[PayloadT], payload: PayloadFor[PayloadT] = None, **options: Unpack[SpawnOptions]
+    ) -> Enqueued:
+        """`spawn` for a plain handler, with the return type that a type checker needs there."""
+        self._check_may_block(name, "spawn")
+        return cast(Enqueued, self.spawn(name, kind, payload, **options))
+
+    def join_sync(self, name: str, jobs: Jobs, *, check: bool = False, type: Any = None) -> list[Any]:
+        """`join` for a plain handler, with the return type that a type checker needs there."""
+        self._check_may_block(name, "join")
+        return cast(list[Any], self.join(name, jobs, check=check, type=type))
+
+    def _check_may_block(self, name: str, call: str) -> None:
+        if self._host.awaits_steps():
+            raise StepError(f"ctx.{call}_sync would block the event loop at step {name!r}. Use `await ctx.{call}(…)`.")
+
+    def _call_step(
+        self, name: str, start: Callable[[StepRun, str, bool], Coroutine[Any, Any, T]]
+    ) -> Coroutine[Any, Any, T]:
+        """Returns the coroutine of a call, or in a plain handler its result."""
+        run = self._host.steps or self._start_steps()
+        name = run.claim(name)
+        if not self._host.awaits_steps():
+            return cast("Coroutine[Any, Any, T]", run_without_loop(start(run, name, True)))
+        work = run.branches.unstarted[name] = start(run, name, False)
+        return work
+
+    def _start_steps(self) -> StepRun:
+        host = self._host
+        with _CREATING:
+            if host.steps is None:
+                host.steps = StepRun(host.step_services(self.job))
+            return host.steps
+
+    @abstractmethod
+    def _adding_child(self, kind: Any, payload: Any, options: SpawnOptions) -> AbstractContextManager[NewJob]:
+        """Builds a child when it is entered, and runs the enqueue middleware around its block."""

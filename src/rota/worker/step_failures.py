@@ -1,0 +1,35 @@
+"""Decides whether an exception from a step's function is a failed try of that step. Pure."""
+
+from msgspec import structs
+
+from rota.errors import LeaseLost
+from rota.queue.failures import from_message
+from rota.queue.outcomes import Fail, Retry
+from rota.queue.payloads.codec import cut_text
+from rota.redaction import redact_whole
+from rota.steps.tries import FailedTry
+from rota.worker.child_messages import outcome_of
+from rota.worker.transitions import report_of
+
+
+def failed_try_of(error: BaseException) -> FailedTry | None:
+    """Describes a failed try. Returns None for an exception that concerns the whole job, such as `Snooze`."""
+    if isinstance(error, LeaseLost):
+        return None
+    report = report_of(error)
+    if report.error is not None and report.failure is not None:
+        return FailedTry(report.error, report.failure, report.ancestries, report.final)
+    match None if report.outcome is None else outcome_of(report):
+        case Retry(after_s, reason):
+            failed = _from_outcome("rota.Retry", reason or "The step asked for a retry", report.traceback)
+            return structs.replace(failed, after_s=after_s)
+        case Fail(reason):
+            failed = _from_outcome("rota.Fail", reason or "The step failed itself", report.traceback)
+            return structs.replace(failed, final=True)
+        case _:
+            return None
+
+
+def _from_outcome(error_class: str, reason: str, traceback: str | None) -> FailedTry:
+    failure = structs.replace(from_message(error_class, reason), traceback=traceback)
+    return FailedTry(cut_text(redact_whole(reason)), failure)
