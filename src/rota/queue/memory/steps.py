@@ -171,7 +171,10 @@ class MemorySteps:
     def suspend(self, job_id: JobId, names: tuple[str, ...], at: datetime) -> datetime:
         """Records the steps that a job waits for, and returns the time at which the first of them can continue."""
         self._waits_for[job_id] = names
-        return min(self._continues_at(job_id, name, at) for name in names)
+        due_at = min(self._continues_at(job_id, name, at) for name in names)
+        if due_at <= at:
+            self._rows.wake([self._rows.open[job_id].kind], at)
+        return due_at
 
     def resume(self, job_id: JobId) -> None:
         """Records that a job is running, and waits for nothing."""
