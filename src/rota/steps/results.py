@@ -43,7 +43,9 @@ def signature_of(name: str, function: Callable[..., Any], given: Any) -> Signatu
     Raises:
         StepError: The function is a generator, or its type cannot be resolved or read from JSON.
     """
-    plain = function.__func__ if type(function) is types.MethodType else function
+    plain: Any = function.func if type(function) is functools.partial else function
+    if type(plain) is types.MethodType:
+        plain = plain.__func__
     if type(plain) is not types.FunctionType:
         return _inspected(name, function, given)
     try:

@@ -18,7 +18,7 @@ from typing import Any, Final, NoReturn
 from rota.errors import LeaseLost, StepError
 from rota.io.logs.log import get_logger
 from rota.queue.failures import Failure
-from rota.queue.outcomes import HandlerOutcome
+from rota.queue.outcomes import HandlerOutcome, Yielded
 from rota.queue.steps import Rejected, Step, StepType
 from rota.steps.io.services import StepServices
 from rota.steps.replay import Replay, check_type
@@ -51,7 +51,8 @@ class Branches:
         self._task = services.handler_task()
         self._thread = services.handler_thread()
         self._changes = 0
-        self._concurrent = False
+        self._branch_tasks: set[asyncio.Task[Any] | None] = set()
+        """The tasks other than the handler's that have called a step. None stands for any threads."""
         self._suspension: Suspension | None = None
         self._cancellations = 0
         """How often the handler's task had been cancelled before the suspension."""
@@ -80,8 +81,13 @@ class Branches:
                 raise LeaseLost(f"Step {name!r} cannot start, because the handler of its job has ended.")
             raise asyncio.CancelledError
         if is_branch:
-            self._concurrent = True
+            self._branch_tasks.add(task)
         self._active[name] = task
+
+    def check_not_suspended(self) -> None:
+        """Raises `Suspended` again if the handler has caught it."""
+        if self._suspension is not None:
+            raise Suspended(self._suspension)
 
     def leave(self, name: str) -> None:
         """Records that a call has ended or waits."""
@@ -113,7 +119,7 @@ class Branches:
         task = None if blocking else asyncio.current_task()
         try:
             if task is None:
-                for pause_s in self._pauses():
+                for pause_s in self._pauses() if self._has_branches() else ():
                     time.sleep(pause_s)  # noqa: ASYNC251 - a blocking call has no event loop
             else:
                 await self._wait_for_branches(task)
@@ -134,7 +140,7 @@ class Branches:
         try:
             # This starts the tasks that the handler has just created.
             await asyncio.sleep(0)
-            if self._concurrent:
+            if task is not self._task or self._has_branches():
                 # One call watches for all of them.
                 async with self.lock():
                     for pause_s in self._pauses():
@@ -142,10 +148,13 @@ class Branches:
         finally:
             self._waiting.discard(task)
 
+    def _has_branches(self) -> bool:
+        return any(task is None or not task.done() for task in list(self._branch_tasks))
+
     def _pauses(self) -> Iterator[float]:
         """Yields the seconds to pause, until the run can be suspended."""
         quiet, seen = 0, self._changes
-        while self._concurrent and self._suspension is None and quiet < QUIET_PAUSES:
+        while self._suspension is None and quiet < QUIET_PAUSES:
             yield BUSY_PAUSE_S if self._active else PAUSE_S
             quiet, seen = 0 if self._active or seen != self._changes else quiet + 1, self._changes
 
@@ -166,7 +175,7 @@ class Branches:
             except asyncio.CancelledError as cancellation:
                 error = cancellation
         self._handler_ended = True
-        stopped = isinstance(error, asyncio.CancelledError)
+        stopped = not isinstance(error, Exception | Suspended | Yielded | BaseExceptionGroup | None)
         if self._suspension is not None and self._task is not None:
             if self._has_cancelled:
                 self._has_cancelled = False

@@ -52,6 +52,14 @@ class StepRun:
         current = CURRENT_STEP.get()
         return current if current is not None and current._services is self.services else None
 
+    def check_outside_step(self, call: str) -> None:
+        """Raises unless the handler may make a call that takes effect with the job's success, such as `enqueue`."""
+        self.branches.check_not_suspended()
+        if (step := self.current) is not None:
+            raise StepError(
+                f"ctx.{call} is called inside step {step.name!r}, which a later run skips. Call it from the handler."
+            )
+
     def claim(self, name: Any) -> str:
         """Reserves a name for a call that follows, and returns it as a plain string.
 

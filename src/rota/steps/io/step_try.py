@@ -193,7 +193,7 @@ class StepTry(Struct):
             )
 
         def in_transaction() -> Step:
-            step = None
+            step: Step | None = None
             with together_sync(conn, block=True) as self.commits:
                 step = _without_loop(self._call_and_write_on(conn, blocking=True))
             if step is None:

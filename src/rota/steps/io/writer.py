@@ -7,18 +7,19 @@ dropped while the database is unavailable, and one that is blocked or invalid is
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from contextvars import Context
 from random import Random
 from typing import Any, Final, TypeVar
 
-import asyncpg
+from asyncpg.exceptions import LockNotAvailableError
 
 from rota.errors import RotaError
+from rota.ids import JobId
 from rota.io.backoff import Backoff
 from rota.io.cancellation import cancel_and_wait
 from rota.io.logs.log import get_logger
-from rota.queue.steps import Rejected, Spawn, Step, StepWrite, Succeeded, Wait
+from rota.queue.steps import Failed, Join, Rejected, Sleep, Spawn, Step, StepWrite, Succeeded, Wait
 
 T = TypeVar("T")
 OnWritten = Callable[[Step | Rejected], None]
@@ -31,6 +32,8 @@ BATCH_BYTES_MAX: Final = 8 * 1024 * 1024
 """A batch takes no further write once it has this much JSON."""
 BLOCKED_AT_ONCE: Final = 1
 """The most connections for writes that have timed out waiting for another transaction."""
+SUSPECTS_AT_ONCE: Final = 2
+"""The most connections for the parts of a batch that has a blocked or invalid write."""
 RETRY_S_MAX: Final = 1.0
 """The longest pause between attempts. The handlers are waiting, and their leases are running out."""
 
@@ -52,22 +55,28 @@ class StepWriter:
 
     Args:
         write: `StepStore.write`.
+        held_rows: Returns those of the jobs whose rows another transaction has locked.
         random: The source of backoff jitter.
     """
 
-    def __init__(self, write: Write, *, random: Random) -> None:
+    def __init__(
+        self, write: Write, *, held_rows: Callable[[Sequence[JobId]], Awaitable[set[JobId]]], random: Random
+    ) -> None:
         self._write = write
         self._random = random
-        self._plain = _Lane()
-        self._contended = _Lane()
-        """Writes that an application's open transaction can block, with a signal or a key."""
+        self._held_rows = held_rows
+        tries, waits, children = _Lane(), _Lane(), _Lane()
+        self._lanes = {Succeeded: tries, Failed: tries, Sleep: waits, Wait: waits, Spawn: children, Join: children}
+        """An application's open transaction can block a wait with a signal, which must not delay the other types."""
+        self._keyed = _Lane()
+        """The same for children with a key."""
+        self._suspects = asyncio.Semaphore(SUSPECTS_AT_ONCE)
         self._blocked = asyncio.Semaphore(BLOCKED_AT_ONCE)
         self._tasks: set[asyncio.Task[None]] = set()
 
     def add(self, write: StepWrite, on_written: OnWritten) -> None:
         """Queues a write. `on_written` gets the step as it is stored, or why it is not."""
-        may_block = type(write) is Wait or (type(write) is Spawn and write.job.dedupe is not None)
-        lane = self._contended if may_block else self._plain
+        lane = self._keyed if type(write) is Spawn and write.job.dedupe is not None else self._lanes[type(write)]
         lane.pending.append((write, on_written))
         if not lane.busy:
             lane.busy = True
@@ -98,26 +107,22 @@ class StepWriter:
         finally:
             lane.busy = False
 
-    async def _write_all(self, batch: list[_Entry], *, blocked: bool = False) -> None:
-        """Returns when each write has its outcome, or has moved to a task of its own."""
+    async def _write_all(self, batch: list[_Entry], turn: asyncio.Semaphore | None = None) -> None:
+        """Returns when each write has its outcome or has moved to another task. Each attempt waits for `turn`."""
         backoff = Backoff(self._random, cap_s=RETRY_S_MAX)
         while True:
             try:
-                async with self._blocked if blocked else nullcontext():
+                async with turn or nullcontext():
                     stored = await self._write([write for write, _ in batch])
                 break
             except (RotaError, OSError) as error:
-                is_locked = isinstance(error.__cause__, asyncpg.exceptions.LockNotAvailableError)
-                if is_locked and len(batch) > 1:
-                    self._split(batch)
-                    return
-                if is_locked and not blocked:
-                    self._spawn(self._write_all(batch, blocked=True))
+                if isinstance(error.__cause__, LockNotAvailableError) and turn is not self._blocked:
+                    self._spawn(self._separate_blocked(batch))
                     return
                 await self._pause(backoff, error, count=len(batch))
             except Exception as error:
                 if len(batch) > 1:
-                    self._split(batch)
+                    self._halve(batch)
                     return
                 write = batch[0][0]
                 log.exception("a step cannot be written", job_id=str(write.lease.job_id), step=write.name)
@@ -126,10 +131,25 @@ class StepWriter:
         for (_, on_written), step in zip(batch, stored, strict=True):
             on_written(step)
 
-    def _split(self, batch: list[_Entry]) -> None:
+    async def _separate_blocked(self, batch: list[_Entry]) -> None:
+        """Divides a batch that has timed out waiting for a lock, so that only the blocked writes wait again."""
+        locked = {batch[0][0].lease.job_id} if len(batch) == 1 else set()
+        if not locked:
+            with suppress(Exception):
+                locked = await self._held_rows([write.lease.job_id for write, _ in batch])
+        if not locked:
+            self._halve(batch)
+            return
+        for entry in batch:
+            if entry[0].lease.job_id in locked:
+                self._spawn(self._write_all([entry], self._blocked))
+        if free := [entry for entry in batch if entry[0].lease.job_id not in locked]:
+            await self._write_all(free, self._suspects)
+
+    def _halve(self, batch: list[_Entry]) -> None:
         half = len(batch) // 2
-        self._spawn(self._write_all(batch[:half]))
-        self._spawn(self._write_all(batch[half:]))
+        self._spawn(self._write_all(batch[:half], self._suspects))
+        self._spawn(self._write_all(batch[half:], self._suspects))
 
     async def _pause(self, backoff: Backoff, error: Exception, *, count: int) -> None:
         if backoff.failures % 30 == 0:

@@ -8,7 +8,7 @@ from typing import Any, Final, Unpack
 import msgspec
 
 from rota.durations import Duration
-from rota.errors import EnqueueError, LeaseLost, StepError
+from rota.errors import EnqueueError, LeaseLost
 from rota.ids import JobId
 from rota.interfaces.commands import Args, Call, Completed, Options, Run, Stdin, call_of
 from rota.interfaces.opening import enter_workspace, session_request
@@ -169,11 +169,8 @@ class Context(StepCalls):
                 follow-up jobs.
             StepError: It is called inside a step.
         """
-        if self._host.steps is not None and (step := self._host.steps.current) is not None:
-            raise StepError(
-                f"ctx.enqueue is called inside step {step.name!r}, which a later run skips, so the job would be lost. "
-                "Call ctx.enqueue or ctx.spawn from the handler."
-            )
+        if self._host.steps is not None:
+            self._host.steps.check_outside_step("enqueue")
         job = self._new_job(
             kind, payload, child=child, priority=priority, tenant=tenant, dedupe=dedupe, run_after=run_after,
             delay_s=delay_s, max_tries=max_tries, timeout_s=timeout_s, after=after, if_failed=if_failed,
@@ -292,6 +289,8 @@ class Context(StepCalls):
             PayloadError: The result cannot be stored.
             EnqueueError: The connection does not support transactions.
         """
+        if self._host.steps is not None:
+            self._host.steps.check_outside_step("finish_with")
         return FinishWith(conn, lease=self.job.lease, host=self._host, result=result)
 
     @property

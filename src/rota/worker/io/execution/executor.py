@@ -130,7 +130,7 @@ class Executor:
         self._tracer = tracing.tracer()
         target = store.database.target
         job_pools = LoopLocal(lambda: JobPool(target, size=job_pool_size))
-        writer = StepWriter(lambda writes: store.steps.write(writes), random=random)  # noqa: PLW0108
+        writer = StepWriter(store.steps.write, held_rows=store.held_rows, random=random)
         self._steps = SharedSteps(store, writer, HandlerThreads(THREADS_MAX), leases, random, self.lose)
         self._services = WorkerServices(
             leases, log_writer, target.schema, store.holder, job_pools, commands, sessions, hooks, self._steps

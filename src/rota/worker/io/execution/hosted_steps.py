@@ -13,6 +13,7 @@ from rota.errors import LeaseLost
 from rota.ids import JobId
 from rota.io.logs.log import get_logger
 from rota.queue.batch_results import RESULT_DECODER
+from rota.queue.client.io.steps import record_on, record_on_sync
 from rota.queue.error_rules import Ancestry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps, Succeeded
@@ -48,7 +49,9 @@ class HostedSteps:
 
     async def write_on(self, conn: Any, write: Succeeded, *, blocking: bool) -> Step | Rejected:
         """Stores a result on the handler's connection."""
-        raise NotImplementedError
+        if blocking:
+            return record_on_sync(conn, write, holder=self.host.holder, schema=self.host.schema)
+        return await record_on(conn, write, holder=self.host.holder, schema=self.host.schema)
 
     async def reply(self, future: Future[T], *, blocking: bool) -> T:
         """Waits for a result from another thread. Raises `LeaseLost` if it is late and the job must stop."""

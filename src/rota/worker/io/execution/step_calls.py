@@ -63,10 +63,15 @@ class StepCalls:
     @overload
     def step(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
+        retry: RetryWaits | None = None, conn: Any = None, type: type[T],
+    ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
+    @overload
+    def step(
+        self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, conn: Any = None, type: Any,
     ) -> Coroutine[Any, Any, Any]: ...  # fmt: skip
     def step(
-        self, name: str, function: Callable[..., Any], /, *args: Any, max_tries: int | None = None,
+        self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, conn: Any = None, type: Any = None,
     ) -> Any:  # fmt: skip
         """Calls a function once and stores its result: `paid = await ctx.step("charge", charge, card)`.
@@ -236,10 +241,15 @@ class StepCalls:
     @overload
     def step_sync(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
+        retry: RetryWaits | None = None, conn: Any = None, type: type[T],
+    ) -> T: ...  # fmt: skip
+    @overload
+    def step_sync(
+        self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, conn: Any = None, type: Any,
     ) -> Any: ...  # fmt: skip
     def step_sync(
-        self, name: str, function: Callable[..., Any], /, *args: Any, max_tries: int | None = None,
+        self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, conn: Any = None, type: Any = None,
     ) -> Any:  # fmt: skip
         """`step` for a plain handler, with the return type that a type checker needs there."""

@@ -1,0 +1,36 @@
+"""The steps of a task that is called directly. Without a job, a step only calls its function."""
+
+from collections.abc import Sequence
+from random import Random
+
+from rota.ids import JobId
+from rota.queue.job import ClaimedJob
+from rota.queue.steps import Dependency, Rejected, Step, StepState, StepType, StepWrite, StoredSteps, Succeeded
+from rota.worker.io.execution.host import Host
+from rota.worker.io.execution.hosted_steps import LocalSteps
+
+
+class _NoStore:
+    def load(self, job_id: JobId) -> StoredSteps:
+        return StoredSteps([])
+
+    def write(self, writes: Sequence[StepWrite]) -> list[Step | Rejected]:
+        return [
+            Step(write.name, StepType.STEP, StepState.DONE, write.number, write.result)
+            if isinstance(write, Succeeded)
+            else Rejected("the task was called directly, so it has no job. Enqueue it, or run it with rota.testing")
+            for write in writes
+        ]
+
+    def dependencies(self, job_id: JobId, name: str | None) -> list[Dependency]:
+        return []
+
+
+class UnstoredSteps(LocalSteps):
+    """The `StepServices` of a direct call. It refuses the steps that wait or add jobs."""
+
+    def __init__(self, host: Host, job: ClaimedJob) -> None:
+        super().__init__(host, job, store=_NoStore(), random=Random(0))  # noqa: S311 - nothing is retried
+
+    def describe(self, error: BaseException) -> None:
+        """Lets every exception propagate to the caller."""
