@@ -38,7 +38,7 @@ class Sizes:
 QUICK: Final = Sizes(share=0.02, signals=10, steps=10, children=10, sleepers=100, idle_s=1.0)
 
 DRAINS: Final = {
-    "rota": (Setup(ROTA, workers=2, concurrency=100), 4000),
+    "rota": (Setup(ROTA, workers=2, concurrency=100), 6000),
     "rota_default": (Setup(ROTA), 1000),
     "rota_thread": (Setup(ROTA, "thread"), 600),
     "dbos": (Setup(DBOS, "thread", workers=2, concurrency=10, poll_s=0.05), 400),
@@ -109,9 +109,9 @@ def lines(sizes: Sizes) -> Iterator[Line]:
     target = Target("cost per child, many / few", FLAT, below=True)
     yield Line("children", label, "children.many.cost", "children.few.cost", "µs", target=target)
     for part in ("worker", "database"):
-        label = f"{part}'s CPU with {sizes.sleepers:,} sleeping jobs : with none"
-        target = Target(f"idle {part}'s CPU, with / without sleeping jobs", FLAT, below=True)
-        yield Line("sleeping", label, f"sleeping.rota.{part}", f"sleeping.rota.empty_{part}", "ms/s", 2, target)
+        label = f"{part}'s CPU with {sizes.sleepers:,} sleeping jobs : with one"
+        target = Target(f"idle {part}'s CPU, many sleeping jobs / one", FLAT, below=True)
+        yield Line("sleeping", label, f"sleeping.rota.{part}", f"sleeping.rota.base_{part}", "ms/s", 2, target)
     for kind, (label, _, _) in PLAIN.items():
         target = Target(f"jobs without steps, {label} / older Rota", 0.95)
         yield Line(

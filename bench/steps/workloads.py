@@ -62,17 +62,17 @@ async def plain(server: Server, setup: Setup, kind: str, jobs: int) -> Figures:
 
 
 async def sleeping(setup: Setup, jobs: int, idle_s: float) -> Figures:
-    """Measures an idle worker with sleeping jobs and one without, at the same time and each with its own server."""
+    """Measures two idle workers at the same time, each with its own server: with many sleeping jobs, and with one."""
     async with contextlib.AsyncExitStack() as stack:
         deployments = []
-        for count in (jobs, 0):
+        for count in (jobs, 1):
             server = stack.enter_context(private_server(None))
             deployment = await stack.enter_async_context(deployed(server, setup, "sleeper", count))
             await deployment.wait_for_count(setup.system.waiting, count, "sleep")
             await server.run("VACUUM ANALYZE", "CHECKPOINT", database=deployment.database)
             deployments.append(deployment)
-        (worker, database), (empty_worker, empty_database) = await _cpu_ms_per_s(deployments, idle_s)
-    return {"worker": worker, "database": database, "empty_worker": empty_worker, "empty_database": empty_database}
+        (worker, database), (base_worker, base_database) = await _cpu_ms_per_s(deployments, idle_s)
+    return {"worker": worker, "database": database, "base_worker": base_worker, "base_database": base_database}
 
 
 async def _cpu_ms_per_s(deployments: Sequence[Deployment], seconds: float) -> list[tuple[float, float]]:
