@@ -91,6 +91,8 @@ from rota.queue.retry import Exponential, Fixed
 from rota.queue.status import JobStatus
 from rota.runners.media.expectation import Media
 from rota.settings import Settings
+from rota.steps.io.step_try import CurrentStep
+from rota.steps.suspension import Suspended
 from rota.tasks.io.task import Task
 from rota.version import __version__
 from rota.worker.io.execution.context import Context
@@ -112,6 +114,7 @@ __all__ = [
     "ComputeNotAllowed",
     "ComputePolicy",
     "Context",
+    "CurrentStep",
     "DatabaseAway",
     "DatabaseError",
     "EmbeddedError",
@@ -179,6 +182,7 @@ __all__ = [
     "State",
     "StepError",
     "StepFailed",
+    "Suspended",
     "Task",
     "VerificationFailed",
     "Viewer",

@@ -28,7 +28,7 @@ API_NOTICE: Final = "<!-- Each `:::` line becomes that name's documentation in t
 API_SECTIONS: Final = {
     "The application": "App",
     "Tasks": "Task",
-    "Inside a handler": "Context current",
+    "Inside a handler": "Context current CurrentStep Suspended",
     "Outcomes that a handler can return or raise": "Retry Fail Snooze Again Yield GiveBack Cancelled",
     "Retry policies and rate limits": "Exponential Fixed Rate",
     "Uniqueness keys": "open_key queued_key forever_key replace_key merge_key debounce_key throttle_key",

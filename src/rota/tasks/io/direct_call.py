@@ -14,6 +14,7 @@ from rota.worker.handler import Handler
 from rota.worker.io.execution.context import Context
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.host import Host
+from rota.worker.io.execution.unstored_steps import UnstoredSteps
 
 
 class _NoJob(Host):
@@ -34,6 +35,9 @@ class _NoJob(Host):
 
     def intercept_success(self, finish: Finish) -> bool:
         return True
+
+    def step_services(self, job: ClaimedJob) -> UnstoredSteps:
+        return UnstoredSteps(self, job)
 
     def _refuse(self, *_: object) -> NoReturn:
         raise RotaError(
