@@ -19,8 +19,10 @@ from rota.queue.client.io.results import Decode, as_json, result_of
 from rota.queue.history import Try
 from rota.queue.job import ENDED, BatchStatus, Enqueued, EnqueuedBatch, JobRow, NewJob, State
 from rota.queue.memory.store import MemoryStore
+from rota.queue.monitor.waits import describe_waits
 from rota.queue.pause import Pause, PauseScope
 from rota.testing.batch_results import MemoryBatchReader
+from rota.testing.steps import waits_of
 
 T = TypeVar("T")
 
@@ -73,6 +75,12 @@ class MemoryBackend:
         """The synchronous form of `result`."""
         answer = self._store.results([job_id]).get(job_id)
         if answer is not None and answer.state not in ENDED:
+            if waits := waits_of(self._store.steps, job_id):
+                raise ResultTimeout(
+                    f"Job {job_id} is waiting for {describe_waits(waits, self._store.clock())}, and an in-memory queue "
+                    "runs no jobs in the background. Send a signal with app.signal, or let time pass and other jobs "
+                    "run with queue.drain(for_s=…)."
+                )
             raise ResultTimeout(
                 f"Job {job_id} is {answer.state}, and an in-memory queue runs no jobs in the background: "
                 "`await queue.drain()` first, or use in_memory(app, runs_at_once=True). "
@@ -125,8 +133,7 @@ class MemoryBackend:
         added = self._store.enqueue_many([structs.replace(job, batch_id=batch_id) for job in jobs])
         created = sum(answer.created for answer in added)
         self._store.begin_batch(batch_id, jobs=created, then=then)
-        if not created:
-            self._store.close_batches([batch_id])
+        self._store.close_batches([batch_id])
         return EnqueuedBatch(batch_id, added)
 
     # Managing existing jobs

@@ -10,6 +10,7 @@ import json
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, contextmanager
+from dataclasses import replace
 from datetime import timedelta
 from random import Random
 from typing import Any, Final, Unpack
@@ -24,10 +25,11 @@ from rota.io.loop_local import LoopLocal
 from rota.io.postgres.database import Target
 from rota.io.postgres.job_pool import JobPool
 from rota.lease import Lease, Renewal
+from rota.queue.failures import from_message
 from rota.queue.history import Try
-from rota.queue.job import ClaimedJob, Finish, JobRow, Release, State
+from rota.queue.job import ClaimedJob, Enqueued, Finish, JobRow, NewJob, Release, State
 from rota.queue.memory.store import MemoryStore
-from rota.queue.new_job import kind_of
+from rota.queue.new_job import job_id_of, kind_of
 from rota.queue.payloads.codec import encode
 from rota.queue.periodic import PutPass, reconcile
 from rota.testing.added import Added, Wanted, check_enqueued, check_not_enqueued
@@ -35,9 +37,11 @@ from rota.testing.answers import Answers, Asked, NoAnswer, Output
 from rota.testing.backend import MemoryBackend
 from rota.testing.clock import FakeClock
 from rota.testing.hooks import MemoryHooks
-from rota.testing.ran import Call, MemoryHost, NoDatabase, Ran, describe_run, handler_for, run_handler, state_of
+from rota.testing.ran import Call, MemoryHost, Ran, describe_run, handler_for, run_handler, state_of
+from rota.testing.steps import NoDatabase
 from rota.testing.turns import JobPicker, rows_of
 from rota.webhooks.records import Event
+from rota.worker import transitions
 from rota.worker.handler import Handler
 from rota.worker.io.hooks.calls import run_without_loop
 
@@ -55,15 +59,19 @@ class Memory:
         sync: Provides `drain` and `run_one` for tests that do not use asyncio.
         answers: The `Answers` that stand in for exec servers.
         state: Set it to a mapping to use that as `ctx.state`, instead of running the app's lifespan hooks.
+        replay_steps: Whether `drain` replays handlers after each step. See `in_memory`.
     """
 
-    def __init__(self, app: App, *, clock: FakeClock, runs_at_once: bool, dsn: str | None = None) -> None:
+    def __init__(
+        self, app: App, *, clock: FakeClock, runs_at_once: bool, dsn: str | None = None, replay_steps: bool = False
+    ) -> None:
         self.clock = clock
         self.ran: list[Ran] = []
         self.events: list[Event] = []
         self.sync = SyncMemory(self)
         self.answers = Answers()
         self.state: Mapping[str, Any] | None = None
+        self.replay_steps = replay_steps
         self._app = app
         self._runs_at_once = runs_at_once
         self._random = Random(0)  # noqa: S311 - jitter, the same each time
@@ -87,10 +95,12 @@ class Memory:
     ) -> list[Ran]:
         """Runs due jobs one at a time, in queue order, until none is due. This includes the jobs that they enqueue.
 
+        A job that waits for a signal or for a later time is not due, and stays in the queue.
+
         Args:
             kinds: Runs only these kinds (job types), given as handlers or names.
-            for_s: Simulates this many seconds. The clock jumps to each next due time (retries, snoozes, periodic
-                tasks), and finally to the end of the period.
+            for_s: Simulates this many seconds. The clock jumps to each next due time (retries, sleeps, timeouts of
+                waits, periodic tasks), and finally to the end of the period.
             runs_max: Fails the test after this many runs, to catch a job that requeues itself forever.
             reraise: Raises a handler's exception here, after the job's state has been updated.
 
@@ -118,6 +128,8 @@ class Memory:
     ) -> Ran:
         """Runs a handler once, bypassing the queue. Neither the job nor its follow-up jobs are stored.
 
+        A handler with steps runs until it has to wait. Its steps and children are not stored either.
+
         Args:
             handler: The handler, or the name of its kind.
             payload: The job's input, as for `app.enqueue`.
@@ -140,6 +152,24 @@ class Memory:
             _awaited, handler, payload, tenant=tenant, priority=priority, tries=tries, progress=progress,
             yield_asked=yield_asked, stop_asked=stop_asked, reraise=reraise,
         )  # fmt: skip
+
+    def retry(self, job: JobId | Enqueued, *, from_step: str | None = None, restart: bool = False) -> None:
+        """Queues a job again, like `rota jobs retry`. A job with steps continues where it stopped.
+
+        Args:
+            job: The job's ID, or the value that `enqueue` returned.
+            from_step: Runs this step and all later ones again.
+            restart: Runs all steps again.
+
+        Raises:
+            AssertionError: The job is done or running, or another job has its key.
+            JobNotFound: The queue has no such job.
+            StepError: The job has no step `from_step`.
+        """
+        retried = self._store.retry(job_id_of(job), from_step=from_step, restart=restart)
+        if retried.outcome != State.QUEUED:
+            reason = f"job {retried.holder} has its key" if retried.holder else f"it is {retried.outcome}"
+            raise AssertionError(f"Job {retried.id} cannot be retried: {reason}.")
 
     # Inspecting jobs
 
@@ -284,11 +314,21 @@ class Memory:
         host = self._host(
             handler,
             hooks,
-            cancel_asked=lambda: self._store.show(lease.job_id)[0].cancel_asked_at is not None,
+            self._store,
+            cancel_asked=lambda: (
+                (row := self._store.rows.leased(lease)) is not None and row.cancel_asked_at is not None
+            ),
             moved=lambda progress: bool(self._store.renew([Renewal(lease, handler.kind.lease_s, progress)])),
         )
+        host.replay_steps = self.replay_steps
         write, returned, error = await run_handler(job, host, call=call, random=self._random)
-        ran = describe_run(job, host, write, returned=returned, error=error, state=self._write(write))
+        try:
+            state = self._write(write)
+        except EnqueueError as invalid:
+            reason, error = f"The jobs that follow cannot be added: {invalid}", invalid
+            write = transitions.failed(lease, reason, from_message(transitions.INVALID_RESULT, reason))
+            state = self._write(write)
+        ran = describe_run(job, host, write, returned=returned, error=error, state=state)
         self.ran.append(ran)
         _raise(error, reraise=reraise)
         return ran
@@ -317,7 +357,11 @@ class Memory:
         )  # fmt: skip
         async with self._hooks(call) as (hooks, on_loop):
             host = self._host(
-                handler_for(job, handler), hooks, cancel_asked=lambda: stop_asked, moved=lambda _progress: True
+                handler_for(job, handler),
+                hooks,
+                self._store_with(job),
+                cancel_asked=lambda: stop_asked,
+                moved=lambda _progress: True,
             )
             host.yield_asked = yield_asked
             write, returned, error = await run_handler(job, host, call=on_loop, random=self._random)
@@ -325,6 +369,13 @@ class Memory:
         self.ran.append(ran)
         _raise(error, reraise=reraise)
         return ran
+
+    def _store_with(self, job: ClaimedJob) -> MemoryStore:
+        """Returns a separate store in which this job is running, for its steps."""
+        store = MemoryStore(clock=self.clock, random=Random(0))  # noqa: S311 - the ids of children
+        row = store.rows.open.pop(store.enqueue(NewJob(job.kind)).id)
+        store.rows.open[job.id] = replace(row, id=job.id, state=State.LEASED, lease_epoch=job.lease.epoch)
+        return store
 
     def _handler(self, kind: str) -> Handler:
         handler = self._app.handlers.get(kind)
@@ -334,7 +385,13 @@ class Memory:
         return handler
 
     def _host(
-        self, handler: Handler, hooks: MemoryHooks, *, cancel_asked: Callable[[], bool], moved: Callable[[Any], bool]
+        self,
+        handler: Handler,
+        hooks: MemoryHooks,
+        store: MemoryStore,
+        *,
+        cancel_asked: Callable[[], bool],
+        moved: Callable[[Any], bool],
     ) -> MemoryHost:
         handler, awaits_middleware = hooks.wrap(handler)
         return MemoryHost(
@@ -346,6 +403,8 @@ class Memory:
             lambda: self._app.sessions,
             self._job_pools,
             self.desk.batch_reader,
+            store.steps,
+            self._random,
             active_hooks=hooks.active,
             awaits_middleware=awaits_middleware,
         )
@@ -398,6 +457,7 @@ def in_memory(
     passes: bool = False,
     runs_at_once: bool = False,
     dsn: str | None = None,
+    replay_steps: bool = False,
 ) -> Iterator[Memory]:
     """Replaces the app's database with an in-memory queue for the duration of a `with` block.
 
@@ -410,6 +470,8 @@ def in_memory(
         passes: Registers the app's passes (periodic tasks), so that `drain(for_s=…)` runs them.
         runs_at_once: Runs each due job before `enqueue` returns, like Celery's eager mode.
         dsn: The test database that `ctx.connection()` connects to. It needs only your own tables.
+        replay_steps: Ends a run after each step that it records, and runs the handler again from its first line. This
+            reveals code between steps that must not run twice.
 
     Yields:
         The queue.
@@ -417,7 +479,7 @@ def in_memory(
     Raises:
         SettingsError: A handler or a setting is invalid.
     """
-    queue = Memory(app, clock=clock or FakeClock(), runs_at_once=runs_at_once, dsn=dsn)
+    queue = Memory(app, clock=clock or FakeClock(), runs_at_once=runs_at_once, dsn=dsn, replay_steps=replay_steps)
     if passes:
         queue.add_passes()
     desk, servers = app.use_queue(queue.desk), app.use_exec_servers(queue.answers)

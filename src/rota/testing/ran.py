@@ -29,7 +29,10 @@ from rota.lease import Loss
 from rota.queue.batch_results import BatchReader
 from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, State
 from rota.queue.kind import Kind
+from rota.queue.memory.steps import MemorySteps
 from rota.queue.outcomes import HandlerOutcome, Yield, Yielded
+from rota.steps.suspension import Suspended
+from rota.testing.steps import NoDatabase, StepsOfRun
 from rota.worker import transitions
 from rota.worker.child_calls import call_from_message, request_message
 from rota.worker.handler import Handler
@@ -44,10 +47,6 @@ from rota.worker.time_limit import refuse_timeout, time_limit_of
 
 Call = Callable[[Coroutine[Any, Any, Any]], Awaitable[Any]]
 """Runs the coroutine of an async handler."""
-
-
-class NoDatabase(AssertionError):
-    """A handler called `ctx.connection()` in a test that has named no database."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,14 +71,17 @@ class Ran:
     Attributes:
         job: The job, as the handler saw it in `ctx.job`.
         returned: The handler's result, or the outcome that it returned or raised, such as `rota.Snooze(60)`.
-        error: The exception that the handler raised, or a `PayloadError` if the payload did not match its type.
+        error: The exception that the handler raised, or a `PayloadError` if the payload did not match its type. If
+            the job is suspended until the next try of a step, it is the exception that the step raised.
         state: The job's state after the run.
         result: The job's result, as JSON values.
         reason: Why the run did not succeed, as stored in `last_error`.
-        wait_s: The delay before the job runs again. None if it has ended or keeps its position in the queue.
+        wait_s: The delay before the job runs again. None if it has ended, is suspended or keeps its position in the
+            queue.
         progress: What the handler reported with `ctx.progress`, in order.
         logs: What the handler logged with `ctx.log`, in order.
         follow_ups: The jobs that were enqueued together with the success.
+        waits_for: The names of the steps at which the job is suspended.
     """
 
     job: ClaimedJob
@@ -92,6 +94,7 @@ class Ran:
     progress: list[dict[str, Any]]
     logs: list[Logged]
     follow_ups: tuple[NewJob, ...]
+    waits_for: tuple[str, ...] = ()
 
 
 @dataclass
@@ -107,6 +110,9 @@ class MemoryHost(Host):
         get_sessions: Returns the client that opens sessions on runners.
         job_pools: The connections for `ctx.connection`, or None if the test has named no database.
         batches: Reads the results of a batch's jobs.
+        step_store: Stores the job's steps.
+        random: The source of retry jitter.
+        replay_steps: Whether the job is suspended after each step that it records.
         active_hooks: The lifespan state and the enqueue middleware.
         awaits_middleware: Whether the call of a plain handler returns a coroutine, because of async middleware.
         own_finish: The success that the handler wrote with `ctx.finish_with`, if any.
@@ -120,12 +126,17 @@ class MemoryHost(Host):
     get_sessions: Callable[[], Sessions]
     job_pools: LoopLocal[JobPool] | None
     batches: BatchReader
+    step_store: MemorySteps
+    random: Random
+    replay_steps: bool = False
     active_hooks: ActiveHooks = NO_ACTIVE_HOOKS
     awaits_middleware: bool = False
     progress: list[dict[str, Any]] = field(default_factory=list)
     logs: list[Logged] = field(default_factory=list)
     own_finish: Finish | None = None
     lease_until: datetime = field(init=False)
+    _steps_of_run: StepsOfRun | None = None
+    _test_loop: asyncio.AbstractEventLoop | None = field(default_factory=asyncio._get_running_loop)
 
     def __post_init__(self) -> None:
         self.reset()
@@ -173,6 +184,20 @@ class MemoryHost(Host):
     def batch_reader(self, job_id: JobId) -> BatchReader:
         """Returns the reader of the in-memory queue."""
         return self.batches
+
+    def step_services(self, job: ClaimedJob) -> StepsOfRun:
+        """Returns what the run's steps need."""
+        self._steps_of_run = StepsOfRun(self, job, store=self.step_store, random=self.random, replays=self.replay_steps)
+        return self._steps_of_run
+
+    def awaits_steps(self) -> bool:
+        """Returns whether the caller is on an event loop. The test's loop does not count for a plain handler."""
+        loop = asyncio._get_running_loop()
+        return loop is not None and (self.handler.is_async or loop is not self._test_loop)
+
+    def error_of_step(self) -> BaseException | None:
+        """Returns the exception of a step that has failed in this run and waits for its next try."""
+        return None if self._steps_of_run is None else self._steps_of_run.retried_error()
 
     def job_pool(self) -> JobPool:
         """Returns a pool on the database that the test has named."""
@@ -224,8 +249,9 @@ def handler_for(job: ClaimedJob, handler: Handler) -> Handler:
 
 async def _call_handler(context: Context, host: MemoryHost, call: Call) -> Any:
     """Calls the handler. Both real time and the queue's clock count towards its timeout."""
-    start = partial(host.handler.call, context, context.payload)
     is_async = host.handler.is_async or host.awaits_middleware
+    handle = partial(host.handler.call, context, context.payload)
+    start: Callable[[], Any] = partial(host.with_steps if is_async else host.with_steps_sync, handle)
     if host.kind.timeout_s is None:
         return await call(start()) if is_async else start()
     limit = time_limit_of(context.job, host.kind)
@@ -257,6 +283,8 @@ async def run_handler(
             returned = await _call_handler(context, host, call)
     except Yielded:
         returned = Yield()
+    except Suspended as suspended:
+        error = suspended
     except BaseException as raised:
         returned, error = raised_outcome(raised), raised
         if returned is None and not isinstance(error, Exception | SystemExit):
@@ -268,6 +296,8 @@ async def run_handler(
         host.reclaim_connections()
     write = _own_completion(job, host, returned, error, random) or _settled(job, host, returned, error, random)
     write = transitions.with_follow_ups(write, host.follow_ups)
+    if isinstance(error, Suspended):
+        error = host.error_of_step()
     return transitions.with_next_pass_run(write, kind), returned, error if returned is None else None
 
 
@@ -318,6 +348,7 @@ def describe_run(
         host.progress,
         host.logs,
         write.follow_ups if isinstance(write, Finish) and state is not State.CANCELLED else (),
+        write.waits_for if isinstance(write, Release) and state is State.QUEUED else (),
     )
 
 

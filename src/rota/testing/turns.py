@@ -12,7 +12,7 @@ from uuid import UUID
 from msgspec import structs
 
 from rota.ids import Holder, JobId
-from rota.queue.job import ClaimedJob, JobRow, State
+from rota.queue.job import ClaimedJob, JobRow
 from rota.queue.kind import on_failure_kinds
 from rota.queue.limits import SLICES, last_turn
 from rota.queue.memory.store import MemoryStore
@@ -70,7 +70,7 @@ class JobPicker:
         return min((at for at in times if at > now), default=None)
 
     def _queued(self) -> list[JobRow]:
-        return [row for row in rows_of(self._store) if row.state is State.QUEUED]
+        return self._store.rows.queued()
 
 
 def rows_of(store: MemoryStore) -> list[JobRow]:

@@ -31,16 +31,20 @@ class MemoryEnqueue:
     def enqueue_many(self, jobs: Sequence[NewJob], *, now: datetime | None = None) -> list[Enqueued]:
         """Adds jobs atomically, and returns one result for each, in the order of `jobs`."""
         at = self._rows.time(now)
-        for number, job in enumerate(jobs, 1):
-            error = _validation_error(job)
-            if error is None and (unknown := self._dependencies.unknown(None, job.after)) is not None:
-                error = f"is to run after the job {unknown}, which does not exist"
-            if error is not None:
-                raise EnqueueError(f"rota: job {number} of this enqueue {error}")
+        self.validate(jobs)
         ids = self._rows.new_ids(len(jobs), at)
         added = [self._add(job, job_id, at) for job, job_id in zip(jobs, ids, strict=True)]
         self._rows.wake([job.kind for job in jobs if _due_at(job, at) <= at and not job.after], at)
         return added
+
+    def validate(self, jobs: Sequence[NewJob]) -> None:
+        """Raises `EnqueueError` if the database would reject one of the jobs."""
+        for number, job in enumerate(jobs, 1):
+            error = _validation_error(job)
+            if error is None and (unknown := self._dependencies.unknown(None, job.after)) is not None:
+                error = f"is to run after the job {unknown}, which does not exist in this database"
+            if error is not None:
+                raise EnqueueError(f"rota: job {number} of this enqueue {error}")
 
     def _add(self, job: NewJob, job_id: JobId, at: datetime) -> Enqueued:
         if job.dedupe is not None:

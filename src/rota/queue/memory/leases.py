@@ -157,6 +157,7 @@ class MemoryLeases:
                 continue
             cancelled = bool(requested.follow_ups) and row.cancel_asked_at is not None
             finish = Finish(requested.lease, Outcome.CANCELLED, progress=requested.progress) if cancelled else requested
+            self._enqueuer.validate(finish.follow_ups)
             requeues = finish.outcome in (Outcome.RETRY, Outcome.AGAIN)
             again = finish.outcome is Outcome.AGAIN
             state = self._state_after_requeue(row) if requeues else State(finish.outcome)

@@ -1,0 +1,66 @@
+"""The steps of jobs in an in-memory queue: what a run needs for them, and what a suspended job waits for."""
+
+from datetime import datetime
+from random import Random
+from typing import Final
+
+from rota.ids import JobId
+from rota.queue.job import ClaimedJob
+from rota.queue.memory.steps import MemorySteps
+from rota.queue.monitor.waits import Waiting, WaitType
+from rota.queue.steps import StepState, StepType
+from rota.steps.tries import FailedTry
+from rota.testing.answers import NoAnswer
+from rota.worker.io.execution.host import Host
+from rota.worker.io.execution.hosted_steps import LocalSteps
+
+_WAIT_TYPES: Final = {
+    StepType.STEP: WaitType.RETRY,
+    StepType.SLEEP: WaitType.SLEEP,
+    StepType.WAIT: WaitType.SIGNAL,
+    StepType.JOIN: WaitType.JOIN,
+}
+
+
+class NoDatabase(AssertionError):
+    """A handler called `ctx.connection()` in a test that has named no database."""
+
+
+class StepsOfRun(LocalSteps):
+    """The steps of one run in a test. It keeps the exceptions of failed tries."""
+
+    def __init__(self, host: Host, job: ClaimedJob, *, store: MemorySteps, random: Random, replays: bool) -> None:
+        super().__init__(host, job, store=store, random=random, replays=replays)
+        self._errors: dict[str, BaseException] = {}
+
+    def describe(self, error: BaseException) -> FailedTry | None:
+        """Lets a mistake in the test pass through the step, so that it is not retried."""
+        return None if isinstance(error, NoAnswer | NoDatabase) else super().describe(error)
+
+    def report_failure(self, name: str, error: BaseException, failed: FailedTry, *, tries: int, max_tries: int) -> None:
+        """Logs a failed try, and keeps its exception."""
+        self._errors[name] = error
+        super().report_failure(name, error, failed, tries=tries, max_tries=max_tries)
+
+    def retried_error(self) -> BaseException | None:
+        """Returns the exception of a step that has failed in this run and waits for its next try."""
+        steps = self._store.load(self.job.id).steps if self._errors else []
+        waiting = (step.name for step in steps if step.state is StepState.WAITING)
+        return next((self._errors[name] for name in waiting if name in self._errors), None)
+
+
+def waits_of(store: MemorySteps, job_id: JobId) -> list[Waiting]:
+    """Returns the steps at which a queued job is suspended, or its `after`."""
+    names = set(store.waits_for(job_id))
+    events: list[tuple[WaitType, str | None, datetime | None]] = [
+        (_WAIT_TYPES[step.type], step.name, step.due_at)
+        for step in store.load(job_id).steps
+        if step.name in names and step.state is StepState.WAITING
+    ]
+    waits = []
+    for wait_type, name, due_at in events or [(WaitType.AFTER, None, None)]:
+        jobs = store.dependencies(job_id, name)
+        jobs_open = sum(job.state is None for job in jobs)
+        if jobs_open or wait_type not in (WaitType.JOIN, WaitType.AFTER):
+            waits.append(Waiting(wait_type, name, due_at=due_at, jobs=len(jobs), jobs_open=jobs_open))
+    return waits
