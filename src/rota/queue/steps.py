@@ -4,7 +4,7 @@ A step is identified by its job and its name. Every write is fenced by the lease
 the step as it is stored. `rota.steps` runs the steps of a handler.
 """
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Sequence
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Final, Protocol
@@ -163,23 +163,26 @@ class Dependency(Struct, frozen=True, gc=False):
 class StepStore(Protocol):
     """The `steps` attribute of `Store` and `MemoryStore`. `now` replaces the database's clock in tests."""
 
-    async def load(self, job_id: JobId, *, now: datetime | None = None) -> StoredSteps:
+    def load(self, job_id: JobId, *, now: datetime | None = None) -> Awaitable[StoredSteps]:
         """Returns all steps of an open or ended job."""
         ...
 
-    async def write(self, writes: Sequence[StepWrite], *, now: datetime | None = None) -> list[Step | Rejected]:
-        """Stores writes of any jobs, and returns each step as it is stored afterwards, in the same order."""
+    def write(self, writes: Sequence[StepWrite], *, now: datetime | None = None) -> Awaitable[list[Step | Rejected]]:
+        """Stores writes of any jobs, and returns each step as it is stored afterwards, in the same order.
+
+        A step that has ended, or that has another type than the write, is returned unchanged.
+        """
         ...
 
-    async def dependencies(self, job_id: JobId, name: str | None) -> list[Dependency]:
+    def dependencies(self, job_id: JobId, name: str | None) -> Awaitable[list[Dependency]]:
         """Returns the jobs of the join `name` in order, or with None those of the job's `after`."""
         ...
 
-    async def signal(self, job_id: JobId, name: str, value: str, *, now: datetime | None = None) -> bool:
+    def signal(self, job_id: JobId, name: str, value: str, *, now: datetime | None = None) -> Awaitable[bool]:
         """Stores a signal with a JSON value, and wakes the job if it waits for it. Returns False for a duplicate.
 
         Raises:
             JobNotFound: There is no such job.
-            SignalRefused: The job has ended, or the wait has timed out.
+            SignalRefused: The job has ended, the wait has timed out, or a step of another type has that name.
         """
         ...
