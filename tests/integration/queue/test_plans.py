@@ -33,7 +33,7 @@ ARGUMENTS = {
     "hold_one": f"{ID % 1}, 1, 'nobody'",
     "held_rows": "{ids}",
     "release": "{ids}, {ones}, NULL, {floats}, {nulls}::text[], NULL, NULL, NULL, NULL, 100, 'nobody', "
-    "NULL, NULL, NULL, false",
+    "NULL, NULL, NULL, NULL, false",
     "cancel": "{ids}, 'reason', NULL",
     "disown": "'h', {ids}, now(), NULL",
     "sweep": "{n}, 30.0, NULL, NULL, ARRAY['k'], false",
