@@ -49,7 +49,7 @@ async def observer(migrated_dsn: str) -> AsyncIterator[Any]:
 @pytest.fixture
 def only_copy(monkeypatch: pytest.MonkeyPatch) -> None:
     """The function must not be used."""
-    monkeypatch.setattr(bulk, "many_jobs", None)
+    monkeypatch.setattr(bulk, "enqueue_many_statement", None)
 
 
 @pytest.fixture

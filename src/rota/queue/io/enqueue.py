@@ -7,11 +7,18 @@ from typing import Final
 from rota.ids import BatchId, JobId
 from rota.io.postgres.database import Connection
 from rota.io.postgres.statements import Statements
-from rota.queue.io.rows import many_jobs
+from rota.queue.io.rows import enqueue_many_statement, enqueue_statement
 from rota.queue.job import Enqueued, NewJob
 
 BATCHES_MAX: Final = 100
 """The most batches that one statement closes."""
+
+
+async def enqueue(sql: Statements, job: NewJob, *, conn: Connection | None, now: datetime | None) -> Enqueued:
+    """Adds one job."""
+    name, args = enqueue_statement(job, now=now)
+    (row,) = await sql.fetch(name, *args, conn=conn)
+    return Enqueued(JobId(row["id"]), row["created"])
 
 
 async def enqueue_many(
@@ -20,7 +27,8 @@ async def enqueue_many(
     """Adds jobs atomically, and returns one result for each, in the order of `jobs`."""
     if not jobs:
         return []
-    rows = await sql.fetch("enqueue_many.sql", *many_jobs(jobs, now=now), conn=conn)
+    name, args = enqueue_many_statement(jobs, now=now)
+    rows = await sql.fetch(name, *args, conn=conn)
     return [Enqueued(JobId(row["id"]), row["created"]) for row in rows]
 
 

@@ -56,6 +56,26 @@ def many_jobs(jobs: Sequence[NewJob], *, now: datetime | None = None) -> tuple[A
     )
 
 
+def enqueue_statement(job: NewJob, *, now: datetime | None = None) -> tuple[str, tuple[Any, ...]]:
+    """Returns the name of the .sql file that adds this job, and its parameters."""
+    return enqueue_many_statement([job], now=now) if job.after else ("enqueue.sql", one_job(job, now=now))
+
+
+def enqueue_many_statement(jobs: Sequence[NewJob], *, now: datetime | None = None) -> tuple[str, tuple[Any, ...]]:
+    """Returns the name of the .sql file that adds these jobs, and its parameters."""
+    columns = many_jobs(jobs, now=now)
+    if not any(map(attrgetter("after"), jobs)):
+        return "enqueue_many.sql", columns
+    numbers = [number for number, job in enumerate(jobs, 1) for _ in job.after]
+    awaited = [str(job_id) for job in jobs for job_id in job.after]
+    return "enqueue_after.sql", (*columns, numbers, awaited, list(map(if_failed, jobs)))
+
+
+def if_failed(job: NewJob) -> str:
+    """Returns the `if_failed` argument of the SQL functions."""
+    return "run" if job.runs_after_failure else "cancel"
+
+
 def one_finish(
     finish: Finish, *, unless_cancelled: bool = False, holder: Holder | None = None, now: datetime | None = None
 ) -> tuple[Any, ...]:

@@ -22,7 +22,7 @@ from rota.queue.batch_results import BatchReader
 from rota.queue.client.io import adapters, batches, bulk, steps
 from rota.queue.client.io.results import Decode, Results, as_json
 from rota.queue.client.io.single import statement_for
-from rota.queue.io.rows import many_jobs, one_job
+from rota.queue.io.rows import enqueue_many_statement, enqueue_statement
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
 from rota.queue.job import Answer, BatchStatus, Enqueued, EnqueuedBatch, JobRow, NewJob, State
@@ -203,9 +203,12 @@ class DatabaseBackend:
     async def enqueue(self, job: NewJob, *, conn: Any) -> Enqueued:
         """Adds one job, in the caller's transaction or in a new one."""
         if conn is None:
+            # Only the database can find that a job of `after` does not exist, and `enqueue_many` translates its error.
+            if job.after:
+                return (await self.enqueue_many([job], conn=None))[0]
             return await (await self.asked()).enqueue(job)
-        rows = await adapters.fetch_on(conn, self._sql("enqueue.sql"), one_job(job), schema=self._schema())
-        return _enqueued(rows[0])
+        name, args = enqueue_statement(job)
+        return _enqueued((await adapters.fetch_on(conn, self._sql(name), args, schema=self._schema()))[0])
 
     async def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """Adds jobs with COPY or with a single statement."""
@@ -229,9 +232,9 @@ class DatabaseBackend:
     def enqueue_sync(self, job: NewJob, *, conn: Any) -> Enqueued:
         """Adds one job, in the transaction of a synchronous connection or in a new one."""
         if conn is not None:
-            text, schema = self._sql("enqueue.sql"), self._schema()
-            return _enqueued(adapters.fetch_on_sync(conn, text, one_job(job), schema=schema)[0])
-        if not may_run_directly():
+            name, args = enqueue_statement(job)
+            return _enqueued(adapters.fetch_on_sync(conn, self._sql(name), args, schema=self._schema())[0])
+        if job.after or not may_run_directly():
             return self.wait_for(lambda: self.enqueue(job, conn=None))
         name, args = statement_for(job)
         text = self._sql(name)
@@ -250,8 +253,8 @@ class DatabaseBackend:
         """The synchronous version of `enqueue_many`."""
         if conn is None:
             return self.wait_for(lambda: self.enqueue_many(jobs, conn=None))
-        text, schema = self._sql("enqueue_many.sql"), self._schema()
-        return [_enqueued(row) for row in adapters.fetch_on_sync(conn, text, many_jobs(jobs), schema=schema)]
+        name, args = enqueue_many_statement(jobs)
+        return [_enqueued(row) for row in adapters.fetch_on_sync(conn, self._sql(name), args, schema=self._schema())]
 
     def enqueue_batch_sync(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
         """The synchronous version of `enqueue_batch`."""

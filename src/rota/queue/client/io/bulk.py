@@ -24,7 +24,7 @@ from rota.ids import JobId
 from rota.queue.client.io.adapters import fetch_on, is_asyncpg, translate_error
 from rota.queue.client.io.transactions import together
 from rota.queue.client.placeholders import numbered
-from rota.queue.io.rows import many_jobs
+from rota.queue.io.rows import enqueue_many_statement
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Enqueued, NewJob
 from rota.queue.kind import TIMEOUT_S_MAX, TIMEOUT_S_MIN
@@ -82,7 +82,8 @@ async def copy_on(conn: Any, jobs: Sequence[NewJob], *, schema: str) -> list[Enq
         return []
     plan = _plan(jobs) if len(jobs) >= COPY_JOBS_MIN and _supports_binary_copy(conn) else None
     if plan is None:
-        rows = await fetch_on(conn, queue_sql("enqueue_many.sql", schema), many_jobs(jobs), schema=schema)
+        name, args = enqueue_many_statement(jobs)
+        rows = await fetch_on(conn, queue_sql(name, schema), args, schema=schema)
         return [Enqueued(JobId(row["id"]), row["created"]) for row in rows]
     added: list[Enqueued] = []
 

@@ -3,7 +3,7 @@
 from typing import Any
 
 from rota.queue.client.io.bulk import COPY_PAYLOAD_CHARS_MAX
-from rota.queue.io.rows import one_job
+from rota.queue.io.rows import enqueue_statement
 from rota.queue.job import NewJob
 
 
@@ -16,4 +16,4 @@ def statement_for(job: NewJob) -> tuple[str, tuple[Any, ...]]:
     plain = NewJob(job.kind, job.payload, priority=job.priority, tenant=job.tenant, trace=job.trace)
     if job == plain and 1 <= len(job.kind) <= 200 and len(job.payload) <= COPY_PAYLOAD_CHARS_MAX:
         return "enqueue_plain.sql", (job.kind, job.payload, job.priority, job.tenant, job.trace)
-    return "enqueue.sql", one_job(job)
+    return enqueue_statement(job)

@@ -6,7 +6,7 @@
 --   claim.sql: $7 kinds text[], $8 priorities integer[], $9 run_afters timestamptz[], $10 ids uuid[], $11 ages
 --   float8[]. Then $12 seconds since a poll found no expired lease float8 (null: check all leases), $13 now timestamptz
 --   or null, $14 the kinds that this worker runs text[] (null: all), so that only leases which its sweep would end
---   count as expired.
+--   count as expired. Changes of dependencies that were left to a sweep count as an expired lease too.
 -- Rows: one: next_due_s float8 (0 or less: due now; null: nothing is queued), expired boolean, cancels uuid[],
 --   urgent_kinds text[] and urgent_priorities integer[] (the due jobs above the lowest running priority, at most as
 --   many as are running), paused text[] (`kind:NAME`, `tenant:NAME` or `all:`), webhooks boolean (a webhook delivery is
@@ -95,7 +95,8 @@ SELECT extract(epoch FROM due.run_after - clock.now)::double precision AS next_d
                       OR o.cancel_asked_at IS NOT NULL))
            OR EXISTS (SELECT FROM :"schema".open_jobs AS o
                       WHERE o.cancel_asked_at IS NOT NULL AND o.place = 'worker'
-                        AND o.cancel_asked_at < clock.now - make_interval(secs => $3)) AS expired,
+                        AND o.cancel_asked_at < clock.now - make_interval(secs => $3))
+           OR :"schema".has_dependency_changes() AS expired,
        ARRAY(SELECT o.id FROM :"schema".open_jobs AS o
              WHERE o.cancel_asked_at IS NOT NULL AND o.leased_by = $2) AS cancels,
        ARRAY(SELECT urgent.kind FROM urgent) AS urgent_kinds,

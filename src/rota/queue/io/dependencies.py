@@ -1,0 +1,61 @@
+"""The statements for spawns and joins, which `SqlSteps` uses. The migration `0026_dependencies.sql` has the rules."""
+
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+from typing import Any
+
+from rota.ids import Holder, JobId
+from rota.io.postgres.statements import Statements
+from rota.queue.io.rows import STATES, if_failed, many_jobs
+from rota.queue.steps import Dependency, Join, Spawn
+
+
+async def write_spawns(
+    sql: Statements, writes: Sequence[Spawn], *, holder: Holder | None, now: datetime | None
+) -> dict[int, Any]:
+    """Adds children, and returns the rows of their steps by index in `writes`. A write with a lost lease has none."""
+    # The children of a job are added in the order of its steps, which is then their order in the queue.
+    ordered = sorted(range(len(writes)), key=lambda index: (writes[index].lease.job_id, writes[index].number))
+    # A key may have to wait for another transaction, and must not hold other keys in the meantime.
+    groups = [[index for index in ordered if writes[index].job.dedupe is None]]
+    groups += [[index] for index in ordered if writes[index].job.dedupe is not None]
+    stored: dict[int, Any] = {}
+    for group in filter(None, groups):
+        jobs = [writes[index].job for index in group]
+        columns, after = many_jobs(jobs), [_array_text(job.after) if job.after else None for job in jobs]
+        rows = await sql.fetch(
+            "write_spawns.sql", *_step_columns([writes[index] for index in group]), holder, now, *columns[:10],
+            *columns[12:14], after, list(map(if_failed, jobs)),
+        )  # fmt: skip
+        stored |= {group[row[0] - 1]: row for row in rows}
+    return stored
+
+
+async def write_joins(
+    sql: Statements, writes: Sequence[Join], *, holder: Holder | None, now: datetime | None
+) -> dict[int, Any]:
+    """Starts or ends joins, which are in the order of their jobs' ids. The result is that of `write_spawns`."""
+    jobs = [_array_text(write.jobs) for write in writes]
+    return {row[0] - 1: row for row in await sql.fetch("write_joins.sql", *_step_columns(writes), holder, now, jobs)}
+
+
+async def read_dependencies(sql: Statements, job_id: JobId, name: str | None) -> list[Dependency]:
+    """Returns the jobs of the join `name` in order, or with None those of the job's `after`."""
+    return [
+        Dependency(awaited_id, kind, None if state is None else STATES[state], result, error)
+        for awaited_id, kind, state, result, error in await sql.fetch("dependencies.sql", job_id, name or "")
+    ]
+
+
+def _step_columns(writes: Sequence[Spawn | Join]) -> tuple[list[Any], ...]:
+    return (
+        [write.lease.job_id for write in writes],
+        [write.lease.epoch for write in writes],
+        [write.name for write in writes],
+        [write.number for write in writes],
+    )
+
+
+def _array_text(ids: Iterable[JobId]) -> str:
+    """Returns the text of a `uuid[]`. PostgreSQL has no arrays of arrays that differ in length."""
+    return "{" + ",".join(map(str, ids)) + "}"
