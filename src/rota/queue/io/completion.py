@@ -303,7 +303,11 @@ class Completions:
     async def sweep(
         self, *, grace_s: float, limit: int, takes: Collection[str] | None, now: datetime | None
     ) -> list[Swept]:
-        """Ends expired leases. Jobs with a queued-scope key are handled last, one at a time."""
+        """Ends expired leases. Jobs with a queued-scope key are handled last, one at a time.
+
+        It also applies the changes of dependencies that their own transactions have left.
+        """
+        await self._sql.fetch("apply_dependency_changes.sql")
         kinds = None if takes is None else list(takes)
         rows = await self._sql.fetch("sweep.sql", limit, grace_s, None, now, kinds, False)
         swept = [row for row in rows if row["state"] != State.LEASED]

@@ -13,6 +13,7 @@ import asyncpg
 from rota.errors import JobNotFound, SignalRefused
 from rota.ids import Holder, JobId
 from rota.io.postgres.statements import Statements
+from rota.queue.io.dependencies import read_dependencies, write_joins, write_spawns
 from rota.queue.steps import (
     NEVER,
     Dependency,
@@ -101,18 +102,17 @@ class SqlSteps:
             self._holder,
             now,
         )
-        steps = {row[0]: step_from_row(row) for row in rows}
-        return [steps.get(position, LEASE_LOST) for position in range(1, len(writes) + 1)]
+        return _in_order({row[0] - 1: row for row in rows}, len(writes))
 
     async def _spawn(self, writes: Sequence[Spawn], now: datetime | None) -> list[Step | Rejected]:
-        raise NotImplementedError
+        return _in_order(await write_spawns(self._sql, writes, holder=self._holder, now=now), len(writes))
 
     async def _join(self, writes: Sequence[Join], now: datetime | None) -> list[Step | Rejected]:
-        raise NotImplementedError
+        return _in_order(await write_joins(self._sql, writes, holder=self._holder, now=now), len(writes))
 
     async def dependencies(self, job_id: JobId, name: str | None) -> list[Dependency]:
         """Returns the jobs of the join `name` in order, or with None those of the job's `after`."""
-        raise NotImplementedError
+        return await read_dependencies(self._sql, job_id, name)
 
     async def signal(self, job_id: JobId, name: str, value: str, *, now: datetime | None = None) -> bool:
         """Stores a signal with a JSON value, and wakes the job if it waits for it. Returns False for a duplicate."""
@@ -140,9 +140,17 @@ async def _write_or_reject(writer: _Writer, writes: Sequence[StepWrite], now: da
         return await writer(writes, now)
     except asyncpg.DataError as error:
         if len(writes) == 1:
-            return [Rejected(f"the database cannot store it: {error}")]
+            is_ours = str(error).startswith("rota: ")
+            return [
+                Rejected(str(error).removeprefix("rota: ") if is_ours else f"the database cannot store it: {error}")
+            ]
     half = len(writes) // 2
     return await _write_or_reject(writer, writes[:half], now) + await _write_or_reject(writer, writes[half:], now)
+
+
+def _in_order(rows: Mapping[int, Sequence[Any]], count: int) -> list[Step | Rejected]:
+    """Converts the rows of `count` writes, by index. A write without a row has lost its lease."""
+    return [step_from_row(rows[index]) if index in rows else LEASE_LOST for index in range(count)]
 
 
 def _bounded(wait_s: float | None) -> float | None:

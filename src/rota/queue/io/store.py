@@ -23,7 +23,7 @@ from rota.queue.declared_kinds import DeclaredKind
 from rota.queue.history import LOG_LINES_MAX, LOG_RUNS_KEPT, LogEntry, OverlapReport, StoredLogEntry, Try, TryEnd
 from rota.queue.io.batch_results import SqlBatchReader
 from rota.queue.io.completion import SWEEP_MAX, Completions
-from rota.queue.io.enqueue import BATCHES_MAX, close_batches, enqueue_many
+from rota.queue.io.enqueue import BATCHES_MAX, close_batches, enqueue, enqueue_many
 from rota.queue.io.passes import hold_pass, put_pass, read_passes
 from rota.queue.io.rows import (
     STATES,
@@ -33,7 +33,6 @@ from rota.queue.io.rows import (
     job_from_row,
     many_finishes,
     one_batch,
-    one_job,
     pause_from_row,
     server_from_row,
 )
@@ -97,8 +96,7 @@ class Store:
         Raises:
             asyncpg.InvalidParameterValueError: The database rejects the job as invalid.
         """
-        rows = await self._sql.fetch("enqueue.sql", *one_job(job, now=now), conn=conn)
-        return Enqueued(JobId(rows[0]["id"]), rows[0]["created"])
+        return await enqueue(self._sql, job, conn=conn, now=now)
 
     async def enqueue_many(
         self, jobs: Sequence[NewJob], *, conn: Connection | None = None, now: datetime | None = None
