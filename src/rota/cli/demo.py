@@ -1,7 +1,8 @@
-"""The commands `rota demo` (the queue), `rota demo slots` (exec servers), `runners`, `workspace` and `console`."""
+"""The commands `rota demo` (the queue), `rota demo pipeline`, `slots`, `runners`, `workspace` and `console`."""
 
 import asyncio
 import sys
+from collections.abc import Coroutine
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -11,6 +12,7 @@ from typer.core import TyperGroup
 from rota.cli.options import Json, duration_option, read_settings
 from rota.cli.runtime import on_signals
 from rota.demo.console.run import run as run_console
+from rota.demo.pipeline.run import run as run_pipeline
 from rota.demo.queue.run import run as run_queue
 from rota.demo.runners.run import run as run_runners
 from rota.demo.slots.run import report as report_slots
@@ -54,8 +56,8 @@ app = typer.Typer(
 @app.command(
     MEDIA,
     hidden=True,
-    epilog="See also `rota demo console` for the web console, `rota demo slots` for exec servers, "
-    "`rota demo runners` for runners and `rota demo workspace` for workspaces.",
+    epilog="See also `rota demo console` for the web console, `rota demo pipeline` for durable steps, "
+    "`rota demo slots` for exec servers, `rota demo runners` for runners and `rota demo workspace` for workspaces.",
 )
 def demo(
     files: Files = None,
@@ -69,6 +71,20 @@ def demo(
     sys.exit(
         asyncio.run(run_queue(files or [], folder=folder.absolute(), console=out, ffmpeg=settings.ffmpeg, kill=kill))
     )
+
+
+@app.command("pipeline", short_help="Encode a video in parts with durable steps, while workers are killed.")
+def pipeline(
+    file: Annotated[
+        Path | None, typer.Argument(help="The video to encode. The default is a generated sample.", metavar="FILE")
+    ] = None,
+    folder: Folder = DEFAULT_FOLDER,
+    kill: Annotated[bool, typer.Option("--kill/--no-kill", help="Kill workers on the way.")] = True,
+) -> None:
+    """Split a video, encode the parts in parallel, join them and wait for an approval, while workers are killed."""
+    settings = read_settings()
+    log.setup_as("text", "error")
+    _run_until_signal(run_pipeline(file, folder=folder.absolute(), console=out, ffmpeg=settings.ffmpeg, kill=kill))
 
 
 @app.command("slots")
@@ -108,12 +124,17 @@ def workspace(
     tools = find_tools(given.ffmpeg)
     settings = prepare_image(given, folder, tools, lambda step: terminal.write(f"{step}\n"))
     folder.mkdir(parents=True, exist_ok=True)
+    _run_until_signal(run_workspace(folder=folder, console=out, settings=settings, tools=tools, kill=kill))
+
+
+def _run_until_signal(demo: Coroutine[Any, Any, int]) -> None:
+    """Runs a demo and exits with its status. A signal cancels it, so that it cleans up."""
 
     async def show() -> int:
-        task = asyncio.create_task(run_workspace(folder=folder, console=out, settings=settings, tools=tools, kill=kill))
+        task = asyncio.create_task(demo)
 
         def stop() -> None:
-            if not task.cancelling():  # A second signal must not interrupt the removal of containers.
+            if not task.cancelling():  # A second signal must not interrupt the cleanup.
                 task.cancel()
 
         on_signals(stop)

@@ -1,8 +1,12 @@
 """The live display of the queue demo: a table of jobs on a terminal, and plain lines elsewhere."""
 
 import json
+import shlex
+import shutil
+import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Final, Protocol
 
 from rich.console import Console, Group
@@ -132,3 +136,13 @@ def worker_of(row: JobRow, workers: Mapping[str, str]) -> str:
     """Returns the demo's name for the worker that runs a job, or ran it last."""
     parts = (row.leased_by or "").split(":")
     return workers.get(parts[-2], "") if len(parts) >= 3 else ""
+
+
+def rota_command() -> str:
+    """Returns the shell command that runs this installation of `rota` from the current folder."""
+    own, here = Path(sys.argv[0]).absolute(), Path.cwd()
+    if own.name != "rota":
+        return f"{shlex.quote(sys.executable)} -m rota.cli.main"
+    if shutil.which("rota") == str(own):
+        return "rota"
+    return shlex.quote(str(own.relative_to(here) if own.is_relative_to(here) else own))

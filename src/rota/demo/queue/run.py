@@ -8,7 +8,6 @@ import asyncio
 import json
 import os
 import shlex
-import shutil
 import signal
 import sys
 from collections.abc import Mapping, Sequence
@@ -24,7 +23,7 @@ from rota.demo.files import path_to_json, printable_path, remove_leftovers
 from rota.demo.queue.handlers import KINDS, MediaJob, make_app, result_name
 from rota.demo.queue.page import DemoPage, JobLine, MediaCard, render
 from rota.demo.samples import make_samples
-from rota.demo.view import LiveView, PlainView, View, fraction_of, worker_of
+from rota.demo.view import LiveView, PlainView, View, fraction_of, rota_command, worker_of
 from rota.durations import measured
 from rota.errors import MediaError
 from rota.ids import SHORT_ID, JobId
@@ -297,7 +296,7 @@ def _report(
         soft_wrap=True,
     )
     page = folder / "results" / "index.html"
-    rota, dsn = _rota_command(), shlex.quote(f"embedded:{folder / 'postgres'}")
+    rota, dsn = rota_command(), shlex.quote(f"embedded:{folder / 'postgres'}")
     example = next((row for row in rows if row.tries > 1), rows[0])
     console.print(f"\nResults: {page}\n\nNext steps:", soft_wrap=True)
     for command in (
@@ -327,13 +326,3 @@ def _result_summary(row: JobRow) -> str:
         case _ if result.get("size_bytes"):
             return f"{result['size_bytes'] / 1000:,.0f} kB"
     return ""
-
-
-def _rota_command() -> str:
-    """Returns the shell command that runs this installation of `rota` from the current folder."""
-    own, here = Path(sys.argv[0]).absolute(), Path.cwd()
-    if own.name != "rota":
-        return f"{shlex.quote(sys.executable)} -m rota.cli.main"
-    if shutil.which("rota") == str(own):
-        return "rota"
-    return shlex.quote(str(own.relative_to(here) if own.is_relative_to(here) else own))

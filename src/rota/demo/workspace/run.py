@@ -12,10 +12,10 @@ from uuid import UUID
 
 from rich.console import Console
 
+from rota.demo.progress import ProgressLine
 from rota.demo.runners.deployment import POLL_S, TIMEOUT_S, Deployment, Processes, deploy
 from rota.demo.workspace import sandbox
 from rota.demo.workspace.handlers import KIND, make_app
-from rota.demo.workspace.progress import ProgressLine
 from rota.durations import measured
 from rota.interfaces.workspaces import Workspace
 from rota.io.cancellation import cancel_and_wait
