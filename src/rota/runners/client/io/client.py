@@ -1,8 +1,8 @@
 """Provides sessions and workspaces on runners, one at a time per execution, and makes sure that they end.
 
 The protocol calls this client the "engine". Each session is a runner job. Leaving the `async with` block normally
-closes the session. Leaving it with an exception ends the job from a background task. If the process dies, the gateways
-detect that the execution has ended and cancel the job themselves.
+closes the session, and so does the suspension of the calling job. Any other exception ends the runner job from a
+background task. If the process dies, the gateways detect that the execution has ended and cancel the job themselves.
 
 See docs/protocol/runners.md.
 """
@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from rota.errors import RotaError
 from rota.interfaces.compute import PolicyFunction
 from rota.interfaces.sessions import Session, SessionRequest
+from rota.interfaces.suspension import is_suspension
 from rota.interfaces.workspaces import Workspace, WorkspaceRequest
 from rota.io.logs.log import get_logger
 from rota.runners.client import job_request
@@ -77,14 +78,17 @@ class Engine:
         job_request.check(request)
         await self._locks.acquire(request.execution_id)
         opening = Opening(request)
+        session = None
         try:
             session = await self._opener.open(opening)
             yield session
         except BaseException as error:
+            if session is not None and is_suspension(error):
+                await self._close(opening, session, interrupted=True)
+                raise
             # Do not await here: a handler that has been stopped must not continue.
             self._release(opening, error)
             raise
-        self._locks.mark_closing(request.execution_id)
         await self._close(opening, session)
 
     def workspace(self, request: WorkspaceRequest) -> AbstractAsyncContextManager[Workspace]:
@@ -99,12 +103,17 @@ class Engine:
         await self._services.outputs.close()
         await self._services.objects.close()
 
-    async def _close(self, opening: Opening, session: RunnerSession) -> None:
-        """Closes a session after its block has succeeded. The work is done, so a failure to close is only logged."""
+    async def _close(self, opening: Opening, session: RunnerSession, *, interrupted: bool = False) -> None:
+        """Closes a session whose block has not failed. The work is done, so a failure to close is only logged.
+
+        An `interrupted` block may have left an op running. Its session refuses to close, and is cancelled instead.
+        """
+        self._locks.mark_closing(opening.request.execution_id)
         try:
             await session.close()
         except RotaError as error:
-            log.warning("session was not closed in order", session_id=session.id, error=str(error))
+            if not interrupted:
+                log.warning("session was not closed in order", session_id=session.id, error=str(error))
             self._release(opening, error)
         except BaseException as error:
             self._release(opening, error)

@@ -12,6 +12,7 @@ from typing import Final, TypeVar
 from rota.durations import to_whole_seconds
 from rota.errors import OpFailed, ProgramFailed, RotaError
 from rota.interfaces.sessions import READ_BYTES_MAX, Published, Transferred, marked
+from rota.interfaces.suspension import is_suspension
 from rota.interfaces.workspaces import (
     WORKSPACE_JOB_TYPE,
     ExecDone,
@@ -353,7 +354,8 @@ class RunnerWorkspace:
         if self._op_queue.closed:
             return
         # A job's handler that has been stopped must not wait for anything, and its journal stays as it is.
-        must_hurry = self._request.keep_journal and not isinstance(error, Exception | None)
+        was_stopped = not (isinstance(error, Exception | None) or is_suspension(error))
+        must_hurry = self._request.keep_journal and was_stopped
         try:
             if self._op_queue.close():
                 error = error or closed_error()
