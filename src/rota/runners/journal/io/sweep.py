@@ -1,7 +1,8 @@
 """Deletes the journals of executions that have ended.
 
 Workers and gateways do this concurrently. A journal whose job belongs to another database or schema is left to that
-deployment.
+deployment. A job that has finished steps but did not succeed keeps its journal until it is deleted, because a manual
+retry skips those steps and needs their files.
 """
 
 import contextlib
@@ -38,15 +39,25 @@ class OpenJobs:
 
 async def open_jobs(database: Database, executions: Collection[str]) -> OpenJobs:
     """Identifies the queue, and finds the executions that are queued or running jobs in it."""
-    ids = []
-    for execution in executions:
-        with contextlib.suppress(ValueError):
-            ids.append(UUID(execution))
-    (row,) = await Statements(database, "rota.runners.journal.io.sql").fetch("open_jobs.sql", ids)
+    (row,) = await Statements(database, "rota.runners.journal.io.sql").fetch("open_jobs.sql", _ids(executions))
     holders = dict(zip(map(str, row["ids"]), row["holders"], strict=True))
     # A database that was split off by promoting a standby differs from the original only in its name.
     parts = (row["database"], database.target.schema, database.target.name)
     return OpenJobs("/".join(filter(None, parts)), holders)
+
+
+async def _unfinished(database: Database, executions: Collection[str]) -> set[str]:
+    """Returns the executions that are jobs which still need their journals."""
+    rows = await Statements(database, "rota.runners.journal.io.sql").fetch("unfinished_jobs.sql", _ids(executions))
+    return {str(row["id"]) for row in rows}
+
+
+def _ids(executions: Collection[str]) -> list[UUID]:
+    ids = []
+    for execution in executions:
+        with contextlib.suppress(ValueError):
+            ids.append(UUID(execution))
+    return ids
 
 
 class JournalSweeper:
@@ -80,21 +91,22 @@ class JournalSweeper:
         """
         if not journals:
             return
-        live = await open_jobs(self._database, {keys.execution for keys in journals})
+        queue = (await open_jobs(self._database, ())).queue
+        needed = await _unfinished(self._database, {keys.execution for keys in journals})
         failures: list[ObjectError] = []
 
         async def delete_if_due(keys: JournalKeys) -> None:
             try:
                 marker = await load_marker(self._store, keys)
-                if marker is None or not is_due(marker, queue=live.queue, now=time.time() if now is None else now):
+                if marker is None or not is_due(marker, queue=queue, now=time.time() if now is None else now):
                     return
                 # The first query may be minutes old, and an operator may have retried the job since.
-                if not (await open_jobs(self._database, [keys.execution])).holders:
+                if not await _unfinished(self._database, [keys.execution]):
                     await delete_journal(self._store, keys, marker)
                     log.info("journal deleted", execution_id=keys.execution, project=keys.project)
             except ObjectError as error:
                 failures.append(error)
 
-        await for_each((keys for keys in journals if keys.execution not in live.holders), delete_if_due)
+        await for_each((keys for keys in journals if keys.execution not in needed), delete_if_due)
         if failures:
             raise failures[0]
