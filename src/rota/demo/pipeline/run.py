@@ -66,7 +66,8 @@ async def run(file: Path | None, *, folder: Path, console: Console, ffmpeg: str 
             scenario.print(f"Enqueued a pipeline for {printable_path(file.name)}, and starting {len(WORKERS)} workers.")
             await scenario.play(own, kill=kill)
             video = own / await app.result(job, timeout_s=10)
-    scenario.print(f"\nThe workers logged each call of a step in {scenario.calls.path}:\n")
+    scenario.print(f"\nThe pipeline's handler ran {scenario.runs} times, each time from its first line.")
+    scenario.print(f"The workers logged each call of a step in {scenario.calls.path}:\n")
     ran_once = check_steps(scenario.steps, scenario.names, scenario.calls.read())
     is_complete = await check_video(video, source, tools)
     dsn = shlex.quote(f"embedded:{folder / 'postgres'}")
@@ -88,6 +89,7 @@ class _Scenario:
     Attributes:
         names: What the demo calls the pipeline's job and each child.
         steps: The stored steps of these jobs.
+        runs: How often the pipeline's handler has started.
     """
 
     def __init__(
@@ -98,6 +100,7 @@ class _Scenario:
         self.calls = calls
         self.names = {job_id: PIPELINE}
         self.steps: dict[JobId, list[Step]] = {}
+        self.runs = 0
 
     def print(self, text: str) -> None:
         self._console.print(text, soft_wrap=True, markup=False, highlight=False)
@@ -130,10 +133,12 @@ class _Scenario:
         self._print_news()
 
         parts = [row for child_id in children for row in await self._store.show(child_id)]
-        if parts:
-            done = sum(part.state is State.DONE for part in parts)
+        if (done := sum(part.state is State.DONE for part in parts)) < len(parts):
             encoded = done + sum(fraction_of(part) for part in parts if part.state is State.LEASED)
             line.show(f"{done} of {len(parts)} parts are encoded", encoded / len(parts))
+        else:
+            line.show(f"The pipeline is {'running' if job.state is State.LEASED else job.state}", fraction_of(job))
+        self.runs = job.lease_epoch
         awaits_approval = any(step.name == APPROVAL and step.state is StepState.WAITING for step in steps)
         if awaits_approval and job.state is State.QUEUED and self._is_new(APPROVAL):
             await self._approve(kill=kill)
