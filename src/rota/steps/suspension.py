@@ -2,6 +2,7 @@
 
 from msgspec import Struct
 
+from rota.interfaces.suspension import Suspending
 from rota.queue.failures import Failure
 
 
@@ -13,7 +14,7 @@ class Suspension(Struct, frozen=True):
     failure: Failure | None = None
 
 
-class Suspended(BaseException):
+class Suspended(Suspending):
     """Ends a run of a handler whose job must wait for a time, a signal, other jobs or the next try of a step.
 
     It is not an error, and `except Exception` does not catch it. `finally` blocks run and `with` blocks end, as for any

@@ -16,6 +16,7 @@ from collections.abc import Coroutine, Iterator
 from typing import Any, Final, NoReturn
 
 from rota.errors import LeaseLost, StepError
+from rota.interfaces.suspension import SUSPENDING
 from rota.io.logs.log import get_logger
 from rota.queue.failures import Failure
 from rota.queue.outcomes import HandlerOutcome, Yielded
@@ -130,7 +131,7 @@ class Branches:
             self._suspension = replay.suspension()
             if self._task is not None:
                 self._cancellations = self._task.cancelling()
-                self._has_cancelled = task is not None and task is not self._task and self._task.cancel()
+                self._has_cancelled = task is not None and task is not self._task and self._task.cancel(SUSPENDING)
         raise self._interruption(self._suspension, task)
 
     async def _wait_for_branches(self, task: asyncio.Task[Any]) -> None:
@@ -161,7 +162,7 @@ class Branches:
     def _interruption(self, suspension: Suspension, task: asyncio.Task[Any] | None) -> BaseException:
         if task is None or self._task is None or task is self._task:
             return Suspended(suspension)
-        return asyncio.CancelledError()
+        return asyncio.CancelledError(SUSPENDING)
 
     async def end(self, returned: Any, error: BaseException | None, *, last: bool = True) -> Any:
         """Ends the branches that an async handler has left behind, and then does what `conclude` does.
