@@ -150,7 +150,7 @@ class Rejected(Struct, frozen=True, gc=False):
 class Dependency(Struct, frozen=True, gc=False):
     """A job that another job waits for. `state` is None until it has ended.
 
-    Its outcome is a copy, so it outlives the job's retention. `result` is JSON text.
+    Its outcome is a copy, so it outlives the job's retention. `result` is JSON text, and is only kept for a join.
     """
 
     id: JobId

@@ -223,6 +223,10 @@ class MemorySteps:
         steps = self._steps.get(job_id, {})
         for step in [step for step in steps.values() if _stopped_at(step, steps.values(), error or "")]:
             steps[step.name] = structs.replace(step, state=StepState.WAITING, tries=0, ended_at=None, due_at=due_at)
+        # A join that returned a failure is reopened, like in the SQL function `reopen_last_joins`.
+        for name, joined in self._joins.get(job_id, {}).items():
+            if any(one.state is not State.DONE for one in joined) and _is_last(steps[name], steps.values()):
+                steps[name] = structs.replace(steps[name], state=StepState.WAITING, ended_at=None)
 
     def delete_job(self, job_id: JobId) -> None:
         """Deletes the steps, signals and dependencies of a job."""
@@ -253,7 +257,12 @@ def _stopped_at(step: Step, steps: Iterable[Step], error: str) -> bool:
     """Returns whether a job that ended with `error` stopped at this step, and did not deal with its failure."""
     if step.type is not StepType.STEP or step.state is StepState.DONE:
         return False
-    if step.ended_at is None or f"tep '{step.name}'" in error:
+    return f"tep '{step.name}'" in error or _is_last(step, steps)
+
+
+def _is_last(step: Step, steps: Iterable[Step]) -> bool:
+    """Returns whether no other step has begun since this one ended."""
+    if step.ended_at is None:
         return True
     later = (other.started_at for other in steps if (other.number or 0) > (step.number or 0))
     return not any(started_at is not None and started_at >= step.ended_at for started_at in later)
