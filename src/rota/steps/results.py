@@ -10,11 +10,13 @@ from typing import Any, Final
 from msgspec import Struct
 
 from rota.errors import PayloadError, StepError
+from rota.interfaces.commands import Completed
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads import annotations
 from rota.queue.payloads.codec import MASKED, decoder, encode, short_path
 from rota.queue.payloads.differences import find_loss
 from rota.queue.steps import RESULT_BYTES_MAX
+from rota.slots.messages import Receipt
 from rota.steps.replay import RUN_AGAIN
 
 Decode = Callable[[str], Any]
@@ -99,6 +101,8 @@ def decoder_of(name: str, result_type: Any) -> Decode:
     """Returns the decoder for a type, or for plain JSON values if it is None. Raises `StepError` for a bad type."""
     if result_type is None or result_type is Any:
         return _ANY
+    if result_type is Completed:
+        return _decode_completed
     try:
         if isinstance(result_type, str) or not (callable(result_type) or hasattr(result_type, "__or__")):
             raise TypeError("it is not a type")
@@ -108,6 +112,18 @@ def decoder_of(name: str, result_type: Any) -> Decode:
             f"The type {inspect.formatannotation(result_type)} of step {name!r} cannot be read from JSON: {error}. "
             "Use JSON values, dataclasses or models."
         ) from None
+
+
+class _StoredCompleted(Struct):
+    """The result of `ctx.run`, with the class of its receipt. `Completed` declares only a protocol."""
+
+    output: bytes
+    receipt: Receipt
+
+
+def _decode_completed(text: str) -> Completed:
+    stored = _cached_decoder(_StoredCompleted)(text)
+    return Completed(stored.output, stored.receipt)
 
 
 @functools.lru_cache(maxsize=CACHED_MAX)
