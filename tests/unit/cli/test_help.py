@@ -35,7 +35,7 @@ WITHOUT_JSON = {
     "exec",  # it prints the output of the command that it runs
     "completion",  # it prints a shell script
     "runner check-argv",  # it always prints JSON lines
-    "demo media", "demo runners", "demo console", "demo workspace",  # their output is only for people
+    "demo media", "demo runners", "demo console", "demo workspace", "demo pipeline",  # only people read their output
 }  # fmt: skip
 
 
