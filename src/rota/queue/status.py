@@ -1,5 +1,6 @@
-"""The status of one job, as `App.status` reports it to a program."""
+"""The status of one job and of its steps, as `App.status` and `App.steps` report them to a program."""
 
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Any
 
@@ -8,6 +9,9 @@ from msgspec import Struct
 
 from rota.ids import JobId
 from rota.queue.job import ENDED, JobRow, State
+from rota.queue.monitor.waits import Waiting, describe_waits, due_at
+from rota.queue.payloads.codec import readable
+from rota.queue.steps import NEVER, Step, StepState, StepType
 
 
 class JobStatus(Struct, frozen=True):
@@ -24,8 +28,11 @@ class JobStatus(Struct, frozen=True):
         result: The return value of a job that is `done`, as `App.result` returns it. Otherwise None.
         error: Why the last try failed, or why the job was postponed or cancelled. None for a job that is `done`.
         created_at: When the job was enqueued.
-        run_after: When it is or was due. For a job that waits for a retry, this is the time of the next try.
+        run_after: When it is or was due. For a job that waits for a retry, this is the time of the next try. None
+            if it waits for a signal or for other jobs without a timeout.
         finished_at: When it ended, or None.
+        waiting_for: For people, what a `queued` job waits for at a step or through `after`, such as `signal approval`.
+            Otherwise None.
     """
 
     id: JobId
@@ -37,8 +44,9 @@ class JobStatus(Struct, frozen=True):
     result: Any
     error: str | None
     created_at: datetime
-    run_after: datetime
+    run_after: datetime | None
     finished_at: datetime | None
+    waiting_for: str | None = None
 
     @property
     def ended(self) -> bool:
@@ -46,8 +54,56 @@ class JobStatus(Struct, frozen=True):
         return self.state in ENDED
 
 
-def status_of(job: JobRow, *, result: Any) -> JobStatus:
-    """Builds a status from a job's row and its decoded result."""
+class StepStatus(Struct, frozen=True):
+    """One step of a job, or a signal that no wait has received yet.
+
+    Attributes:
+        name: The name that the handler gave it.
+        type: The call that created it: `step`, `sleep`, `wait`, `spawn` or `join`.
+        state: `waiting`, `done`, `failed` or `timed_out`. A step that is running its first try is not stored yet.
+        number: Its position among the job's steps, from 1. None for a signal that no wait has received.
+        result: The step's result or the signal's value, as JSON values. Otherwise None.
+        tries: How many tries of the step have ended.
+        error: Why its last try failed. None for a step that is `done`.
+        started_at: When it began, or None.
+        ended_at: When it ended, or None.
+        due_at: When a waiting sleep ends, a wait times out, or the next try starts. Otherwise None.
+        child_id: The job that a spawn added, or None.
+    """
+
+    name: str
+    type: StepType
+    state: StepState
+    number: int | None
+    result: Any
+    tries: int
+    error: str | None
+    started_at: datetime | None
+    ended_at: datetime | None
+    due_at: datetime | None
+    child_id: JobId | None
+
+
+def step_status_of(step: Step) -> StepStatus:
+    """Builds a status from a stored step."""
+    is_timed = step.state is StepState.WAITING and step.type is not StepType.JOIN and step.due_at != NEVER
+    return StepStatus(
+        name=step.name,
+        type=step.type,
+        state=step.state,
+        number=step.number,
+        result=None if step.result is None else readable(step.result),
+        tries=step.tries,
+        error=None if step.state is StepState.DONE else step.error,
+        started_at=step.started_at,
+        ended_at=step.ended_at,
+        due_at=step.due_at if is_timed else None,
+        child_id=step.child_id,
+    )
+
+
+def status_of(job: JobRow, *, result: Any, waits: Sequence[Waiting] = ()) -> JobStatus:
+    """Builds a status from a job's row, its decoded result and the events that it waits for."""
     return JobStatus(
         id=job.id,
         kind=job.kind,
@@ -58,6 +114,7 @@ def status_of(job: JobRow, *, result: Any) -> JobStatus:
         result=result,
         error=None if job.state is State.DONE else job.last_error,
         created_at=job.created_at,
-        run_after=job.run_after,
+        run_after=due_at(job),
         finished_at=job.finished_at,
+        waiting_for=describe_waits(waits, job.now) if waits else None,
     )

@@ -1,5 +1,6 @@
 """The actions that an operator applies to jobs, and the rules that decide which jobs each action changes."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -8,6 +9,7 @@ from msgspec import Struct
 
 from rota.ids import JobId
 from rota.queue.job import ENDED, State
+from rota.queue.monitor.waits import Waiting, WaitType
 
 BUILT_IN_PREFIX: Final = "rota."
 
@@ -57,6 +59,8 @@ class ActionOutcome(StrEnum):
     BATCH_OPEN = "batch_open"
     BUILT_IN = "built_in"
     PERIODIC = "periodic"
+    WAITING = "waiting"
+    NO_SUCH_STEP = "no_such_step"
 
 
 CHANGES: Final = {
@@ -83,6 +87,8 @@ REFUSALS: Final = {
     ActionOutcome.BATCH_OPEN: "The job's batch is still open and must count it. Delete it after the batch has ended.",
     ActionOutcome.BUILT_IN: "The job is Rota's own, so only a user of the whole deployment can change it.",
     ActionOutcome.PERIODIC: "The job is the next run of a periodic task. Use Run now on the Periodic page.",
+    ActionOutcome.WAITING: "The job is waiting for a signal, a sleep or other jobs, and cannot continue before that.",
+    ActionOutcome.NO_SUCH_STEP: "The job has no step of that name.",
 }
 """The outcomes that left the job unchanged, each with its reason."""
 
@@ -103,6 +109,11 @@ class Actor:
 def is_built_in(kind: str) -> bool:
     """Returns whether a kind is, or looks like, one of Rota's own."""
     return kind.strip().lower().startswith(BUILT_IN_PREFIX)
+
+
+def outlasts_run_now(waits: Sequence[Waiting]) -> bool:
+    """Returns whether a job with these waits would keep waiting if it were made due. Only a backoff is cut short."""
+    return bool(waits) and all(wait.type is not WaitType.RETRY for wait in waits)
 
 
 def is_periodic(kind: str, key: str | None) -> bool:
@@ -128,6 +139,7 @@ class Subject(Struct, frozen=True, gc=False):
         due: Whether its start time has come.
         may_still_run: Whether it was cancelled without a response from its worker, whose lease has not expired yet.
         batch_open: Whether it belongs to a batch that has not ended.
+        waiting: Whether it waits for a signal, the end of a sleep or other jobs, so that making it due changes nothing.
     """
 
     state: State
@@ -137,6 +149,7 @@ class Subject(Struct, frozen=True, gc=False):
     due: bool = True
     may_still_run: bool = False
     batch_open: bool = False
+    waiting: bool = False
 
 
 def refusal(action: Action, job: Subject, *, actor: Actor) -> ActionOutcome | None:
@@ -156,6 +169,7 @@ def refusal(action: Action, job: Subject, *, actor: Actor) -> ActionOutcome | No
             (running, ActionOutcome.RUNNING),
             (ended, ActionOutcome.ENDED),
             (job.due, ActionOutcome.ALREADY_DUE),
+            (job.waiting, ActionOutcome.WAITING),
             # Starting it early would use up the scheduled run.
             (job.periodic, ActionOutcome.PERIODIC),
         ),

@@ -11,14 +11,17 @@ from rota.queue.monitor.blockers import Blocker
 from rota.queue.monitor.explain import Explanation
 
 _ABOUT_THE_JOB: Final = frozenset(
-    {"not_due", "retry", "place", "tenant_limit", "done", "failed", "cancelled", "expired"}
-)
+    {
+        "not_due", "retry", "place", "tenant_limit", "done", "failed", "cancelled", "expired", "signal", "sleep",
+        "step_retry", "not_woken", "more_waits",
+    }
+)  # fmt: skip
 """The blockers whose words and details concern only the job and its tenant."""
 _WITHOUT_DETAILS: Final = frozenset(
     {
         "running", "assigned", "overdue", "draining", "no_server", "no_gateway", "no_runner", "org_cap",
         "no_container", "bubblewrap_refused", "no_workspaces", "image_differs", "session_open",
-        "workspace_waiting", "workspace_held", "workspace_rebuilt",
+        "workspace_waiting", "workspace_held", "workspace_rebuilt", "join", "after", "cycle",
     }
 )  # fmt: skip
 """The blockers whose words concern only the job and its tenant."""
@@ -31,12 +34,18 @@ _REWORDED: Final = {
     "no_service": Blocker("no_service", "No connected exec server offers the services that its kind needs."),
     "no_fit": Blocker("no_fit", "No connected runner meets its requirements."),
 }
+_AT_A_STEP: Final = frozenset({"signal", "sleep", "step_retry", "join", "more_waits"})
+_STEP_HIDDEN: Final = Blocker("step", "It is waiting at one of its steps.")
 
 
-def for_tenant(explanation: Explanation) -> Explanation:
-    """Returns the explanation without other jobs, counts, queue positions and commands for the terminal."""
+def for_tenant(explanation: Explanation, *, owned: bool = True) -> Explanation:
+    """Returns the explanation without other jobs, counts, queue positions and commands for the terminal.
+
+    Unless the job is `owned` by the tenant, it does not name the job's steps either.
+    """
     gates: list[Blocker] = []
-    for gate in map(_rewritten, explanation.gates):
+    for found in explanation.gates:
+        gate = _STEP_HIDDEN if found.code in _AT_A_STEP and not owned else _rewritten(found)
         if gate not in gates:
             gates.append(gate)
     return Explanation(explanation.headline, [gate for gate in gates if gate is not _WAITING] or gates)

@@ -7,11 +7,13 @@ import difflib
 import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Final
 
 from rota.durations import duration
 from rota.queue.job import JobRow
 from rota.queue.monitor.facts import Facts, PauseFacts, WorkerFacts, seconds_ago
+from rota.queue.monitor.waits import due_at
 from rota.queue.validation import PRIORITY_MAX
 from rota.settings import limit_variable
 
@@ -41,9 +43,9 @@ class Blocker:
 
 
 def blockers_of(facts: Facts) -> Iterator[Blocker]:
-    """Yields every blocker of a queued job."""
+    """Yields every blocker of a queued job, except for those of `wait_blockers`."""
     job = facts.job
-    if job.run_after > job.now:
+    if job.run_after > job.now and facts.waiting is None:
         yield _not_due(job)
     if job.place != "worker":
         yield Blocker("place", f"It is waiting for a runner ({job.place}); workers do not run such jobs.")
@@ -65,7 +67,9 @@ def blockers_of(facts: Facts) -> Iterator[Blocker]:
 
 
 def _not_due(job: JobRow) -> Blocker:
-    due = f"{job.run_after:%Y-%m-%d %H:%M:%S} UTC, in {duration(-seconds_ago(job, job.run_after))}"
+    if due_at(job) is None:
+        return Blocker("not_due", "It has no start time.", (), f"rota jobs retry {job.id}")
+    due = future_time(job, job.run_after)
     run_now = f"rota jobs retry {job.id}"
     if job.tries and job.last_error:
         left = "" if job.max_tries is None else f"; {tries_left(job)}"
@@ -73,6 +77,11 @@ def _not_due(job: JobRow) -> Blocker:
             "retry", f"It will be retried at {due}{left}.", (f"Last error: {quoted(job.last_error)}",), run_now
         )
     return Blocker("not_due", f"It is scheduled for {due}.", (), run_now)
+
+
+def future_time(job: JobRow, when: datetime) -> str:
+    """Formats a time after the snapshot of a job: `2026-01-31 14:00:00 UTC, in 5 min`."""
+    return f"{when:%Y-%m-%d %H:%M:%S} UTC, in {duration(max(0.0, -seconds_ago(job, when)))}"
 
 
 def paused(pause: PauseFacts) -> Blocker:

@@ -13,6 +13,7 @@ from rota.interfaces.commands import QueuedCall, QueuePosition
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.blockers import SELF_CLEARING, Blocker, blockers_of, no_blocker, quoted, tries_left
 from rota.queue.monitor.facts import AHEAD_MAX, Facts, seconds_ago
+from rota.queue.monitor.wait_blockers import wait_blockers
 
 SPREAD: Final = 0.25
 """A start time estimated from the last hour's throughput is shown as a range of this fraction either way."""
@@ -38,6 +39,10 @@ class Explanation:
 def explain(facts: Facts) -> Explanation:
     """Builds the explanation of the job in `facts`."""
     job = facts.job
+    if job.state is State.QUEUED and facts.waiting is not None:
+        # Full slots say nothing about the time at which it will continue.
+        lasting = [blocker for blocker in blockers_of(facts) if blocker.code not in SELF_CLEARING]
+        return Explanation(headline(job, waiting=True), [*wait_blockers(facts, facts.waiting), *lasting])
     if job.state is State.QUEUED:
         blockers = list(blockers_of(facts))
         can_estimate = all(blocker.code in SELF_CLEARING for blocker in blockers)
@@ -47,13 +52,16 @@ def explain(facts: Facts) -> Explanation:
     return Explanation(headline(job), [_running(facts) if job.state is State.LEASED else _ended(job)])
 
 
-def headline(job: JobRow) -> str:
+def headline(job: JobRow, *, waiting: bool = False) -> str:
     """Summarizes a job's state, age, priority, tenant and tries in one line."""
     since = {
         State.QUEUED: f"queued for {duration(seconds_ago(job, job.created_at))}",
         State.LEASED: f"running for {duration(seconds_ago(job, job.started_at))}",
     }.get(job.state, f"{job.state} {duration(seconds_ago(job, job.finished_at))} ago")
-    parts = [since, f"priority {job.priority}"]
+    parts = [
+        f"waiting, added {duration(seconds_ago(job, job.created_at))} ago" if waiting else since,
+        f"priority {job.priority}",
+    ]
     if job.tenant is not None:
         parts.append(f"tenant {job.tenant}")
     if job.tries:

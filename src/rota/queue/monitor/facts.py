@@ -8,9 +8,11 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
+from rota.ids import JobId
 from rota.interfaces.commands import KindShare, QueuedCall, QueuePosition
 from rota.queue.capacity_report import NO_FACTS, ServerFacts
-from rota.queue.job import JobRow
+from rota.queue.job import JobRow, State
+from rota.queue.monitor.waits import Waiting
 
 AHEAD_MAX: Final = 100_000
 """Jobs ahead in the queue are counted up to this number."""
@@ -127,6 +129,39 @@ class FleetFacts:
 
 
 @dataclass(frozen=True, slots=True)
+class AwaitedJob:
+    """An open job that the explained job waits for, in the join `join` or, if that is None, through `after`."""
+
+    id: JobId
+    kind: str
+    state: State
+    run_after: datetime
+    join: str | None = None
+    waits: Sequence[Waiting] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class WaitFacts:
+    """What a queued job waits for, apart from its start time.
+
+    Attributes:
+        waits: The events, in the order of its steps.
+        signals: The names of its signals that no wait has received.
+        awaited: The first few open jobs of each join, or of its `after`.
+        cycle: Jobs of which each waits for the next and the last for the first. This job is or waits for the first.
+        missed: Whether the job is not due although an event that it waits for has happened.
+        repair: If the end of an awaited job was not passed on to it: the SQL statement that does so.
+    """
+
+    waits: Sequence[Waiting] = ()
+    signals: Sequence[str] = ()
+    awaited: Sequence[AwaitedJob] = ()
+    cycle: Sequence[JobId] = ()
+    missed: bool = False
+    repair: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class Facts:
     """A snapshot of a job and of everything that affects when it runs.
 
@@ -145,6 +180,7 @@ class Facts:
         ended_s: The time since the first of those started.
         place: For a queued job that needs an exec server: its position in the queue for slots.
         calls: For a running job: its exec calls.
+        waiting: For a job that waits at a step or for other jobs: what it waits for.
     """
 
     job: JobRow
@@ -161,6 +197,7 @@ class Facts:
     ended_s: float = 0.0
     place: QueuePosition | None = None
     calls: Sequence[QueuedCall] = ()
+    waiting: WaitFacts | None = None
 
 
 def seconds_ago(job: JobRow, when: datetime | None) -> float:

@@ -6,6 +6,7 @@ from typing import Final
 from cronsim import CronSim, CronSimError
 
 from rota.queue.periodic import Every, PassRow, parse
+from rota.queue.steps import NEVER
 from rota.units import DAY_S, HOUR_S, MINUTE_S
 
 _UNITS: Final = ((DAY_S, "day"), (HOUR_S, "hour"), (MINUTE_S, "minute"))
@@ -27,8 +28,8 @@ def schedule_in_words(stored: str) -> str:
 
 
 def next_run_at(row: PassRow) -> datetime:
-    """Returns when the open run may start, or the due time if no run is open."""
-    return row.due_at if row.open_run_after is None else row.open_run_after
+    """Returns when the open run may start, or the due time if no run is open or the run waits without a timeout."""
+    return row.due_at if row.open_run_after is None or row.open_run_after == NEVER else row.open_run_after
 
 
 def remarks_on(row: PassRow, *, orphan: bool) -> list[str]:
@@ -38,6 +39,8 @@ def remarks_on(row: PassRow, *, orphan: bool) -> list[str]:
         remarks.append("no live worker declares it")
     elif orphan:
         remarks.append("no live worker runs it")
+    if row.open_run_after == NEVER:
+        remarks.append("its run is waiting for a signal or for other jobs")
     if row.extra:
         remarks.append("a manual run is queued or running")
     return remarks

@@ -1,12 +1,13 @@
 """Builds the rows of `rota top`, one for each kind and one for each worker. Field names are keys of its JSON."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
 from rota.queue.job import State
 from rota.queue.monitor.overview import EndedCount, JobCount, counted_at
+from rota.queue.monitor.waits import WaitCounts
 
 RATE_S: Final = 60.0
 """Rates cover the last minute: it is a familiar unit, and short enough for a live view."""
@@ -33,7 +34,7 @@ class KindSummary:
         overdue: Leased jobs whose lease has expired.
         room: The sum of the kind's concurrency limits on all live workers.
         due: Queued jobs that are due.
-        later: Queued jobs that are scheduled for later.
+        later: Queued jobs that are scheduled for later, or wait at a step or for other jobs.
         oldest_due_s: How long the oldest due job has waited.
         done: Jobs that succeeded in the last minute.
         failed: Jobs that failed in the last minute. Cancelled jobs count as neither done nor failed.
@@ -57,11 +58,13 @@ class Summary:
     """All rows of the view. The kinds with the most due jobs come first.
 
     `as_of` is the time at which the queued jobs of a long queue were counted, or None if all numbers are current.
+    `waits` counts the later jobs that wait at a step or for other jobs.
     """
 
     kinds: Sequence[KindSummary]
     servers: Sequence[ServerSummary]
     as_of: datetime | None = None
+    waits: WaitCounts = field(default_factory=WaitCounts)
 
     @property
     def running(self) -> int:
@@ -79,6 +82,7 @@ class Summary:
             "running": self.running, "due": self.due, "kinds": [asdict(row) for row in self.kinds],
             "servers": [asdict(row) for row in self.servers],
             **({} if self.as_of is None else {"as_of": self.as_of.isoformat()}),
+            **({"waiting_for": asdict(self.waits)} if self.waits.jobs else {}),
         }  # fmt: skip
 
 

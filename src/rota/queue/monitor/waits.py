@@ -1,13 +1,15 @@
 """What a queued job waits for: a signal, the end of a sleep, the next try of a step, or other jobs."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+import difflib
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
+from typing import Final
 
 from rota.durations import duration
 from rota.queue.job import JobRow, State
-from rota.queue.steps import NEVER
+from rota.queue.steps import NEVER, StepType
 
 
 class WaitType(StrEnum):
@@ -22,17 +24,36 @@ class WaitType(StrEnum):
     """The jobs that it was enqueued after."""
 
 
+WAIT_TYPES: Final[Mapping[str, WaitType]] = {
+    StepType.WAIT: WaitType.SIGNAL,
+    StepType.SLEEP: WaitType.SLEEP,
+    StepType.STEP: WaitType.RETRY,
+    StepType.JOIN: WaitType.JOIN,
+    WaitType.AFTER: WaitType.AFTER,
+}
+"""What a job waits for at each type of step."""
+_UNNAMED: Final = {
+    WaitType.SIGNAL: "a signal",
+    WaitType.SLEEP: "the end of a sleep",
+    WaitType.RETRY: "the next try of a step",
+    WaitType.JOIN: "a join",
+    WaitType.AFTER: "earlier jobs",
+}
+
+
 @dataclass(frozen=True, slots=True)
 class Waiting:
     """One event that a queued job waits for. A job with several continues at the first.
 
     Attributes:
         type: The kind of event.
-        name: The step or signal. None for `after`.
+        name: The step or signal. None for `after`, or if the viewer may not see it.
         since: When the job began to wait for it.
         due_at: When the sleep ends, the wait times out or the next try starts. None if there is no such time.
         jobs: For `join` and `after`, the number of jobs.
         jobs_open: How many of those have not ended.
+        tries: For `retry`, how many tries of the step have failed.
+        error: For `retry`, why the latest one failed.
     """
 
     type: WaitType
@@ -41,6 +62,20 @@ class Waiting:
     due_at: datetime | None = None
     jobs: int = 0
     jobs_open: int = 0
+    tries: int = 0
+    error: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class WaitCounts:
+    """The number of jobs that wait for each type of event. Unless `exact`, there may be more."""
+
+    jobs: Mapping[WaitType, int] = field(default_factory=dict)
+    exact: bool = True
+
+    def __str__(self) -> str:
+        counts = ", ".join(f"{self.jobs[one]:,} for {words}" for one, words in _UNNAMED.items() if one in self.jobs)
+        return counts if self.exact else f"at least {counts}"
 
 
 def is_deferred(job: JobRow) -> bool:
@@ -50,7 +85,7 @@ def is_deferred(job: JobRow) -> bool:
 
 def due_at(job: JobRow) -> datetime | None:
     """Returns when a job is or was due, or None if it has no such time because it waits without a timeout."""
-    return None if job.run_after >= NEVER else job.run_after
+    return None if job.run_after == NEVER else job.run_after
 
 
 def describe_waits(waits: Sequence[Waiting], now: datetime) -> str:
@@ -63,6 +98,8 @@ def describe_waits(waits: Sequence[Waiting], now: datetime) -> str:
 
 def describe_wait(wait: Waiting, now: datetime) -> str:
     """Formats one event, to follow "waiting for"."""
+    if wait.name is None and not wait.jobs:
+        return _UNNAMED[wait.type]
     left = None if wait.due_at is None else duration(max(0.0, (wait.due_at - now).total_seconds()))
     match wait.type:
         case WaitType.SIGNAL:
@@ -80,3 +117,17 @@ def describe_wait(wait: Waiting, now: datetime) -> str:
 def _share(wait: Waiting, noun: str) -> str:
     whole = f"{wait.jobs:,} {noun}" + ("" if wait.jobs == 1 else "s")
     return whole if wait.jobs_open == wait.jobs else f"{wait.jobs_open:,} of {whole}"
+
+
+def similar_name(name: str, others: Iterable[str]) -> str | None:
+    """Returns the one of `others` that may be a misspelling of a signal's name.
+
+    Names that differ only in their digits, such as `part-1` and `part-2`, are meant to be different.
+    """
+    by_spelling = {other.lower(): other for other in others if _without_digits(other) != _without_digits(name)}
+    close = difflib.get_close_matches(name.lower(), by_spelling, n=1, cutoff=0.7)
+    return by_spelling[close[0]] if close else None
+
+
+def _without_digits(name: str) -> str:
+    return "".join(char for char in name if not char.isdigit())

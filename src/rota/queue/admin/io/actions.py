@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
-from rota.errors import DatabaseAway
+from rota.errors import DatabaseAway, StepError
 from rota.ids import BatchId, JobId
 from rota.io.postgres.database import Connection, Database
 from rota.queue.admin.actions import (
@@ -21,6 +21,7 @@ from rota.queue.admin.actions import (
     Subject,
     is_built_in,
     is_periodic,
+    outlasts_run_now,
     refusal,
 )
 from rota.queue.admin.io.statements import admin_statements
@@ -28,6 +29,8 @@ from rota.queue.io.enqueue import close_batches
 from rota.queue.io.rows import STATES
 from rota.queue.io.statements import queue_statements
 from rota.queue.job import State
+from rota.queue.monitor.io.waits import WaitQueries
+from rota.queue.monitor.waits import Waiting
 from rota.queue.payloads.codec import cut_text
 
 LOCK_WAITS_S: Final = (0.0, 0.02, 0.1, 0.3, 0.6)
@@ -66,6 +69,32 @@ class JobActions:
         async with self.transaction() as transaction:
             return await self.apply_in(transaction, action, ids, actor=actor)
 
+    async def retry_from(self, job_id: JobId, step: str | None, *, actor: Actor) -> ActionResult:
+        """Retries a job after clearing the step `step` and all later ones, or with None all its steps.
+
+        Unlike `Action.RETRY`, it also applies to a queued job, such as one that waits at a step.
+        """
+        try:
+            async with self.transaction() as transaction:
+                return await self._retry_from(job_id, step, actor, transaction)
+        except StepError:
+            return ActionResult(job_id, ActionOutcome.NO_SUCH_STEP)
+
+    async def _retry_from(
+        self, job_id: JobId, step: str | None, actor: Actor, transaction: ActionTransaction
+    ) -> ActionResult:
+        (result,) = await self.apply_in(transaction, Action.RETRY, [job_id], actor=actor)
+        if result.outcome not in (ActionOutcome.RETRIED, ActionOutcome.QUEUED):
+            return result
+        if result.outcome is ActionOutcome.QUEUED:
+            # `apply_in` has locked the job, and has checked that the actor may change it.
+            (row,) = await self._queue_sql.fetch("retry.sql", job_id, None, conn=transaction.conn)
+            if row["outcome"] != State.QUEUED:
+                return ActionResult(job_id, ActionOutcome.RUNNER_JOB)
+        if not await self._queue_sql.fetch("clear_steps.sql", job_id, step, conn=transaction.conn):
+            raise StepError(f"Job {job_id} has no step {step!r}.")
+        return ActionResult(job_id, ActionOutcome.RETRIED)
+
     @contextlib.asynccontextmanager
     async def transaction(self) -> AsyncIterator[ActionTransaction]:
         """Opens a transaction for `apply_in`. After it commits, batches without an open job are closed."""
@@ -94,14 +123,20 @@ class JobActions:
         """
         outcomes = dict.fromkeys(ids, ActionOutcome.NOT_FOUND)
         accepted = []
-        for row in await self._lock(list(outcomes), actor.tenant, transaction.conn):
-            refused = _refusal(action, row, actor, states, as_of)
+        locked = await self._lock(list(outcomes), actor.tenant, transaction.conn)
+        later = [row["id"] for row in locked if action is Action.RUN_NOW and row["due"] is False]
+        waits = await WaitQueries(self._database, conn=transaction.conn).waits_by_id(later)
+        for row in locked:
+            refused = _refusal(action, row, actor, states, as_of, waits=waits.get(row["id"], ()))
             if refused is not None:
                 outcomes[row["id"]] = refused
                 continue
             accepted.append(row["id"])
             if action is Action.CANCEL and row["batch_id"] is not None:
                 transaction.batches.add(row["batch_id"])
+        for job_id in sorted(waits.keys() & accepted):
+            # This also ends the backoff of the job's steps.
+            await self._queue_sql.fetch("retry.sql", job_id, None, conn=transaction.conn)
         if accepted:
             outcomes |= await self._change(
                 action, sorted(accepted), reason or f"Cancelled by {actor.name}", transaction.conn
@@ -152,7 +187,13 @@ class JobActions:
 
 
 def _refusal(
-    action: Action, row: Any, actor: Actor, states: Collection[State], as_of: datetime | None
+    action: Action,
+    row: Any,
+    actor: Actor,
+    states: Collection[State],
+    as_of: datetime | None,
+    *,
+    waits: Sequence[Waiting],
 ) -> ActionOutcome | None:
     if not row["owned"]:
         return ActionOutcome.NOT_OWNED
@@ -164,6 +205,6 @@ def _refusal(
     job = Subject(
         state, for_runner=row["for_runner"], built_in=is_built_in(row["kind"]),
         periodic=is_periodic(row["kind"], row["dedupe_key"]), due=row["due"], may_still_run=row["may_still_run"],
-        batch_open=row["batch_open"],
+        batch_open=row["batch_open"], waiting=outlasts_run_now(waits),
     )  # fmt: skip
     return refusal(action, job, actor=actor)

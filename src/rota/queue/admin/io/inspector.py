@@ -1,7 +1,7 @@
 """Reads one job for a user, and leaves out what that user may not see."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final, Literal
 
@@ -17,11 +17,17 @@ from rota.queue.admin.details import (
     StoredJson,
 )
 from rota.queue.admin.io.statements import admin_statements
+from rota.queue.admin.io.steps import related_from_rows, timeline_from_rows
+from rota.queue.admin.related import COUNTED_MAX, JOBS_SHOWN, JOINS_MAX, Related
+from rota.queue.admin.timeline import RESULT_CHARS_SHOWN, STEPS_SHOWN, Timeline
 from rota.queue.history import StoredLogEntry, Try
 from rota.queue.io.rows import job_from_row
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, State
+from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.overview import Viewer
+from rota.queue.monitor.waits import Waiting
+from rota.queue.steps import RESULT_BYTES_MAX
 
 PREVIEW_STORED_BYTES_MAX: Final = 4096
 """A list shows nothing of a payload that takes more bytes in the database."""
@@ -33,7 +39,8 @@ class JobInspector:
     """Reads jobs with the rights of one user.
 
     A job without a tenant may concern any tenant, as a periodic cleanup does. A tenant's user therefore sees that job
-    and its errors, but not its key, payload, result, progress, log or tracebacks.
+    and its errors, but not its key, payload, result, progress, log or tracebacks. Like a key, a step's name may name a
+    customer, so the steps of that job are hidden too.
 
     Args:
         database: The database.
@@ -44,12 +51,13 @@ class JobInspector:
     def __init__(self, database: Database, viewer: Viewer, *, payloads: bool) -> None:
         self._sql = admin_statements(database)
         self._store = Store(database)
+        self._waits = WaitQueries(database)
         self._tenant = viewer.tenant
         self._payloads = payloads
 
     def shows_contents(self, job: JobRow) -> bool:
         """Returns whether the user may see this job's payload, result, progress, log and tracebacks."""
-        return self._payloads and self._tenant in (None, job.tenant)
+        return self._payloads and self._owns(job.tenant)
 
     async def get(self, job_id: JobId) -> JobDetails | None:
         """Returns a job, or None if it does not exist or belongs to another tenant."""
@@ -71,6 +79,58 @@ class JobInspector:
         stored = json.loads(row["counts"])
         counts = {state: stored[state] for state in State if state in stored}
         return BatchSummary(batch_id, row["open"], counts, row["exact"], await self.relative(row["then_id"]))
+
+    async def waits(self, jobs: Sequence[JobRow]) -> dict[JobId, list[Waiting]]:
+        """Returns what each of these jobs waits for, and leaves out those that are not waiting."""
+        return self._visible(await self._waits.waits(jobs), {job.id: job.tenant for job in jobs})
+
+    async def timeline(
+        self,
+        job: JobRow,
+        *,
+        limit: int = STEPS_SHOWN,
+        after: int | None = None,
+        result_chars: int | None = RESULT_CHARS_SHOWN,
+    ) -> Timeline:
+        """Returns a job's steps and its unreceived signals.
+
+        Args:
+            job: The job.
+            limit: The most steps. Without `after`, those that wait or have failed are chosen first, then the latest.
+            after: Returns the page of steps that follows this number. The first page follows 0.
+            result_chars: The most characters of each result, or None for all.
+        """
+        if not self._owns(job.tenant) or not await self._waits.allowed():
+            return Timeline()
+        # The database stores a signal's value with spaces, so it can exceed the limit of a result.
+        chars = 2 * RESULT_BYTES_MAX if result_chars is None else result_chars
+        rows = await self._sql.fetch("timeline.sql", job.id, limit, after, self._payloads, chars + 1, self._tenant)
+        return timeline_from_rows(rows, result_chars=chars)
+
+    async def related(self, job: JobRow, *, limit: int = JOBS_SHOWN) -> Related:
+        """Returns a job's parent, children, joined jobs, predecessors and dependents: up to `limit` of each group."""
+        if not await self._waits.allowed():
+            return Related()
+        joins_max = JOINS_MAX if self._owns(job.tenant) else 0
+        found = await self._sql.fetch("related.sql", job.id, job.parent_id, self._tenant, limit, COUNTED_MAX, joins_max)
+        rows = [dict(row) for row in found]
+        for row in rows:
+            # A child's step is one of this job, and a dependent's step is its own.
+            if not self._owns(job.tenant if row["relation"] == "child" else row["tenant"]):
+                row["step"] = None
+        tenants = {row["id"]: row["tenant"] for row in rows if row["state"] == State.QUEUED}
+        return related_from_rows(rows, self._visible(await self._waits.waits_by_id(list(tenants)), tenants))
+
+    def _owns(self, tenant: str | None) -> bool:
+        return self._tenant in (None, tenant)
+
+    def _visible(
+        self, waits: Mapping[JobId, list[Waiting]], tenants: Mapping[JobId, str | None]
+    ) -> dict[JobId, list[Waiting]]:
+        return {
+            job_id: found if self._owns(tenants[job_id]) else [Waiting(found[0].type, due_at=found[0].due_at)]
+            for job_id, found in waits.items()
+        }
 
     async def tries(self, job: JobRow) -> list[Try]:
         """Returns a job's stored tries, oldest first."""

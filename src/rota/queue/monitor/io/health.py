@@ -12,10 +12,12 @@ from rota.io.postgres.database import Database
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
 from rota.queue.monitor.fleet_health import FleetHealth
-from rota.queue.monitor.health import Health, TableHealth, VacuumHold
+from rota.queue.monitor.health import Check, Health, TableHealth, VacuumHold
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.statistics import Spawn
+from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.overview import counted_at
+from rota.queue.monitor.wait_health import examine_waits, missing_grant
 
 
 async def read_health(database: Database) -> Health:
@@ -59,6 +61,12 @@ async def read_fleet(database: Database, *, spawn: Spawn | None = None) -> Fleet
         pauses=await store.pauses(),
         last_tries={row["kind"]: row["count"] for row in last_tries},
     )
+
+
+async def check_waits(database: Database) -> list[Check]:
+    """Checks for jobs that could wait for ever."""
+    health = await WaitQueries(database).health()
+    return [missing_grant(database.target.schema)] if health is None else examine_waits(health)
 
 
 async def _shares_sessions(database: Database) -> bool:

@@ -18,6 +18,7 @@ from rota.queue.io.store import Store
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.monitor.facts import AHEAD_MAX, PACE_MAX, Facts, FleetFacts, PauseFacts, RunningJob, WorkerFacts
 from rota.queue.monitor.io.statistics import Spawn, Statistics, scopes_of
+from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.overview import (
     COUNTS_MAX,
     ERROR_MAX,
@@ -113,6 +114,7 @@ class MonitorQueries:
             takers=[_worker_facts(values) for values in json.loads(row["takers"])],
             place=place,
             calls=calls,
+            waiting=await WaitQueries(self.database).facts(job, now=now),
             roles=row["roles"],
             kinds=row["kinds"],
             pauses=[PauseFacts(**values) for values in json.loads(row["pauses"])],

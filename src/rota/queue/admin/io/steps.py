@@ -1,0 +1,51 @@
+"""Converts the rows of a job's timeline and of its related jobs, for `JobInspector`."""
+
+import json
+from collections.abc import Mapping, Sequence
+from itertools import groupby
+from typing import Any
+
+from rota.ids import JobId
+from rota.queue.admin.details import StoredJson
+from rota.queue.admin.related import Related, RelatedGroup, RelatedJob
+from rota.queue.admin.timeline import Timeline, TimelineStep
+from rota.queue.job import State
+from rota.queue.monitor.waits import Waiting
+from rota.queue.steps import StepState, StepType
+
+
+def timeline_from_rows(rows: Sequence[Any], *, result_chars: int) -> Timeline:
+    """Converts the rows of timeline.sql, which has one more character of a result that is too long."""
+    steps = []
+    for row in rows:
+        values, text = dict(row), row["result"]
+        del values["total"]
+        result = None if text is None else StoredJson(text[:result_chars], len(text) <= result_chars)
+        values.update(type=StepType(row["type"]), state=StepState(row["state"]), result=result)
+        steps.append(TimelineStep(**values))
+    return Timeline(
+        [step for step in steps if step.number is not None],
+        rows[0]["total"] if rows else 0,
+        [step for step in steps if step.number is None],
+    )
+
+
+def related_from_rows(rows: Sequence[Any], waits: Mapping[JobId, Sequence[Waiting]]) -> Related:
+    """Converts the rows of related.sql."""
+    groups: dict[str, list[RelatedGroup]] = {"parent": [], "child": [], "join": [], "after": [], "dependent": []}
+    for (relation, name), members in groupby(rows, key=lambda row: (row["relation"], row["name"])):
+        listed = list(members)
+        counts = json.loads(listed[0]["counts"])
+        jobs = [
+            RelatedJob(
+                row["id"], row["kind"], State(row["state"]), row["exists"], row["step"], waits.get(row["id"], ()),
+                row["error"],
+            )
+            for row in listed
+        ]  # fmt: skip
+        by_state = {state: counts[state] for state in State if state in counts}
+        groups[relation].append(RelatedGroup(jobs, by_state, listed[0]["exact"], name))
+    parent, children, predecessors, dependents = (
+        next(iter(groups[relation]), RelatedGroup()) for relation in ("parent", "child", "after", "dependent")
+    )
+    return Related(next(iter(parent.jobs), None), children, groups["join"], predecessors, dependents)

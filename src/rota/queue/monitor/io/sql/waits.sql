@@ -1,0 +1,34 @@
+-- Returns the steps at which these jobs are suspended, or their `after`, for those that are queued and not due.
+-- The year 9999 is NEVER of rota.queue.steps.
+-- Parameters: $1 ids uuid[], $2 now timestamptz or null.
+-- Rows, in the order of each job's steps: job_id, type (of the step, or after), name, since, due_at, jobs bigint and
+--   jobs_open bigint (for join and after), tries, error, is_over boolean (the event has happened), is_unmoved boolean
+--   (the job's run_after is still the one that the wait gave it).
+-- Locks: none.
+-- Index: the primary keys.
+WITH clock AS MATERIALIZED (
+    SELECT coalesce($2::timestamptz, now()) AS now, '9999-01-01 00:00+00'::timestamptz AS never
+), job AS MATERIALIZED (
+    SELECT j.* FROM unnest($1::uuid[]) AS given(id) CROSS JOIN clock CROSS JOIN LATERAL (
+        SELECT j.id, j.state, j.lease_epoch, j.run_after, j.created_at FROM :"schema".jobs AS j WHERE j.id = given.id LIMIT 1
+    ) AS j
+    WHERE j.state = 'queued' AND j.run_after > clock.now
+)
+SELECT job.id AS job_id, wait.type, wait.name, wait.since, nullif(wait.due_at, clock.never) AS due_at, awaited.jobs,
+       awaited.jobs_open, wait.tries, wait.error,
+       wait.state <> 'waiting' OR (wait.due_at <= clock.now) IS TRUE
+           OR wait.type IN ('join', 'after') AND awaited.jobs_open = 0 AS is_over,
+       (job.run_after IN (clock.never, wait.due_at)) IS TRUE AS is_unmoved
+FROM job CROSS JOIN clock CROSS JOIN LATERAL (
+    SELECT s.number, s.type, s.name, s.state, s.started_at AS since, s.due_at, s.tries,
+           left(s.error, 2000) AS error
+    FROM :"schema".steps AS s WHERE s.job_id = job.id AND job.lease_epoch > 0 AND s.suspended_epoch = job.lease_epoch
+    UNION ALL
+    SELECT 0, 'after', NULL, 'waiting', job.created_at, NULL, 0, NULL
+    WHERE job.lease_epoch = 0 AND job.run_after = clock.never
+) AS wait CROSS JOIN LATERAL (
+    SELECT count(*) AS jobs, count(*) FILTER (WHERE d.state IS NULL) AS jobs_open FROM :"schema".dependencies AS d
+    WHERE wait.type IN ('join', 'after') AND d.job_id = job.id AND d.step = coalesce(wait.name, '')
+) AS awaited
+WHERE wait.type <> 'after' OR awaited.jobs > 0
+ORDER BY job.id, wait.number

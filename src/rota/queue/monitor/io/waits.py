@@ -1,0 +1,142 @@
+"""Reads what jobs wait for: for lists, for `rota jobs why`, for `rota top` and for `rota doctor`."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+from functools import partial
+from typing import Any, Final
+
+import msgspec
+
+from rota.ids import JobId
+from rota.io.postgres.database import Connection, Database
+from rota.queue.job import JobRow, State
+from rota.queue.monitor.cycles import find_cycles
+from rota.queue.monitor.facts import AwaitedJob, WaitFacts
+from rota.queue.monitor.io.statistics import monitor_statements
+from rota.queue.monitor.wait_blockers import WAITS_SHOWN
+from rota.queue.monitor.wait_health import EndlessWaits, StraySignals, UnservedJobs, WaitHealth
+from rota.queue.monitor.waits import WAIT_TYPES, WaitCounts, Waiting, WaitType, is_deferred
+from rota.queue.servers import LIVE_S
+
+AWAITED_SHOWN: Final = 5
+"""The most jobs of one join that an explanation names."""
+SIGNALS_SHOWN: Final = 10
+"""The most unreceived signals that an explanation names."""
+EDGES_MAX: Final = 20_000
+"""The most waits of other jobs that an explanation follows in its search for a cycle. `rota doctor` follows all."""
+GROUPS_MAX: Final = 1000
+"""The most groups of jobs that each check of `rota doctor` examines."""
+COUNTED_MAX: Final = 10_000
+"""The most jobs that `counts` examines, because `rota top` calls it every two seconds."""
+
+
+class WaitQueries:
+    """Runs the queries about waiting jobs. A role that may not read steps and dependencies sees no waits.
+
+    Args:
+        database: The database.
+        conn: The connection of an open transaction, if the queries belong to one.
+    """
+
+    def __init__(self, database: Database, *, conn: Connection | None = None) -> None:
+        self._schema = database.target.schema
+        self._fetch = partial(monitor_statements(database).fetch, conn=conn)
+        self._allowed: bool | None = None
+
+    async def allowed(self) -> bool:
+        """Returns whether the role may read steps and dependencies."""
+        if self._allowed is None:
+            self._allowed = bool((await self._fetch("may_read_steps.sql"))[0]["allowed"])
+        return self._allowed
+
+    async def waits(self, jobs: Iterable[JobRow]) -> dict[JobId, list[Waiting]]:
+        """Returns what each of these jobs waits for, and leaves out those that are not waiting."""
+        return await self.waits_by_id([job.id for job in jobs if is_deferred(job)])
+
+    async def waits_by_id(self, ids: Sequence[JobId], *, now: datetime | None = None) -> dict[JobId, list[Waiting]]:
+        """Like `waits`, for jobs whose rows have not been read."""
+        return {
+            job_id: [_waiting(row) for row in rows]
+            for job_id, rows in (await self._rows(ids, now)).items()
+            if not any(row["is_over"] for row in rows)
+        }
+
+    async def _rows(self, ids: Sequence[JobId], now: datetime | None) -> dict[JobId, list[Any]]:
+        rows: dict[JobId, list[Any]] = defaultdict(list)
+        if ids and await self.allowed():
+            for row in await self._fetch("waits.sql", list(set(ids)), now):
+                rows[row["job_id"]].append(row)
+        return rows
+
+    async def facts(self, job: JobRow, *, now: datetime | None = None) -> WaitFacts | None:
+        """Reads the facts that explain a waiting job. Returns None for any other job."""
+        rows = (await self._rows([job.id] if is_deferred(job) else [], now)).get(job.id, [])
+        if over := [row for row in rows if row["is_over"]]:
+            # Otherwise an operator has postponed it.
+            if not any(row["is_unmoved"] for row in rows):
+                return None
+            is_after = over[0]["type"] == WaitType.AFTER
+            return WaitFacts(missed=not is_after, repair=self._repair if is_after else None)
+        if not rows:
+            return None
+        waits = [_waiting(row) for row in rows]
+        signals = await self._fetch("unreceived_signals.sql", job.id, SIGNALS_SHOWN)
+        joins = [wait.name or "" for wait in waits[:WAITS_SHOWN] if wait.jobs]
+        awaited = await self._fetch("awaited.sql", job.id, joins, AWAITED_SHOWN) if joins else []
+        edges = await self._fetch("reachable_waits.sql", job.id, EDGES_MAX) if joins else []
+        cycles = find_cycles((row["job_id"], row["awaited_id"]) for row in edges)
+        theirs = await self.waits_by_id([row["id"] for row in awaited], now=now)
+        return WaitFacts(
+            waits,
+            signals=[row["name"] for row in signals],
+            awaited=[
+                AwaitedJob(
+                    row["id"], row["kind"], State(row["state"] or State.CANCELLED), row["run_after"] or job.now,
+                    row["step"] or None, theirs.get(row["id"], ()),
+                )
+                for row in awaited
+            ],
+            cycle=min(cycles, key=lambda cycle: job.id not in cycle, default=()),
+            repair=self._repair if any(row["is_uncopied"] for row in awaited) else None,
+        )  # fmt: skip
+
+    async def counts(self) -> WaitCounts:
+        """Counts the waiting jobs by the first event that each waits for."""
+        rows = await self._fetch("wait_counts.sql", COUNTED_MAX) if await self.allowed() else []
+        return WaitCounts(
+            {WAIT_TYPES[row["type"]]: row["jobs"] for row in rows if row["type"] is not None},
+            exact=sum(row["jobs"] for row in rows) < COUNTED_MAX,
+        )
+
+    async def health(self, *, now: datetime | None = None) -> WaitHealth | None:
+        """Examines all waiting jobs. Returns None if the role may not."""
+        if not await self.allowed():
+            return None
+        (row,) = await self._fetch("wait_health.sql", LIVE_S, GROUPS_MAX, now)
+        return WaitHealth(
+            jobs=row["jobs"],
+            endless=msgspec.json.decode(row["endless"], type=list[EndlessWaits]),
+            strays=msgspec.json.decode(row["strays"], type=list[StraySignals]),
+            unserved=msgspec.json.decode(row["unserved"], type=list[UnservedJobs]),
+            missed=row["missed"],
+            missed_count=row["missed_count"],
+            uncopied=row["uncopied"],
+            repair=self._repair,
+            cycles=find_cycles(zip(row["edges"][::2], row["edges"][1::2], strict=True)),
+        )
+
+    @property
+    def _repair(self) -> str:
+        """The statement that makes the triggers apply the outcomes of all awaited jobs again."""
+        return (
+            f"INSERT INTO {self._schema}.dependency_changes (job_id) "  # noqa: S608 - it is only displayed
+            f"SELECT DISTINCT awaited_id FROM {self._schema}.dependencies WHERE NOT final"
+        )
+
+
+def _waiting(row: Any) -> Waiting:
+    return Waiting(
+        WAIT_TYPES[row["type"]], row["name"], row["since"], row["due_at"], row["jobs"], row["jobs_open"], row["tries"],
+        row["error"],
+    )  # fmt: skip

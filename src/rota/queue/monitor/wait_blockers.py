@@ -1,0 +1,96 @@
+"""The blockers of a job that waits at a step or for other jobs, for `rota jobs why`."""
+
+import shlex
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from rota.durations import duration
+from rota.ids import JobId
+from rota.queue.job import JobRow, State
+from rota.queue.monitor.blockers import Blocker, future_time, quoted
+from rota.queue.monitor.cycles import describe_cycle
+from rota.queue.monitor.facts import AwaitedJob, Facts, WaitFacts, seconds_ago
+from rota.queue.monitor.waits import Waiting, WaitType, describe_wait, describe_waits, similar_name
+
+WAITS_SHOWN: Final = 10
+"""A handler that gathers its waits may have thousands."""
+
+
+def wait_blockers(facts: Facts, waiting: WaitFacts) -> Iterator[Blocker]:
+    """Yields a blocker for each event that the job waits for, after those that would keep it waiting for ever."""
+    job = facts.job
+    if waiting.missed:
+        yield Blocker(
+            "not_woken", "What it waited for has happened, but it was not made due.", opens=f"rota jobs retry {job.id}"
+        )
+    if waiting.repair is not None:
+        yield Blocker(
+            "not_woken", "A job that it waits for has ended, but that was not passed on to it.",
+            opens=f"As the owner of Rota's schema, run: {waiting.repair}",
+        )  # fmt: skip
+    if waiting.cycle:
+        yield _cycle(job, waiting.cycle)
+    for wait in waiting.waits[:WAITS_SHOWN]:
+        match wait.type:
+            case WaitType.SIGNAL:
+                yield _signal(job, wait, waiting.signals)
+            case WaitType.SLEEP:
+                yield Blocker("sleep", f"It is sleeping in step {wait.name} until {_due(job, wait)}.")
+            case WaitType.RETRY:
+                yield Blocker(
+                    "step_retry", f"Step {wait.name} failed on try {wait.tries}. Its next try is at {_due(job, wait)}.",
+                    () if wait.error is None else (f"Last error: {quoted(wait.error)}",),
+                )  # fmt: skip
+            case WaitType.JOIN | WaitType.AFTER:
+                yield _jobs(facts, wait, [one for one in waiting.awaited if one.join == wait.name])
+    if (more := len(waiting.waits) - WAITS_SHOWN) > 0:
+        yield Blocker("more_waits", f"It is waiting at {more:,} more steps.", opens=f"rota jobs show {job.id} --all")
+
+
+def _due(job: JobRow, wait: Waiting) -> str:
+    return "it is cancelled" if wait.due_at is None else future_time(job, wait.due_at)
+
+
+def _signal(job: JobRow, wait: Waiting, sent: Sequence[str]) -> Blocker:
+    name = wait.name or ""
+    timeout = "It has no timeout." if wait.due_at is None else f"The wait times out at {_due(job, wait)}."
+    details = []
+    if sent:
+        close = similar_name(name, sent)
+        hint = "" if close is None else f" Was {close} meant to be {name}?"
+        details.append(f"Sent, but not received by any wait: {', '.join(sent)}.{hint}")
+    return Blocker(
+        "signal", f"It has been waiting for signal {name} for {duration(seconds_ago(job, wait.since))}. {timeout}",
+        details, f"rota jobs signal {job.id} {shlex.quote(name)}",
+    )  # fmt: skip
+
+
+def _jobs(facts: Facts, wait: Waiting, awaited: Sequence[AwaitedJob]) -> Blocker:
+    details = [f"{one.id}  {one.kind}  {_activity(facts, one)}" for one in awaited]
+    if wait.jobs_open > len(awaited) > 0:
+        details.append(f"and {wait.jobs_open - len(awaited):,} more")
+    return Blocker(
+        wait.type.value, f"It is waiting for {describe_wait(wait, facts.job.now)} to end.", details,
+        f"rota jobs why {awaited[0].id}" if awaited else None,
+    )  # fmt: skip
+
+
+def _activity(facts: Facts, awaited: AwaitedJob) -> str:
+    job = facts.job
+    if awaited.state is not State.QUEUED:
+        return "running" if awaited.state is State.LEASED else awaited.state.value
+    if awaited.waits:
+        words = f"waiting for {describe_waits(awaited.waits, job.now)}"
+    elif awaited.run_after > job.now:
+        words = f"due in {duration(seconds_ago(job, awaited.run_after))}"
+    else:
+        words = f"due for {duration(seconds_ago(job, awaited.run_after))}"
+    return words if awaited.kind in facts.kinds else f"{words}, and no live worker runs its kind"
+
+
+def _cycle(job: JobRow, cycle: Sequence[JobId]) -> Blocker:
+    words = "It is one of several jobs" if job.id in cycle else "It depends on jobs"
+    return Blocker(
+        "cycle", f"{words} that wait for each other, so it will never continue.", (describe_cycle(cycle),),
+        f"Cancel one of them: rota jobs cancel {cycle[0]}",
+    )  # fmt: skip

@@ -1,0 +1,159 @@
+"""The checks of `rota doctor` for jobs that could wait for ever. `io/waits.py` reads their facts."""
+
+import shlex
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from rota.durations import duration
+from rota.ids import JobId
+from rota.queue.monitor.cycles import describe_cycle
+from rota.queue.monitor.health import Check, Level
+from rota.queue.monitor.waits import similar_name
+from rota.units import DAY_S
+
+ABOUT: Final = "waiting"
+OLD_S: Final = 7 * DAY_S
+"""A wait without a timeout is a note until it is this old, and then a warning. An approval may well take days."""
+FINDINGS_MAX: Final = 10
+"""The most findings that each check lists."""
+
+
+@dataclass(frozen=True, slots=True)
+class EndlessWaits:
+    """The jobs of a kind that wait for a signal without a timeout. The other attributes describe the oldest wait."""
+
+    kind: str
+    jobs: int
+    job_id: JobId
+    name: str
+    waited_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class StraySignals:
+    """The jobs of a kind that wait for the signal `awaited` and have been sent `sent`. `job_id` is the oldest."""
+
+    kind: str
+    jobs: int
+    job_id: JobId
+    awaited: str
+    sent: str
+
+
+@dataclass(frozen=True, slots=True)
+class UnservedJobs:
+    """The due jobs of a kind that no live worker runs and that other jobs wait for. `waiter_id` is one of those."""
+
+    kind: str
+    jobs: int
+    waiter_id: JobId
+
+
+@dataclass(frozen=True, slots=True)
+class WaitHealth:
+    """The facts about the jobs that wait at a step or for other jobs.
+
+    Attributes:
+        jobs: Their number.
+        missed: The oldest of those that are not due although an event that they wait for has happened.
+        missed_count: The number of all such jobs.
+        uncopied: The number of jobs to which the end of an awaited job was not passed on.
+        repair: The SQL statement that passes it on.
+        cycles: Jobs that wait for each other.
+    """
+
+    jobs: int = 0
+    endless: Sequence[EndlessWaits] = ()
+    strays: Sequence[StraySignals] = ()
+    unserved: Sequence[UnservedJobs] = ()
+    missed: Sequence[JobId] = ()
+    missed_count: int = 0
+    uncopied: int = 0
+    repair: str = ""
+    cycles: Sequence[Sequence[JobId]] = ()
+
+
+def examine_waits(health: WaitHealth) -> list[Check]:
+    """Checks the waiting jobs. Without any, there is nothing to report."""
+    checks = [
+        check
+        for found in (_missed(health), _cycles(health), _unserved(health), _strays(health), _endless(health))
+        for check in _first(list(found))
+    ]
+    if health.jobs and not checks:
+        return [Check(ABOUT, Level.OK, f"{_are(health.jobs)} waiting for a time, a timeout or other jobs")]
+    return checks
+
+
+def missing_grant(schema: str) -> Check:
+    """Returns the finding for a role that may not read the tables of steps."""
+    return Check(
+        ABOUT, Level.NOTE, "this role cannot read the steps of jobs, so waiting jobs were not checked",
+        f"Run: GRANT SELECT ON {schema}.steps, {schema}.dependencies TO this role",
+    )  # fmt: skip
+
+
+def _first(checks: list[Check]) -> list[Check]:
+    checks.sort(key=lambda check: check.level is Level.NOTE)
+    if len(checks) <= FINDINGS_MAX:
+        return checks
+    more = Check(ABOUT, checks[FINDINGS_MAX].level, f"and {len(checks) - FINDINGS_MAX:,} more such findings")
+    return [*checks[:FINDINGS_MAX], more]
+
+
+def _are(count: int, kind: str | None = None) -> str:
+    of_kind = "" if kind is None else f" of kind {kind}"
+    return f"1 job{of_kind} is" if count == 1 else f"{count:,} jobs{of_kind} are"
+
+
+def _missed(health: WaitHealth) -> Iterator[Check]:
+    if health.missed:
+        yield Check(
+            ABOUT, Level.PROBLEM, f"{_are(health.missed_count)} still waiting for an event that has happened",
+            f"Run: rota jobs retry {' '.join(map(str, health.missed[:FINDINGS_MAX]))}",
+        )  # fmt: skip
+    if health.uncopied:
+        yield Check(
+            ABOUT, Level.PROBLEM, f"{_are(health.uncopied)} still waiting for jobs that have ended",
+            f"Check that the triggers of Rota's tables are enabled. Then run, as their owner: {health.repair}",
+        )  # fmt: skip
+
+
+def _cycles(health: WaitHealth) -> Iterator[Check]:
+    for cycle in health.cycles:
+        yield Check(
+            ABOUT, Level.PROBLEM, f"jobs wait for each other, and will never continue: {describe_cycle(cycle)}",
+            f"Cancel one of them: rota jobs cancel {cycle[0]}",
+        )  # fmt: skip
+
+
+def _unserved(health: WaitHealth) -> Iterator[Check]:
+    for one in health.unserved:
+        yield Check(
+            ABOUT, Level.WARNING,
+            f"{_are(one.jobs, one.kind)} holding up other jobs, such as {one.waiter_id}, and no live worker runs "
+            "that kind",
+            f"Start a worker for {one.kind}, or check the name in the spawn or enqueue call.",
+        )  # fmt: skip
+
+
+def _strays(health: WaitHealth) -> Iterator[Check]:
+    for one in health.strays:
+        words = f"{_are(one.jobs, one.kind)} waiting for signal {one.awaited}, but got {one.sent}"
+        send = f"rota jobs signal {one.job_id} {shlex.quote(one.awaited)}"
+        if similar_name(one.awaited, [one.sent]):
+            yield Check(ABOUT, Level.WARNING, words, f"Correct the name in the sender. For the oldest job, run: {send}")
+        else:
+            yield Check(ABOUT, Level.NOTE, words, f"A later wait may receive it. If the name is wrong, run: {send}")
+
+
+def _endless(health: WaitHealth) -> Iterator[Check]:
+    for one in health.endless:
+        yield Check(
+            ABOUT, Level.WARNING if one.waited_s >= OLD_S else Level.NOTE,
+            f"{_are(one.jobs, one.kind)} waiting for a signal without a timeout; {one.job_id} has waited "
+            f"{duration(one.waited_s)} for {one.name}",
+            f"Send it with rota jobs signal {one.job_id} {shlex.quote(one.name)}, or cancel the job. "
+            "timeout_s limits a wait.",
+        )  # fmt: skip
