@@ -11,17 +11,19 @@ from dataclasses import replace
 from typing import Annotated, Any, Final
 
 import typer
+from msgspec import structs
 
 from rota.app import App
 from rota.cli import database_option
 from rota.cli.options import Dsn, Json, Schema, duration_option, load_app, program_name, read_settings
-from rota.cli.queue import json_input
+from rota.cli.queue import job_ids, json_input
 from rota.cli.queue.job_builder import JobBuilder, JobFields
 from rota.cli.queue.names import warn_about_unknown_kinds
 from rota.cli.queue.progress import progress_bar
 from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.io import terminal
 from rota.queue.admin.manual import check_kind
+from rota.queue.after import checked_after
 from rota.queue.job import Enqueued, NewJob
 from rota.textfiles import TextFileError, read_text
 
@@ -52,6 +54,14 @@ def add(  # noqa: PLR0917 - the options of a command
         int | None, typer.Option("--max-tries", min=1, max=1000, help="Tries before the job fails.", metavar="N")
     ] = None,
     timeout: Annotated[float | None, duration_option("--timeout", help="The time limit of each try.")] = None,
+    after: Annotated[
+        list[str] | None,
+        typer.Option("--after", help="Start only once this job has ended. May be repeated.", metavar="ID"),
+    ] = None,
+    if_failed: Annotated[
+        str,
+        typer.Option("--if-failed", help="If a job of --after does not succeed: cancel or run.", metavar="RULE"),
+    ] = "cancel",
     wait: Annotated[bool, typer.Option("--wait", help="Wait for the job to end, and print its result.")] = False,
     program: Annotated[
         str | None,
@@ -67,7 +77,7 @@ def add(  # noqa: PLR0917 - the options of a command
     """Enqueue a job: rota jobs add send_email '{"user_id": 7}'
 
     A file or standard input holds one payload, or one payload per line. Without KIND, each line is an object with the
-    fields kind, payload, priority, delay_s, tenant, key, max_tries and timeout_s.
+    fields kind, payload, priority, delay_s, tenant, key, max_tries, timeout_s, after and if_failed.
 
     Either all jobs are added or none. The limits are 1,000,000 jobs and 128 MiB.
     """
@@ -81,21 +91,53 @@ def add(  # noqa: PLR0917 - the options of a command
         raise SettingsError("Standard input has data. Add - to read the jobs from it, or give the payload, such as {}.")
     if kind is None and file is None:
         raise SettingsError("Missing argument KIND. For example: rota jobs add send_email '{\"user_id\": 7}'")
+    if if_failed not in ("cancel", "run"):
+        raise SettingsError(f"Invalid --if-failed {if_failed!r}: use cancel or run.")
+    if if_failed != "cancel" and not after and kind is not None:
+        raise SettingsError("--if-failed applies to the jobs of --after: add --after ID.")
+    predecessors = _predecessors(after or ())
     name = None if no_app else program_name(program)
     app = _app(name, dsn=dsn, schema=schema)
     defaults = JobFields(
-        kind or "", priority=priority, delay_s=delay, tenant=tenant, key=key, max_tries=max_tries, timeout_s=timeout
-    )
+        kind or "", priority=priority, delay_s=delay, tenant=tenant, key=key, max_tries=max_tries, timeout_s=timeout,
+        if_failed=if_failed,
+    )  # fmt: skip
     builder = JobBuilder(app, defaults, program=name, whole_jobs=kind is None)
     jobs = [_from_argument(builder, payload)] if file is None else _from_file(builder, file, as_json=as_json)
     if len(jobs) > 1 and key is not None:
         raise SettingsError("--key would allow only one of the jobs. Leave out KIND, and give each line its own key.")
     if len(jobs) != 1 and wait:
         raise SettingsError(f"--wait works with one job, and the input has {len(jobs):,}.")
-    # A tenant's database outranks ROTA_DATABASE, but not the command line.
-    if database := app.settings.database if database_option.given else app._router.name_for_all(jobs):
+    if database := _database_for(app, jobs, predecessors):
         app = app.on(database)
-    asyncio.run(_enqueue(app, jobs, validated=name is not None, wait=wait, as_json=as_json))
+    asyncio.run(_enqueue(app, jobs, predecessors, validated=name is not None, wait=wait, as_json=as_json))
+
+
+def _predecessors(values: Sequence[str]) -> list[str]:
+    """Splits the values of `--after` at commas and spaces, and checks that each looks like an id."""
+    texts = [text for value in values for text in value.replace(",", " ").split() or [value]]
+    for text in texts:
+        try:
+            job_ids.id_range(text)
+        except SettingsError as error:
+            raise SettingsError(f"--after: {error} To start after a time, use --delay.") from None
+    return texts
+
+
+def _database_for(app: App, jobs: Sequence[NewJob], predecessors: Sequence[str]) -> str | None:
+    """Returns the name of the database to add the jobs to, or None if there is only one."""
+    # A tenant's database outranks ROTA_DATABASE, but not the command line.
+    if database_option.given:
+        return app.settings.database
+
+    async def search() -> str | None:
+        try:
+            return await job_ids.database_with(app, predecessors)
+        finally:
+            await app.stop()
+
+    is_free = bool(predecessors) and not any(app._router.home_of(job.tenant) for job in jobs)
+    return (asyncio.run(search()) if is_free else None) or app._router.name_for_all(jobs)
 
 
 def _app(name: str | None, *, dsn: str | None, schema: str | None) -> App:
@@ -145,7 +187,9 @@ def _from_file(builder: JobBuilder, path: str, *, as_json: bool) -> list[NewJob]
     return jobs
 
 
-async def _enqueue(app: App, jobs: Sequence[NewJob], *, validated: bool, wait: bool, as_json: bool) -> None:
+async def _enqueue(
+    app: App, jobs: Sequence[NewJob], predecessors: Sequence[str], *, validated: bool, wait: bool, as_json: bool
+) -> None:
     async with app:
         store, kinds = await app.store(), dict.fromkeys(job.kind for job in jobs)
         if not validated:
@@ -156,6 +200,8 @@ async def _enqueue(app: App, jobs: Sequence[NewJob], *, validated: bool, wait: b
                 except EnqueueError as error:
                     raise SettingsError(str(error)) from None
             await warn_about_unknown_kinds(store.database, kinds, as_json=as_json)
+        if after := [(await job_ids.find(store, text)).id for text in predecessors]:
+            jobs = [structs.replace(job, after=checked_after([*job.after, *after])) for job in jobs]
         added: list[Enqueued] = []
         with progress_bar("Adding", total=len(jobs), hidden=as_json or len(jobs) <= CHUNK_JOBS) as advance:
             async with store.database.transaction() as conn:

@@ -26,6 +26,8 @@ class JobFields(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     key: str | None = None
     max_tries: int | None = None
     timeout_s: float | None = None
+    after: tuple[str, ...] | str = ()
+    if_failed: str = "cancel"
 
 
 class JobBuilder:
@@ -109,5 +111,5 @@ def _options(fields: JobFields) -> dict[str, Any]:
     return {
         "priority": fields.priority, "tenant": fields.tenant, "delay_s": fields.delay_s or None,
         "dedupe": None if fields.key is None else open_key(fields.key), "max_tries": fields.max_tries,
-        "timeout_s": fields.timeout_s,
+        "timeout_s": fields.timeout_s, "after": fields.after or None, "if_failed": fields.if_failed,
     }  # fmt: skip

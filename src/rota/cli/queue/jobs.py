@@ -1,24 +1,30 @@
 """`rota jobs`: lists, shows, retries and reschedules jobs."""
 
 import dataclasses
+from collections.abc import Mapping, Sequence
 from typing import Annotated, Any
 
 import typer
 from rich.text import Text
 
 from rota.cli.options import Dsn, Json, Schema
-from rota.cli.queue import filters, history, job_ids, retries
+from rota.cli.queue import filters, history, job_ids, retries, signals, timeline
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.names import warn_about_unknown_kinds
 from rota.cli.queue.running import run_on_store
 from rota.durations import measured
 from rota.errors import SettingsError
+from rota.ids import JobId
 from rota.io import terminal
+from rota.queue.admin.io.inspector import JobInspector
 from rota.queue.io.store import Store
 from rota.queue.job import JobFilter, JobRow, State
 from rota.queue.metadata import metadata_json, metadata_of, trace_context_of
 from rota.queue.monitor.io.listing import list_page
+from rota.queue.monitor.io.waits import WaitQueries
+from rota.queue.monitor.overview import EVERYTHING
 from rota.queue.monitor.search import PayloadMatch
+from rota.queue.monitor.waits import Waiting, describe_waits, due_at, is_deferred
 from rota.queue.new_job import check_priority, check_times
 from rota.queue.payloads.codec import check_text, readable
 from rota.text import visible
@@ -63,14 +69,16 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
         await warn_about_unknown_kinds(
             store.database, (name for name in kind or () if name not in listed), as_json=as_json
         )
+        waits = await WaitQueries(store.database).waits(rows)
         if as_json:
+            jobs = [_as_json(row, waits.get(row.id, ()), whole=False) for row in rows]
             terminal.print_json(
-                {"jobs": [_as_json(row, whole=False) for row in rows], "next": page.next and str(page.next)}
+                {"jobs": jobs, "next": page.next and str(page.next)}
                 | ({"examined": page.examined, "partial": page.partial} if fields else {})
             )
             return
         if rows:
-            await _print_list(store, rows)
+            await _print_list(store, rows, waits)
         elif not page.partial:
             filtered = job_filter != JobFilter() or fields or after
             terminal.out.print("No matching jobs." if filtered else "No jobs yet.")
@@ -87,14 +95,14 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
     run_on_store(work, dsn=dsn, schema=schema)
 
 
-async def _print_list(store: Store, rows: list[JobRow]) -> None:
+async def _print_list(store: Store, rows: list[JobRow], waits: Mapping[JobId, Sequence[Waiting]]) -> None:
     ids = await job_ids.for_list(store.database, [row.id for row in rows])
     terminal.print_table(
         ("id", "kind", "state", "tries", "added", "details"),
         [
             (
                 ids[row.id], row.kind, terminal.state(row.state), f"{row.tries}/{row.max_tries or '–'}",
-                terminal.between(row.created_at, row.now), _details(row),
+                terminal.between(row.created_at, row.now), _details(row, waits.get(row.id, ())),
             )
             for row in rows
         ],
@@ -102,30 +110,42 @@ async def _print_list(store: Store, rows: list[JobRow]) -> None:
     )  # fmt: skip
 
 
-@app.command(short_help="Show jobs in full, with their tries and logs.")
-def show(
+@app.command(short_help="Show jobs in full, with their steps, tries and logs.")
+def show(  # noqa: PLR0917 - the options of a command
     ids: Ids,
     logs: Annotated[bool, typer.Option("--logs", help="Also show what the handlers logged.")] = False,
+    everything: Annotated[bool, typer.Option("--all", help="List all steps and related jobs, as --json does.")] = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Show jobs in full. Tries (attempts) are listed for every job that did not succeed on its first run."""
+    """Show jobs in full, with their steps and their related jobs.
+
+    Tries (attempts) are listed for every job that did not succeed on its first run.
+    """
 
     async def work(store: Store) -> None:
         rows = [await find(store, job_id) for job_id in ids]
         tries = await store.tries({row.id for row in rows})
         records = await store.logs({row.id for row in rows}) if logs else None
-        if as_json:
-            terminal.print_json([history.plain(_as_json(row, whole=True), row, tries, records) for row in rows])
-            return
+        inspector = JobInspector(store.database, EVERYTHING, payloads=True)
+        waits, reports = await inspector.waits(rows), []
         for number, row in enumerate(rows):
+            steps, related = await timeline.read(inspector, row, everything=everything or as_json, as_json=as_json)
+            if as_json:
+                report = history.plain(_as_json(row, waits.get(row.id, ()), whole=True), row, tries, records)
+                reports.append(report | timeline.as_json(steps, related))
+                continue
             if number:
                 terminal.out.print()
-            _print_job(row, database=store.database.target.name)
+            _print_job(row, waits.get(row.id, ()), database=store.database.target.name)
+            timeline.print_steps(row, steps)
+            timeline.print_related(row, related)
             history.print_tries(row, tries)
             if records is not None:
                 history.print_log(row, records)
+        if as_json:
+            terminal.print_json(reports)
 
     run_on_store(work, dsn=dsn, schema=schema, ids=ids)
 
@@ -145,11 +165,17 @@ def retry(  # noqa: PLR0917 - the options of a command
         typer.Option("--since", help="With --failed: only jobs that failed within 90s, 15m, 2h, 3d.", metavar="AGE"),
     ] = None,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
+    from_step: Annotated[
+        str | None, typer.Option("--from-step", help="Run this step and all later ones again.", metavar="NAME")
+    ] = None,
+    restart: Annotated[bool, typer.Option("--restart", help="Run all steps again.")] = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
     """Run failed or cancelled jobs again, with their tries reset to 0. A job scheduled for later becomes due at once.
+
+    A job with steps continues: its finished steps do not run again, unless --from-step or --restart clears them.
 
     With --failed, this counts the matching failed jobs and asks for confirmation before it retries them.
     """
@@ -158,6 +184,11 @@ def retry(  # noqa: PLR0917 - the options of a command
         raise SettingsError("Give either job ids or --failed, which --kind and --since can narrow down.")
     if many and not failed:
         raise SettingsError("--kind and --since select failed jobs only: add --failed.")
+    if from_step is not None and restart:
+        raise SettingsError("Give either --from-step or --restart, not both.")
+    if many and (from_step is not None or restart):
+        raise SettingsError("--from-step and --restart need job ids, and do not work with --failed.")
+    check_text("--from-step", from_step)
     for name in kind or ():
         check_text("--kind", name)
     since_s = filters.parse_age(since, "--since")
@@ -167,13 +198,16 @@ def retry(  # noqa: PLR0917 - the options of a command
             with_failures = await store.failed_count(kinds=kind, since_s=None)
             others = (name for name in kind if name not in with_failures)
             await warn_about_unknown_kinds(store.database, others, as_json=as_json)
-        await (
-            retries.retry_many(store, kinds=kind or None, since_s=since_s, yes=yes, as_json=as_json)
-            if many
-            else retries.retry_each(store, [(await find(store, job_id)).id for job_id in ids or ()], as_json=as_json)
-        )
+        if many:
+            await retries.retry_many(store, kinds=kind or None, since_s=since_s, yes=yes, as_json=as_json)
+        else:
+            found = [(await find(store, job_id)).id for job_id in ids or ()]
+            await retries.retry_each(store, found, from_step=from_step, restart=restart, as_json=as_json)
 
     run_on_store(work, dsn=dsn, schema=schema, ids=ids or ())
+
+
+app.command(short_help="Send a signal to a job.", context_settings={"ignore_unknown_options": True})(signals.signal)
 
 
 @app.command(short_help="Change the priority or start time of queued jobs.")
@@ -200,12 +234,14 @@ def move(  # noqa: PLR0917 - the options of a command
 
     async def work(store: Store) -> None:
         found = [(await find(store, job_id)) for job_id in ids]
+        waits = {} if delay_s is None else await WaitQueries(store.database).waits(found)
         states = await store.move([row.id for row in found], priority=priority, delay_s=delay_s)
         if as_json:
             terminal.print_json([{"id": str(row.id), "state": states.get(row.id, row.state)} for row in found])
         for row in found:
+            still = f", but still waits for {describe_waits(waits[row.id], row.now)}" if row.id in waits else ""
             outcome = {
-                State.QUEUED: "was moved",
+                State.QUEUED: f"was moved{still}",
                 State.LEASED: f"is running on {row.leased_by} and was not changed",
                 None: f"has already ended: {row.state}",
             }[states.get(row.id)]
@@ -217,13 +253,16 @@ def move(  # noqa: PLR0917 - the options of a command
     run_on_store(work, dsn=dsn, schema=schema, ids=ids)
 
 
-def _details(row: JobRow) -> Text:
+def _details(row: JobRow, waits: Sequence[Waiting]) -> Text:
     """Returns the most useful detail about a job in its state, for the last column of a list."""
     if row.state is State.LEASED:
         progress = history.progress(row.progress, facts=False)
         reported = terminal.between(row.heartbeat_at, row.now)
         return terminal.plain(f"{progress + ', ' if progress else ''}on {row.leased_by}, last progress {reported}")
-    if row.state is State.QUEUED and row.run_after > row.now:
+    if (waiting := _waiting_for(row, waits)) is not None:
+        error = next((f"; {wait.error}" for wait in waits if wait.error is not None), "")
+        return terminal.plain(f"waiting for {waiting}{error}")
+    if is_deferred(row):
         due = f"due {terminal.between(row.run_after, row.now)}"
         return terminal.plain(due if row.last_error is None else f"{due}; {row.last_error}")
     if row.state is State.DONE and row.finished_at is not None and row.started_at is not None:
@@ -231,19 +270,24 @@ def _details(row: JobRow) -> Text:
     return terminal.plain(row.last_error)
 
 
-def _print_job(row: JobRow, *, database: str | None) -> None:
+def _waiting_for(row: JobRow, waits: Sequence[Waiting]) -> str | None:
+    return describe_waits(waits, row.now) if waits or (is_deferred(row) and due_at(row) is None) else None
+
+
+def _print_job(row: JobRow, waits: Sequence[Waiting], *, database: str | None) -> None:
     terminal.out.print(Text(str(row.id), style="bold"), soft_wrap=True)
     terminal.print_facts(
         [
             ("kind", row.kind),
             ("state", terminal.state(row.state)),
+            ("waiting for", _waiting_for(row, waits)),
             ("database", database),
             ("tenant", row.tenant),
             ("priority", str(row.priority)),
             ("tries", f"{row.tries} of {row.max_tries or 'the default of its kind'}"),
             ("timeout", None if row.timeout_s is None else f"{row.timeout_s:.10g} s for each try"),
             ("added", _time(row.created_at, row)),
-            ("due", _time(row.run_after, row) if row.state is State.QUEUED else None),
+            ("due", _time(due_at(row), row) if row.state is State.QUEUED else None),
             ("started", _time(row.started_at, row)),
             ("ended", _time(row.finished_at, row)),
             ("parent", None if row.parent_id is None else str(row.parent_id)),
@@ -272,8 +316,8 @@ def _time(when: Any, row: JobRow) -> str | None:
     return None if when is None else f"{when:%Y-%m-%d %H:%M:%S} UTC ({terminal.between(when, row.now)})"
 
 
-def _as_json(row: JobRow, *, whole: bool) -> dict[str, Any]:
-    values = dataclasses.asdict(row)
+def _as_json(row: JobRow, waits: Sequence[Waiting], *, whole: bool) -> dict[str, Any]:
+    values = dataclasses.asdict(row) | {"run_after": due_at(row), "waiting_for": timeline.plain(waits)}
     for name in ("progress", "payload", "result"):
         if values[name] is not None:
             values[name] = readable(values[name])

@@ -15,6 +15,7 @@ from rota.queue.job import State
 from rota.queue.monitor.passes import next_run_at, remarks_on
 from rota.queue.pause import PauseScope
 from rota.queue.periodic import PassRow
+from rota.queue.steps import NEVER
 
 app = typer.Typer(
     help="List, run and pause passes (periodic tasks).",
@@ -122,6 +123,8 @@ async def _require_passes(program: App, names: list[str]) -> None:
 def _next_run(row: PassRow) -> str | Text:
     if row.open_state == "leased":
         return Text("running", style="bold blue")
+    if row.open_run_after == NEVER:
+        return Text("waiting", style="cyan")
     when = next_run_at(row)
     return f"{terminal.between(when, row.now)}, {when:%Y-%m-%d %H:%M:%S} UTC"
 
@@ -146,5 +149,9 @@ def _as_json(row: PassRow, *, orphan: bool) -> dict[str, Any]:
         "missing_since": row.missing_since.isoformat() if row.missing_since else None,
         "open": None
         if row.open_id is None or row.open_run_after is None
-        else {"id": str(row.open_id), "state": row.open_state, "run_after": row.open_run_after.isoformat()},
+        else {
+            "id": str(row.open_id),
+            "state": row.open_state,
+            "run_after": None if row.open_run_after == NEVER else row.open_run_after.isoformat(),
+        },
     }

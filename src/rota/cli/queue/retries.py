@@ -5,11 +5,16 @@ from collections.abc import Sequence
 import msgspec
 import typer
 
-from rota.errors import SettingsError
+from rota.cli.queue.names import suggestion
+from rota.errors import SettingsError, StepError
 from rota.ids import JobId
 from rota.io import terminal
+from rota.queue.admin.actions import outlasts_run_now
 from rota.queue.io.store import Store
-from rota.queue.job import Retried
+from rota.queue.job import Retried, State
+from rota.queue.monitor.io.waits import WaitQueries
+from rota.queue.monitor.waits import describe_waits
+from rota.settings import shortened
 
 PAGE_SIZE = 1000
 """How many jobs one statement retries."""
@@ -17,16 +22,52 @@ PAGE_SIZE = 1000
 RUNNER_REASON = "a runner job has one terminal state; retry the job that opened the session, or create a new one"
 
 
-async def retry_each(store: Store, ids: Sequence[JobId], *, as_json: bool) -> None:
-    """Retries the given jobs and prints the outcome for each. Exits with status 1 if any was not requeued."""
-    results = [await store.retry(job_id) for job_id in ids]
+async def retry_each(
+    store: Store, ids: Sequence[JobId], *, from_step: str | None = None, restart: bool = False, as_json: bool
+) -> None:
+    """Retries the given jobs and prints the outcome for each. Exits with status 1 if any was not requeued.
+
+    Raises:
+        StepError: One of the jobs has no step `from_step`. No job was changed.
+    """
+    if from_step is not None:
+        for job_id in ids:
+            await _require_step(store, job_id, from_step)
+    reports = [await _retry(store, job_id, from_step=from_step, restart=restart) for job_id in ids]
     if as_json:
-        terminal.print_json([_as_json(result) for result in results])
+        terminal.print_json([_as_json(result) for result, _ in reports])
     else:
-        for result in results:
-            terminal.out.print(terminal.plain(f"{result.id} {_describe(result)}"), soft_wrap=True)
-    if any(result.outcome != "queued" for result in results):
+        for result, words in reports:
+            terminal.out.print(terminal.plain(f"{result.id} {words}"), soft_wrap=True)
+    if any(result.outcome != "queued" for result, _ in reports):
         raise typer.Exit(1)
+
+
+async def _require_step(store: Store, job_id: JobId, name: str) -> None:
+    names = [step.name for step in (await store.steps.load(job_id)).steps if step.number is not None]
+    if name not in names:
+        known = f" Its steps: {shortened(', '.join(names))}" if names else " It has no steps."
+        raise StepError(f"Job {job_id} has no step {shortened(name)!r}.{suggestion(name, names) or known}")
+
+
+async def _retry(store: Store, job_id: JobId, *, from_step: str | None, restart: bool) -> tuple[Retried, str]:
+    """Retries one job. Returns the outcome and its description, which says so if the job still cannot continue."""
+    queries = WaitQueries(store.database)
+    before = (await queries.waits_by_id([job_id])).get(job_id, [])
+    result = await store.retry(job_id, from_step=from_step, restart=restart)
+    rows = await store.show(job_id) if result.outcome == "queued" else []
+    if not rows:
+        return result, _describe(result)
+    (row,) = rows
+    if row.state is State.CANCELLED:
+        return Retried(job_id, "cancelled"), f"was cancelled again: {row.last_error}"
+    waits = (await queries.waits(rows)).get(job_id, [])
+    if not waits and (restart or from_step is not None):
+        return result, f"is queued, and runs again from {'its first step' if restart else f'step {from_step}'}"
+    # A retry cuts short only the backoff of a step. At any other wait, the job is suspended again.
+    if not waits and outlasts_run_now(before):
+        waits = before
+    return result, f"is queued, but still waits for {describe_waits(waits, row.now)}" if waits else _describe(result)
 
 
 async def retry_many(

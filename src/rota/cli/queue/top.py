@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import sys
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from typing import Annotated
@@ -20,7 +21,9 @@ from rota.io import terminal
 from rota.io.full_screen import FullScreen
 from rota.queue.io.store import Store
 from rota.queue.monitor.io.queries import MonitorQueries
+from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.summary import RATE_S, KindSummary, ServerSummary, Summary, summarize
+from rota.queue.monitor.waits import WaitCounts
 from rota.text import visible
 
 NAME_MIN = 12
@@ -76,7 +79,10 @@ async def read_summary(queries: MonitorQueries) -> Summary:
         for server in await store.servers()
         if server.live
     ]  # fmt: skip
-    return summarize(counts, ended, servers)
+    summary = summarize(counts, ended, servers)
+    if not any(row.later for row in summary.kinds):
+        return summary
+    return replace(summary, waits=await WaitQueries(queries.database).counts())
 
 
 async def _update(view: FullScreen, queries: MonitorQueries, database: str, every_s: float) -> None:
@@ -113,7 +119,7 @@ def screen(now: Summary, *, database: str, width: int, lines: int | None = None)
             Text(f"{now.running:,} running, {waiting}, {_plural(len(now.servers), 'worker')}{left_out}"),
             width,
         ),
-        _truncated(_notice(now.kinds), width),
+        _truncated(_notice(now.kinds, now.waits), width),
         *_table(
             ("kind", "running", "waiting", "later", "oldest", "done/min", "failed/min"),
             map(_kind_row, kinds),
@@ -124,9 +130,11 @@ def screen(now: Summary, *, database: str, width: int, lines: int | None = None)
     )
 
 
-def _notice(kinds: Sequence[KindSummary]) -> Text:
+def _notice(kinds: Sequence[KindSummary], waits: WaitCounts) -> Text:
     if orphans := ", ".join(row.kind for row in kinds if row.due and not row.taken):
         return Text(f"no worker runs: {terminal.plain(orphans)}", style="bold red")
+    if waits.jobs:
+        return Text(f"later jobs are waiting: {waits}", style="dim")
     if any(0 < row.room < row.running for row in kinds):
         return Text("running counts all leased jobs, including prefetched ones", style="dim")
     return Text()
