@@ -88,7 +88,7 @@ from rota.queue.outcomes import Again, Cancelled, Fail, GiveBack, Retry, Snooze,
 from rota.queue.pause import Pause
 from rota.queue.periodic import PassRun
 from rota.queue.retry import Exponential, Fixed
-from rota.queue.status import JobStatus
+from rota.queue.status import JobStatus, StepStatus
 from rota.runners.media.expectation import Media
 from rota.settings import Settings
 from rota.steps.io.step_try import CurrentStep
@@ -182,6 +182,7 @@ __all__ = [
     "State",
     "StepError",
     "StepFailed",
+    "StepStatus",
     "Suspended",
     "Task",
     "VerificationFailed",

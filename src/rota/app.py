@@ -33,12 +33,13 @@ from rota.queue.job import BatchStatus, Dedupe, Enqueued, EnqueuedBatch, NewJob,
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.monitor.overview import Viewer
+from rota.queue.monitor.waits import is_deferred
 from rota.queue.new_job import batch_id_of, check_priority, check_times, checked, job_id_of
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.pause import check as check_pause
 from rota.queue.payloads.codec import check_text
 from rota.queue.signals import encode_signal
-from rota.queue.status import JobStatus, status_of
+from rota.queue.status import JobStatus, StepStatus, status_of, step_status_of
 from rota.settings import Settings
 from rota.settings.databases import EMBEDDED as EMBEDDED  # noqa: PLC0414 - programs may import it from here
 from rota.webhooks.io.client import SyncWebhooks, Webhooks
@@ -412,7 +413,24 @@ class App(DatabaseClients, HookDecorators):
         if not rows:
             raise not_found(job_id)
         (row,) = rows
-        return status_of(row, result=None if row.result is None else self._decode_result(row.kind, row.result))
+        result = None if row.result is None else self._decode_result(row.kind, row.result)
+        return status_of(row, result=result, waits=await self._backend.waits(job_id) if is_deferred(row) else ())
+
+    async def steps(self, job: UUID | str | Enqueued) -> list[StepStatus]:
+        """Returns a job's stored steps in order, followed by the signals that no wait has received yet.
+
+        Args:
+            job: The job's ID, also as a string, or the value that `enqueue` returned.
+
+        Raises:
+            JobNotFound: No job has this ID.
+            DatabaseError: The database is unavailable or cannot be used.
+        """
+        job_id = job_id_of(job)
+        steps = await self._backend.steps(job_id)
+        if not steps and not await (await self._queue_with(job=job_id)).show(job_id):
+            raise not_found(job_id)
+        return [step_status_of(step) for step in steps]
 
     async def position(self, job: JobId | Enqueued) -> QueuePosition | None:
         """Returns a job's position in the queue for exec server slots.
@@ -628,6 +646,7 @@ class SyncApp:
     cancel = _blocking(App.cancel)
     move = _blocking(App.move)
     status = _blocking(App.status)
+    steps = _blocking(App.steps)
     position = _blocking(App.position)
     admin_jobs = _blocking(App.admin_jobs)
     pause = _blocking(App.pause)

@@ -19,8 +19,9 @@ from rota.queue.client.io.results import Decode, as_json, result_of
 from rota.queue.history import Try
 from rota.queue.job import ENDED, BatchStatus, Enqueued, EnqueuedBatch, JobRow, NewJob, State
 from rota.queue.memory.store import MemoryStore
-from rota.queue.monitor.waits import describe_waits
+from rota.queue.monitor.waits import Waiting, describe_waits
 from rota.queue.pause import Pause, PauseScope
+from rota.queue.steps import Step
 from rota.testing.batch_results import MemoryBatchReader
 from rota.testing.steps import waits_of
 
@@ -66,6 +67,14 @@ class MemoryBackend:
     async def position(self, job_id: JobId) -> QueuePosition | None:
         """Returns None: faked exec calls never wait for a slot."""
         return None
+
+    async def waits(self, job_id: JobId) -> list[Waiting]:
+        """Returns what a queued job waits for."""
+        return waits_of(self._store.steps, job_id)
+
+    async def steps(self, job_id: JobId) -> list[Step]:
+        """Returns a job's steps."""
+        return self._store.steps.load(job_id).steps
 
     async def result(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """Returns the result of an ended job. Raises ResultTimeout for an open job, which cannot end while we wait."""

@@ -27,7 +27,10 @@ from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
 from rota.queue.job import Answer, BatchStatus, Enqueued, EnqueuedBatch, JobRow, NewJob, State
 from rota.queue.monitor.io.queries import MonitorQueries
+from rota.queue.monitor.io.waits import WaitQueries
+from rota.queue.monitor.waits import Waiting
 from rota.queue.pause import Pause, PauseScope
+from rota.queue.steps import Step
 
 T = TypeVar("T")
 
@@ -90,6 +93,14 @@ class Backend(Protocol):
 
     def position(self, job_id: JobId) -> Awaitable[QueuePosition | None]:
         """Returns a job's position in the queue for exec-server slots."""
+        ...
+
+    def waits(self, job_id: JobId) -> Awaitable[list[Waiting]]:
+        """Returns what a queued job waits for at a step or through `after`."""
+        ...
+
+    def steps(self, job_id: JobId) -> Awaitable[list[Step]]:
+        """Returns a job's steps, followed by its unreceived signals."""
         ...
 
     def result(self, job_id: JobId, *, timeout_s: float | None) -> Awaitable[Any]:
@@ -181,6 +192,14 @@ class DatabaseBackend:
         database = await self._database()
         rows = await Store(database).show(job_id)
         return await MonitorQueries(database).place(rows[0]) if rows else None
+
+    async def waits(self, job_id: JobId) -> list[Waiting]:
+        """Returns what a queued job waits for."""
+        return (await WaitQueries(await self._database()).waits_by_id([job_id])).get(job_id, [])
+
+    async def steps(self, job_id: JobId) -> list[Step]:
+        """Returns a job's steps."""
+        return (await (await self.asked()).steps.load(job_id)).steps
 
     async def result(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """Waits for a job to end. All pending calls on one event loop share one query."""

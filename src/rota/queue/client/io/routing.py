@@ -15,6 +15,8 @@ from rota.queue.client.io.database_client import DatabaseClient
 from rota.queue.client.io.results import Decode
 from rota.queue.io.store import Store
 from rota.queue.job import Enqueued, EnqueuedBatch, NewJob
+from rota.queue.monitor.waits import Waiting
+from rota.queue.steps import Step
 from rota.settings import Settings
 from rota.settings.databases import NAME, check_name, not_selected, selected
 
@@ -212,6 +214,14 @@ class Router:
     async def position(self, job_id: JobId) -> QueuePosition | None:
         """Returns the position of a job in any database."""
         return await (await self.with_job(job_id)).position(job_id)
+
+    async def waits(self, job_id: JobId) -> list[Waiting]:
+        """Returns what a job in any database waits for."""
+        return await (await self.with_job(job_id)).waits(job_id)
+
+    async def steps(self, job_id: JobId) -> list[Step]:
+        """Returns the steps of a job in any database."""
+        return await (await self.with_job(job_id)).steps(job_id)
 
     async def result(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """Waits for a job in any database to end."""

@@ -6,7 +6,7 @@ It is in this package because no lower one may import both the queue and the run
 from rota.io.postgres.database import Database
 from rota.queue.monitor.fleet_health import examine_fleet
 from rota.queue.monitor.health import Check, examine
-from rota.queue.monitor.io.health import read_fleet, read_health
+from rota.queue.monitor.io.health import check_waits, read_fleet, read_health
 from rota.queue.monitor.io.statistics import Spawn
 from rota.runners.monitor.health import examine_runners
 from rota.runners.monitor.io.status import QUERY_TIMEOUT_S, RunnerStatus
@@ -27,4 +27,5 @@ async def run_checks(
     if health.missing or health.in_recovery:
         return examine(health)
     runners = await RunnerStatus(database, settings, timeout_s=gateway_timeout_s).health()
-    return examine(health) + examine_fleet(await read_fleet(database, spawn=spawn)) + examine_runners(runners)
+    fleet = examine_fleet(await read_fleet(database, spawn=spawn))
+    return examine(health) + fleet + await check_waits(database) + examine_runners(runners)
