@@ -367,8 +367,8 @@ BEGIN
     SELECT d.awaited_id, false, NULL
     FROM held JOIN :"schema".dependencies AS d ON d.job_id BETWEEN held.id AND held.id WHERE d.state IS NULL;
 
-    PERFORM :"schema".reopen_last_joins(r.id) FROM removed AS r
-    WHERE r.state = 'failed' AND r.id IN (SELECT unnest(retried));
+    PERFORM :"schema".reopen_last_joins(r.id) FROM unnest(retried) AS r(id)
+    WHERE (SELECT true FROM :"schema".dependencies AS d WHERE d.job_id = r.id LIMIT 1);
     RETURN NULL;
 END
 $function$;
@@ -445,8 +445,11 @@ DECLARE
     kinds   text[];
 BEGIN
     SELECT array_agg(j.job_id), array_agg(j.step) INTO job_ids, names
-    FROM (SELECT DISTINCT d.job_id, d.step FROM :"schema".dependencies AS d
-          WHERE d.awaited_id = ANY (ended_ids) AND d.type = 'join' AND NOT d.final ORDER BY d.job_id, d.step) AS j;
+    FROM (SELECT DISTINCT d.job_id, d.step
+          -- OFFSET keeps the planner from reading the whole primary key for its order.
+          FROM (SELECT d.job_id, d.step FROM :"schema".dependencies AS d
+                WHERE d.awaited_id = ANY (ended_ids) AND d.type = 'join' AND NOT d.final OFFSET 0) AS d
+          ORDER BY d.job_id, d.step) AS j;
     IF job_ids IS NULL THEN
         RETURN;
     END IF;
