@@ -633,6 +633,8 @@ REVOKE EXECUTE ON FUNCTION
     :"schema".update_dependencies_of_removed_jobs, :"schema".delete_dependencies_of_step,
     :"schema".apply_own_dependency_changes
 FROM PUBLIC;
+-- Every worker calls these, even where new functions are private by default.
+GRANT EXECUTE ON FUNCTION :"schema".has_dependency_changes, :"schema".apply_left_dependency_changes TO PUBLIC;
 
 -- Roles get the access to dependencies that they have to steps, and roles that may send signals may use `after`.
 DO $$
