@@ -23,7 +23,8 @@ class RelatedJob:
     Attributes:
         state: Its current state. For a job that has been deleted, the state in which it ended.
         exists: False if it has been deleted.
-        step: For a child, the spawn that added it. For a dependent, the join in which it waits, or None for `after`.
+        step: For a child, also in a join, the spawn that added it. For a dependent, the join in which it waits, or None
+            for `after`.
         waits: What it is waiting for, if anything.
         error: Why it failed or was cancelled.
     """

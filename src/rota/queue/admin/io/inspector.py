@@ -116,7 +116,7 @@ class JobInspector:
         rows = [dict(row) for row in found]
         for row in rows:
             # A child's step is one of this job, and a dependent's step is its own.
-            if not self._owns(job.tenant if row["relation"] == "child" else row["tenant"]):
+            if not self._owns(job.tenant if row["relation"] in ("child", "join") else row["tenant"]):
                 row["step"] = None
         tenants = {row["id"]: row["tenant"] for row in rows if row["state"] == State.QUEUED}
         return related_from_rows(rows, self._visible(await self._waits.waits_by_id(list(tenants)), tenants))

@@ -56,7 +56,7 @@ WITH child AS MATERIALIZED (
     GROUP BY 1, 2
 )
 SELECT r.relation, nullif(r.name, '') AS name, r.id, r.kind, r.state, r.exists, r.tenant,
-       CASE WHEN r.relation <> 'child' THEN r.step
+       CASE WHEN r.relation NOT IN ('child', 'join') THEN r.step
             ELSE (SELECT min(d.step) FROM :"schema".dependencies AS d
                   WHERE d.awaited_id = r.id AND d.job_id = $1 AND d.type = 'spawn') END AS step,
        CASE WHEN r.state IN ('failed', 'cancelled', 'expired') THEN left(r.error, 2000) END AS error,
