@@ -126,7 +126,7 @@ async def test_a_job_from_the_form_through_its_tries_to_its_deletion(site):
         async with page.expect_navigation():
             await button(page, "Retry").click()
         await shows("#result", '"frames": 100')
-    await expect(page.locator("#children")).to_contain_text("publish")
+    await expect(page.locator("#related")).to_contain_text("publish")
 
     await page.get_by_role("link", name="Enqueue a copy").click()
     await expect(page.get_by_label("Payload")).to_have_value('{\n  "width": 640\n}')

@@ -14,7 +14,10 @@ from rota.queue.admin.bulk import BulkAction, BulkState
 
 LABELS: Final = {Action.RETRY: "Retry", Action.RUN_NOW: "Run now", Action.CANCEL: "Cancel", Action.DELETE: "Delete"}
 EFFECTS: Final = {
-    Action.RETRY: "Failed, cancelled and expired jobs are queued again, with their tries reset to 0.",
+    Action.RETRY: (
+        "Failed, cancelled and expired jobs are queued again, with their tries reset to 0. Finished steps do not run "
+        "again."
+    ),
     Action.RUN_NOW: "Queued jobs that are scheduled for later become due at once.",
     Action.CANCEL: "Queued jobs are cancelled, and running jobs are asked to stop. You can retry them later.",
     Action.DELETE: "The jobs are deleted with their tries and logs. This cannot be undone. Running jobs are kept.",

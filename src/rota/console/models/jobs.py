@@ -7,15 +7,20 @@ from uuid import UUID
 
 from msgspec import Raw, Struct
 
-from rota.queue.admin.actions import Action, Actor, Subject, is_built_in, is_periodic, refusal
+from rota.queue.admin.actions import Action, Actor, Subject, is_built_in, is_periodic, outlasts_run_now, refusal
 from rota.queue.admin.details import BatchSummary, Relative, StoredJson, progress_of
 from rota.queue.history import StoredLogEntry, Try
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.monitor.overview import ERROR_MAX, JobCount
+from rota.queue.monitor.waits import Waiting
 
 
 class JobFields(Struct, frozen=True, kw_only=True):
-    """The fields that lists and single jobs share."""
+    """The fields that lists and single jobs share.
+
+    `waiting_for` has the signals, sleeps and jobs that a queued job waits for. If none of them has a time, `run_after`
+    is in the year 9999.
+    """
 
     id: UUID
     kind: str
@@ -34,6 +39,7 @@ class JobFields(Struct, frozen=True, kw_only=True):
     last_error: str | None
     progress_fraction: float | None
     progress_text: str | None
+    waiting_for: list[Waiting]
 
 
 class ListedJob(JobFields, frozen=True, kw_only=True):
@@ -117,16 +123,17 @@ class JobLogLines(Struct, frozen=True):
     more: bool
 
 
-def fields_of(job: JobRow, *, contents: bool) -> dict[str, Any]:
+def fields_of(job: JobRow, waits: Sequence[Waiting], *, contents: bool) -> dict[str, Any]:
     """Returns the values of `JobFields`. Progress is included only with `contents`."""
     values = {name: getattr(job, name) for name in JobFields.__struct_fields__ if hasattr(job, name)}
     fraction, text = progress_of(job) if contents else (None, None)
-    return values | {"worker": job.leased_by, "progress_fraction": fraction, "progress_text": text}
+    values.update(worker=job.leased_by, progress_fraction=fraction, progress_text=text, waiting_for=list(waits))
+    return values
 
 
-def listed_job(job: JobRow, preview: StoredJson | None) -> ListedJob:
+def listed_job(job: JobRow, preview: StoredJson | None, waits: Sequence[Waiting]) -> ListedJob:
     """Converts a job for a list. `preview` is None if the user may not see the job's contents."""
-    values = fields_of(job, contents=preview is not None)
+    values = fields_of(job, waits, contents=preview is not None)
     values.update(last_error=job.last_error and job.last_error[:ERROR_MAX])
     text = None if preview is None else preview.text + ("" if preview.complete else "…")
     return ListedJob(**values, payload_preview=text)
@@ -153,7 +160,7 @@ def runs_of(job: JobRow, tries: Sequence[Try]) -> list[JobTry]:
     return runs
 
 
-def actions_for(job: JobRow, batch: BatchSummary | None, *, actor: Actor) -> list[Action]:
+def actions_for(job: JobRow, batch: BatchSummary | None, waits: Sequence[Waiting], *, actor: Actor) -> list[Action]:
     """Returns the actions that apply to a job in its current state."""
     subject = Subject(
         job.state,
@@ -162,6 +169,7 @@ def actions_for(job: JobRow, batch: BatchSummary | None, *, actor: Actor) -> lis
         periodic=is_periodic(job.kind, job.dedupe_key),
         due=job.run_after <= job.now,
         batch_open=batch is not None and batch.open,
+        waiting=outlasts_run_now(waits),
     )
     return [action for action in Action if refusal(action, subject, actor=actor) is None]
 

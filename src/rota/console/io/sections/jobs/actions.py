@@ -9,13 +9,13 @@ from msgspec import Meta
 from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
-from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, JobRef, actor_of
+from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, JobRef, StepName, actor_of
 from rota.console.models.job_actions import JobOutcome, JobOutcomes, job_outcome, summary
 from rota.console.parameters import Params
-from rota.console.problems import Problem
+from rota.console.problems import Problem, invalid
 from rota.console.views import Redirect
 from rota.ids import JobId
-from rota.queue.admin.actions import Action, ActionOutcome
+from rota.queue.admin.actions import Action, ActionOutcome, ActionResult
 from rota.queue.admin.io.actions import JobActions
 
 IDS_MAX: Final = 500
@@ -31,10 +31,30 @@ class JobSelection(Params, frozen=True, kw_only=True):
     ids: Annotated[tuple[UUID, ...], Meta(min_length=1, max_length=IDS_MAX)]
 
 
+class RetryParams(JobRef, frozen=True, kw_only=True):
+    """Names a job, and the steps to run again: `from_step` and all later ones, or with `restart` all of them."""
+
+    from_step: StepName | None = None
+    restart: bool = False
+
+    def __post_init__(self) -> None:
+        if self.restart and self.from_step is not None:
+            raise invalid("restart", "give either from_step or restart, not both")
+
+
 @section.operation("POST", "/jobs/{id}/retry", role=Role.OPERATOR)
-async def retry_job(call: Call, params: JobRef) -> JobOutcome:
-    """Queue a failed, cancelled or expired job again, with its tries reset to 0."""
-    return await _apply_to_one(call, Action.RETRY, params)
+async def retry_job(call: Call, params: RetryParams) -> JobOutcome:
+    """Queue a failed, cancelled or expired job again, with its tries reset to 0.
+
+    A job with steps continues, and its finished steps do not run again. `from_step` and `restart` clear steps first,
+    and also apply to a queued job.
+    """
+    if params.from_step is None and not params.restart:
+        return await _apply_to_one(call, Action.RETRY, params)
+    result = await JobActions(call.database).retry_from(JobId(params.id), params.from_step, actor=actor_of(call))
+    if result.outcome is ActionOutcome.NO_SUCH_STEP:
+        raise invalid("from_step", f"the job has no step {params.from_step!r}")
+    return _reported(call, result)
 
 
 @section.operation("POST", "/jobs/{id}/run-now", role=Role.OPERATOR)
@@ -85,6 +105,11 @@ def _applied(params: JobSelection, result: JobOutcomes) -> Redirect:
 
 async def _apply_to_one(call: Call, action: Action, params: JobRef) -> JobOutcome:
     (result,) = await JobActions(call.database).apply(action, [JobId(params.id)], actor=actor_of(call))
+    return _reported(call, result)
+
+
+def _reported(call: Call, result: ActionResult) -> JobOutcome:
+    """Returns the outcome for one job, or raises a `Problem` if the job was left unchanged."""
     outcome = job_outcome(result)
     call.audit["outcome"] = result.outcome.value
     if result.outcome is ActionOutcome.NOT_FOUND:

@@ -1,4 +1,4 @@
-"""The page of one job: its contents, runs, log and relatives, and why it waits."""
+"""The page of one job: its contents, steps, runs, log and relatives, and why it waits."""
 
 import contextlib
 from typing import Annotated, Final, Literal
@@ -8,10 +8,23 @@ from msgspec import Meta, Raw
 from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
-from rota.console.io.sections.jobs.lookup import JobRef, actor_of, find_job, inspector_of, require_contents
+from rota.console.io.sections.jobs.lookup import (
+    JobRef,
+    actor_of,
+    find_job,
+    inspector_of,
+    may_change,
+    may_clear_steps,
+    related_to,
+    require_contents,
+)
+from rota.console.io.sections.jobs.steps import RESULT_CHARS_SHOWN
+from rota.console.job_graph import in_columns, in_rows
 from rota.console.models.job_log import log_row
 from rota.console.models.jobs import JobInFull, JobLogLines, actions_for, fields_of, log_line, raw_json, runs_of
+from rota.console.models.related_jobs import nodes_of
 from rota.console.models.runner_jobs import RunnerJobList, runner_job
+from rota.console.models.steps import step_chart
 from rota.console.views import LIVE_S, Page
 from rota.errors import JobNotFound
 from rota.ids import JobId
@@ -32,6 +45,10 @@ from rota.runners.monitor.explain import explain_runner
 from rota.runners.monitor.io.status import RunnerStatus
 
 CHILDREN_SHOWN: Final = 10
+STEPS_SHOWN: Final = 25
+"""The page of a job shows the steps that wait or have failed and then the latest, and links to all of them."""
+RELATED_JOBS_READ: Final = 20
+"""How many jobs of each group the graph chooses its single nodes from."""
 RUNS_SHOWN: Final = 10
 """The page of a job shows only the latest runs at first, because each may have a long traceback."""
 LOG_LINES_SHOWN: Final = 100
@@ -101,10 +118,18 @@ async def job_page(call: Call, params: JobPageParams) -> Page:
     details = await find_job(call, params.id)
     job, log = await _in_full(call, details), await _log(call, details.job, LOG_LINES_SHOWN)
     runner_jobs = await _runner_jobs(call, details.job)
+    timeline = await inspector_of(call).timeline(details.job, limit=STEPS_SHOWN, result_chars=RESULT_CHARS_SHOWN)
+    related = await related_to(call, details.job, limit=RELATED_JOBS_READ)
+    nodes = nodes_of(details.job, related, is_waiting=bool(job.waiting_for))
     values = {
         "job": job,
         "details": details,
         "may_copy": _may_copy(details),
+        "may_signal": _may_signal(call, details.job),
+        "may_retry": may_clear_steps(call, details.job),
+        "timeline": timeline,
+        "chart": step_chart(details.job, timeline.steps),
+        "graphs": (in_columns(*nodes), in_rows(*nodes)) if related else None,
         "why": None if job.state in ENDED else await _explanation(call, details.job),
         "runs": (job.runs if params.all_tries else job.runs[-RUNS_SHOWN:])[::-1],
         "log": [log_row(line) for line in log.lines],
@@ -113,8 +138,8 @@ async def job_page(call: Call, params: JobPageParams) -> Page:
         "device_names": await _device_names(call, runner_jobs),
         "opened_by": await _opened_by(call, details.job, runner_jobs),
     }
-    # A done job cannot change, but its batch, its children and its runner jobs can.
-    settled = job.state is State.DONE and job.batch is None and not job.children
+    # A done job cannot change, but its batch, its related jobs and its runner jobs can.
+    settled = job.state is State.DONE and job.batch is None and not related
     settled = settled and all(one.state in ENDED for one in runner_jobs)
     return Page("jobs/job.html", values, live_s=None if settled or params.all_tries else LIVE_S)
 
@@ -135,15 +160,19 @@ def _may_copy(details: JobDetails) -> bool:
     return details.contents_shown and is_ordinary
 
 
+def _may_signal(call: Call, job: JobRow) -> bool:
+    return may_change(call, job) and job.state not in ENDED and job.place == "worker" and not is_built_in(job.kind)
+
+
 async def _in_full(call: Call, details: JobDetails) -> JobInFull:
     job, inspector = details.job, inspector_of(call)
     search = JobSearch(call.database, call.user.viewer, spawn=call.spawn)
     children = (await search.page(SearchFilter(parent_id=job.id), limit=CHILDREN_SHOWN + 1)).jobs
     batch = None if job.batch_id is None else await inspector.batch(job.batch_id)
-    may_act = call.user.has_role(Role.OPERATOR) and call.user.owns(job.tenant)
+    waits = (await inspector.waits([job])).get(job.id, ())
     values = {"payload": details.payload, "result": details.result}
     return JobInFull(
-        **fields_of(job, contents=details.contents_shown),
+        **fields_of(job, waits, contents=details.contents_shown),
         heartbeat_at=job.heartbeat_at,
         lease_until=job.lease_until,
         key=job.dedupe_key,
@@ -161,7 +190,7 @@ async def _in_full(call: Call, details: JobDetails) -> JobInFull:
         children=[Relative(child.id, child.kind, child.state) for child in children[:CHILDREN_SHOWN]],
         more_children=len(children) > CHILDREN_SHOWN,
         batch=batch,
-        actions=actions_for(job, batch, actor=actor_of(call)) if may_act else [],
+        actions=actions_for(job, batch, waits, actor=actor_of(call)) if may_change(call, job) else [],
         now=job.now,
     )
 
@@ -175,7 +204,7 @@ async def _explanation(call: Call, job: JobRow) -> Explanation:
     if explanation is None:
         explanation = explain(Facts(job) if job.state in ENDED else await MonitorQueries(call.database).facts(job))
         explanation = with_workspaces(explanation, job, await _runner_jobs(call, job))
-    return explanation if call.user.tenant is None else for_tenant(explanation)
+    return explanation if call.user.tenant is None else for_tenant(explanation, owned=call.user.owns(job.tenant))
 
 
 def _runner_status(call: Call) -> RunnerStatus:

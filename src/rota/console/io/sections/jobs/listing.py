@@ -14,14 +14,13 @@ from rota.console.io.section import Section
 from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, inspector_of, job_counts
 from rota.console.models.job_actions import LABELS
 from rota.console.models.job_filters import JobFilterParams, conditions_of, query_of, search_filter, states_of
-from rota.console.models.jobs import JobList, listed_job, tab_counts
+from rota.console.models.jobs import JobList, ListedJob, listed_job, tab_counts
 from rota.console.parameters import Params
 from rota.console.problems import Problem, invalid
 from rota.console.views import LIVE_S, Page, Redirect
 from rota.ids import JobId
 from rota.io.postgres.database import Database
 from rota.queue.admin.actions import APPLIES_TO, Action
-from rota.queue.admin.details import StoredJson
 from rota.queue.monitor.io.search import JobSearch
 from rota.queue.monitor.overview import JobCount, counted_at
 from rota.queue.monitor.search import SearchPage
@@ -66,14 +65,16 @@ async def list_jobs(call: Call, params: JobListParams) -> JobList:
     wanted = search_filter(params, call.user, now=now)
     below = None if params.cursor is None else JobId(params.cursor)
 
-    async def search(database: Database) -> tuple[SearchPage, dict[JobId, StoredJson]]:
+    async def search(database: Database) -> tuple[SearchPage, list[ListedJob]]:
         jobs = JobSearch(database, call.user.viewer, spawn=call.spawn)
         page = await jobs.page(wanted, limit=params.limit, below=below)
-        return page, await inspector_of(call, database).previews(page.jobs)
+        inspector = inspector_of(call, database)
+        previews, waits = await inspector.previews(page.jobs), await inspector.waits(page.jobs)
+        return page, [listed_job(job, previews.get(job.id), waits.get(job.id, ())) for job in page.jobs]
 
-    page, previews = await call.read(search)
+    page, listed = await call.read(search)
     return JobList(
-        jobs=[listed_job(job, previews.get(job.id)) for job in page.jobs],
+        jobs=listed,
         next=page.next,
         partial=page.partial,
         searched=page.examined if page.partial and call.user.tenant is None else None,

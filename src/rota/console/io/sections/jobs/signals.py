@@ -1,0 +1,75 @@
+"""Sending a signal to a job."""
+
+from typing import Any
+from uuid import UUID
+
+import msgspec
+from msgspec import Raw, Struct
+
+from rota.console.access import Role
+from rota.console.io.call import Call
+from rota.console.io.section import Section
+from rota.console.io.sections.jobs.lookup import JobRef, StepName, find_job, inspector_of
+from rota.console.problems import Problem, invalid
+from rota.console.views import Redirect
+from rota.errors import PayloadError, SignalRefused
+from rota.queue.admin.actions import REFUSALS, ActionOutcome, is_built_in
+from rota.queue.admin.manual import payload_text
+from rota.queue.io.store import Store
+from rota.queue.monitor.waits import WaitType
+
+section = Section("Jobs")
+
+
+class NewSignal(JobRef, frozen=True, kw_only=True):
+    """A signal for a job. `value` is any JSON, and is `true` by default."""
+
+    name: StepName
+    value: Raw = msgspec.field(default_factory=lambda: Raw(b"true"))
+
+
+class SignalOutcome(Struct, frozen=True):
+    """What became of a signal. `sent` is false if the job already has one of this name, whose value stays."""
+
+    id: UUID
+    name: str
+    sent: bool
+    message: str
+
+
+@section.operation("POST", "/jobs/{id}/signals", role=Role.OPERATOR)
+async def signal_job(call: Call, params: NewSignal) -> SignalOutcome:
+    """Send a signal to a job, for its `ctx.wait` of the same name.
+
+    A signal that comes before the wait is stored until then. A signal to a job that has ended, or to a wait that has
+    timed out, is refused with status 409.
+    """
+    job = (await find_job(call, params.id)).job
+    if not call.user.owns(job.tenant):
+        raise Problem(403, REFUSALS[ActionOutcome.NOT_OWNED])
+    if is_built_in(job.kind) and call.user.tenant is not None:
+        raise Problem(403, REFUSALS[ActionOutcome.BUILT_IN])
+    try:
+        value = payload_text(bytes(params.value), Any)
+    except PayloadError as error:
+        raise invalid("value", str(error).replace("The payload", "it")) from None
+    waits = (await inspector_of(call).waits([job])).get(job.id, ())
+    awaited = [wait.name for wait in waits if wait.type is WaitType.SIGNAL]
+    try:
+        sent = await Store(call.database).steps.signal(job.id, params.name, value)
+    except SignalRefused as error:
+        raise Problem(409, str(error)) from None
+    call.audit["sent"] = sent
+    if not sent:
+        message = f"Nothing was sent: the job already has a signal {params.name!r}, and keeps its first value."
+    elif params.name in awaited:
+        message = f"The signal {params.name!r} was sent, and the job continues."
+    else:
+        message = f"The signal {params.name!r} is stored until the job waits for it."
+        message += f" The job is waiting for {awaited[0]!r}." if awaited else ""
+    return SignalOutcome(job.id, params.name, sent, message)
+
+
+@section.form(signal_job)
+def _signalled(params: NewSignal, result: SignalOutcome) -> Redirect:
+    return Redirect(message=result.message)
