@@ -48,11 +48,12 @@ def join_results(
     return results
 
 
-def is_final(error: BaseException) -> bool:
-    """Returns whether every later run of the handler would get this error, or one in this group, from its steps."""
+def final_error(error: BaseException) -> BaseException | None:
+    """Returns this error, or the first in this group, if every later run of the handler would get it from its steps."""
     if isinstance(error, BaseExceptionGroup):
-        return any(map(is_final, error.exceptions))
-    return isinstance(error, StepError | StepFailed) or (isinstance(error, JobEnded) and _FROM_JOIN in vars(error))
+        return next((found for found in map(final_error, error.exceptions) if found is not None), None)
+    is_final = isinstance(error, StepError | StepFailed) or (isinstance(error, JobEnded) and _FROM_JOIN in vars(error))
+    return error if is_final else None
 
 
 def _result(name: str, outcome: Dependency, decode: Decode) -> Any:

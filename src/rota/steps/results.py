@@ -2,6 +2,7 @@
 
 import functools
 import inspect
+import sys
 import types
 import typing
 from collections.abc import Awaitable, Callable, Coroutine
@@ -52,7 +53,7 @@ def signature_of(name: str, function: Callable[..., Any], given: Any) -> Signatu
         return _inspected(name, function, given)
     try:
         # The code is the key, because a nested function is a new object in each run.
-        key = (plain.__code__, plain.__module__, plain.__annotations__.get("return") if given is None else given)
+        key = (plain.__code__, plain.__module__, plain.__annotations__.get("return", Any) if given is None else given)
         signature = _signatures.get(key)
     except (TypeError, NameError):
         return _inspected(name, function, given)
@@ -80,7 +81,7 @@ def _return_type(name: str, function: Any) -> Any:
     if isinstance(function, type):
         return function
     try:
-        declared = getattr(inspect.unwrap(function), "__annotations__", {}).get("return", Any)
+        declared = _annotations_of(inspect.unwrap(function)).get("return", Any)
         resolved = Any if declared is Any else annotations.resolve(declared, function=function)
     except Exception as error:
         raise StepError(
@@ -95,6 +96,15 @@ def _return_type(name: str, function: Any) -> Any:
     members = annotations.members(resolved)
     stored = [member for member in members if member not in HandlerOutcome.__args__]
     return resolved if len(stored) == len(members) else typing.Union[tuple(stored or [Any])]  # noqa: UP007
+
+
+def _annotations_of(function: Any) -> dict[str, Any]:
+    """Returns a function's annotations, even if some name classes that only a type checker imports."""
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format, get_annotations  # noqa: PLC0415 - new in this version
+
+        return get_annotations(function, format=Format.FORWARDREF)
+    return inspect.get_annotations(function)
 
 
 def decoder_of(name: str, result_type: Any) -> Decode:

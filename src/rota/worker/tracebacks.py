@@ -16,7 +16,7 @@ from typing import Final
 from rota.errors import JobTimeout
 from rota.queue.failures import Failure, message_pattern
 from rota.redaction import redact_whole
-from rota.steps.joins import is_final
+from rota.steps.joins import final_error
 
 TRACEBACK_BYTES_MAX: Final = 16 * 1024
 """The most bytes stored of one traceback."""
@@ -82,7 +82,7 @@ def place_of(error: BaseException) -> str | None:
     if isinstance(error, JobTimeout):
         frames = list(traceback.walk_tb(handler_frames(error)))
         frames = [(frame, line) for frame, line in frames if _package_of(frame) == _package_of(frames[0][0])]
-    elif is_final(error) and not isinstance(error, BaseExceptionGroup):
+    elif final_error(error) is error:
         frames = list(traceback.walk_tb(application_frames(error)))
     else:
         frames = list(traceback.walk_tb(error.__traceback__))

@@ -5,6 +5,7 @@ These are pure functions that return the completion to write. The executor (`rot
 """
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from random import Random
 from typing import Any, Final
@@ -24,7 +25,7 @@ from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import TEXT_BYTES_MAX, cut_text, encode
 from rota.queue.retry import WAIT_S_MAX, Fixed, wait_after
 from rota.redaction import redact_whole
-from rota.steps.joins import is_final
+from rota.steps.joins import final_error
 from rota.steps.suspension import Suspended, Suspension
 from rota.worker import raised
 from rota.worker.child_messages import RunEnded, outcome_message, outcome_of
@@ -72,7 +73,7 @@ def report_of(error: BaseException) -> RunEnded:
     outcome = raised.raised_outcome(error) or raised.postponement(error)
     if outcome is None:
         # The same call would fail again.
-        final = isinstance(error, ExecRefused) or _is_bad_input(error) or is_final(error)
+        final = isinstance(error, ExecRefused) or _is_bad_input(error) or final_error(error) is not None
         return RunEnded(
             error=describe_error(error), failure=failure_of(error), final=final, ancestries=raised.ancestries(error)
         )
@@ -352,6 +353,9 @@ def describe_error(error: BaseException) -> str:
 
     The text is truncated to the stored length. This function never raises, even if the exception's own methods do.
     """
+    with suppress(BaseException):
+        # The text of a task group's exception would not name the step.
+        error = final_error(error) or error
     try:
         location = f" ({place})" if (place := place_of(error)) else ""
     except BaseException:

@@ -103,3 +103,33 @@ async def handlers(ctx: rota.Context, jobs: list[rota.Enqueued]) -> None:
     app.sync.enqueue(resize, 1)  # rejected
     app.new(print_page, Size(1))  # rejected
     ctx.enqueue(resize, 1)  # rejected
+
+
+async def fetch_size(path: str) -> Size:
+    return Size(1)
+
+
+def count_pages(path: str, first: int) -> int:
+    return first
+
+
+async def steps_in_a_coroutine(ctx: rota.Context) -> None:
+    assert_type(await ctx.step("size", fetch_size, "a.png"), Size)
+    assert_type(await ctx.step("pages", count_pages, "a.pdf", 1, max_tries=2), int)
+    assert_type(await ctx.step("typed", fetch_size, "a.png", type=str), str)
+    assert_type(await ctx.wait("approval", type=Size), Size)
+    assert_type(await ctx.wait("answer", timeout_s=5, type=Size), Size | None)
+    assert_type(await ctx.wait("choice", timeout_s=5, type=Size, default=False), Size | bool)
+    assert_type(ctx.current_step.key, str)
+    await ctx.join("all", [await ctx.spawn("mail", send_email.new(7), priority=1)])
+    await ctx.step("size", fetch_size, 7)  # rejected
+    await ctx.step("pages", count_pages, "a.pdf")  # rejected
+    await ctx.sleep("pause", "1h")  # rejected
+    await ctx.spawn("mail", "mail", prio=1)  # rejected
+
+
+def steps_in_a_plain_function(ctx: rota.Context) -> None:
+    assert_type(ctx.step_sync("size", fetch_size, "a.png"), Size)
+    assert_type(ctx.step_sync("pages", count_pages, "a.pdf", 1), int)
+    assert_type(ctx.wait_sync("approval", type=Size), Size)
+    assert_type(ctx.join_sync("all", [ctx.spawn_sync("mail", "mail")]), list[Any])

@@ -126,17 +126,17 @@ class StepRun:
 
         @contextmanager
         def write() -> Iterator[Spawn]:
-            try:
-                with adding as job:
-                    yield Spawn(self.services.job.lease, name, 0, job)
-            except (EnqueueError, PayloadError) as error:
-                raise StepError(f"Step {name!r} cannot spawn its job: {error}") from None
+            with adding as job:
+                yield Spawn(self.services.job.lease, name, 0, job)
 
-        step = await self._stored(name, StepType.SPAWN, write(), blocking=blocking)
+        try:
+            step = await self._stored(name, StepType.SPAWN, write(), blocking=blocking)
+        except (EnqueueError, PayloadError) as error:
+            raise StepError(f"Step {name!r} cannot spawn its job: {error}") from None
         assert step.child_id is not None, "a spawn that is done has a child"
         if inspect.isroutine(kind):
             self._handlers[step.child_id] = kind
-        return Enqueued(step.child_id, step.result != "false")
+        return Enqueued(step.child_id, created=True)
 
     async def join(self, name: str, jobs: Any, result_type: Any, *, check: bool, blocking: bool) -> list[Any]:
         """Implements `ctx.join`."""

@@ -140,9 +140,11 @@ class StepCalls:
         self, name: str, *, timeout_s: None = None, type: type[T], default: Any = None
     ) -> Coroutine[Any, Any, T]: ...
     @overload
+    def wait(self, name: str, *, timeout_s: Duration | None, type: type[T]) -> Coroutine[Any, Any, T | None]: ...
+    @overload
     def wait(
-        self, name: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT = ...
-    ) -> Coroutine[Any, Any, T | DefaultT | None]: ...
+        self, name: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT
+    ) -> Coroutine[Any, Any, T | DefaultT]: ...
     @overload
     def wait(
         self, name: str, *, timeout_s: Duration | None = None, type: Any = None, default: Any = None
@@ -183,7 +185,7 @@ class StepCalls:
             **options: The options of `enqueue`, such as `priority`, `tenant` and `dedupe`.
 
         Returns:
-            The child, to pass to `join`.
+            The child, to pass to `join`. With `dedupe`, it may be an existing job. `created` is always true.
 
         Raises:
             StepError: The name is in use, or the child cannot be enqueued.
@@ -264,9 +266,9 @@ class StepCalls:
     @overload
     def wait_sync(self, name: str, *, timeout_s: None = None, type: type[T], default: Any = None) -> T: ...
     @overload
-    def wait_sync(
-        self, name: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT = ...
-    ) -> T | DefaultT | None: ...
+    def wait_sync(self, name: str, *, timeout_s: Duration | None, type: type[T]) -> T | None: ...
+    @overload
+    def wait_sync(self, name: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT) -> T | DefaultT: ...
     @overload
     def wait_sync(
         self, name: str, *, timeout_s: Duration | None = None, type: Any = None, default: Any = None
