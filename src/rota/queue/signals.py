@@ -4,7 +4,7 @@ from typing import Any
 
 from rota.errors import PayloadError, SignalRefused
 from rota.queue.payloads.codec import MASKED, check_text, encode, short_path
-from rota.queue.payloads.round_trip import find_loss
+from rota.queue.payloads.differences import find_loss
 from rota.queue.steps import NAME_LENGTH_MAX, RESULT_BYTES_MAX
 
 
