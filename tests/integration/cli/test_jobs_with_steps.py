@@ -1,0 +1,88 @@
+"""The `rota jobs` commands on jobs that have steps or wait for other jobs."""
+
+import json
+
+import pytest
+
+from rota.queue.job import Outcome
+from tests.integration.programs import run_rota
+from tests.integration.waiting import jobs  # noqa: F401 - a fixture
+
+# ruff: noqa: F811
+
+
+@pytest.fixture
+def rota(tmp_path, migrated_dsn):
+    def run(*args, status=0):
+        done = run_rota(list(map(str, args)), folder=tmp_path, environ={"ROTA_DSN": migrated_dsn})
+        assert done.status == status, done
+        return done.out + done.err
+
+    return run
+
+
+async def test_waiting_jobs_say_what_they_wait_for_and_have_no_due_time(jobs, rota):
+    order = await jobs.awaiting_approval()
+    film = await jobs.start("film")
+    part = await film.spawn("first")
+    await film.join("parts", [part, order])
+    await film.suspend("parts")
+    listed, shown = rota("jobs", "list"), rota("jobs", "show", order, film.id)
+    assert "waiting for signal approval" in listed and "waiting for 2 jobs of join parts" in listed
+    assert '{"amount":7}' in shown and "no timeout" in shown and "0 of 2 jobs ended" in shown
+    assert f"└─ {part}  part (first)  queued" in shown
+    assert f"└─ {order}  order  waiting for signal approval" in shown
+    why = rota("jobs", "why", order)
+    assert "9999-01-01" not in listed + shown + why
+    assert "still waits for signal approval" in rota("jobs", "retry", order)
+
+    (report,) = json.loads(rota("jobs", "show", film.id, "--json"))
+    assert (report["run_after"], report["waiting_for"][0]["name"]) == (None, "parts")
+    assert [(step["name"], step["child_id"]) for step in report["steps"]] == [("first", str(part)), ("parts", None)]
+    assert report["related"]["joins"][0]["counts"] == {"queued": 2}
+    assert json.loads(rota("top", "--json"))["waiting_for"]["jobs"] == {"join": 1}
+    assert "kind part is holding up other jobs" in rota("doctor", status=1)
+
+
+async def test_a_signal_is_sent_once_and_a_misspelled_name_causes_a_warning(jobs, rota):
+    job_id = await jobs.awaiting_approval()
+    assert "Did you mean approval?" in rota("jobs", "signal", job_id, "aproval")
+    assert "No such option: --jsno" in rota("jobs", "signal", job_id, "approval", "--jsno", status=2)
+    assert "value -5, and continues" in rota("jobs", "signal", job_id, "approval", "-5")
+    assert json.loads(rota("jobs", "signal", job_id, "approval", "--json", status=1))["sent"] is False
+    rota("jobs", "signal", job_id, "code", "42", "--text")
+    stored = {step.name: step.result for step in (await jobs.store.steps.load(job_id)).steps}
+    assert (stored["aproval"], stored["approval"], stored["code"]) == ("true", "-5", '"42"')
+    rota("jobs", "cancel", job_id)
+    assert "the job has ended" in rota("jobs", "signal", job_id, "late", status=1)
+
+
+async def test_a_retry_from_a_step_checks_every_job_first(jobs, rota):
+    run = await jobs.start()
+    for name in ("charge", "ship", "mail"):
+        await run.step(name)
+    await run.end(Outcome.FAILED)
+    other = await jobs.awaiting_approval()
+    assert "Did you mean ship?" in rota("jobs", "retry", run.id, "--from-step", "shipp", status=1)
+    assert "Its steps: charge, approval" in rota("jobs", "retry", run.id, other, "--from-step", "ship", status=1)
+    assert "not both" in rota("jobs", "retry", run.id, "--from-step", "ship", "--restart", status=2)
+    assert "need job ids" in rota("jobs", "retry", "--failed", "--restart", status=2)
+    assert len(await jobs.step_names(run.id)) == 3
+    assert "from step ship" in rota("jobs", "retry", run.id, "--from-step", "ship")
+    assert "from its first step" in rota("jobs", "retry", other, "--restart")
+    assert (await jobs.step_names(run.id), await jobs.step_names(other)) == (["charge"], [])
+
+
+async def test_a_job_is_added_after_others(jobs, rota, tmp_path):
+    first, second = await jobs.start(), await jobs.start()
+    assert "use --delay" in rota("jobs", "add", "order", "{}", "--after", "10m", status=2)
+    assert "There is no job" in rota("jobs", "add", "order", "{}", "--after", "0" * 8, status=1)
+    assert "use cancel or run" in rota("jobs", "add", "order", "{}", "--if-failed", "skip", status=2)
+    lines = [{"kind": "order", "after": [str(second.id)]}, {"kind": "order", "if_failed": "run"}]
+    (tmp_path / "jobs.jsonl").write_text("\n".join(map(json.dumps, lines)))
+    added = json.loads(rota("jobs", "add", "--file", "jobs.jsonl", "--after", str(first.id)[:23], "--json"))
+    both, tolerant = (job["id"] for job in added)
+    assert "still waits for 2 earlier jobs" in rota("jobs", "move", both, "--after", "0s")
+    await first.end(Outcome.FAILED)
+    assert f"cancelled again: It was to run after job {first.id}" in rota("jobs", "retry", both, status=1)
+    assert str((await jobs.claim("order")).id) == tolerant
