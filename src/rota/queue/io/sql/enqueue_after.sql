@@ -1,5 +1,7 @@
 -- Like enqueue_many.sql, for jobs of which some wait for other jobs.
--- Parameters: $1 to $15 as in enqueue_many.sql. For each dependency, $16 the number of the job that waits (from 1)
+-- Parameters, as in enqueue_many.sql: $1 kinds, $2 payloads, $3 priorities, $4 tenants, $5 dedupe_keys,
+--   $6 dedupe_scopes, $7 run_afters, $8 delays_s, $9 max_tries, $10 traces, $11 parent_ids, $12 batch_ids,
+--   $13 dedupe_windows_s, $14 timeouts_s, $15 now. For each dependency, $16 the number of the job that waits (from 1)
 --   integer[] and $17 the awaited job text[] (uuids). For each job, $18 if_failed text[] (cancel|run).
 -- Rows: id, created for each job, in the order given.
 -- Locks: as in enqueue_many.sql. The awaited jobs are locked only while the transaction commits.

@@ -1,9 +1,10 @@
 -- Adds the children of any jobs, each with its step, fenced by epoch. The rules are in the function write_spawn. A job
 -- gives up its queued-scope key, as in record_steps.sql.
 -- Parameters, per write: $1 job ids uuid[] (ascending), $2 epochs bigint[], $3 names text[], $4 numbers integer[]. Then
---   $5 holder text (null: any holder), $6 now timestamptz or null. Per child: $7 to $16 as $1 to $10 of
---   enqueue_many.sql, $17 dedupe_windows_s float8[], $18 timeouts_s float8[], $19 the jobs that it waits for text[]
---   (each the text of a uuid[]; null: none), $20 if_failed text[].
+--   $5 holder text (null: any holder), $6 now timestamptz or null. Per child, as in enqueue_many.sql: $7 kinds,
+--   $8 payloads, $9 priorities, $10 tenants, $11 dedupe_keys, $12 dedupe_scopes, $13 run_afters, $14 delays_s,
+--   $15 max_tries, $16 traces, $17 dedupe_windows_s, $18 timeouts_s. Also $19 the jobs that it waits for text[] (each
+--   the text of a uuid[]; null: none) and $20 if_failed text[].
 -- Rows: for each write whose lease is valid, its position (from 1), followed by the columns of steps.sql.
 -- Locks: the jobs, as in record_steps.sql; the steps; the keys of the children, so pass a child with a key alone.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql); steps_pkey.
