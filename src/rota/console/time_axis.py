@@ -60,8 +60,11 @@ def time_axis(periods: Sequence[Period]) -> TimeAxis:
     busy_s = sum(length for length, running in parts if running)
     shortened = [not running and length > max(busy_s, IDLE_S_MIN) for length, running in parts]
     scaled_s = sum(length for length, short in zip(lengths, shortened, strict=True) if not short)
+    if not scaled_s:
+        # Nothing would use the room that shortening makes.
+        shortened, scaled_s = [False] * len(lengths), sum(lengths)
     count = sum(shortened)
-    breaks_width = min(count * BREAK_WIDTH, BREAKS_WIDTH_MAX) if scaled_s else 100.0
+    breaks_width = min(count * BREAK_WIDTH, BREAKS_WIDTH_MAX)
     positions, breaks = [0.0], []
     for length, short in zip(lengths, shortened, strict=True):
         width = breaks_width / count if short else (100 - breaks_width) * length / scaled_s

@@ -38,6 +38,11 @@ def test_work_is_drawn_to_scale_also_when_it_overlaps():
     assert drawn.breaks == []
 
 
+def test_a_job_that_only_waits_is_drawn_to_scale():
+    drawn = chart(step("spawn", 0, 0), step("join", 0, 25), step("sleep", 25, 100))
+    assert (extents(drawn), drawn.breaks) == ([(0, 1), (0, 25), (25, 100)], [])
+
+
 def test_short_steps_keep_their_proportions_beside_a_long_sleep():
     woken = 0.005 + 30 * DAY_S
     drawn = chart(step("step", 0, 0.005), step("sleep", 0.005, woken), step("step", woken, woken + 0.015))
