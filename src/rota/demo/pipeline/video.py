@@ -82,7 +82,8 @@ class Editor:
         args = [
             *input_args(files.path_from_json(source.path)), "-map", f"0:{source.stream}", "-c", "copy",
             "-f", "segment", "-segment_format", muxer, "-segment_times", ",".join(cuts),
-            "-segment_time_delta", "0.1", "-reset_timestamps", "1", "-segment_list", file_url(work / "parts.csv"),
+            "-segment_time_delta", "0.1", "-reset_timestamps", "1",
+            "-segment_start_number", "1", "-segment_list", file_url(work / "parts.csv"),
             file_url(work).replace("%", "%%") + "/part-%d",
         ]  # fmt: skip
         await self._ffmpeg(args, source.duration_s, progress)
