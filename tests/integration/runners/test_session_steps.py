@@ -13,9 +13,13 @@ from rota.interfaces.sessions import Published
 from rota.objects.io.from_settings import store_of
 from rota.queue.job import State
 from rota.runners.journal.io.sweep import JournalSweeper
+from rota.testing import in_memory
 from tests.integration.programs import ROTA, running
-from tests.integration.runners.local_apps import COMPILE, ENDLESS, TONE
+from tests.integration.runners.local_apps import COMPILE, ENDLESS, TONE, local_app, runtime_settings
+from tests.integration.runners.test_local_workspaces import TINY
 from tests.integration.runners.test_workspace_recovery import WAIT_S, deploy, until
+from tests.pages import ROOT, blocks_of
+from tests.workspace_image import environ_for
 
 YEAR_S = 365 * 24 * 3600
 CRASHING = """
@@ -218,3 +222,17 @@ async def test_another_worker_finds_the_files_of_a_step_that_a_killed_worker_rec
         notes = await app.result(job, timeout_s=WAIT_S)
         assert max(int(path.removeprefix("notes/run-")) for path in notes) == step.epoch
         await until(is_deleted)
+
+
+async def test_the_example_of_the_guide_renders_in_memory_with_a_replay_after_each_step(tmp_path, monkeypatch):
+    (text,) = [block.text for block in blocks_of(ROOT / "docs/guide/workspaces.md") if "ctx.step" in block.text]
+    names = {"rota": rota}
+    exec(text, names)
+    async with local_app(tmp_path, **runtime_settings(environ_for("bubblewrap"), monkeypatch)) as app:
+        app.job(names["reviewed"])
+        with in_memory(app, replay_steps=True) as queue:
+            job = await app.enqueue("reviewed", TINY)
+            assert (await queue.drain())[-1].state == "queued"
+            await app.signal(job, "approval")
+            assert (await queue.drain())[-1].result == f"teasers/{job.id}.mp4"
+        assert (await app.objects.stat(f"teasers/{job.id}.mp4")).size_bytes > 0

@@ -48,7 +48,6 @@ def is_waiting(row):
 
 def in_a_plain_function(ctx: rota.Context) -> str:
     done = ctx.step_sync("note", ctx.run_sync, "note")
-    ctx.sleep_sync("pause", 0.01)
     ctx.wait_sync("go")
     return f"{done.output.decode().strip()} {done.receipt.ok}"
 
@@ -59,10 +58,13 @@ async def in_a_coroutine(ctx: rota.Context) -> str:
     return f"{done.output.decode().strip()} {done.receipt.ok}"
 
 
-@pytest.mark.parametrize("handler", [in_a_coroutine, in_a_plain_function])
-async def test_a_replay_gets_the_output_of_a_command_without_running_it(migrated_dsn, calls, handler):
+@pytest.mark.parametrize(
+    ("handler", "options"),
+    [(in_a_coroutine, {}), (in_a_plain_function, {}), (in_a_plain_function, {"isolation": "process"})],
+)
+async def test_a_replay_gets_the_output_of_a_command_without_running_it(migrated_dsn, calls, handler, options):
     async with deployed(migrated_dsn, calls) as (_, bench):
-        bench.app.job("noting")(handler)
+        bench.app.job("noting", **options)(handler)
         async with bench.working():
             job = await bench.app.enqueue("noting")
             await bench.wait_for(job.id, is_waiting)
