@@ -1,7 +1,8 @@
-"""Runs seeded simulations: `./dev sim [flow|slots|runners] [SEED] [--count N]`. A seed always gives the same run.
+"""Runs seeded simulations: `./dev sim [flow|steps|slots|runners] [SEED] [--count N]`. A seed determines the run.
 
 By default it simulates workers that share a database. `flow` adds passes, batches, child jobs, limits and pauses;
-`slots` simulates exec servers and their clients; `runners` simulates gateways, runners and engines.
+`steps` runs handlers with steps, signals and joins; `slots` simulates exec servers and their clients; `runners`
+simulates gateways, runners and engines.
 """
 
 import argparse
@@ -10,9 +11,9 @@ import sys
 from typing import Final
 
 from tests.simulation.checks import InvariantViolation
-from tests.simulation.plays import FLEETS, FLOW, RUNNERS, SERVERS
+from tests.simulation.plays import FLEETS, FLOW, RUNNERS, SERVERS, STEPS
 
-PLAYS: Final = {play.word: play for play in (SERVERS, FLOW, FLEETS, RUNNERS)}
+PLAYS: Final = {play.word: play for play in (SERVERS, FLOW, STEPS, FLEETS, RUNNERS)}
 
 
 def main() -> int:

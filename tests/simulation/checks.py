@@ -37,11 +37,13 @@ class Checks:
 
     Attributes:
         starts: The number of handler runs that have started.
+        dependents: The jobs that wait for other jobs, whose completions may therefore change them.
     """
 
     world: World
     program: Program = PLAIN
     starts: int = 0
+    dependents: set[JobId] = field(default_factory=set)
     _progress_at: dict[Lease, float] = field(default_factory=dict)
     _known: set[JobId] = field(default_factory=set)
 
@@ -91,7 +93,9 @@ class Checks:
             raise InvariantViolation(f"store: {error}") from error
         self._known.update(after)
         lost = self._known.difference(after)
-        if lost:
+        if name == "prune" and all(before[job_id].state in ENDED for job_id in lost):
+            self._known -= lost
+        elif lost:
             raise InvariantViolation(f"durability: {name} lost {sorted(lost)}")
         unchanged = set(map(id, before.values()))
         changed = [row.id for row in after.values() if id(row) not in unchanged and row.id in before]
@@ -108,6 +112,8 @@ class Checks:
         leases = {write.lease for write in writes}
         for job_id in changed:
             row = before[job_id]
+            if row.state is State.QUEUED and job_id in self.dependents:
+                continue
             if row.state is not State.LEASED or Lease(job_id, row.lease_epoch) not in leases:
                 raise InvariantViolation(f"fencing: {name} changed {job_id} under a lease that is over")
 

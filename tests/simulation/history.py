@@ -36,8 +36,9 @@ class Faults:
         servers: The current worker processes.
         program: The program that they run.
         more: Additional faults, by name.
+        server_class: The kind of worker process.
         count: The number of faults so far.
-        starts: The number of processes started so far.
+        started: The processes started so far.
     """
 
     world: World
@@ -45,17 +46,20 @@ class Faults:
     servers: list[Server]
     program: Program = PLAIN
     more: Mapping[str, Callable[[], None]] = field(default_factory=dict)
+    server_class: type[Server] = Server
     count: int = 0
-    starts: int = 0
+    started: list[Server] = field(default_factory=list)
 
     def start(self) -> Server:
         """Starts a worker process."""
-        self.starts += 1
-        number = self.starts
+        number = len(self.started) + 1
         holder = Holder(f"server:{number}:{self.world.random.getrandbits(16):04x}")
         # A lease clock counts from the machine's boot: it is positive, and only differences are meaningful.
         offset_s = self.world.random.uniform(1.0, 2e6)
-        return Server(self.world, checks=self.checks, holder=holder, offset_s=offset_s, program=self.program)
+        self.started.append(
+            self.server_class(self.world, checks=self.checks, holder=holder, offset_s=offset_s, program=self.program)
+        )
+        return self.started[-1]
 
     def inject(self) -> None:
         """Injects one fault and schedules the next."""

@@ -1,4 +1,4 @@
-"""The four simulations, and the checks that the tests run on each.
+"""The simulations, and the checks that the tests run on each.
 
 A history is one run of a simulation, determined by its seed. `./dev sim` and the tests in this folder both use these.
 """
@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.simulation import fleet_checks, flow, history, runner_checks
+from tests.simulation import fleet_checks, flow, history, runner_checks, steps
 from tests.simulation.checks import InvariantViolation
 from tests.simulation.mutations import Mutation
 
@@ -65,5 +65,6 @@ def name_of(mutation: Mutation) -> str:
 
 SERVERS: Final = Play(history.run)
 FLOW: Final = Play(flow.run, "flow")
+STEPS: Final = Play(steps.run, "steps")
 FLEETS: Final = Play(fleet_checks.run, "slots", also_caught=(AssertionError, KeyError))
 RUNNERS: Final = Play(runner_checks.run, "runners", also_caught=(AssertionError, KeyError))

@@ -10,6 +10,7 @@ from rota.queue.job import ClaimedJob, NewJob
 from rota.queue.kind import Kind
 from rota.queue.periodic import Declared
 from rota.queue.retry import Fixed
+from rota.worker.handler import Handler
 
 Style = Literal["coroutine", "thread", "blocking"]
 """How a handler can be stopped: a coroutine at its next step, a thread when it checks, and a blocking one not
@@ -59,11 +60,13 @@ class Program:
         kinds: The kinds, by name.
         script_of: Returns the handler's behaviour for a claim.
         passes: The passes, by the name of their kind.
+        handlers: Real handlers, for a worker that runs them instead of scripts.
     """
 
     kinds: Mapping[str, Kind]
     script_of: Callable[[ClaimedJob], Script]
     passes: Mapping[str, Declared] = field(default_factory=dict)
+    handlers: Mapping[str, Handler] = field(default_factory=dict)
 
 
 def script_of(job: ClaimedJob) -> Script:

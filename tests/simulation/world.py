@@ -8,6 +8,7 @@ import heapq
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from operator import attrgetter
 from random import Random
 from typing import Any
 
@@ -18,7 +19,7 @@ from rota.queue.memory.store import MemoryStore
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 
-READ_ONLY = frozenset({"poll", "passes", "clock"})
+READ_ONLY = frozenset({"poll", "passes", "clock", "steps.load", "steps.dependencies"})
 """Statements that change nothing. They outnumber all others, so watchers are not called for them."""
 
 Answer = Callable[[Any], None]
@@ -57,6 +58,7 @@ class World:
         network: The current quality of the network.
         now_s: The true time, in seconds since the start.
         outage_until_s: The database is unavailable until this time.
+        before_statement: Called with the name and the arguments of every writing statement, before it is executed.
         watchers: Called for every writing statement that the database executes.
     """
 
@@ -64,6 +66,7 @@ class World:
     network: Network = field(default_factory=Network)
     now_s: float = 0.0
     outage_until_s: float = 0.0
+    before_statement: list[Callable[[str, tuple[Any, ...]], None]] = field(default_factory=list)
     watchers: list[Watcher] = field(default_factory=list)
     database: MemoryStore = field(init=False)
     _events: list[tuple[float, int, Callable[[], None]]] = field(default_factory=list)
@@ -103,10 +106,13 @@ class World:
 
     def statement(self, name: str, *args: Any, **options: Any) -> Any:
         """Executes one statement immediately, bypassing the network."""
+        execute = attrgetter(name)(self.database)
         if name in READ_ONLY:
-            return getattr(self.database, name)(*args, **options)
+            return execute(*args, **options)
+        for prepare in self.before_statement:
+            prepare(name, args)
         before = self.rows()
-        answer = getattr(self.database, name)(*args, **options)
+        answer = execute(*args, **options)
         after = self.rows()
         for watch in self.watchers:
             watch(name, args, answer, before, after)

@@ -1,0 +1,78 @@
+"""An asyncio event loop whose callbacks are events of a simulation, so that real coroutines run in virtual time."""
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+SHUTDOWN_ROUNDS_MAX = 1000
+
+
+class SimulatedLoop(asyncio.AbstractEventLoop):
+    """Supports tasks, futures and timers, but no I/O or threads.
+
+    Args:
+        schedule: Runs an event after a delay, unless the process has exited by then.
+        clock: The loop's time.
+    """
+
+    def __init__(self, schedule: Callable[[float, Callable[[], None]], None], clock: Callable[[], float]) -> None:
+        self._schedule = schedule
+        self._clock = clock
+        self._handles: dict[asyncio.Handle, None] = {}
+        self._tasks: dict[asyncio.Task[Any], None] = {}
+
+    def time(self) -> float:
+        return self._clock()
+
+    def get_debug(self) -> bool:
+        return False
+
+    def is_closed(self) -> bool:
+        return False
+
+    def call_soon(self, callback, *args, context=None):
+        return self.call_later(0, callback, *args, context=context)
+
+    def call_at(self, when, callback, *args, context=None):
+        return self.call_later(when - self.time(), callback, *args, context=context)
+
+    def call_later(self, delay, callback, *args, context=None):
+        handle = asyncio.Handle(callback, args, self, context)
+        self._handles[handle] = None
+        self._schedule(delay, partial(self._run, handle))
+        return handle
+
+    def create_future(self):
+        return asyncio.Future(loop=self)
+
+    def create_task(self, coro, *, name=None, context=None, **_options):
+        task = asyncio.Task(coro, loop=self, name=name, context=context)
+        self._tasks[task] = None
+        task.add_done_callback(self._tasks.pop)
+        return task
+
+    def call_exception_handler(self, context) -> None:
+        """Fails the history if a callback has raised. An exception that no task has retrieved is not an error."""
+        if "handle" in context:
+            raise context["exception"]
+
+    def shut_down(self) -> None:
+        """Cancels the tasks that are left at the end of a history, and lets them end without any delay."""
+        for _ in range(SHUTDOWN_ROUNDS_MAX):
+            if not self._tasks:
+                return
+            for handle in list(self._handles):
+                self._run(handle)
+            for task in self._tasks:
+                task.cancel()
+        raise AssertionError(f"These tasks ignore their cancellation: {list(self._tasks)}")
+
+    def _run(self, handle: asyncio.Handle) -> None:
+        del self._handles[handle]
+        if not handle.cancelled():
+            asyncio._set_running_loop(self)
+            try:
+                handle._run()
+            finally:
+                asyncio._set_running_loop(None)

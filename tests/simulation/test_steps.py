@@ -1,0 +1,38 @@
+"""Simulations of jobs with steps, signals, children and `after`: fixed seeds and mutations.
+
+Replay one with `./dev sim steps SEED`.
+"""
+
+import pytest
+
+from tests.simulation.checks import InvariantViolation
+from tests.simulation.plays import STEPS, name_of
+from tests.simulation.step_mutations import STEP_MUTATIONS
+
+FIXED = 50
+BATCH = 25
+CATCHES_WITHIN = 100
+"""The number of histories within which a mutation must be caught."""
+
+
+@pytest.mark.parametrize("first", range(0, FIXED, BATCH))
+def test_step_invariants_hold_for_fixed_seeds(first):
+    STEPS.holds(range(first, first + BATCH))
+
+
+@pytest.mark.parametrize("mutation", STEP_MUTATIONS, ids=name_of)
+def test_each_step_mutation_is_caught_by_its_invariant(mutation, monkeypatch):
+    mutation.patch(monkeypatch)
+    others = []
+    for seed in range(CATCHES_WITHIN):
+        try:
+            STEPS.run(seed)
+        except InvariantViolation as error:
+            if str(error).startswith(f"{mutation.invariant}: "):
+                return
+            others.append(str(error))
+    pytest.fail(f"No history violated the invariant. Other violations: {others[:3]}")
+
+
+def test_step_simulation_is_deterministic():
+    STEPS.repeats()
