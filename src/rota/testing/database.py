@@ -17,10 +17,12 @@ from rota.queue.client.io import adapters
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
 from rota.queue.job import JobFilter, State
+from rota.queue.memory.enqueue import DELAY_S_MAX
 from rota.queue.new_job import kind_of
 from rota.queue.pause import paused_of
 from rota.settings import WEBHOOK_KIND
 from rota.testing.added import Added, Wanted, check_enqueued, check_not_enqueued
+from rota.testing.database_steps import replay_after_each_step, skip_time
 from rota.webhooks.io.kind import WebhookKind
 
 DRAIN_S_MAX: Final = 60.0
@@ -30,37 +32,55 @@ READ_MAX: Final = 10_000
 """The most jobs of one kind that an assertion reads."""
 
 
-async def drain(app: App, *, timeout_s: Duration = DRAIN_S_MAX) -> None:
+async def drain(
+    app: App, *, timeout_s: Duration = DRAIN_S_MAX, for_s: Duration = 0, replay_steps: bool = False
+) -> None:
     """Runs a real worker in this process until none of the app's jobs is due or running.
 
-    Jobs that are scheduled for later or paused stay in the queue. Webhooks are really sent, unless the setting
-    `webhook_limit` is 0.
+    Jobs that are scheduled for later, are paused or wait for a signal stay in the queue. Webhooks are really sent,
+    unless the setting `webhook_limit` is 0.
 
     Args:
         app: The application. Its database must have Rota's schema.
         timeout_s: The longest time to wait.
+        for_s: Skips this many seconds of delays, retries, sleeps and timeouts of waits, by changing their due times in
+            the database. Periodic tasks and the database's clock are not affected.
+        replay_steps: Runs a handler again from its first line after each step, except one that has a `conn`.
 
     Raises:
         AssertionError: Jobs are still due or running after `timeout_s`.
+        ValueError: `for_s` is negative or longer than 100 years.
         SettingsError: A handler or a setting is invalid.
         DatabaseError: The database cannot be used.
     """
-    timeout_s = to_seconds(timeout_s)
+    timeout_s, left_s = to_seconds(timeout_s), to_seconds(for_s)
+    if not 0 <= left_s <= DELAY_S_MAX:
+        raise ValueError(f"Invalid for_s={for_s!r}: pass a time between 0 and 100 years.")
     store = await app.store()
     kinds = [*app.taken(), *([WEBHOOK_KIND] if WebhookKind.of(app.settings) else [])]
+    skipping = [name for name, handler in app.taken().items() if not handler.kind.runs_pass]
     try:
         async with asyncio.timeout(timeout_s):
-            # A stopping worker may still enqueue the follow-up of a batch, which needs another worker.
-            while not await _is_idle(store, kinds):
-                await _work(app, store, kinds)
+            while True:
+                # A stopping worker may still enqueue the follow-up of a batch, which needs another worker.
+                while not await _is_idle(store, kinds):
+                    await _work(app, store, kinds, replay_steps=replay_steps)
+                if left_s <= 0:
+                    return
+                next_s = await _next_due_s(store, skipping)
+                skipped_s = left_s if next_s is None else min(left_s, max(0.0, next_s))
+                await skip_time(store, skipping, skipped_s)
+                left_s -= skipped_s
     except TimeoutError:
         left = await store.page(JobFilter(kinds=tuple(kinds), states=(State.QUEUED, State.LEASED)), limit=10)
         shown = ", ".join(f"{row.kind} {row.id} {row.state}" for row in left)
         raise AssertionError(f"Jobs are still due or running after {timeout_s:g} s: {shown}.") from None
 
 
-async def _work(app: App, store: Store, kinds: Sequence[str]) -> None:
+async def _work(app: App, store: Store, kinds: Sequence[str], *, replay_steps: bool) -> None:
     worker = app.worker()
+    if replay_steps:
+        replay_after_each_step(worker)
     working = asyncio.create_task(worker.run())
     try:
         while not working.done() and not await _is_idle(store, kinds):
@@ -74,11 +94,15 @@ async def _work(app: App, store: Store, kinds: Sequence[str]) -> None:
             await asyncio.gather(working, return_exceptions=True)
 
 
-async def _is_idle(store: Store, kinds: Sequence[str]) -> bool:
+async def _next_due_s(store: Store, kinds: Sequence[str]) -> float | None:
     holder = Holder("rota.testing")
     paused = paused_of((await store.poll([], holder=holder)).paused)
-    poll = await store.poll([kind for kind in kinds if not paused.holds(kind)], holder=holder)
-    if poll.next_due_s is not None and poll.next_due_s <= 0:
+    return (await store.poll([kind for kind in kinds if not paused.holds(kind)], holder=holder)).next_due_s
+
+
+async def _is_idle(store: Store, kinds: Sequence[str]) -> bool:
+    next_due_s = await _next_due_s(store, kinds)
+    if next_due_s is not None and next_due_s <= 0:
         return False
     return not await store.page(JobFilter(kinds=tuple(kinds), states=(State.LEASED,)), limit=1)
 

@@ -112,7 +112,7 @@ class MemoryBatches:
         while ended:
             row = ended.pop()
             for dependent in self._dependencies.copy_outcome(row):
-                self._steps.wake(dependent, at)
+                self._steps.wake_joins(dependent, at)
                 cancelled = self._dependencies.settle(dependent, at)
                 ended += [] if cancelled is None else [cancelled]
             if row.batch_id is not None:

@@ -163,7 +163,8 @@ class MemorySteps:
         self._steps.setdefault(job_id, {})[name] = structs.replace(
             step, state=StepState.DONE, result=value, ended_at=at
         )
-        self.wake(job_id, at)
+        if name in self.waits_for(job_id):
+            self._wake(job_id, at)
         return True
 
     # Suspending and waking
@@ -180,11 +181,16 @@ class MemorySteps:
         """Records that a job is running, and waits for nothing."""
         self._waits_for.pop(job_id, None)
 
-    def wake(self, job_id: JobId, at: datetime) -> None:
-        """Makes a suspended job due if one of the steps that it waits for can continue."""
-        if any(self._continues_at(job_id, name, at) <= at for name in self.waits_for(job_id)):
-            row = self._rows.open[job_id]
-            self._rows.write(row, run_after=min(row.run_after, at))
+    def wake_joins(self, job_id: JobId, at: datetime) -> None:
+        """Makes a job due if it is suspended at a join whose jobs have all ended."""
+        joins = self._joins.get(job_id, {})
+        if any(self._continues_at(job_id, name, at) <= at for name in self.waits_for(job_id) if name in joins):
+            self._wake(job_id, at)
+
+    def _wake(self, job_id: JobId, at: datetime) -> None:
+        row = self._rows.open[job_id]
+        if row.run_after > at:
+            self._rows.write(row, run_after=at)
             self._rows.wake([row.kind], at)
 
     def _continues_at(self, job_id: JobId, name: str, at: datetime) -> datetime:

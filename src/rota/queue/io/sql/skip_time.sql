@@ -1,0 +1,17 @@
+-- Brings the due times of queued jobs and of their steps forward, for rota.testing. A job that waits without a timeout
+-- keeps waiting.
+-- Parameters: $1 kinds text[], $2 seconds float8.
+-- Rows: none.
+-- Locks: the jobs and their waiting steps.
+-- Index: none needed; a test database is small.
+WITH moved AS (
+    UPDATE :"schema".open_jobs AS j
+    SET run_after = CASE WHEN j.run_after < '9999-01-01 00:00+00' THEN j.run_after - make_interval(secs => $2)
+                         ELSE j.run_after END,
+        own_run_after = j.own_run_after - make_interval(secs => $2)
+    WHERE j.kind = ANY ($1::text[]) AND j.state = 'queued'
+    RETURNING j.id
+)
+UPDATE :"schema".steps AS s SET due_at = s.due_at - make_interval(secs => $2)
+FROM moved
+WHERE s.job_id = moved.id AND s.state = 'waiting' AND s.due_at IS NOT NULL
