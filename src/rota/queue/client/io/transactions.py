@@ -6,8 +6,9 @@ connection where each statement would otherwise autocommit.
 """
 
 import importlib
-from collections.abc import AsyncIterator, Iterator
-from contextlib import ExitStack, asynccontextmanager, contextmanager, nullcontext
+from collections.abc import Iterator
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, contextmanager
+from types import TracebackType
 from typing import Any, Final
 
 from rota.errors import EnqueueError
@@ -17,8 +18,7 @@ _PSYCOPG_IDLE: Final = 0
 """The value of `TransactionStatus.IDLE` in psycopg and psycopg2, which comes from libpq."""
 
 
-@asynccontextmanager
-async def together(conn: Any, *, block: bool = False) -> AsyncIterator[bool]:
+def together(conn: Any, *, block: bool = False) -> AbstractAsyncContextManager[bool]:
     """Makes the statements in the block atomic, on an asynchronous connection.
 
     Args:
@@ -26,18 +26,41 @@ async def together(conn: Any, *, block: bool = False) -> AsyncIterator[bool]:
         block: Whether this implements a `with` block of the caller's. Such a block commits on exit, unless a
             transaction was already open on entry.
 
-    Yields:
-        Whether a new transaction was opened, which is committed on exit.
+    Returns:
+        A context manager that provides whether a new transaction was opened, which is committed on exit.
 
     Raises:
         EnqueueError: The connection cannot have a transaction.
     """
-    library, conn = _unwrapped(conn) if is_async(conn) else (None, conn)
-    own = _transaction(library, conn, block=block)
-    async with nullcontext() if own is None else own:
-        if library == "sqlalchemy":
-            await conn.run_sync(_refuse_autocommit)
-        yield own is not None
+    return _Together(conn, block)
+
+
+class _Together:
+    """Not a generator: a handler whose lease has expired is dropped during the rollback, and asyncio logs an error when
+    it cannot close a generator that is still running.
+    """
+
+    _stack: AsyncExitStack
+
+    def __init__(self, conn: Any, block: bool) -> None:
+        self._conn = conn
+        self._block = block
+
+    async def __aenter__(self) -> bool:
+        library, conn = _unwrapped(self._conn) if is_async(self._conn) else (None, self._conn)
+        own = _transaction(library, conn, block=self._block)
+        async with AsyncExitStack() as stack:
+            if own is not None:
+                await stack.enter_async_context(own)
+            if library == "sqlalchemy":
+                await conn.run_sync(_refuse_autocommit)
+            self._stack = stack.pop_all()
+        return own is not None
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> bool | None:
+        return await self._stack.__aexit__(kind, error, trace)
 
 
 @contextmanager
