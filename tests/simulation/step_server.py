@@ -9,13 +9,12 @@ from collections.abc import Awaitable, Sequence
 from functools import partial
 from typing import Any
 
-from msgspec import structs
-
 from rota.errors import DatabaseAway
 from rota.lease import Loss
 from rota.queue.job import ClaimedJob
-from rota.queue.steps import Failed, Rejected, Step, StepWrite, Succeeded
+from rota.queue.steps import Rejected, Step, StepWrite
 from rota.steps.io.writer import StepWriter
+from rota.testing.steps import without_real_time
 from rota.worker import transitions
 from rota.worker.handler import Handler
 from rota.worker.io.execution.context import Context
@@ -48,11 +47,7 @@ class StepServer(Server):
         return result
 
     def _write_steps(self, writes: Sequence[StepWrite]) -> Awaitable[list[Step | Rejected]]:
-        # The duration of a try is measured in real time, which would make histories differ.
-        return self.call(
-            "steps.write",
-            [structs.replace(one, ran_s=0.0) if isinstance(one, Succeeded | Failed) else one for one in writes],
-        )
+        return self.call("steps.write", [without_real_time(write) for write in writes])
 
     def _begin(self, run: Run) -> None:
         if self._must_stop(run):

@@ -2,13 +2,15 @@
 
 from datetime import datetime
 from random import Random
-from typing import Final
+from typing import Any, Final
+
+from msgspec import structs
 
 from rota.ids import JobId
 from rota.queue.job import ClaimedJob
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.monitor.waits import Waiting, WaitType
-from rota.queue.steps import StepState, StepType
+from rota.queue.steps import Failed, Rejected, Step, StepState, StepType, StepWrite, Succeeded
 from rota.steps.tries import FailedTry
 from rota.testing.answers import NoAnswer
 from rota.worker.io.execution.host import Host
@@ -33,6 +35,14 @@ class StepsOfRun(LocalSteps):
         super().__init__(host, job, store=store, random=random, replays=replays)
         self._errors: dict[str, BaseException] = {}
 
+    async def write(self, write: StepWrite, *, blocking: bool) -> Step | Rejected:
+        """Stores a write."""
+        return await super().write(without_real_time(write), blocking=blocking)
+
+    async def write_on(self, conn: Any, write: Succeeded, *, blocking: bool) -> Step | Rejected:
+        """Stores a result at once, whatever becomes of the transaction."""
+        return await self.write(write, blocking=blocking)
+
     def describe(self, error: BaseException) -> FailedTry | None:
         """Lets a mistake in the test pass through the step, so that it is not retried."""
         return None if isinstance(error, NoAnswer | NoDatabase) else super().describe(error)
@@ -47,6 +57,11 @@ class StepsOfRun(LocalSteps):
         steps = self._store.load(self.job.id).steps if self._errors else []
         waiting = (step.name for step in steps if step.state is StepState.WAITING)
         return next((self._errors[name] for name in waiting if name in self._errors), None)
+
+
+def without_real_time(write: StepWrite) -> StepWrite:
+    """Drops the duration of a try, which would put its start before earlier steps on a clock that stands still."""
+    return structs.replace(write, ran_s=0.0) if isinstance(write, Succeeded | Failed) else write
 
 
 def waits_of(store: MemorySteps, job_id: JobId) -> list[Waiting]:

@@ -195,6 +195,28 @@ async def test_retry_continues_a_job_or_starts_at_a_step(app, calls):
             queue.retry(job)
 
 
+async def test_retry_does_not_repeat_a_failed_step_that_the_handler_has_dealt_with(app, calls):
+    def charge():
+        calls.append("charge")
+        raise ConnectionError
+
+    @app.job(max_tries=1)
+    async def order(ctx, _payload):
+        try:
+            await ctx.step("charge", charge)
+        except rota.StepFailed:
+            await ctx.step("invoice", asyncio.sleep, 0.001)
+        raise RuntimeError("after both")
+
+    with in_memory(app) as queue:
+        job = await app.enqueue(order)
+        await queue.drain()
+        queue.retry(job)
+        await queue.drain()
+        assert calls == ["charge"]
+        assert [(step.name, step.state) for step in await app.steps(job)] == [("charge", "failed"), ("invoice", "done")]
+
+
 async def test_after_waits_for_jobs_and_follows_their_failure(app):
     @app.job(max_tries=1)
     async def divide(ctx, number: int):
