@@ -69,6 +69,8 @@ async def test_a_wait_without_a_timeout_is_a_note_and_later_a_warning(jobs):
     assert level == "note" and "2 jobs of kind order" in words and f"rota jobs signal {oldest} approval" in words
     await jobs.database.fetch("UPDATE rota.steps SET started_at = started_at - interval '8 days'")
     assert [level for level, _ in await doctor(jobs)] == ["warning"]
+    first_two = [check.words for check in await check_waits(jobs.database, examined_max=2)]
+    assert first_two[0].startswith("1 job of kind order") and "only the oldest 2" in first_two[1]
 
 
 @pytest.mark.parametrize(("sent", "level"), [("approve", "warning"), ("shipped", "note")])

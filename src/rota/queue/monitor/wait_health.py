@@ -61,6 +61,7 @@ class WaitHealth:
         uncopied: The number of jobs to which the end of an awaited job was not passed on.
         repair: The SQL statement that passes it on.
         cycles: Jobs that wait for each other.
+        stopped_after: If there were too many jobs, the number of those whose steps were examined.
     """
 
     jobs: int = 0
@@ -72,6 +73,7 @@ class WaitHealth:
     uncopied: int = 0
     repair: str = ""
     cycles: Sequence[Sequence[JobId]] = ()
+    stopped_after: int | None = None
 
 
 def examine_waits(health: WaitHealth) -> list[Check]:
@@ -81,6 +83,8 @@ def examine_waits(health: WaitHealth) -> list[Check]:
         for found in (_missed(health), _cycles(health), _unserved(health), _strays(health), _endless(health))
         for check in _first(list(found))
     ]
+    if health.stopped_after is not None:
+        checks.append(Check(ABOUT, Level.NOTE, f"only the oldest {health.stopped_after:,} waiting jobs were checked"))
     if health.jobs and not checks:
         return [Check(ABOUT, Level.OK, f"{_are(health.jobs)} waiting for a time, a timeout or other jobs")]
     return checks

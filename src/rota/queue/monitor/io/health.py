@@ -4,6 +4,7 @@ It changes no job. `rota.queue.monitor.health` and `fleet_health` evaluate the f
 """
 
 from datetime import UTC, datetime
+from typing import Final
 
 from rota.errors import DatabaseError
 from rota.io.clock import lease_clock
@@ -18,6 +19,11 @@ from rota.queue.monitor.io.statistics import Spawn
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.overview import counted_at
 from rota.queue.monitor.wait_health import examine_waits, missing_grant
+
+WAITS_EXAMINED_MAX: Final = 500_000
+"""The most suspended jobs whose steps `rota doctor` reads, which keeps it within the statement timeout."""
+WAITS_EXAMINED_ON_PAGES_MAX: Final = 10_000
+"""The same for a page, which repeats the checks several times a minute."""
 
 
 async def read_health(database: Database) -> Health:
@@ -63,9 +69,9 @@ async def read_fleet(database: Database, *, spawn: Spawn | None = None) -> Fleet
     )
 
 
-async def check_waits(database: Database) -> list[Check]:
+async def check_waits(database: Database, *, examined_max: int = WAITS_EXAMINED_MAX) -> list[Check]:
     """Checks for jobs that could wait for ever."""
-    health = await WaitQueries(database).health()
+    health = await WaitQueries(database).health(examined_max=examined_max)
     return [missing_grant(database.target.schema)] if health is None else examine_waits(health)
 
 

@@ -109,11 +109,11 @@ class WaitQueries:
             exact=sum(row["jobs"] for row in rows) < COUNTED_MAX,
         )
 
-    async def health(self, *, now: datetime | None = None) -> WaitHealth | None:
-        """Examines all waiting jobs. Returns None if the role may not."""
+    async def health(self, *, examined_max: int, now: datetime | None = None) -> WaitHealth | None:
+        """Examines all dependencies, and the steps of the oldest jobs. Returns None if the role may not."""
         if not await self.allowed():
             return None
-        (row,) = await self._fetch("wait_health.sql", LIVE_S, GROUPS_MAX, now)
+        (row,) = await self._fetch("wait_health.sql", LIVE_S, GROUPS_MAX, examined_max, now)
         return WaitHealth(
             jobs=row["jobs"],
             endless=msgspec.json.decode(row["endless"], type=list[EndlessWaits]),
@@ -121,6 +121,7 @@ class WaitQueries:
             unserved=msgspec.json.decode(row["unserved"], type=list[UnservedJobs]),
             missed=row["missed"],
             missed_count=row["missed_count"],
+            stopped_after=None if row["is_complete"] else examined_max,
             uncopied=row["uncopied"],
             repair=self._repair,
             cycles=find_cycles(zip(row["edges"][::2], row["edges"][1::2], strict=True)),

@@ -1,22 +1,25 @@
--- Examines all waiting jobs in one snapshot, for rota doctor. See rota.queue.monitor.wait_health.
+-- Examines the waiting jobs in one snapshot, for rota doctor. See rota.queue.monitor.wait_health.
 -- The year 9999 is NEVER of rota.queue.steps.
 -- Parameters: $1 live_s float8 (a worker is live if seen within this many seconds), $2 most ids and groups integer,
---   $3 now timestamptz or null.
+--   $3 most jobs whose steps are read, oldest first integer, $4 now timestamptz or null.
 -- Rows: one: jobs bigint, endless, strays and unserved jsonb (arrays of objects), missed uuid[] (oldest first),
 --   missed_count bigint, uncopied bigint, edges uuid[] (pairs of a job and one that it waits for, in turn, if each is
---   both waiting and awaited).
+--   both waiting and awaited), is_complete boolean.
 -- Locks: none.
 -- Index: it reads all queued jobs, the steps of those that are suspended, and dependencies_open.
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($3::timestamptz, now()) AS now, '9999-01-01 00:00+00'::timestamptz AS never
+    SELECT coalesce($4::timestamptz, now()) AS now, '9999-01-01 00:00+00'::timestamptz AS never
+), deferred AS MATERIALIZED (
+    SELECT o.id, o.kind, o.run_after, o.lease_epoch FROM :"schema".open_jobs AS o
+    WHERE o.state = 'queued' AND o.run_after > (SELECT clock.now FROM clock) AND o.lease_epoch > 0
+    ORDER BY o.id LIMIT $3::integer
 ), suspended AS MATERIALIZED (
     SELECT o.id, o.kind, o.run_after, s.*
-    FROM :"schema".open_jobs AS o CROSS JOIN clock CROSS JOIN LATERAL (
+    FROM deferred AS o CROSS JOIN LATERAL (
         SELECT s.name, s.type, s.state, s.started_at, s.due_at, s.number IS NULL AS is_unreceived
         FROM :"schema".steps AS s WHERE s.job_id = o.id AND (s.suspended_epoch = o.lease_epoch OR s.number IS NULL)
         OFFSET 0
     ) AS s
-    WHERE o.state = 'queued' AND o.run_after > clock.now AND o.lease_epoch > 0
 ), held AS MATERIALIZED (
     SELECT o.id FROM :"schema".open_jobs AS o WHERE o.own_run_after IS NOT NULL
 ), edge AS MATERIALIZED (
@@ -81,4 +84,5 @@ SELECT (SELECT count(DISTINCT s.id) FROM suspended AS s WHERE NOT s.is_unreceive
        (SELECT count(*) FROM missed) AS missed_count,
        -- The next poll of a worker applies the changes that are left.
        CASE WHEN :"schema".has_dependency_changes() THEN 0 ELSE (SELECT count(*) FROM uncopied) END AS uncopied,
-       ARRAY(SELECT unnest(ARRAY[e.job_id, e.awaited_id]) FROM inner_edge AS e) AS edges
+       ARRAY(SELECT unnest(ARRAY[e.job_id, e.awaited_id]) FROM inner_edge AS e) AS edges,
+       (SELECT count(*) < $3 FROM deferred) AS is_complete
