@@ -139,8 +139,11 @@ def test_list_and_show_print_json(rota: Rota) -> None:
         "id", "kind", "tenant", "priority", "state", "place", "tries", "max_tries", "run_after", "created_at",
         "started_at", "finished_at", "heartbeat_at", "lease_until", "lease_epoch", "leased_by", "dedupe_key",
         "dedupe_scope", "last_error", "progress", "cancel_asked_at", "now", "parent_id", "batch_id", "timeout_s",
+        "waiting_for",
     }  # fmt: skip
-    assert set(whole) - set(short) == {"payload", "metadata", "result", "trace", "execution_id", "tries_kept"}
+    assert set(whole) - set(short) == {
+        "payload", "metadata", "result", "trace", "execution_id", "tries_kept", "steps", "signals", "related",
+    }  # fmt: skip
     assert {**short, "now": 0} == {**{name: whole[name] for name in short}, "now": 0}
     assert (whole["id"], whole["kind"], whole["state"], whole["tries"]) == (str(ids.done), "mail", "done", 1)
     assert (whole["payload"], whole["result"]) == ({}, {"sent": [1, 2.5, None]})

@@ -317,7 +317,8 @@ def _time(when: Any, row: JobRow) -> str | None:
 
 
 def _as_json(row: JobRow, waits: Sequence[Waiting], *, whole: bool) -> dict[str, Any]:
-    values = dataclasses.asdict(row) | {"run_after": due_at(row), "waiting_for": timeline.plain(waits)}
+    values = dataclasses.asdict(row)
+    values.update(run_after=due_at(row), waiting_for=timeline.plain(waits))
     for name in ("progress", "payload", "result"):
         if values[name] is not None:
             values[name] = readable(values[name])

@@ -9,13 +9,14 @@ from rota.contrib.django import conf
 from rota.contrib.django.models import Job
 from rota.queue.client.io import adapters
 from rota.queue.io.statements import queue_sql
+from rota.queue.steps import NEVER
 
 
 @admin.register(Job)
 class JobAdmin(admin.ModelAdmin):
     """A read-only list of jobs. Only the two actions change jobs, and they use Rota's own SQL statements."""
 
-    list_display = ("id", "kind", "tenant", "state", "priority", "tries", "run_after", "finished_at", "last_error")
+    list_display = ("id", "kind", "tenant", "state", "priority", "tries", "due", "finished_at", "last_error")
     list_filter = ("state",)
     search_fields = ("id__exact", "kind__exact", "tenant__exact")
     search_help_text = "An exact id, kind or tenant"
@@ -23,6 +24,13 @@ class JobAdmin(admin.ModelAdmin):
     list_per_page = 50
     show_full_result_count = False
     actions = ("retry", "cancel")
+
+    @admin.display(description="Run after", ordering="run_after")
+    def due(self, job: Job) -> Any:
+        """The job's start time, which a job that waits without a timeout does not have."""
+        if job.run_after != NEVER:
+            return job.run_after
+        return "waiting" if job.state == "queued" else None
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         """Jobs cannot be added by hand, because only the application knows their payloads."""
