@@ -6,7 +6,13 @@ It is in this package because no lower one may import both the queue and the run
 from rota.io.postgres.database import Database
 from rota.queue.monitor.fleet_health import examine_fleet
 from rota.queue.monitor.health import Check, examine
-from rota.queue.monitor.io.health import check_waits, read_fleet, read_health
+from rota.queue.monitor.io.health import (
+    WAITS_EXAMINED_MAX,
+    WAITS_EXAMINED_ON_PAGES_MAX,
+    check_waits,
+    read_fleet,
+    read_health,
+)
 from rota.queue.monitor.io.statistics import Spawn
 from rota.runners.monitor.health import examine_runners
 from rota.runners.monitor.io.status import QUERY_TIMEOUT_S, RunnerStatus
@@ -16,7 +22,7 @@ from rota.settings import Settings
 async def run_checks(
     database: Database, settings: Settings, *, gateway_timeout_s: float = QUERY_TIMEOUT_S, spawn: Spawn | None = None
 ) -> list[Check]:
-    """Checks the database, the workers and the runners. `spawn` is passed to `Statistics`.
+    """Checks the database, the workers and the runners. A page gives `spawn`, which is passed to `Statistics`.
 
     Raises:
         DatabaseError: The database is unavailable, or a query failed.
@@ -28,4 +34,7 @@ async def run_checks(
         return examine(health)
     runners = await RunnerStatus(database, settings, timeout_s=gateway_timeout_s).health()
     fleet = examine_fleet(await read_fleet(database, spawn=spawn))
-    return examine(health) + fleet + await check_waits(database) + examine_runners(runners)
+    waits = await check_waits(
+        database, examined_max=WAITS_EXAMINED_MAX if spawn is None else WAITS_EXAMINED_ON_PAGES_MAX
+    )
+    return examine(health) + fleet + waits + examine_runners(runners)
