@@ -113,3 +113,11 @@ async def test_invalid_signals_are_refused(queue):
     with pytest.raises(SignalRefused, match=r"'approval'.* has ended \(done\)"):
         await signal(queue, lease.job_id, "approval")
     assert await states(queue, lease.job_id) == {}
+
+
+async def test_a_value_is_stored_as_written_up_to_the_limit(queue):
+    lease = await started(queue)
+    value = '{"zz":1,"a":"%s"}' % ("x" * (RESULT_BYTES_MAX - 15))
+    assert len(value) == RESULT_BYTES_MAX
+    assert await signal(queue, lease.job_id, "go", value)
+    assert (await write(queue, Wait(lease, "go", 1))).result[:14] == value[:14]

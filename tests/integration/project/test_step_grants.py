@@ -19,7 +19,7 @@ ROLES = ("steps_worker", "steps_enqueuer", "steps_reader", "steps_gateway", "ste
 
 @pytest.fixture(params=["documented", "upgraded"])
 async def stores(request, dsn):
-    """A store for each of the roles worker, enqueuer and reader."""
+    """A store for each of the roles worker, enqueuer, reader and gateway."""
     (block,) = [block for block in blocks_of(ROOT / "docs/operations/database.md") if "CREATE ROLE" in block.text]
     grants = block.text.replace(" rota_", " steps_").splitlines()
     upgrades = request.param == "upgraded"
@@ -29,7 +29,7 @@ async def stores(request, dsn):
         "\n".join(line for line in grants if not (upgrades and any(table in line for table in NEW_TABLES))),
     )
     conn = await asyncpg.connect(dsn)
-    databases = [Database(Target(dsn.replace("//rota@", f"//{role}@")), size=1) for role in ROLES[:3]]
+    databases = [Database(Target(dsn.replace("//rota@", f"//{role}@")), size=1) for role in ROLES[:4]]
     async with conn.transaction():
         for text in script:
             await conn.execute(text)
@@ -41,7 +41,7 @@ async def stores(request, dsn):
 
 
 async def test_the_roles_can_use_steps_and_signals(stores):
-    worker, enqueuer, reader = stores
+    worker, enqueuer, reader, gateway = stores
 
     async def claim():
         (job,) = await worker.claim([ClaimRequest("work", 1, 3600, 1)], holder=Holder("here:1:aa"))
@@ -53,6 +53,7 @@ async def test_the_roles_can_use_steps_and_signals(stores):
     await worker.release([Release(lease, how=TryEnd.SUSPENDED, waits_for=("go",))])
     assert await enqueuer.steps.signal(job_id, "go", "2") is True
     assert [step.state for step in (await reader.steps.load(job_id)).steps] == ["done", "timed_out", "done"]
+    assert (await gateway.database.fetch("SELECT count(*) FROM rota.steps"))[0][0] == 3
     await worker.retry(job_id, from_step="go")
     await worker.finish([Finish(await claim(), Outcome.AGAIN)])
     assert (await worker.steps.load(job_id)).generation == 2

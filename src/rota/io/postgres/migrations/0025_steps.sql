@@ -149,14 +149,17 @@ BEGIN
 END
 $function$;
 
--- Like signal, but returns a refusal instead of raising it, which would abort the caller's transaction.
+-- Like signal, but returns a refusal instead of raising it, which would abort the caller's transaction. The value is
+-- stored as it is written: as jsonb, it would be longer and its keys would be reordered.
 CREATE FUNCTION :"schema".try_signal(
     job_id uuid, name text, value text, at timestamptz, OUT stored boolean, OUT job_exists boolean, OUT refusal text
 )
     LANGUAGE plpgsql VOLATILE AS $function$
 BEGIN
     job_exists := true;
-    stored := :"schema".signal(job_id, name, value::jsonb, at);
+    PERFORM value::jsonb;
+    INSERT INTO :"schema".pending_signals VALUES (job_id, name, value, at);
+    stored := FOUND;
 EXCEPTION
     WHEN no_data_found THEN
         job_exists := false;
@@ -247,15 +250,19 @@ END
 $function$;
 
 -- Prepares the steps of an ended job that is retried, and is due at `due`. A step that waits for its next try gets all
--- its tries again. So does a failed step that the job's error names, or after which no other step has begun. The handler
--- has dealt with any other failed step, and its later steps depend on that.
+-- its tries again. So does a failed step that the job's error names first, or after which no other step has begun. The
+-- handler has dealt with any other failed step, and its later steps depend on that.
 CREATE FUNCTION :"schema".continue_steps(of_job uuid, job_error text, due timestamptz) RETURNS void
     LANGUAGE plpgsql VOLATILE AS $function$
+DECLARE
+    -- The message of StepFailed has the name as a Python literal, with each run of whitespace reduced to one space.
+    named   text := $$[Ss]tep ["'](.*?)["'] failed$$;
+    escapes text := $$(\\[nrt]|[\\\s'])+$$;
 BEGIN
     UPDATE :"schema".steps AS s SET state = 'waiting', tries = 0, ended_at = NULL, due_at = due
     WHERE s.job_id = of_job AND s.type = 'step'
       AND (s.state = 'waiting' OR s.state = 'failed' AND (
-          strpos(job_error, 'Step ''' || s.name || ''' failed') > 0  -- the message of StepFailed
+          regexp_replace(substring(job_error, named), escapes, ' ', 'g') = regexp_replace(s.name, escapes, ' ', 'g')
           OR NOT EXISTS (SELECT FROM :"schema".steps AS later
                          WHERE later.job_id = of_job AND later.number > s.number AND later.started_at >= s.ended_at)));
 END
@@ -283,6 +290,7 @@ $function$;
 REVOKE EXECUTE ON FUNCTION :"schema".check_signal, :"schema".deliver_signal, :"schema".follow_deleted_jobs FROM PUBLIC;
 
 -- Roles that may read or write tries get the same access to steps, and roles that may enqueue may send signals.
+-- Gateways, which read ended jobs, need the steps to decide which journals to delete.
 DO $$
 DECLARE
     given record;
@@ -293,7 +301,7 @@ BEGIN
         FROM pg_class AS c CROSS JOIN aclexplode(c.relacl) AS a
         WHERE c.relnamespace = quote_ident(:'schema')::regnamespace AND a.grantee <> c.relowner
     LOOP
-        IF given.privilege = 'SELECT tries' THEN
+        IF given.privilege IN ('SELECT tries', 'SELECT ended_jobs') THEN
             EXECUTE 'GRANT SELECT ON :"schema".steps, :"schema".step_generations TO ' || given.role;
         ELSIF given.privilege = 'INSERT tries' THEN
             EXECUTE 'GRANT SELECT, INSERT, UPDATE, DELETE ON :"schema".steps, :"schema".step_generations, '
