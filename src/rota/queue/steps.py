@@ -163,8 +163,11 @@ class Dependency(Struct, frozen=True, gc=False):
 class StepStore(Protocol):
     """The `steps` attribute of `Store` and `MemoryStore`. `now` replaces the database's clock in tests."""
 
-    def load(self, job_id: JobId, *, now: datetime | None = None) -> Awaitable[StoredSteps]:
-        """Returns all steps of an open or ended job."""
+    def load(self, job_id: JobId, *, signals: bool = True, now: datetime | None = None) -> Awaitable[StoredSteps]:
+        """Returns all steps of an open or ended job.
+
+        Without `signals`, it omits those that no wait has received. A run does not need them, and they are unlimited.
+        """
         ...
 
     def write(self, writes: Sequence[StepWrite], *, now: datetime | None = None) -> Awaitable[list[Step | Rejected]]:

@@ -51,9 +51,9 @@ class SqlSteps:
         self._sql = sql
         self._holder = holder
 
-    async def load(self, job_id: JobId, *, now: datetime | None = None) -> StoredSteps:
+    async def load(self, job_id: JobId, *, signals: bool = True, now: datetime | None = None) -> StoredSteps:
         """Returns all steps of an open or ended job."""
-        rows = await self._sql.fetch("steps.sql", job_id, now)
+        rows = await self._sql.fetch("steps.sql", job_id, now, signals)
         return StoredSteps([step_from_row(row) for row in rows if row[1] is not None], rows[0][0])
 
     async def write(self, writes: Sequence[StepWrite], *, now: datetime | None = None) -> list[Step | Rejected]:
