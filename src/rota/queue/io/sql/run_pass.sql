@@ -2,7 +2,7 @@
 -- Parameters: $1 name text, $2 now timestamptz or null.
 -- Rows: one if the pass exists: id, state (queued: due now; leased: already running), extra boolean.
 -- Locks: the row of the pass, then its run.
--- Index: passes_pkey, open_jobs_open_key.
+-- Index: passes_pkey, open_jobs_open_key, steps_pkey.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($2::timestamptz, now()) AS now
 ), pass AS MATERIALIZED (
@@ -15,7 +15,11 @@ WITH clock AS MATERIALIZED (
     ) AS o
 ), moved AS (
     UPDATE :"schema".open_jobs AS j
-    SET run_after = clock.now, payload = jsonb_build_object('due_at', to_char(clock.now AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))
+    SET run_after = clock.now,
+        -- A run with steps is replayed, so its payload must not change.
+        payload = CASE
+            WHEN EXISTS (SELECT FROM :"schema".steps AS s WHERE s.job_id = run.id AND s.number IS NOT NULL) THEN j.payload
+            ELSE jsonb_build_object('due_at', to_char(clock.now AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')) END
     FROM run CROSS JOIN clock
     WHERE j.id = run.id AND run.state = 'queued' AND run.run_after > clock.now
     RETURNING j.id
