@@ -11,6 +11,7 @@ from rota.queue.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.job import JobRow, NewJob, State, open_key
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.rows import MemoryRows
+from rota.queue.memory.steps import MemorySteps
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.periodic import MarkPass, PassRow, PutPass, key_of, next_runs
 from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
@@ -19,9 +20,10 @@ from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 class MemoryFleet:
     """Keeps the registered servers, the passes and the pauses."""
 
-    def __init__(self, rows: MemoryRows, enqueuer: MemoryEnqueue) -> None:
+    def __init__(self, rows: MemoryRows, enqueuer: MemoryEnqueue, steps: MemorySteps) -> None:
         self._rows = rows
         self._enqueuer = enqueuer
+        self._steps = steps
         self._servers: dict[Holder, ServerRow] = {}
         self._passes: dict[str, PassRow] = {}
         self._pauses: dict[tuple[PauseScope, str], Pause] = {}
@@ -145,7 +147,9 @@ class MemoryFleet:
             self._passes[name] = replace(row, extra=True)
         if run is None:
             return self._add_run(name, row.priority, due_at=at, at=at), State.QUEUED
-        self._rows.write(run, run_after=at, payload=_payload(at))
+        # A run with steps is replayed, so its payload must not change.
+        has_steps = bool(self._steps.load(run.id, signals=False).steps)
+        self._rows.write(run, run_after=at, payload=run.payload if has_steps else _payload(at))
         self._rows.wake([name], at)
         return run.id, State.QUEUED
 

@@ -1,5 +1,6 @@
 """Steps and signals in memory: the equivalent of the table `steps`, its statements and the function `rota.signal`."""
 
+import re
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
@@ -55,11 +56,12 @@ class MemorySteps:
 
     # Reading
 
-    def load(self, job_id: JobId, *, now: datetime | None = None) -> StoredSteps:
+    def load(self, job_id: JobId, *, signals: bool = True, now: datetime | None = None) -> StoredSteps:
         """Returns all steps of an open or ended job."""
         at = self._rows.time(now)
         steps = sorted(self._steps.get(job_id, {}).values(), key=lambda s: (s.number is None, s.number or 0, s.name))
-        return StoredSteps([_as_read(step, at) for step in steps], self._generations.get(job_id, 0))
+        read = [_as_read(step, at) for step in steps if signals or step.number is not None]
+        return StoredSteps(read, self._generations.get(job_id, 0))
 
     def dependencies(self, job_id: JobId, name: str | None) -> list[Dependency]:
         """Returns the jobs of the join `name` in order, or with None those of the job's `after`."""
@@ -263,7 +265,13 @@ def _stopped_at(step: Step, steps: Iterable[Step], error: str) -> bool:
     """Returns whether a job that ended with `error` stopped at this step, and did not deal with its failure."""
     if step.type is not StepType.STEP or step.state is StepState.DONE:
         return False
-    return f"tep '{step.name}'" in error or _is_last(step, steps)
+    named = re.search(r"""[Ss]tep ["'](.*?)["'] failed""", error)
+    return (named is not None and _without_escapes(named[1]) == _without_escapes(step.name)) or _is_last(step, steps)
+
+
+def _without_escapes(name: str) -> str:
+    """Removes the differences between a name and its Python literal in a one-line error."""
+    return re.sub(r"(\\[nrt]|[\\\s'])+", " ", name)
 
 
 def _is_last(step: Step, steps: Iterable[Step]) -> bool:

@@ -43,7 +43,7 @@ class MemoryStore:
         enqueuer = MemoryEnqueue(rows, dependencies)
         self.steps = steps = MemorySteps(rows, enqueuer, dependencies)
         batches = MemoryBatches(rows, enqueuer, dependencies, steps)
-        self.fleet = fleet = MemoryFleet(rows, enqueuer)
+        self.fleet = fleet = MemoryFleet(rows, enqueuer, steps)
         leases = MemoryLeases(rows, enqueuer, batches, fleet, history, steps=steps)
         jobs = MemoryJobs(rows, enqueuer, batches, leases, history, dependencies=dependencies, steps=steps)
 

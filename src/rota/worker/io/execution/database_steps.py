@@ -60,7 +60,7 @@ class WorkerSteps(HostedSteps):
 
     async def load(self, *, blocking: bool) -> StoredSteps:
         """Returns the job's stored steps."""
-        return await self._read(lambda: self._shared.store.steps.load(self.job.id), blocking=blocking)
+        return await self._read(lambda: self._shared.store.steps.load(self.job.id, signals=False), blocking=blocking)
 
     async def joined(self, name: str, *, blocking: bool) -> list[Dependency]:
         """Returns the jobs of a join."""

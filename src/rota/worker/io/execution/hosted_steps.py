@@ -154,7 +154,7 @@ class LocalSteps(HostedSteps):
 
     async def load(self, *, blocking: bool) -> StoredSteps:
         """Returns the job's stored steps."""
-        return self._store.load(self.job.id)
+        return self._store.load(self.job.id, signals=False)
 
     async def write(self, write: StepWrite, *, blocking: bool) -> Step | Rejected:
         """Stores a write."""
