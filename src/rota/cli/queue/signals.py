@@ -51,7 +51,7 @@ def signal(  # noqa: PLR0917 - the options of a command
     if value is None and as_text:
         raise SettingsError("--text needs a VALUE.")
     text = _read_input() if value == STANDARD_INPUT else value
-    sent = True if text is None else text if as_text else parse_value(text)
+    sent = True if text is None else text if as_text else parse_value(text, may_be_text=value != STANDARD_INPUT)
 
     async def run() -> None:
         async with opened_app(dsn=dsn, schema=schema, ids=[job_id]) as program:
@@ -60,16 +60,16 @@ def signal(  # noqa: PLR0917 - the options of a command
     asyncio.run(run())
 
 
-def parse_value(text: str) -> Any:
+def parse_value(text: str, *, may_be_text: bool = True) -> Any:
     """Returns the value that a person means: JSON, Python's spelling of a constant, or else the text itself.
 
     Raises:
-        SettingsError: The text begins like a JSON object, array or string, but is invalid.
+        SettingsError: The text begins like a JSON object, array or string, or must be JSON, and is invalid.
     """
     word = text.strip()
     if word.lower() in _CONSTANTS:
         return _CONSTANTS[word.lower()]
-    if not word.startswith(("{", "[", '"')) and not _NUMBER.fullmatch(word):
+    if may_be_text and not word.startswith(("{", "[", '"')) and not _NUMBER.fullmatch(word):
         return text
     try:
         return json_input.decode(word)
