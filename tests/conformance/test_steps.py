@@ -3,6 +3,7 @@
 from datetime import UTC, datetime
 
 import pytest
+from msgspec import structs
 
 from rota.errors import StepError
 from rota.lease import Lease
@@ -21,6 +22,8 @@ from rota.queue.steps import (
     Succeeded,
     Wait,
 )
+from rota.steps.tries import step_failed
+from rota.worker.transitions import describe_error
 from tests.conformance.queues import LEASE_S, OTHER, UNKNOWN_ID
 from tests.conformance.step_calls import due_at, load, signal, started, states, suspend, write, write_all
 
@@ -235,6 +238,18 @@ async def test_a_retry_gives_new_tries_to_the_step_that_ended_the_job(queue, met
 
     lease = await queue.claim_one(lease.job_id)
     assert (await write(queue, failed(lease, "ship", 3, retry_in_s=1))).tries == 1
+
+
+@pytest.mark.parametrize("name", ["it's", "a\"b'c", "C:\\new", "a\nb", "a  b", "(.*"])
+async def test_a_retry_finds_any_name_in_the_error_of_the_job(queue, name):
+    lease = await started(queue)
+    steps = await write_all(queue, failed(lease, "handled", 1), failed(lease, name, 2))
+    await write(queue, Succeeded(lease, "undo", 3, "1"))
+    # The step's own error quotes that of another job.
+    error = step_failed(structs.replace(steps[1], error=str(step_failed(steps[0]))))
+    await queue.finish_one(lease, Outcome.FAILED, error=describe_error(error))
+    await retry(queue, lease.job_id)
+    assert await states(queue, lease.job_id) == {"handled": "failed", name: "waiting", "undo": "done"}
 
 
 async def test_a_retry_ends_the_backoff_of_a_step_but_not_a_sleep(queue):
