@@ -71,7 +71,16 @@ async def test_a_run_that_has_lost_its_lease_records_nothing_and_stops(bench):
     assert (bench.ran, await stored(bench, job)) == (["ended"], {})
 
 
-async def test_a_timeout_keeps_a_result_that_is_being_written(bench):
+async def test_a_timeout_keeps_a_result_that_is_being_written(bench, monkeypatch):
+    write = bench.store.steps.__class__.write
+
+    async def slow_write(*args):
+        await asyncio.sleep(0.3)
+        return await write(*args)
+
+    monkeypatch.setattr(bench.store.steps.__class__, "write", slow_write)
+    monkeypatch.setattr("rota.worker.io.execution.database_steps.LAST_WRITES_S", WAIT_S)
+
     @bench.app.job(timeout_s=3600, max_tries=1)
     async def flow(ctx):
         async def finishes_at_the_limit():

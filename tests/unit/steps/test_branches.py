@@ -181,5 +181,5 @@ async def test_finish_with_does_not_complete_a_suspended_job(app, memory):
 
     queue = memory()
     job = await app.enqueue(flow)
-    await queue.drain()
-    assert queue.job(job.id).state == "queued"
+    (ran,) = await queue.drain()
+    assert (ran.waits_for, queue.job(job.id).state) == (("approval",), "queued")

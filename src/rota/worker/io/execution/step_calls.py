@@ -89,7 +89,8 @@ class StepCalls:
 
         Args:
             name: Identifies the step within its job, in 1 to 200 characters. A run may use each name once.
-            function: A coroutine function or a plain function. For an async handler, a plain one runs in a thread.
+            function: A coroutine function or a plain function. For an async handler, a plain one runs in a thread,
+                where it must report progress and check `should_stop` like a plain handler if it runs for long.
             *args: Its arguments. For keyword arguments, use `functools.partial`.
             max_tries: How often the step is tried. It defaults to the job's `max_tries`.
             retry: The backoff between its tries. It defaults to the kind's `retry`.
