@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from contextvars import ContextVar, copy_context
@@ -27,6 +27,8 @@ from rota.steps.results import Signature, encode_result
 from rota.steps.tries import retry_in_s
 
 _Ended = tuple[Any, BaseException | None]
+_ROLLED_BACK: Final = "The step rolled its transaction back"
+"""The error after psycopg's `Rollback`, which the transaction swallows."""
 _PLAIN_VALUES: Final = frozenset({type(None), str, int, float, bool, dict, list})
 
 
@@ -185,6 +187,7 @@ class StepTry(Struct):
         if is_async(conn) and not blocking:
             async with together(conn, block=True) as self.commits:
                 return await self._call_and_write_on(conn, blocking=False)
+            raise RuntimeError(_ROLLED_BACK)
         if not is_sync(conn) or (self.signature.is_async and not blocking):
             wanted = "a synchronous" if blocking else "an asynchronous"
             raise StepError(
@@ -193,12 +196,9 @@ class StepTry(Struct):
             )
 
         def in_transaction() -> Step:
-            step: Step | None = None
             with together_sync(conn, block=True) as self.commits:
-                step = _without_loop(self._call_and_write_on(conn, blocking=True))
-            if step is None:
-                raise RuntimeError("The transaction of the step was rolled back")
-            return step
+                return _without_loop(self._call_and_write_on(conn, blocking=True))
+            raise RuntimeError(_ROLLED_BACK)
 
         written: Step = in_transaction() if blocking else await self._in_thread(in_transaction, records=False)
         return written
@@ -244,12 +244,13 @@ def _ended(function: Callable[[], Any]) -> _Ended:
         return None, error
 
 
-def _without_loop(work: Any) -> Any:
+def _without_loop(work: Coroutine[Any, Any, Step]) -> Step:
     """Runs a coroutine that never suspends."""
     try:
         work.send(None)
     except StopIteration as end:
-        return end.value
+        step: Step = end.value
+        return step
     raise AssertionError("a blocking call does not suspend")
 
 
