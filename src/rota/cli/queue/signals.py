@@ -32,7 +32,8 @@ def signal(  # noqa: PLR0917 - the options of a command
     job_id: Annotated[str, typer.Argument(help="A job id, or its first digits (8 or more).", metavar="ID")],
     name: Annotated[str, typer.Argument(help="The name that the handler gives to ctx.wait.", metavar="NAME")],
     value: Annotated[
-        str | None, typer.Argument(help="JSON, plain text, or - for standard input. Default: true.", metavar="VALUE")
+        str | None,
+        typer.Argument(help="JSON, plain text, or - for JSON on standard input. Default: true.", metavar="VALUE"),
     ] = None,
     as_text: Annotated[bool, typer.Option("--text", help="Send VALUE as a string, even if it is valid JSON.")] = False,
     as_json: Json = False,
@@ -75,9 +76,8 @@ def parse_value(text: str, *, may_be_text: bool = True) -> Any:
         return json_input.decode(word)
     except PayloadError as error:
         reason = str(error).replace("The payload", "The value").removesuffix(" Put each job on one line of its own.")
-        raise SettingsError(
-            f'{reason} Put JSON in single quotes, as in \'{{"by": "ann"}}\', or add --text to send a string.'
-        ) from None
+        quoting = """ Put JSON in single quotes, as in '{"by": "ann"}'.""" if may_be_text else ""
+        raise SettingsError(f"{reason}{quoting} To send a string, add --text.") from None
 
 
 def _read_input() -> str:

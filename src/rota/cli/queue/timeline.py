@@ -74,8 +74,10 @@ def _start(step: TimelineStep, row: JobRow) -> str:
 
 
 def _details(step: TimelineStep, row: JobRow) -> Text:
+    due = None
     # The times of a job that has ended will not come.
-    due = None if row.finished_at is not None else terminal.between(step.due_at, row.now)
+    if step.due_at is not None and row.finished_at is None:
+        due = terminal.between(step.due_at, row.now) if step.due_at > row.now else "now"
     match step.type, step.state:
         case StepType.SPAWN, _:
             return Text(str(step.child_id or ""))

@@ -23,3 +23,8 @@ def test_a_value_is_json_or_else_text(text, value):
 def test_broken_json_is_not_sent_as_text(text):
     with pytest.raises(SettingsError, match="--text"):
         parse_value(text)
+
+
+def test_a_file_that_is_not_json_is_not_sent_as_text():
+    with pytest.raises(SettingsError, match="Invalid JSON at column 1"):
+        parse_value('// exported\n{"by": "ann"}', may_be_text=False)
