@@ -124,7 +124,7 @@ class HostedSteps:
 class LocalStore(Protocol):
     """The synchronous form of `StepStore`."""
 
-    def load(self, job_id: JobId) -> StoredSteps:
+    def load(self, job_id: JobId, *, signals: bool = True) -> StoredSteps:
         """Returns all steps of a job."""
         ...
 

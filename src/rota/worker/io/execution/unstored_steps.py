@@ -11,7 +11,7 @@ from rota.worker.io.execution.hosted_steps import LocalSteps
 
 
 class _NoStore:
-    def load(self, job_id: JobId) -> StoredSteps:
+    def load(self, job_id: JobId, *, signals: bool = True) -> StoredSteps:
         return StoredSteps([])
 
     def write(self, writes: Sequence[StepWrite]) -> list[Step | Rejected]:
