@@ -13,6 +13,7 @@ import asyncpg
 from rota.errors import JobNotFound, SignalRefused
 from rota.ids import Holder, JobId
 from rota.io.postgres.statements import Statements
+from rota.lease import Lease
 from rota.queue.io.dependencies import read_dependencies, write_joins, write_spawns
 from rota.queue.steps import (
     NEVER,
@@ -109,6 +110,10 @@ class SqlSteps:
 
     async def _join(self, writes: Sequence[Join], now: datetime | None) -> list[Step | Rejected]:
         return _in_order(await write_joins(self._sql, writes, holder=self._holder, now=now), len(writes))
+
+    async def give_up_key(self, lease: Lease) -> None:
+        """Removes the job's queued-scope key ahead of its first write, which then need not lock the job's row."""
+        await self._sql.fetch("give_up_key.sql", lease.job_id, lease.epoch, self._holder)
 
     async def dependencies(self, job_id: JobId, name: str | None) -> list[Dependency]:
         """Returns the jobs of the join `name` in order, or with None those of the job's `after`."""
