@@ -24,7 +24,7 @@ def test_without_a_terminal_it_is_printed_once(tmp_path: Path, migrated_dsn: str
         assert (done.status, done.err) == (0, "")
         lines = done.out.splitlines()
         assert lines[0].startswith("rota top  postgresql://") and lines[0].endswith(" UTC")
-        assert lines[1:3] == ["0 running, 1,234 waiting, 0 workers", "no worker runs: film"]
+        assert lines[1:3] == ["0 running, 1,234 due, 0 workers", "no worker runs: film"]
         assert lines[4].split()[:4] == ["film", "0", "1,234", "·"]
     done = run([*ROTA, "top", "--json"], folder=tmp_path, environ={"ROTA_DSN": migrated_dsn})
     report = json.loads(done.out)
@@ -60,9 +60,9 @@ def test_on_a_terminal_it_refreshes_until_ctrl_c(tmp_path: Path, migrated_dsn: s
     )  # fmt: skip
     os.close(theirs)
     try:
-        shown_until(ours, "0 waiting")
+        shown_until(ours, "0 due")
         psql(migrated_dsn, "SELECT count(rota.enqueue('film')) FROM generate_series(1, 7)")
-        shown_until(ours, "7 waiting")
+        shown_until(ours, "7 due")
         program.send_signal(signal.SIGINT)
         assert program.wait(WAIT_S) == 0
     finally:

@@ -32,7 +32,7 @@ def top(dsn, folder, *, every):
         env=clean_environment({"ROTA_DSN": dsn, "COLUMNS": "200", "LINES": "24", "TERM": "xterm"}),
     )  # fmt: skip
     try:
-        read_until(ours, b"0 waiting")
+        read_until(ours, b"0 due")
         yield program, ours
         assert termios.tcgetattr(theirs) == before
     finally:

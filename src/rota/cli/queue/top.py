@@ -1,4 +1,4 @@
-"""`rota top`: a live terminal view of running and waiting jobs, throughput and workers."""
+"""`rota top`: a live terminal view of running and queued jobs, throughput and workers."""
 
 import asyncio
 import contextlib
@@ -111,17 +111,17 @@ def screen(now: Summary, *, database: str, width: int, lines: int | None = None)
     servers = now.servers if room is None else now.servers[: max(1, room // 3)]
     kinds = now.kinds if room is None else now.kinds[: room - len(servers)]
     left_out = f"; {len(now.kinds) - len(kinds)} more kinds" if len(kinds) < len(now.kinds) else ""
-    waiting = f"{now.due:,} waiting" + ("" if now.as_of is None else f" as of {now.as_of:%H:%M:%S}")
+    due = f"{now.due:,} due" + ("" if now.as_of is None else f" as of {now.as_of:%H:%M:%S}")
     keys = "" if lines is None else "  q quits"
     return Group(
         _truncated(Text.assemble(("rota top", "bold"), f"  {database}  {datetime.now(UTC):%H:%M:%S} UTC{keys}"), width),
         _truncated(
-            Text(f"{now.running:,} running, {waiting}, {_plural(len(now.servers), 'worker')}{left_out}"),
+            Text(f"{now.running:,} running, {due}, {_plural(len(now.servers), 'worker')}{left_out}"),
             width,
         ),
         _truncated(_notice(now.kinds, now.waits), width),
         *_table(
-            ("kind", "running", "waiting", "later", "oldest", "done/min", "failed/min"),
+            ("kind", "running", "due", "later", "oldest", "done/min", "failed/min"),
             map(_kind_row, kinds),
             width=width,
         ),

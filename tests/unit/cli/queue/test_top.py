@@ -46,9 +46,9 @@ def test_no_line_exceeds_the_terminal_or_wraps(width: int) -> None:
 
 def test_names_are_truncated_but_numbers_are_not() -> None:
     lines = rendered(BUSY, width=80)
-    assert lines[1] == "10 running, 120,003 waiting, 2 workers"
+    assert lines[1] == "10 running, 120,003 due, 2 workers"
     assert lines[2].startswith("no worker runs: a kind with a name")
-    assert lines[3].split() == ["kind", "running", "waiting", "later", "oldest", "done/min", "failed/min"]
+    assert lines[3].split() == ["kind", "running", "due", "later", "oldest", "done/min", "failed/min"]
     assert lines[4].split() == ["film", "8/4", "120,000", "3,456", "12", "min", "1,234,567", "3"]
     assert "a kind with a name that…" in lines[5] and lines[5].split()[-4:] == ["28", "h", "·", "·"]
     assert lines[6].startswith(r"bad\x1b[31mkind with")
@@ -66,7 +66,7 @@ def test_more_leased_jobs_than_the_limit_are_explained(leased: int, explained: b
 
 def test_a_narrow_terminal_drops_columns_instead_of_cutting_numbers() -> None:
     lines = rendered(BUSY, width=40)
-    assert lines[3].split() == ["kind", "running", "waiting", "later"]
+    assert lines[3].split() == ["kind", "running", "due", "later"]
     assert lines[4].split() == ["film", "8/4", "120,000", "3,456"]
     assert lines[8].split() == ["worker", "role", "kinds"]
 
@@ -78,10 +78,10 @@ def test_kinds_that_do_not_fit_the_screen_are_counted() -> None:
     lines = rendered(summary, width=80, lines=24)
     assert len(lines) <= 24
     assert "; 26 more kinds" in lines[1], lines[1]
-    assert lines[4].split()[:2] == ["kind", "40"], "the kinds with the most waiting jobs are shown"
+    assert lines[4].split()[:2] == ["kind", "40"], "the kinds with the most due jobs are shown"
 
 
 def test_an_empty_queue_has_its_headings() -> None:
     lines = rendered(Summary([], []), width=80)
-    assert lines[1] == "0 running, 0 waiting, 0 workers"
+    assert lines[1] == "0 running, 0 due, 0 workers"
     assert lines[3].split()[0] == "kind" and lines[5].split()[0] == "worker"
