@@ -134,3 +134,19 @@ print(client.post(f"/admin/rota/job/{job.pk}/delete/", {"post": "yes"}).status_c
 """
     assert run(shop, "-c", delete).strip() == "403"
     assert psql(shop, JOBS) == jobs
+
+
+def test_the_admin_shows_no_start_time_for_a_job_that_waits_without_one(shop: str, psql) -> None:
+    psql(shop, "SELECT rota.enqueue_after(ARRAY[(rota.enqueue('build', '{}')).id], 'publish')")
+    visit = """
+import django; django.setup()
+from django.contrib.auth.models import User
+from django.test import Client
+from rota.contrib.django.models import Job
+client = Client()
+client.force_login(User.objects.create_superuser("root"))
+for path in ("", f"{Job.objects.get(kind='publish').pk}/change/"):
+    page = client.get(f"/admin/rota/job/{path}").content.decode()
+    print(">waiting<" in page, ", 9999," in page or ", 9998," in page)
+"""
+    assert run(shop, "-c", visit).splitlines() == ["True False", "True False"]

@@ -30,7 +30,12 @@ class JobAdmin(admin.ModelAdmin):
         """The job's start time, which a job that waits without a timeout does not have."""
         if job.run_after != NEVER:
             return job.run_after
-        return "waiting" if job.state == "queued" else None
+        return "waiting" if job.state == "queued" else self.get_empty_value_display()
+
+    def get_fields(self, request: HttpRequest, obj: Any = None) -> list[Any]:
+        """Returns the fields of a job's page, with `due` in the place of a start time that the job does not have."""
+        has_time = obj is None or obj.run_after != NEVER
+        return [name if has_time or name != "run_after" else "due" for name in super().get_fields(request, obj)]
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         """Jobs cannot be added by hand, because only the application knows their payloads."""
