@@ -2,12 +2,15 @@
 
 import asyncio
 from datetime import UTC, datetime
-from uuid import UUID
+from uuid import UUID, uuid4
 
 import pytest
 
 import rota
+from rota.io.postgres.database import Database, Target
+from rota.queue.job import Release
 from rota.queue.monitor.explain import explain
+from rota.queue.monitor.facts import Facts
 from rota.queue.monitor.io.health import check_waits
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.waits import WaitQueries
@@ -58,6 +61,46 @@ async def test_a_job_that_was_postponed_after_its_signal_is_not_waiting(jobs):
     await jobs.store.move([job_id], delay_s=3600)
     assert await codes(jobs, job_id) == ["not_due"]
     assert [level for level, _ in await doctor(jobs)] == ["ok"]
+
+
+async def test_why_names_the_time_to_which_a_sleeping_job_was_postponed(jobs):
+    await jobs.serve("order")
+    run = await jobs.start()
+    await run.sleep("nap", 3600)
+    assert await codes(jobs, await run.suspend("nap")) == ["sleep"]
+    await jobs.store.move([run.id], delay_s=86_400)
+    assert await codes(jobs, run.id) == ["sleep", "not_due"]
+
+
+async def test_doctor_reports_a_sleep_without_an_end(jobs):
+    run = await jobs.start()
+    await run.sleep("for-ever", until=datetime.max.replace(tzinfo=UTC))
+    await run.suspend("for-ever")
+    ((level, words),) = await doctor(jobs)
+    assert level == "note" and "sleeping without an end" in words and f"cancel {run.id}" in words
+
+
+async def test_doctor_does_not_count_postponed_jobs_without_steps_as_waiting(jobs):
+    for _ in range(2):
+        run = await jobs.start()
+        await jobs.store.release([Release(run.lease)])
+        await jobs.store.move([run.id], delay_s=3600)
+    assert await check_waits(jobs.database, examined_max=2) == []
+    await jobs.awaiting_approval(3600)
+    assert [check.level for check in await check_waits(jobs.database, examined_max=2)] == ["ok"]
+
+
+async def test_a_role_that_cannot_read_steps_is_told_that_the_job_waits(jobs, psql):
+    job, role = await jobs.row(await jobs.awaiting_approval()), f"reader_{uuid4().hex}"
+    psql(jobs.dsn, f"CREATE ROLE {role} LOGIN; GRANT USAGE ON SCHEMA rota TO {role}")
+    database = Database(Target(jobs.dsn.replace("//rota@", f"//{role}@")), size=1)
+    try:
+        blocker = explain(Facts(job, waiting=await WaitQueries(database).facts(job))).gates[0]
+        assert blocker.code == "step" and "cannot read the steps" in blocker.details[0]
+        assert "GRANT SELECT" in (await check_waits(database))[0].advice
+    finally:
+        await database.stop()
+        psql(jobs.dsn, f"DROP OWNED BY {role}; DROP ROLE {role}")
 
 
 async def test_a_wait_without_a_timeout_is_a_note_and_later_a_warning(jobs):

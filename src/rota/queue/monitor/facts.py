@@ -151,6 +151,7 @@ class WaitFacts:
         cycle: Jobs of which each waits for the next and the last for the first. This job is or waits for the first.
         missed: Whether the job is not due although an event that it waits for has happened.
         repair: If the end of an awaited job was not passed on to it: the SQL statement that does so.
+        is_unreadable: Whether the role may not read what the job waits for.
     """
 
     waits: Sequence[Waiting] = ()
@@ -159,6 +160,7 @@ class WaitFacts:
     cycle: Sequence[JobId] = ()
     missed: bool = False
     repair: str | None = None
+    is_unreadable: bool = False
 
 
 @dataclass(frozen=True, slots=True)

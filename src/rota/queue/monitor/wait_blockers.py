@@ -10,7 +10,7 @@ from rota.queue.job import JobRow, State
 from rota.queue.monitor.blockers import Blocker, future_time, quoted
 from rota.queue.monitor.cycles import describe_cycle
 from rota.queue.monitor.facts import AwaitedJob, Facts, WaitFacts, seconds_ago
-from rota.queue.monitor.waits import Waiting, WaitType, describe_wait, describe_waits, similar_name
+from rota.queue.monitor.waits import Waiting, WaitType, describe_wait, describe_waits, due_at, similar_name
 
 WAITS_SHOWN: Final = 10
 """A handler that gathers its waits may have thousands."""
@@ -19,6 +19,11 @@ WAITS_SHOWN: Final = 10
 def wait_blockers(facts: Facts, waiting: WaitFacts) -> Iterator[Blocker]:
     """Yields a blocker for each event that the job waits for, after those that would keep it waiting for ever."""
     job = facts.job
+    if waiting.is_unreadable:
+        yield Blocker(
+            "step", "It is waiting for a signal or for other jobs.",
+            ("This database role cannot read the steps of jobs.",), "rota doctor",
+        )  # fmt: skip
     if waiting.missed:
         yield Blocker(
             "not_woken", "What it waited for has happened, but it was not made due.", opens=f"rota jobs retry {job.id}"
@@ -45,6 +50,10 @@ def wait_blockers(facts: Facts, waiting: WaitFacts) -> Iterator[Blocker]:
                 yield _jobs(facts, wait, [one for one in waiting.awaited if one.join == wait.name])
     if (more := len(waiting.waits) - WAITS_SHOWN) > 0:
         yield Blocker("more_waits", f"It is waiting at {more:,} more steps.", opens=f"rota jobs show {job.id} --all")
+    if due_at(job) is not None and any(wait.due_at and wait.due_at < job.run_after for wait in waiting.waits):
+        yield Blocker(
+            "not_due", f"It was postponed until {future_time(job, job.run_after)}.", opens=f"rota jobs retry {job.id}"
+        )
 
 
 def _due(job: JobRow, wait: Waiting) -> str:

@@ -21,9 +21,10 @@ FINDINGS_MAX: Final = 10
 
 @dataclass(frozen=True, slots=True)
 class EndlessWaits:
-    """The jobs of a kind that wait for a signal without a timeout. The other attributes describe the oldest wait."""
+    """The jobs of a kind that wait for a signal or sleep, without an end. The last attributes describe the oldest."""
 
     kind: str
+    is_sleep: bool
     jobs: int
     job_id: JobId
     name: str
@@ -154,10 +155,15 @@ def _strays(health: WaitHealth) -> Iterator[Check]:
 
 def _endless(health: WaitHealth) -> Iterator[Check]:
     for one in health.endless:
+        level = Level.WARNING if one.waited_s >= OLD_S else Level.NOTE
+        oldest = f"{one.job_id} has waited {duration(one.waited_s)}"
+        if one.is_sleep:
+            words = f"{_are(one.jobs, one.kind)} sleeping without an end; {oldest} in step {one.name}"
+            yield Check(ABOUT, level, words, f"To end it, run: rota jobs cancel {one.job_id}")
+            continue
         yield Check(
-            ABOUT, Level.WARNING if one.waited_s >= OLD_S else Level.NOTE,
-            f"{_are(one.jobs, one.kind)} waiting for a signal without a timeout; {one.job_id} has waited "
-            f"{duration(one.waited_s)} for {one.name}",
+            ABOUT, level,
+            f"{_are(one.jobs, one.kind)} waiting for a signal without a timeout; {oldest} for {one.name}",
             f"Send it with rota jobs signal {one.job_id} {shlex.quote(one.name)}, or cancel the job. "
             "timeout_s limits a wait.",
         )  # fmt: skip

@@ -16,7 +16,7 @@ from rota.queue.monitor.facts import AwaitedJob, WaitFacts
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.monitor.wait_blockers import WAITS_SHOWN
 from rota.queue.monitor.wait_health import EndlessWaits, StraySignals, UnservedJobs, WaitHealth
-from rota.queue.monitor.waits import WAIT_TYPES, WaitCounts, Waiting, WaitType, is_deferred
+from rota.queue.monitor.waits import WAIT_TYPES, WaitCounts, Waiting, WaitType, due_at, is_deferred
 from rota.queue.servers import LIVE_S
 
 AWAITED_SHOWN: Final = 5
@@ -71,6 +71,8 @@ class WaitQueries:
 
     async def facts(self, job: JobRow, *, now: datetime | None = None) -> WaitFacts | None:
         """Reads the facts that explain a waiting job. Returns None for any other job."""
+        if is_deferred(job) and due_at(job) is None and not await self.allowed():
+            return WaitFacts(is_unreadable=True)
         rows = (await self._rows([job.id] if is_deferred(job) else [], now)).get(job.id, [])
         if over := [row for row in rows if row["is_over"]]:
             # Otherwise an operator has postponed it.

@@ -6,12 +6,15 @@
 --   missed_count bigint, uncopied bigint, edges uuid[] (pairs of a job and one that it waits for, in turn, if each is
 --   both waiting and awaited), is_complete boolean.
 -- Locks: none.
--- Index: it reads all queued jobs, the steps of those that are suspended, and dependencies_open.
+-- Index: it reads all queued jobs, the steps of those that are suspended, and dependencies_open. Without any
+--   steps and dependencies, it reads no job.
 WITH clock AS MATERIALIZED (
     SELECT coalesce($4::timestamptz, now()) AS now, '9999-01-01 00:00+00'::timestamptz AS never
 ), deferred AS MATERIALIZED (
     SELECT o.id, o.kind, o.run_after, o.lease_epoch FROM :"schema".open_jobs AS o
     WHERE o.state = 'queued' AND o.run_after > (SELECT clock.now FROM clock) AND o.lease_epoch > 0
+      AND EXISTS (SELECT FROM :"schema".steps)
+      AND (SELECT true FROM :"schema".steps AS s WHERE s.job_id = o.id LIMIT 1)
     ORDER BY o.id LIMIT $3::integer
 ), suspended AS MATERIALIZED (
     SELECT o.id, o.kind, o.run_after, s.*
@@ -21,7 +24,7 @@ WITH clock AS MATERIALIZED (
         OFFSET 0
     ) AS s
 ), held AS MATERIALIZED (
-    SELECT o.id FROM :"schema".open_jobs AS o WHERE o.own_run_after IS NOT NULL
+    SELECT o.id FROM :"schema".open_jobs AS o WHERE o.own_run_after IS NOT NULL AND EXISTS (SELECT FROM :"schema".dependencies)
 ), edge AS MATERIALIZED (
     SELECT d.job_id, d.step, d.awaited_id, d.kind, awaited.state, awaited.run_after
     FROM :"schema".dependencies AS d LEFT JOIN LATERAL (
@@ -45,12 +48,13 @@ WITH clock AS MATERIALIZED (
     UNION
     (SELECT held.id FROM held EXCEPT SELECT edge.job_id FROM edge)
 ), endless AS (
-    SELECT s.kind, count(DISTINCT s.id) AS jobs, (array_agg(s.id ORDER BY s.started_at, s.id, s.name))[1] AS job_id,
+    SELECT s.kind, s.type = 'sleep' AS is_sleep, count(DISTINCT s.id) AS jobs,
+           (array_agg(s.id ORDER BY s.started_at, s.id, s.name))[1] AS job_id,
            (array_agg(s.name ORDER BY s.started_at, s.id, s.name))[1] AS name,
            extract(epoch FROM clock.now - min(s.started_at)) AS waited_s
     FROM suspended AS s CROSS JOIN clock
-    WHERE s.type = 'wait' AND s.state = 'waiting' AND s.due_at IS NULL
-    GROUP BY s.kind, clock.now ORDER BY waited_s DESC LIMIT $2::integer
+    WHERE s.type IN ('wait', 'sleep') AND s.state = 'waiting' AND coalesce(s.due_at, clock.never) >= clock.never
+    GROUP BY s.kind, s.type, clock.now ORDER BY waited_s DESC LIMIT $2::integer
 ), stray AS (
     SELECT s.kind, count(*) AS jobs, (array_agg(s.id ORDER BY s.id))[1] AS job_id, wait.name AS awaited, s.name AS sent
     FROM suspended AS s CROSS JOIN LATERAL (
