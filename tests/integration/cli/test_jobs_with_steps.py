@@ -53,8 +53,10 @@ async def test_a_signal_is_sent_once_and_a_misspelled_name_causes_a_warning(jobs
     rota("jobs", "signal", job_id, "code", "42", "--text")
     stored = {step.name: step.result for step in (await jobs.store.steps.load(job_id)).steps}
     assert (stored["aproval"], stored["approval"], stored["code"]) == ("true", "-5", '"42"')
-    rota("jobs", "cancel", job_id)
+    unsignalled = await jobs.awaiting_approval(kind="refund")
+    rota("jobs", "cancel", job_id, unsignalled)
     assert "the job has ended" in rota("jobs", "signal", job_id, "late", status=1)
+    assert "unfinished" in rota("jobs", "show", unsignalled)
 
 
 async def test_a_retry_from_a_step_checks_every_job_first(jobs, rota):
@@ -86,3 +88,4 @@ async def test_a_job_is_added_after_others(jobs, rota, tmp_path):
     await first.end(Outcome.FAILED)
     assert f"cancelled again: It was to run after job {first.id}" in rota("jobs", "retry", both, status=1)
     assert str((await jobs.claim("order")).id) == tolerant
+    assert "was cancelled: It was to run after job" in rota("jobs", "add", "order", "{}", "--after", first.id)

@@ -85,11 +85,14 @@ async def test_pages_and_lists_say_what_a_job_waits_for(site):
     assert [(wait["type"], wait["name"]) for one in (job, later) for wait in listed[str(one.id)]] == [
         ("signal", "approval"), ("after", None),
     ]  # fmt: skip
-    assert "run_now" not in (await get(client, f"/api/jobs/{job.id}"))["actions"]
+    whole = await get(client, f"/api/jobs/{job.id}")
+    assert "run_now" not in whole["actions"] and whole["run_after"] is None
     paths = ["/", "/jobs", f"/jobs/{job.id}", f"/jobs/{later.id}", f"/jobs/{job.id}/related", f"/jobs/{job.id}/steps"]
+    paths.insert(-1, "/api/jobs")
     texts = [text_of(await client.get(path)) for path in paths]
     assert "waiting" in texts[1] and "for signal approval" in texts[1] and "for 1 earlier job" in texts[1]
     assert "Waiting for signal approval" in texts[2] and "Waiting for 1 earlier job" in texts[3]
+    assert "Run 1 stopped to wait" in texts[2]
     await app.cancel(job.id)
     texts += [text_of(await client.get(path)) for path in paths]
     assert "unfinished" in texts[-1]

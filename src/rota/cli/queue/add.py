@@ -24,7 +24,7 @@ from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.io import terminal
 from rota.queue.admin.manual import check_kind
 from rota.queue.after import checked_after
-from rota.queue.job import Enqueued, NewJob
+from rota.queue.job import Enqueued, NewJob, State
 from rota.textfiles import TextFileError, read_text
 
 STANDARD_INPUT: Final = "-"
@@ -209,6 +209,11 @@ async def _enqueue(
                     chunk = jobs[start : start + CHUNK_JOBS]
                     added += await app.enqueue_many(chunk, conn=conn)
                     advance(len(chunk))
+        if len(jobs) == 1 and jobs[0].after and added[0].created and not (wait or as_json):
+            for row in await store.show(added[0].id):
+                if row.state is State.CANCELLED:
+                    terminal.out.print(terminal.plain(f"{row.id} was cancelled: {row.last_error}"), soft_wrap=True)
+                    return
         if not wait:
             _report(added, as_json=as_json)
             return

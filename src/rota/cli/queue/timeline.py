@@ -22,12 +22,7 @@ from rota.queue.payloads.codec import readable
 from rota.queue.steps import STEPS_MAX, StepState, StepType
 from rota.text import visible
 
-STATE_STYLES = {
-    StepState.WAITING: "cyan",
-    StepState.DONE: "green",
-    StepState.FAILED: "bold red",
-    StepState.TIMED_OUT: "yellow",
-}
+STATE_STYLES = {"done": "green", "failed": "bold red", "timed out": "yellow", "waiting": "cyan", "retrying": "yellow"}
 
 
 async def read(inspector: JobInspector, row: JobRow, *, everything: bool, as_json: bool) -> tuple[Timeline, Related]:
@@ -46,7 +41,7 @@ def print_steps(row: JobRow, timeline: Timeline) -> None:
             ("#", "step", "type", "state", "started", "took", "details"),
             [
                 (
-                    str(step.number), step.name, step.type.value, _state(step), _start(step, row),
+                    str(step.number), step.name, step.type.value, _state(step, row), _start(step, row),
                     "" if step.took_s is None else measured(step.took_s), _details(step, row),
                 )
                 for step in timeline.steps
@@ -63,8 +58,9 @@ def print_steps(row: JobRow, timeline: Timeline) -> None:
         )
 
 
-def _state(step: TimelineStep) -> Text:
-    return Text(step.state.value.replace("_", " "), style=STATE_STYLES[step.state])
+def _state(step: TimelineStep, row: JobRow) -> Text:
+    label = step.label(row.state)
+    return Text(label, style=STATE_STYLES.get(label, ""))
 
 
 def _start(step: TimelineStep, row: JobRow) -> str:

@@ -15,7 +15,6 @@ from rota.console import formats
 from rota.console.problems import Problem
 from rota.durations import duration
 from rota.queue.monitor.waits import describe_waits
-from rota.queue.steps import NEVER
 from rota.runners.monitor.containers import short_digest
 from rota.text import visible
 from rota.version import __version__
@@ -65,7 +64,7 @@ def _environment() -> jinja2.Environment:
         lstrip_blocks=True,
         auto_reload=False,
     )
-    environment.globals.update(version=__version__, NEVER=NEVER, static_files=static_files())
+    environment.globals.update(version=__version__, static_files=static_files())
     environment.filters.update(
         ago=_ago, duration=duration, json=formats.pretty_json, number=formats.number, seconds=formats.seconds,
         short_digest=short_digest, utc=formats.utc, visible=visible, waits=describe_waits,

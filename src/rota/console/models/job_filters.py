@@ -47,9 +47,9 @@ class JobFilterParams(Params, frozen=True, kw_only=True):
 
     kind: Annotated[tuple[Name, ...], Meta(max_length=50)] = ()
     state: Annotated[tuple[StateName, ...], Meta(max_length=10, description="`running` is the same as `leased`.")] = ()
-    due: Annotated[bool, Meta(description="Only queued jobs that are due, or that are scheduled for later.")] | None = (
-        None
-    )
+    due: (
+        Annotated[bool, Meta(description="Only queued jobs that are due, or that are scheduled or waiting.")] | None
+    ) = None
     tenant: Name | None = None
     since: Moment | None = None
     until: Moment | None = None

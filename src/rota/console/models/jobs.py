@@ -12,14 +12,14 @@ from rota.queue.admin.details import BatchSummary, Relative, StoredJson, progres
 from rota.queue.history import StoredLogEntry, Try
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.monitor.overview import ERROR_MAX, JobCount
-from rota.queue.monitor.waits import Waiting
+from rota.queue.monitor.waits import Waiting, due_at
 
 
 class JobFields(Struct, frozen=True, kw_only=True):
     """The fields that lists and single jobs share.
 
     `waiting_for` has the signals, sleeps and jobs that a queued job waits for. If none of them has a time, `run_after`
-    is in the year 9999.
+    is null.
     """
 
     id: UUID
@@ -32,7 +32,7 @@ class JobFields(Struct, frozen=True, kw_only=True):
     place: str
     worker: str | None
     created_at: datetime
-    run_after: datetime
+    run_after: datetime | None
     started_at: datetime | None
     finished_at: datetime | None
     cancel_asked_at: datetime | None
@@ -127,8 +127,8 @@ def fields_of(job: JobRow, waits: Sequence[Waiting], *, contents: bool) -> dict[
     """Returns the values of `JobFields`. Progress is included only with `contents`."""
     values = {name: getattr(job, name) for name in JobFields.__struct_fields__ if hasattr(job, name)}
     fraction, text = progress_of(job) if contents else (None, None)
-    values.update(worker=job.leased_by, progress_fraction=fraction, progress_text=text, waiting_for=list(waits))
-    return values
+    values.update(worker=job.leased_by, progress_fraction=fraction, progress_text=text)
+    return values | {"run_after": due_at(job), "waiting_for": list(waits)}
 
 
 def listed_job(job: JobRow, preview: StoredJson | None, waits: Sequence[Waiting]) -> ListedJob:

@@ -11,11 +11,15 @@ from msgspec import Raw, Struct
 from rota.console.models.jobs import raw_json
 from rota.console.time_axis import Break, Period, time_axis
 from rota.queue.admin.timeline import Timeline, TimelineStep
-from rota.queue.job import JobRow, State
+from rota.queue.job import JobRow
 from rota.queue.steps import StepState, StepType
 
 BAR_WIDTH_MIN: Final = 0.8
 """The width of the shortest bar, in percent."""
+TONES: Final = {
+    "done": "success", "failed": "danger", "timed out": "warning", "waiting": "info", "retrying": "warning",
+    "unfinished": "neutral",
+}  # fmt: skip
 
 
 class JobStep(Struct, frozen=True, kw_only=True):
@@ -96,7 +100,8 @@ def step_chart(job: JobRow, steps: Sequence[TimelineStep]) -> StepChart | None:
     for step, (start, end, _) in zip(steps, periods, strict=True):
         width = max(axis.x(end) - axis.x(start), BAR_WIDTH_MIN)
         x = min(axis.x(start), 100 - width)
-        bars.append(Bar(step, *_status(step, job), x, width, (end - start).total_seconds()))
+        label = step.label(job.state)
+        bars.append(Bar(step, label, TONES[label], x, width, (end - start).total_seconds()))
     return StepChart(bars, axis.breaks, axis.times[0], axis.times[-1])
 
 
@@ -116,18 +121,3 @@ def _period(step: TimelineStep, *, until: datetime) -> Period:
     return Period(
         start, end, busy=step.type is StepType.STEP and step.tries <= 1 and step.state is not StepState.WAITING
     )
-
-
-def _status(step: TimelineStep, job: JobRow) -> tuple[str, str]:
-    """Returns the text and the tone of a step's badge."""
-    match step.state:
-        case StepState.DONE:
-            return "done", "success"
-        case StepState.FAILED:
-            return "failed", "danger"
-        case StepState.TIMED_OUT:
-            return "timed out", "warning"
-        case _ if job.state not in (State.QUEUED, State.LEASED):
-            return "unfinished", "neutral"
-        case _:
-            return ("retrying", "warning") if step.type is StepType.STEP else ("waiting", "info")

@@ -7,6 +7,7 @@ from typing import Final
 
 from rota.ids import JobId
 from rota.queue.admin.details import StoredJson
+from rota.queue.job import ENDED, State
 from rota.queue.steps import StepState, StepType
 
 STEPS_SHOWN: Final = 100
@@ -53,6 +54,14 @@ class TimelineStep:
         if self.started_at is None or self.ended_at is None:
             return None
         return max(0.0, (self.ended_at - self.started_at).total_seconds())
+
+    def label(self, job_state: State) -> str:
+        """Returns its state for people: done, failed, timed out, waiting, retrying, or unfinished if its job ended."""
+        if self.state is not StepState.WAITING:
+            return self.state.value.replace("_", " ")
+        if job_state in ENDED:
+            return "unfinished"
+        return "retrying" if self.type is StepType.STEP else "waiting"
 
 
 @dataclass(frozen=True, slots=True)
