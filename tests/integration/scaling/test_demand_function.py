@@ -9,6 +9,7 @@ import pytest
 
 import rota
 from rota.ids import Holder
+from rota.queue.io.statements import queue_sql
 from rota.queue.job import ClaimRequest
 from tests.integration.worker.test_worker import made_bench, until, working
 from tests.pages import ROOT, blocks_of
@@ -258,3 +259,19 @@ def test_the_documented_role_can_count_jobs_but_not_read_them(queue):
         assert queue.demand() == 3
         with pytest.raises(psycopg.errors.InsufficientPrivilege):
             queue.conn.execute("TABLE rota.jobs")
+
+
+@pytest.mark.parametrize("ends_first", [False, True])
+def test_a_change_that_was_left_to_a_poll_asks_for_a_worker_of_the_dependent(queue, ends_first):
+    (awaited,) = queue.conn.execute("SELECT id FROM rota.enqueue('mail')").fetchone()
+    statements = [
+        ("SELECT rota.enqueue_after(ARRAY[$1::uuid], 'render', if_failed => 'run')", [awaited]),
+        (queue_sql("cancel.sql", "rota"), [[awaited], "Cancelled", None]),
+    ]
+    first, second = reversed(statements) if ends_first else statements
+    cursor = psycopg.RawCursor(queue.conn)
+    cursor.execute(*first)
+    with queue.conn.transaction():
+        queue.conn.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+        cursor.execute(*second)
+    assert [queue.demand(one) for one in ("", "kinds => '{render}'", "kinds => '{mail}'")] == [1, 1, 0]
