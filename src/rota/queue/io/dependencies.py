@@ -47,6 +47,11 @@ async def read_dependencies(sql: Statements, job_id: JobId, name: str | None) ->
     ]
 
 
+async def read_unsuccessful(sql: Statements, ids: Iterable[JobId]) -> list[tuple[JobId, JobId]]:
+    """Returns pairs of one of these jobs and a job that it has waited for or spawned, and that did not succeed."""
+    return [(row[0], row[1]) for row in await sql.fetch("unsuccessful_dependencies.sql", list(map(str, ids)))]
+
+
 def _step_columns(writes: Sequence[Spawn | Join]) -> tuple[list[Any], ...]:
     return (
         [write.lease.job_id for write in writes],
