@@ -10,10 +10,13 @@ from rota.errors import SettingsError, StepError
 from rota.ids import JobId
 from rota.io import terminal
 from rota.queue.admin.actions import outlasts_run_now
+from rota.queue.io.dependencies import read_unsuccessful
+from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
 from rota.queue.job import Retried, State
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import describe_waits
+from rota.queue.retry_order import awaited_first
 from rota.settings import shortened
 
 PAGE_SIZE = 1000
@@ -33,7 +36,9 @@ async def retry_each(
     if from_step is not None:
         for job_id in ids:
             await _require_step(store, job_id, from_step)
-    reports = [await _retry(store, job_id, from_step=from_step, restart=restart) for job_id in ids]
+    order = awaited_first(ids, await _unsuccessful_dependencies(store, ids))
+    by_id = {job_id: await _retry(store, job_id, from_step=from_step, restart=restart) for job_id in order}
+    reports = [by_id[job_id] for job_id in ids]
     if as_json:
         terminal.print_json([_as_json(result) for result, _ in reports])
     else:
@@ -41,6 +46,12 @@ async def retry_each(
             terminal.out.print(terminal.plain(f"{result.id} {words}"), soft_wrap=True)
     if any(result.outcome != "queued" for result, _ in reports):
         raise typer.Exit(1)
+
+
+async def _unsuccessful_dependencies(store: Store, ids: Sequence[JobId]) -> list[tuple[JobId, JobId]]:
+    if not await WaitQueries(store.database).allowed():
+        return []
+    return await read_unsuccessful(queue_statements(store.database), ids)
 
 
 async def _require_step(store: Store, job_id: JobId, name: str) -> None:
@@ -123,18 +134,21 @@ def _confirm(total: int, *, as_json: bool) -> None:
 
 async def _retry_pages(store: Store, kinds: Sequence[str] | None, since_s: float | None) -> tuple[int, list[Retried]]:
     """Returns how many jobs were requeued, and those that were not because another job holds their key."""
-    queued, held, above = 0, [], None
+    queued, above = 0, None
+    results: list[Retried] = []
+    edges: list[tuple[JobId, JobId]] = []
     while page := await store.failed(kinds=kinds, since_s=since_s, above=above, limit=PAGE_SIZE):
-        queued += len(await store.retry_many(job.id for job in page if not job.keyed))
-        for job in page:
-            if job.keyed:
-                result = await store.retry(job.id)
-                if result.outcome == "queued":
-                    queued += 1
-                elif result.outcome == "held":
-                    held.append(result)
+        found = await _unsuccessful_dependencies(store, [job.id for job in page])
+        edges += found
+        # These come last, because the jobs that they wait for may be on a later page.
+        dependents = {job_id for job_id, _ in found}
+        others = [job for job in page if job.id not in dependents]
+        queued += len(await store.retry_many(job.id for job in others if not job.keyed))
+        results += [await store.retry(job.id) for job in others if job.keyed]
         above = page[-1].id
-    return queued, held
+    results += [await store.retry(job_id) for job_id in awaited_first(sorted(dict(edges)), edges)]
+    queued += sum(result.outcome == "queued" for result in results)
+    return queued, [result for result in results if result.outcome == "held"]
 
 
 def _as_json(result: Retried) -> dict[str, object]:

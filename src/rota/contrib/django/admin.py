@@ -9,6 +9,7 @@ from rota.contrib.django import conf
 from rota.contrib.django.models import Job
 from rota.queue.client.io import adapters
 from rota.queue.io.statements import queue_sql
+from rota.queue.retry_order import awaited_first
 from rota.queue.steps import NEVER
 
 
@@ -56,7 +57,9 @@ class JobAdmin(admin.ModelAdmin):
     @admin.action(description="Retry, with the tries reset", permissions=["operate"])
     def retry(self, request: HttpRequest, queryset: Any) -> None:
         """Requeues the selected ended jobs, and reports how many were requeued."""
-        outcomes = [row["outcome"] for job in queryset for row in _run("retry.sql", job.pk, None)]
+        ids = [job.pk for job in queryset]
+        edges = [(row["job_id"], row["awaited_id"]) for row in _run("unsuccessful_dependencies.sql", [*map(str, ids)])]
+        outcomes = [row["outcome"] for job_id in awaited_first(ids, edges) for row in _run("retry.sql", job_id, None)]
         requeued = outcomes.count("queued")
         self.message_user(request, f"{requeued} of {len(queryset)} jobs are back in the queue.")
         if "held" in outcomes:
