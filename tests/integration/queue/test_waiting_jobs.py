@@ -184,6 +184,15 @@ async def test_an_end_that_the_triggers_missed_is_reported_with_a_repair_that_wo
     assert not is_deferred(await jobs.row(second))
 
 
+async def test_a_change_that_was_left_to_a_poll_needs_no_repair(jobs):
+    await jobs.serve("order")
+    first = await (await jobs.start()).end()
+    async with jobs.database.acquire() as conn, conn.transaction(isolation="repeatable_read"):
+        second = await conn.fetchval("SELECT id FROM rota.enqueue_after(ARRAY[$1::uuid], 'order')", first)
+    assert await codes(jobs, second) == ["after"]
+    assert [level for level, _ in await doctor(jobs)] == ["ok"]
+
+
 async def test_waiting_jobs_are_counted_by_event_and_are_not_due(jobs):
     await jobs.add(after=(await jobs.awaiting_approval(), await jobs.awaiting_approval(3600)))
     await jobs.add(delay_s=3600)

@@ -150,6 +150,7 @@ class WaitFacts:
         awaited: The first few open jobs of each join, or of its `after`.
         cycle: Jobs of which each waits for the next and the last for the first. This job is or waits for the first.
         missed: Whether the job is not due although an event that it waits for has happened.
+        needs_poll: Whether the jobs of its `after` have ended, and a worker has yet to act on that.
         repair: If the end of an awaited job was not passed on to it: the SQL statement that does so.
         is_unreadable: Whether the role may not read what the job waits for.
     """
@@ -159,6 +160,7 @@ class WaitFacts:
     awaited: Sequence[AwaitedJob] = ()
     cycle: Sequence[JobId] = ()
     missed: bool = False
+    needs_poll: bool = False
     repair: str | None = None
     is_unreadable: bool = False
 

@@ -28,6 +28,8 @@ def wait_blockers(facts: Facts, waiting: WaitFacts) -> Iterator[Blocker]:
         yield Blocker(
             "not_woken", "What it waited for has happened, but it was not made due.", opens=f"rota jobs retry {job.id}"
         )
+    if waiting.needs_poll:
+        yield Blocker("after", "The jobs that it waits for have ended. The next poll of any worker acts on that.")
     if waiting.repair is not None:
         yield Blocker(
             "not_woken", "A job that it waits for has ended, but that was not passed on to it.",

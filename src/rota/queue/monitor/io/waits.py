@@ -78,8 +78,9 @@ class WaitQueries:
             # Otherwise an operator has postponed it.
             if not any(row["is_unmoved"] for row in rows):
                 return None
-            is_after = over[0]["type"] == WaitType.AFTER
-            return WaitFacts(missed=not is_after, repair=self._repair if is_after else None)
+            if over[0]["type"] != WaitType.AFTER:
+                return WaitFacts(missed=True)
+            return WaitFacts(needs_poll=True) if over[0]["has_changes"] else WaitFacts(repair=self._repair)
         if not rows:
             return None
         waits = [_waiting(row) for row in rows]

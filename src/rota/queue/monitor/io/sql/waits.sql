@@ -3,7 +3,8 @@
 -- Parameters: $1 ids uuid[], $2 now timestamptz or null.
 -- Rows, in the order of each job's steps: job_id, type (of the step, or after), name, since, due_at, jobs bigint and
 --   jobs_open bigint (for join and after), tries, error, is_over boolean (the event has happened), is_unmoved boolean
---   (the job's run_after is still the one that the wait gave it).
+--   (the job's run_after is still the one that the wait gave it), has_changes boolean (a worker has yet to apply
+--   changes of dependencies).
 -- Locks: none.
 -- Index: the primary keys.
 WITH clock AS MATERIALIZED (
@@ -18,7 +19,8 @@ SELECT job.id AS job_id, wait.type, wait.name, wait.since, nullif(wait.due_at, c
        awaited.jobs_open, wait.tries, wait.error,
        wait.state <> 'waiting' OR (wait.due_at <= clock.now) IS TRUE
            OR wait.type IN ('join', 'after') AND awaited.jobs_open = 0 AS is_over,
-       (job.run_after IN (clock.never, wait.due_at)) IS TRUE AS is_unmoved
+       (job.run_after IN (clock.never, wait.due_at)) IS TRUE AS is_unmoved,
+       (SELECT :"schema".has_dependency_changes()) AS has_changes
 FROM job CROSS JOIN clock CROSS JOIN LATERAL (
     SELECT s.number, s.type, s.name, s.state, s.started_at AS since, s.due_at, s.tries,
            left(s.error, 2000) AS error
