@@ -148,6 +148,14 @@ async def test_a_new_start_time_does_not_start_the_job_early(queue: Queue, way: 
     await queue.claim_one(job_id, kind="later")
 
 
+async def test_a_duplicate_gives_a_waiting_job_its_own_start_time(queue: Queue) -> None:
+    awaited = await queue.add()
+    job_id = await after(queue, awaited, delay_s=60, dedupe=replace_key("k"))
+    await queue.enqueue(NewJob("later", delay_s=600, dedupe=replace_key("k")))
+    await end(queue, awaited)
+    assert (await queue.row(job_id)).run_after == queue.at(600)
+
+
 async def test_a_new_priority_keeps_the_start_time(queue: Queue) -> None:
     awaited = await queue.add()
     job_id = await after(queue, awaited, delay_s=60)

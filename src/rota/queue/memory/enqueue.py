@@ -96,7 +96,7 @@ class MemoryEnqueue:
         if dedupe.twin is OnDuplicate.DEBOUNCE:
             run_after = due if dedupe.window_s is None else min(due, after(duplicate.created_at, dedupe.window_s))
         else:
-            run_after = min(self._dependencies.run_after(duplicate), due)
+            run_after = min(duplicate.run_after, due)
         run_after = self._dependencies.reschedule(duplicate.id, run_after)
         if dedupe.twin is OnDuplicate.MERGE:
             payload = _merged(duplicate.payload or "{}", payload)
