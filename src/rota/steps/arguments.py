@@ -38,9 +38,18 @@ def not_a_function(name: Any, function: Any) -> StepError:
     if inspect.iscoroutine(function):
         # It would otherwise warn that it was never awaited.
         function.close()
+    name = checked_name(name)
     return StepError(
         f"Step {name!r} needs a function, and got a {type(function).__name__}. Pass the function and its arguments "
         f"without calling it: ctx.step({name!r}, function, argument)."
+    )
+
+
+def unknown_option(name: Any, option: str) -> StepError:
+    """Returns the error for a keyword argument that `ctx.step` does not have."""
+    return StepError(
+        f"Step {checked_name(name)!r} has no option {option!r}: the options are max_tries, retry, conn and type. "
+        f"To pass it to the step's function, use functools.partial(function, {option}=…)."
     )
 
 

@@ -1,6 +1,7 @@
 """Decides what each step call of one run does, given the steps that earlier runs have stored."""
 
 import itertools
+import math
 from enum import Enum, auto
 from typing import Final
 from uuid import uuid5
@@ -12,6 +13,8 @@ from rota.queue.steps import RESULTS_BYTES_MAX, STEPS_MAX, Step, StepState, Step
 from rota.steps.suspension import Suspension
 
 RUN_AGAIN: Final = "give the step another name, or run it again with `rota jobs retry ID --from-step NAME`."
+RECHECK_S: Final = 1.0
+"""How often a wait or a join asks the store whether it can continue, while other branches run steps."""
 
 
 class Action(Enum):
@@ -34,6 +37,12 @@ def action_for(stored: Step | None) -> Action:
     if stored.type is StepType.JOIN or (stored.due_in_s is not None and stored.due_in_s <= 0):
         return Action.ADVANCE
     return Action.SUSPEND
+
+
+def recheck_in_s(step: Step) -> float:
+    """Returns when a sleep, wait or join may be able to continue, if its run lasts that long."""
+    due_in_s = math.inf if step.due_in_s is None else step.due_in_s
+    return due_in_s if step.type is StepType.SLEEP else min(due_in_s, RECHECK_S)
 
 
 def idempotency_key(job_id: JobId, name: str, *, generation: int) -> str:

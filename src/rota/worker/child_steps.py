@@ -22,11 +22,18 @@ class KindBackoff(Struct, frozen=True, tag=True):
     ancestries: tuple[frozenset[str], ...]
 
 
+class GiveUpKey(Struct, frozen=True, tag=True):
+    """Asks the worker to remove the job's queued-scope key."""
+
+
+Query = Load | Joined | KindBackoff | GiveUpKey
+
+
 class StepRequest(Struct, frozen=True, tag=True):
     """To the worker: a read or a write. `number` identifies the reply."""
 
     number: int
-    request: Load | Joined | KindBackoff | StepWrite
+    request: Query | StepWrite
 
 
 class StepReply(Struct, frozen=True, tag=True):

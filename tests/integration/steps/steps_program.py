@@ -156,3 +156,8 @@ def stores_blocking(ctx):
 async def stores_awaiting(ctx):
     async with ctx.connection() as conn:
         return await ctx.step("insert", insert_async, conn, 1, conn=conn)
+
+
+def in_open_transaction(ctx):
+    with ctx.connection() as conn, conn.transaction():
+        return [ctx.step("first", conn.fetchval, "SELECT 1", conn=conn), ctx.step("second", int)]

@@ -141,6 +141,7 @@ BAD_INPUT = {
     "is a generator": lambda ctx: ctx.step("it", generator),
     "The type 'int'": lambda ctx: ctx.step("it", int, type="int"),
     "The type 5": lambda ctx: ctx.wait("it", type=5),
+    r"no option 'base'.*partial\(function, base=": lambda ctx: ctx.step("it", int, "7", base=8),
     "max_tries=0": lambda ctx: ctx.step("it", int, max_tries=0),
     "retry without wait_s": lambda ctx: ctx.step("it", int, retry=5),
     "cannot use a str as conn": lambda ctx: ctx.step("it", int, conn="postgresql://"),
@@ -263,3 +264,18 @@ async def test_again_changes_the_idempotency_keys(app):
 
     row = await run(app, body)
     assert len(set(keys)) == 2 and "ctx.current_step was read outside a step" in row.last_error
+
+
+async def test_a_step_without_a_name_says_so(app):
+    row = await run(app, lambda ctx: ctx.step(account, 1))
+    assert "Invalid step name account: the first argument is the step's name" in row.last_error
+
+
+async def test_a_replay_ignores_a_duration_that_has_become_negative(app):
+    async def body(ctx):
+        left_s = 10 if ctx.job.lease.epoch == 1 else -1
+        await asyncio.gather(ctx.sleep("sleep", left_s), ctx.wait("wait", timeout_s=left_s))
+        await ctx.sleep("replay", 1)
+
+    row = await run(app, body, for_s=11)
+    assert row.state == "done", row.last_error

@@ -2,7 +2,7 @@
 
 A handler may call steps from several tasks or threads, its branches. A call that must wait does not end the run at
 once, because that would interrupt the steps of the other branches. The run is suspended when no step is in progress and
-none has started or ended for a moment.
+none has started or ended for a moment. While the other branches run steps, a sleep, wait or join asks the store again.
 
 A suspension that is noticed in another task than the handler's cancels the handler's task. An exception from that other
 task would look like its outcome to `asyncio.wait`, or to `asyncio.gather` with `return_exceptions`.
@@ -10,19 +10,20 @@ task would look like its outcome to `asyncio.wait`, or to `asyncio.gather` with 
 
 import asyncio
 import inspect
+import math
 import threading
 import time
-from collections.abc import Coroutine, Iterator
-from typing import Any, Final, NoReturn
+from collections.abc import Callable, Coroutine, Iterator
+from typing import Any, Final
 
 from rota.errors import LeaseLost, StepError
 from rota.interfaces.suspension import SUSPENDING
 from rota.io.logs.log import get_logger
 from rota.queue.failures import Failure
 from rota.queue.outcomes import HandlerOutcome, Yielded
-from rota.queue.steps import Rejected, Step, StepType
+from rota.queue.steps import Rejected, Step, StepState, StepType
 from rota.steps.io.services import StepServices
-from rota.steps.replay import Replay, check_type
+from rota.steps.replay import RECHECK_S, Replay, check_type
 from rota.steps.suspension import Suspended, Suspension
 
 PAUSE_S: Final = 0.005
@@ -30,6 +31,8 @@ QUIET_PAUSES: Final = 10
 """For how many pauses the branches must be idle. Counting pauses gives them time even on a busy event loop."""
 BUSY_PAUSE_S: Final = 0.05
 """How often a waiting call checks whether the steps of the other branches have ended."""
+CONNECTION_PAUSE_S: Final = 0.2
+"""The pause while a branch waits for `ctx.connection`, which it may need for its next step."""
 
 log = get_logger("rota.worker")
 
@@ -47,6 +50,8 @@ class Branches:
         self.threads: dict[str, asyncio.Future[Any]] = {}
         self._services = services
         self._active: dict[str, asyncio.Task[Any] | None] = {}
+        self._calling: set[str] = set()
+        """Those of the active calls that have a function."""
         self._waiting: set[asyncio.Task[Any]] = set()
         self._locks: dict[asyncio.AbstractEventLoop, asyncio.Lock] = {}
         self._task = services.handler_task()
@@ -66,7 +71,7 @@ class Branches:
         """Returns the run's lock on the running event loop."""
         return self._locks.setdefault(asyncio.get_running_loop(), asyncio.Lock())
 
-    def enter(self, name: str, *, blocking: bool) -> None:
+    def enter(self, name: str, *, blocking: bool, has_function: bool = False) -> None:
         """Records that a call has started, or raises the exception that ends its branch if the run is over."""
         task = None
         if blocking:
@@ -84,6 +89,8 @@ class Branches:
         if is_branch:
             self._branch_tasks.add(task)
         self._active[name] = task
+        if has_function:
+            self._calling.add(name)
 
     def check_not_suspended(self) -> None:
         """Raises `Suspended` again if the handler has caught it."""
@@ -93,6 +100,7 @@ class Branches:
     def leave(self, name: str) -> None:
         """Records that a call has ended or waits."""
         self._active.pop(name, None)
+        self._calling.discard(name)
         self._changes += 1
 
     def must_stop(self, name: str) -> LeaseLost:
@@ -109,21 +117,40 @@ class Branches:
                 raise self.must_stop(name)
             raise StepError(f"Step {name!r} cannot be stored: {written.reason.rstrip('.')}.")
         check_type(written, called)
-        self._services.progressed()
+        if written.state is not StepState.WAITING or called is StepType.STEP:
+            # A call that keeps waiting must not hide a stalled step.
+            self._services.progressed()
         return written
 
     async def suspend(
-        self, replay: Replay, name: str, failed: tuple[str, Failure] | None = None, *, blocking: bool
-    ) -> NoReturn:
-        """Waits for the other branches, and ends the run. The call must have left."""
+        self,
+        replay: Replay,
+        name: str,
+        failed: tuple[str, Failure] | None = None,
+        *,
+        blocking: bool,
+        recheck_in_s: float = math.inf,
+    ) -> None:
+        """Waits for the other branches, and ends the run. The call must have left.
+
+        It returns only if another branch is running a step after `recheck_in_s`. The call must then enter again.
+        """
         replay.wait_at(name, failed)
         task = None if blocking else asyncio.current_task()
+        clock = time.monotonic if task is None else task.get_loop().time
+        recheck_at = clock() + recheck_in_s
+
+        def is_due() -> bool:
+            return bool(self._calling) and clock() >= recheck_at
+
         try:
             if task is None:
                 for pause_s in self._pauses() if self._has_branches() else ():
                     time.sleep(pause_s)  # noqa: ASYNC251 - a blocking call has no event loop
-            else:
-                await self._wait_for_branches(task)
+                    if is_due():
+                        return
+            elif not await self._wait_for_branches(task, is_due):
+                return
         except BaseException:
             replay.stop_waiting(name)
             raise
@@ -134,18 +161,28 @@ class Branches:
                 self._has_cancelled = task is not None and task is not self._task and self._task.cancel(SUSPENDING)
         raise self._interruption(self._suspension, task)
 
-    async def _wait_for_branches(self, task: asyncio.Task[Any]) -> None:
+    async def _wait_for_branches(self, task: asyncio.Task[Any], is_due: Callable[[], bool]) -> bool:
+        """Returns True when the run can be suspended, or False as soon as `is_due`."""
         if self._handler_ended and task is not self._task:
             raise asyncio.CancelledError
         self._waiting.add(task)
         try:
             # This starts the tasks that the handler has just created.
             await asyncio.sleep(0)
-            if task is not self._task or self._has_branches():
-                # One call watches for all of them.
-                async with self.lock():
-                    for pause_s in self._pauses():
-                        await asyncio.sleep(pause_s)
+            if task is self._task and not self._has_branches():
+                return True
+            # One call watches for all of them, because there may be thousands.
+            lock = self.lock()
+            while lock.locked() and self._suspension is None:
+                await asyncio.sleep(RECHECK_S / 4)
+                if is_due():
+                    return False
+            async with lock:
+                for pause_s in self._pauses():
+                    await asyncio.sleep(pause_s)
+                    if is_due():
+                        return False
+            return True
         finally:
             self._waiting.discard(task)
 
@@ -156,7 +193,9 @@ class Branches:
         """Yields the seconds to pause, until the run can be suspended."""
         quiet, seen = 0, self._changes
         while self._suspension is None and quiet < QUIET_PAUSES:
-            yield BUSY_PAUSE_S if self._active else PAUSE_S
+            yield (
+                BUSY_PAUSE_S if self._active else CONNECTION_PAUSE_S if self._services.awaits_connection() else PAUSE_S
+            )
             quiet, seen = 0 if self._active or seen != self._changes else quiet + 1, self._changes
 
     def _interruption(self, suspension: Suspension, task: asyncio.Task[Any] | None) -> BaseException:

@@ -21,7 +21,7 @@ from rota.steps.io.branches import Branches
 from rota.steps.io.services import StepServices
 from rota.steps.io.step_try import CURRENT_STEP, CurrentStep, StepCall, StepTry
 from rota.steps.joins import join_results
-from rota.steps.replay import Action, Replay, action_for
+from rota.steps.replay import Action, Replay, action_for, recheck_in_s
 from rota.steps.results import decode_result, decoder_of, signature_of
 from rota.steps.tries import step_failed
 
@@ -84,7 +84,7 @@ class StepRun:
     async def step(self, call: StepCall, *, blocking: bool) -> Any:
         """Implements `ctx.step`."""
         name, branches = call.name, self.branches
-        branches.enter(name, blocking=blocking)
+        branches.enter(name, blocking=blocking, has_function=True)
         outcome = None
         try:
             if call.max_tries is not None or call.retry is not None:
@@ -108,15 +108,25 @@ class StepRun:
 
     async def sleep(self, name: str, duration: Any, *, blocking: bool) -> None:
         """Implements `ctx.sleep`."""
-        duration_s, until = arguments.sleep_end(name, duration)
-        write = Sleep(self.services.job.lease, name, 0, duration_s, until)
-        await self._stored(name, StepType.SLEEP, nullcontext(write), blocking=blocking)
+
+        def writing(is_new: bool) -> AbstractContextManager[Sleep]:
+            # A stored sleep has its end. On a replay, a duration such as `deadline - now` is negative.
+            return nullcontext(
+                Sleep(self.services.job.lease, name, 0, *arguments.sleep_end(name, duration if is_new else 0))
+            )
+
+        await self._stored(name, StepType.SLEEP, writing, blocking=blocking)
 
     async def wait(self, name: str, timeout_s: Any, value_type: Any, default: Any, *, blocking: bool) -> Any:
         """Implements `ctx.wait`."""
         decode = decoder_of(name, value_type)
-        write = Wait(self.services.job.lease, name, 0, arguments.wait_timeout(name, timeout_s))
-        step = await self._stored(name, StepType.WAIT, nullcontext(write), blocking=blocking)
+
+        def writing(is_new: bool) -> AbstractContextManager[Wait]:
+            return nullcontext(
+                Wait(self.services.job.lease, name, 0, arguments.wait_timeout(name, timeout_s if is_new else None))
+            )
+
+        step = await self._stored(name, StepType.WAIT, writing, blocking=blocking)
         if step.state is StepState.TIMED_OUT:
             return default
         return decode_result(name, step.result, decode, what="signal")
@@ -125,12 +135,12 @@ class StepRun:
         """Implements `ctx.spawn`. `adding` is entered around the write, and not at all if the child exists."""
 
         @contextmanager
-        def write() -> Iterator[Spawn]:
+        def writing(_is_new: bool) -> Iterator[Spawn]:
             with adding as job:
                 yield Spawn(self.services.job.lease, name, 0, job)
 
         try:
-            step = await self._stored(name, StepType.SPAWN, write(), blocking=blocking)
+            step = await self._stored(name, StepType.SPAWN, writing, blocking=blocking)
         except (EnqueueError, PayloadError) as error:
             raise StepError(f"Step {name!r} cannot spawn its job: {error}") from None
         assert step.child_id is not None, "a spawn that is done has a child"
@@ -145,7 +155,7 @@ class StepRun:
         given = None if result_type is None else decoder_of(name, result_type)
         write = Join(job.lease, name, 0, tuple(dict.fromkeys(ids)))
         outcomes: list[Dependency] = []
-        await self._stored(name, StepType.JOIN, nullcontext(write), blocking=blocking, outcomes=outcomes)
+        await self._stored(name, StepType.JOIN, lambda _: nullcontext(write), blocking=blocking, outcomes=outcomes)
 
         def decode(job_id: JobId, kind: str, text: str) -> Any:
             if given is not None:
@@ -161,7 +171,7 @@ class StepRun:
         self,
         name: str,
         called: StepType,
-        writing: AbstractContextManager[Sleep | Wait | Spawn | Join],
+        writing: Callable[[bool], AbstractContextManager[Sleep | Wait | Spawn | Join]],
         *,
         blocking: bool,
         outcomes: list[Dependency] | None = None,
@@ -169,28 +179,37 @@ class StepRun:
         """Returns a step that has ended, after a write if it needs one. Suspends the run if the step must wait.
 
         Args:
-            writing: Provides the write, without its number.
+            writing: Provides the write without its number, given whether the step is new.
             outcomes: Receives the jobs of a join.
         """
-        services, branches = self.services, self.branches
-        branches.enter(name, blocking=blocking)
-        try:
-            replay = self._replay or await self._load(blocking=blocking)
-            step = replay.find(name, called)
-            advances = action_for(step) is Action.ADVANCE
-            if advances:
-                if services.must_stop():
-                    raise branches.must_stop(name)
-                number = replay.number(name, step)
-                with writing as write:
-                    written = await services.write(structs.replace(write, number=number), blocking=blocking)
-                    step = branches.accepted(name, called, written)
-            assert step is not None, "a step is stored or has just been written"
-            if outcomes is not None and step.state is not StepState.WAITING:
-                outcomes += await services.joined(name, blocking=blocking)
-        finally:
-            branches.leave(name)
-        if step.state is StepState.WAITING or (advances and services.replays):
+        services, branches, rechecks = self.services, self.branches, False
+        step: Step | None = None
+        while True:
+            branches.enter(name, blocking=blocking)
+            try:
+                replay = self._replay or await self._load(blocking=blocking)
+                if rechecks:
+                    replay.stop_waiting(name)
+                else:
+                    step = replay.find(name, called)
+                advances = rechecks or action_for(step) is Action.ADVANCE
+                if advances:
+                    if services.must_stop():
+                        raise branches.must_stop(name)
+                    number = replay.number(name, step)
+                    with writing(step is None or step.number is None) as write:
+                        written = await services.write(structs.replace(write, number=number), blocking=blocking)
+                        step = branches.accepted(name, called, written)
+                assert step is not None, "a step is stored or has just been written"
+                if outcomes is not None and step.state is not StepState.WAITING:
+                    outcomes += await services.joined(name, blocking=blocking)
+            finally:
+                branches.leave(name)
+            if step.state is not StepState.WAITING:
+                break
+            await branches.suspend(replay, name, blocking=blocking, recheck_in_s=recheck_in_s(step))
+            rechecks = True
+        if advances and services.replays:
             await branches.suspend(replay, name, blocking=blocking)
         return step
 

@@ -44,6 +44,10 @@ class StepServices(Protocol):
         """Stores a result on the handler's connection, which is in a transaction."""
         ...
 
+    def give_up_key(self, *, blocking: bool) -> Awaitable[None]:
+        """Removes the job's queued-scope key, on a connection of the worker."""
+        ...
+
     def call_in_thread(self, function: Callable[[], Any]) -> asyncio.Future[Any]:
         """Calls a function, which must not raise, in a thread with the caller's context variables."""
         ...
@@ -70,6 +74,10 @@ class StepServices(Protocol):
 
     def was_interrupted(self, *, in_thread: bool) -> bool:
         """Returns whether a step's function may have returned early, because the job must stop."""
+        ...
+
+    def awaits_connection(self) -> bool:
+        """Returns whether the handler is entering or leaving a block of `ctx.connection`."""
         ...
 
     def has_finished(self) -> bool:

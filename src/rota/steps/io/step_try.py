@@ -16,6 +16,7 @@ from rota.errors import RotaError, StepError
 from rota.queue.client.io.adapters import is_async, is_sync
 from rota.queue.client.io.transactions import together, together_sync
 from rota.queue.failures import Failure
+from rota.queue.job import Scope
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import cut_text
 from rota.queue.retry import RetryWaits
@@ -204,6 +205,9 @@ class StepTry(Struct):
         return written
 
     async def _call_and_write_on(self, conn: Any, *, blocking: bool) -> Step:
+        if not self.commits and self.services.job.dedupe_scope == Scope.QUEUED:
+            # Otherwise the record removes the key, and its lock blocks the job's heartbeats and its other steps.
+            await self.services.give_up_key(blocking=blocking)
         write = await self._call(blocking=blocking)
         written = await self.services.write_on(conn, write, blocking=blocking)
         return self.branches.accepted(write.name, StepType.STEP, written)

@@ -6,7 +6,7 @@ thread: the worker's own, or in a child process or a test, that of `rota.io.sync
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack
 from types import TracebackType
 from typing import Final, Protocol, TypeVar
@@ -66,15 +66,18 @@ class BorrowedConnection:
         self._job_id = job_id
         self._held: tuple[JobPool, Connection] | None = None
 
+    @property
+    def is_held(self) -> bool:
+        """Whether the handler has the connection."""
+        return self._held is not None
+
     async def __aenter__(self) -> Connection:
         if self._held is not None:
             raise SettingsError(ENTERED_TWICE)
         self._loop, pool = asyncio.get_running_loop(), self._host.job_pool()
-        conn = await pool.acquire()
-        self._held = pool, conn
-        if self._host.borrowed is None:
-            self._host.borrowed = set()
-        self._host.borrowed.add(self)
+        with self._listed():
+            conn = await pool.acquire()
+            self._held = pool, conn
         return conn
 
     async def __aexit__(
@@ -89,7 +92,8 @@ class BorrowedConnection:
         released = self._release(discard=isinstance(error, asyncpg.ReadOnlySQLTransactionError))
         # A handler whose lease has expired is never resumed, so waiting here would skip its `finally` blocks.
         if released is not None and isinstance(error, Exception | asyncio.CancelledError | None):
-            await asyncio.shield(released)
+            with self._listed():
+                await asyncio.shield(released)
         if left_open:
             raise DatabaseError(LEFT_OPEN)
 
@@ -116,6 +120,19 @@ class BorrowedConnection:
         if self._held is not None:
             with contextlib.suppress(RuntimeError):  # The loop has closed.
                 self._loop.call_soon_threadsafe(lambda: self._release(discard=True))
+
+    @contextlib.contextmanager
+    def _listed(self) -> Iterator[None]:
+        """Keeps this in the host's `borrowed` during the block, and afterwards if it has a connection."""
+        if self._host.borrowed is None:
+            self._host.borrowed = set()
+        borrowed = self._host.borrowed
+        borrowed.add(self)
+        try:
+            yield
+        finally:
+            if self._held is None:
+                borrowed.discard(self)
 
     def _release(self, *, discard: bool) -> asyncio.Task[None] | None:
         if self._held is None:

@@ -12,7 +12,7 @@ from rota.errors import DatabaseError
 from rota.queue.error_rules import Ancestry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps
-from rota.worker.child_steps import Joined, KindBackoff, Load, StepReply, StepRequest
+from rota.worker.child_steps import GiveUpKey, Joined, KindBackoff, Load, Query, StepReply, StepRequest
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.hosted_steps import HostedSteps
 
@@ -57,7 +57,11 @@ class ChildSteps(HostedSteps):
         """Applies the kind's retry options."""
         return (await self._ask(KindBackoff(tries, ancestries), blocking=blocking)).backoff_s
 
-    async def _ask(self, request: Load | Joined | KindBackoff | StepWrite, *, blocking: bool) -> StepReply:
+    async def give_up_key(self, *, blocking: bool) -> None:
+        """Removes the job's queued-scope key."""
+        await self._ask(GiveUpKey(), blocking=blocking)
+
+    async def _ask(self, request: Query | StepWrite, *, blocking: bool) -> StepReply:
         number, future = next(_NUMBERS), Future[StepReply]()
         future.set_running_or_notify_cancel()
         self._pending[number] = future, []

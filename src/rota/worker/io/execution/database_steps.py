@@ -13,7 +13,7 @@ from rota.lease import Lease, Loss
 from rota.queue.io.store import Store
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps
 from rota.steps.io.writer import OnWritten, StepWriter
-from rota.worker.child_steps import Joined, KindBackoff, Load, StepReply, StepRequest
+from rota.worker.child_steps import GiveUpKey, Joined, KindBackoff, Load, Query, StepReply, StepRequest
 from rota.worker.io.execution.hosted_steps import HostedSteps
 from rota.worker.io.execution.process_pool import ChildProcess
 from rota.worker.io.execution.threads import HandlerThreads
@@ -65,6 +65,10 @@ class WorkerSteps(HostedSteps):
     async def joined(self, name: str, *, blocking: bool) -> list[Dependency]:
         """Returns the jobs of a join."""
         return await self._read(lambda: self._shared.store.steps.dependencies(self.job.id, name), blocking=blocking)
+
+    async def give_up_key(self, *, blocking: bool) -> None:
+        """Removes the job's queued-scope key."""
+        await self._read(lambda: self._shared.store.steps.give_up_key(self.job.lease), blocking=blocking)
 
     async def _read(self, query: Callable[[], Awaitable[T]], *, blocking: bool) -> T:
         if not blocking and asyncio.get_running_loop() is self._loop:
@@ -135,7 +139,7 @@ class WorkerSteps(HostedSteps):
     def answer(self, message: StepRequest, child: ChildProcess) -> Coroutine[Any, Any, None] | None:
         """Starts a child's write, or returns the coroutine that answers its read."""
         number, request = message.number, message.request
-        if isinstance(request, Load | Joined | KindBackoff):
+        if isinstance(request, Query):
             return self._answer_read(number, request, child)
 
         def send(step: Step | Rejected) -> None:
@@ -145,7 +149,7 @@ class WorkerSteps(HostedSteps):
         self._add(request, send)
         return None
 
-    async def _answer_read(self, number: int, request: Load | Joined | KindBackoff, child: ChildProcess) -> None:
+    async def _answer_read(self, number: int, request: Query, child: ChildProcess) -> None:
         try:
             match request:
                 case Load():
@@ -154,6 +158,9 @@ class WorkerSteps(HostedSteps):
                     replies = list(_in_parts(number, await self.joined(name, blocking=False)))
                 case KindBackoff(tries, ancestries):
                     replies = [StepReply(number, backoff_s=await self.backoff(tries, ancestries, blocking=False))]
+                case GiveUpKey():
+                    await self.give_up_key(blocking=False)
+                    replies = [StepReply(number)]
         except Exception as error:
             replies = [StepReply(number, error=f"{type(error).__name__}: {error}")]
         for reply in replies if self._run.child is child else ():

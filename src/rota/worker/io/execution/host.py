@@ -46,7 +46,7 @@ class Host(ABC):
 
     Attributes:
         handler: The job's handler.
-        borrowed: The connections from `ctx.connection` that the handler holds, or None if it has used none.
+        borrowed: The connections from `ctx.connection` that the handler holds or waits for, or None.
         failure_variables: The context variables with which to log the run's exception, if middleware was around it.
         follow_ups: The jobs to enqueue together with the job's success.
         steps: The run's steps, from its first step call on.

@@ -108,6 +108,10 @@ class HostedSteps:
         timeout = self.host.timeout
         return self.host.stop_seen or (not in_thread and timeout is not None and timeout.exceeded)
 
+    def awaits_connection(self) -> bool:
+        """Returns whether the handler is entering or leaving a block of `ctx.connection`."""
+        return any(not borrowed.is_held for borrowed in list(self.host.borrowed or ()))
+
     def has_finished(self) -> bool:
         """Returns whether the handler has written the job's success itself."""
         return self.host.written is not None
@@ -163,6 +167,9 @@ class LocalSteps(HostedSteps):
     async def write_on(self, conn: Any, write: Succeeded, *, blocking: bool) -> Step | Rejected:
         """Stores a result at once, whatever becomes of the transaction."""
         return self._store.write([write])[0]
+
+    async def give_up_key(self, *, blocking: bool) -> None:
+        """Does nothing: a write in memory removes the key, and holds no lock."""
 
     async def joined(self, name: str, *, blocking: bool) -> list[Dependency]:
         """Returns the jobs of a join."""

@@ -13,7 +13,7 @@ from rota.errors import StepError
 from rota.queue.after import After, IfFailed
 from rota.queue.job import ClaimedJob, Dedupe, Enqueued, NewJob
 from rota.queue.retry import RetryWaits
-from rota.steps.arguments import not_a_function
+from rota.steps.arguments import not_a_function, unknown_option
 from rota.steps.io.run import StepRun
 from rota.steps.io.step_try import CurrentStep, StepCall
 from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
@@ -72,7 +72,7 @@ class StepCalls:
     ) -> Coroutine[Any, Any, Any]: ...  # fmt: skip
     def step(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
-        retry: RetryWaits | None = None, conn: Any = None, type: Any = None,
+        retry: RetryWaits | None = None, conn: Any = None, type: Any = None, **unknown: Any,
     ) -> Any:  # fmt: skip
         """Calls a function once and stores its result: `paid = await ctx.step("charge", charge, card)`.
 
@@ -98,6 +98,7 @@ class StepCalls:
                 transaction on it, and the result is stored in that transaction. If the connection is already in a
                 transaction, you commit it.
             type: The type of the result, instead of the return annotation. Without either, it is plain JSON values.
+            **unknown: Refused with a `StepError`.
 
         Returns:
             The function's result, which may have up to 1 MiB of JSON.
@@ -110,6 +111,8 @@ class StepCalls:
         """
         if not callable(function):
             raise not_a_function(name, function)
+        for option in unknown:
+            raise unknown_option(name, option)
         run = self._host.steps or self._start_steps()
         call = StepCall(run.claim(name), function, args, max_tries, retry, conn, type)
         if not self._host.awaits_steps():
@@ -125,7 +128,7 @@ class StepCalls:
         steps return their stored results.
 
         In `asyncio.gather` or a `TaskGroup`, the job is suspended once no step is in progress, and is resumed when the
-        first of its waiting calls can continue. The suspension cancels whatever else the handler is awaiting.
+        first of its waiting calls can continue. The suspension cancels whatever the handler awaits outside steps.
 
         Args:
             name: The step's name.
@@ -253,11 +256,11 @@ class StepCalls:
     ) -> Any: ...  # fmt: skip
     def step_sync(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
-        retry: RetryWaits | None = None, conn: Any = None, type: Any = None,
+        retry: RetryWaits | None = None, conn: Any = None, type: Any = None, **unknown: Any,
     ) -> Any:  # fmt: skip
         """`step` for a plain handler, with the return type that a type checker needs there."""
         self._check_may_block(name, "step")
-        return self.step(name, function, *args, max_tries=max_tries, retry=retry, conn=conn, type=type)
+        return self.step(name, function, *args, max_tries=max_tries, retry=retry, conn=conn, type=type, **unknown)
 
     def sleep_sync(self, name: str, duration: Duration | datetime) -> None:
         """`sleep` for a plain handler, with the return type that a type checker needs there."""
