@@ -60,7 +60,8 @@ CREATE FUNCTION :"schema".try_lock_signal(of_job uuid, of_name text) RETURNS boo
     LANGUAGE plpgsql VOLATILE SET lock_timeout = '1ms' AS $function$
 BEGIN
     RETURN :"schema".lock_signal(of_job, of_name);
-EXCEPTION WHEN lock_not_available THEN
+-- PostgreSQL reports a lock timeout as a cancellation if the lock is granted at that very moment.
+EXCEPTION WHEN lock_not_available OR query_canceled THEN
     RETURN false;
 END
 $function$;
