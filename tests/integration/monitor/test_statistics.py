@@ -310,6 +310,21 @@ async def test_workers_renew_a_slow_count_so_that_commands_do_not_wait(database,
     assert await counted() == 7
 
 
+@pytest.mark.parametrize(("age_s", "expected"), [(120, 5), (601, 6)])
+async def test_workers_seldom_renew_a_quick_count(database, conn, monkeypatch, age_s, expected):
+    monkeypatch.setattr(statistics, "QUEUED_LIVE_MAX", 2)
+    pruner = Pruner(Store(database), [], keep_s=1e6, keep_failed_s=1e6, random=Random(1))
+    enqueue(conn, 5, "acme")
+    await pruner.prune()
+    enqueue(conn, 1, "acme")
+    conn.execute(
+        "UPDATE rota.queued_counts SET counted_at = now() - %s, recount_at = now() - %s",
+        [timedelta(seconds=age_s), timedelta(seconds=age_s - 2)],
+    )
+    await pruner.prune()
+    assert conn.execute("SELECT jobs FROM rota.queued_counts WHERE scope = 'all'").fetchone() == (expected,)
+
+
 @pytest.mark.parametrize("limited", ["read-only", "no grants on the summaries"])
 async def test_a_limited_role_gets_exact_counts(
     database: Database, conn: psycopg.Connection, any_migrated_dsn: str, monkeypatch: pytest.MonkeyPatch, limited: str

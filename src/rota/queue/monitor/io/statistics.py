@@ -28,7 +28,9 @@ SLOW_COUNT_REUSE_S: Final = 5.0
 SLOW_COUNT_AGE_S: Final = 120.0
 """How old such a count may be before a command waits for a new one. Workers renew it sooner."""
 WORKERS_COUNT_AGE_S: Final = 30.0
-"""The age at which a worker renews the shared count. It bounds the cost, however many workers there are."""
+"""The age at which a worker renews a slow count. It bounds the cost, however many workers there are."""
+WORKERS_QUICK_COUNT_AGE_S: Final = 600.0
+"""The same for a quick count. A command renews that itself, so the worker only has to notice when it becomes slow."""
 UNCOUNTED_MAX: Final = 2000
 """A reader advances the rollup if it would otherwise read more ended jobs, or more changes, than this."""
 ROLLUP_EVERY_S: Final = 2.0
@@ -116,9 +118,11 @@ class Statistics:
         try:
             (access,) = await self._sql.fetch("access.sql", QUEUED_LIVE_MAX)
             if access["readable"] and access["long_queue"]:
-                last = await self._sql.fetch("shared_count_age.sql")
-                if not (last and 0 <= last[0]["age_s"] < WORKERS_COUNT_AGE_S):
-                    await self._renew_shared()
+                for last in await self._sql.fetch("shared_count_age.sql"):
+                    is_slow = last["reuse_s"] > SLOW_COUNT_REUSE_S
+                    if 0 <= last["age_s"] < (WORKERS_COUNT_AGE_S if is_slow else WORKERS_QUICK_COUNT_AGE_S):
+                        return
+                await self._renew_shared()
         except DatabaseError as error:
             log.warning("queued jobs could not be counted", error=str(error))
 
