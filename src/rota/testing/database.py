@@ -14,7 +14,7 @@ from rota.declarations import KindOrHandler
 from rota.durations import Duration, to_seconds
 from rota.ids import Holder, JobId
 from rota.queue.client.io import adapters
-from rota.queue.io.statements import queue_sql
+from rota.queue.io.statements import queue_sql, queue_statements
 from rota.queue.io.store import Store
 from rota.queue.job import JobFilter, State
 from rota.queue.memory.enqueue import DELAY_S_MAX
@@ -22,7 +22,6 @@ from rota.queue.new_job import kind_of
 from rota.queue.pause import paused_of
 from rota.settings import WEBHOOK_KIND
 from rota.testing.added import Added, Wanted, check_enqueued, check_not_enqueued
-from rota.testing.database_steps import replay_after_each_step, skip_time
 from rota.webhooks.io.kind import WebhookKind
 
 DRAIN_S_MAX: Final = 60.0
@@ -45,7 +44,7 @@ async def drain(
         timeout_s: The longest time to wait.
         for_s: Skips this many seconds of delays, retries, sleeps and timeouts of waits, by changing their due times in
             the database. Periodic tasks and the database's clock are not affected.
-        replay_steps: Runs a handler again from its first line after each step, except one that has a `conn`.
+        replay_steps: Runs a handler again from its first line after each step.
 
     Raises:
         AssertionError: Jobs are still due or running after `timeout_s`.
@@ -69,7 +68,7 @@ async def drain(
                     return
                 next_s = await _next_due_s(store, skipping)
                 skipped_s = left_s if next_s is None else min(left_s, max(0.0, next_s))
-                await skip_time(store, skipping, skipped_s)
+                await queue_statements(store.database).fetch("skip_time.sql", skipping, skipped_s)
                 left_s -= skipped_s
     except TimeoutError:
         left = await store.page(JobFilter(kinds=tuple(kinds), states=(State.QUEUED, State.LEASED)), limit=10)
@@ -80,7 +79,7 @@ async def drain(
 async def _work(app: App, store: Store, kinds: Sequence[str], *, replay_steps: bool) -> None:
     worker = app.worker()
     if replay_steps:
-        replay_after_each_step(worker)
+        worker.replay_steps()
     working = asyncio.create_task(worker.run())
     try:
         while not working.done() and not await _is_idle(store, kinds):

@@ -162,6 +162,8 @@ class Run(Struct, frozen=True, tag=True):
     timeout_s: float | None = None
     """The job's own timeout."""
     time_limit: TimeLimit | None = None
+    replays_steps: bool = False
+    """Whether the job is suspended after each step that it records, for tests."""
 
     def job(self) -> ClaimedJob:
         """Rebuilds the job as the worker claimed it."""
@@ -322,12 +324,13 @@ def run_message(
     schema: str,
     holder: Holder | None,
     time_limit: TimeLimit | None = None,
+    replays_steps: bool = False,
 ) -> Run:
     """Builds the message that makes a child run a job."""
     return Run(
         target, job.kind, job.id, job.lease.epoch, job.tenant, job.payload, job.priority, job.tries, job.max_tries,
         job.run_after_unix, job.created_at_unix, job.dedupe_scope, job.progress, job.trace, deadline, schema, holder,
-        job.timeout_s, time_limit,
+        job.timeout_s, time_limit, replays_steps,
     )  # fmt: skip
 
 

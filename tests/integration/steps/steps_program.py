@@ -161,3 +161,10 @@ async def stores_awaiting(ctx):
 def in_open_transaction(ctx):
     with ctx.connection() as conn, conn.transaction():
         return [ctx.step("first", conn.fetchval, "SELECT 1", conn=conn), ctx.step("second", int)]
+
+
+def notes_its_starts(ctx, trail: str):
+    note(trail, "start")
+    ctx.step("plain", note, trail, "plain")
+    with ctx.connection() as conn:
+        ctx.step("committed", note, trail, "committed", conn=conn)

@@ -6,6 +6,7 @@ import pytest
 
 import rota
 from rota.testing import drain
+from tests.integration.steps import steps_program
 
 DAY_S = 86400
 
@@ -53,6 +54,17 @@ async def test_replay_steps_runs_the_handler_again_and_a_wait_does_not_hang(migr
         await app.signal(job, "approval", "ann")
         await drain(app, replay_steps=True)
         assert await app.result(job, timeout_s=0) == "ann"
+
+
+@pytest.mark.parametrize("isolation", ["thread", "process"])
+async def test_replay_steps_also_restarts_after_a_step_in_a_transaction(migrated_dsn, tmp_path, isolation):
+    app, trail = rota.App(dsn=migrated_dsn), tmp_path / "trail"
+    app.job("flow", isolation=isolation)(steps_program.notes_its_starts)
+    async with app:
+        job = await app.enqueue("flow", str(trail))
+        await drain(app, replay_steps=True)
+        await app.result(job, timeout_s=0)
+    assert trail.read_text().split() == ["start", "plain", "start", "committed", "start"]
 
 
 async def test_children_and_after_follow_the_skipped_time(migrated_dsn):

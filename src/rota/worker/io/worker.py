@@ -286,6 +286,10 @@ class Worker:
     def _job_sessions(self, sessions: Sessions) -> Sessions:
         return sessions if self._journals is None else self._journals.sessions(sessions, self._database)
 
+    def replay_steps(self) -> None:
+        """For tests: makes each handler start again from its first line after every step. Call it before `run`."""
+        self._executor.replay_steps()
+
     def stop(self, *, now: bool = False) -> None:
         """Starts a graceful shutdown, and returns immediately. Call it from the event loop's thread.
 

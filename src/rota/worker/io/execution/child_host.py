@@ -68,6 +68,7 @@ class ChildHost(Host):
         self._replies: dict[int, ExecReply] = {}
         self._calls = 0
         self._child_steps: ChildSteps | None = None
+        self._replays_steps = False
         self.logs = ChildLogs(self.send)
         self.runner = asyncio.Runner()
         self.coroutines = ChildCoroutines(self.runner, self._stopping)
@@ -96,7 +97,7 @@ class ChildHost(Host):
     def begin(self, request: Run) -> None:
         """Prepares for the next job."""
         self.reset()
-        self._child_steps = None
+        self._child_steps, self._replays_steps = None, request.replays_steps
         self._stopping.clear()
         self._guard.set(request.deadline)
         self._schema, self._holder = request.schema, request.holder
@@ -172,7 +173,7 @@ class ChildHost(Host):
 
     def step_services(self, job: ClaimedJob) -> ChildSteps:
         """Returns what the run's steps need."""
-        self._child_steps = ChildSteps(self, job, self.send)
+        self._child_steps = ChildSteps(self, job, self.send, replays=self._replays_steps)
         return self._child_steps
 
     def awaits_steps(self) -> bool:

@@ -18,7 +18,7 @@ from rota.worker.io.execution.process_pool import ChildDied, ChildProcess, Proce
 from rota.worker.io.execution.timeout_timers import ChildTimeout
 
 
-async def run_in_child(run: JobRun, pool: ProcessPool) -> RunEnded:
+async def run_in_child(run: JobRun, pool: ProcessPool, *, replays_steps: bool = False) -> RunEnded:
     """Runs a job in a child process, and returns the child's final message.
 
     Raises:
@@ -37,7 +37,7 @@ async def run_in_child(run: JobRun, pool: ProcessPool) -> RunEnded:
             job = structs.replace(job, trace=with_trace_context(job.trace, run.span.trace))
         request = run_message(
             job, target, deadline=run.held.deadline, schema=run.schema, holder=run.holder,
-            time_limit=None if run.timeout is None else run.timeout.limit,
+            time_limit=None if run.timeout is None else run.timeout.limit, replays_steps=replays_steps,
         )  # fmt: skip
         child.start_run(request)
         while True:

@@ -23,8 +23,9 @@ _NUMBERS: Final = itertools.count(1)
 class ChildSteps(HostedSteps):
     """The `StepServices` of a run in a child process. `send` passes a request to the worker."""
 
-    def __init__(self, host: Host, job: ClaimedJob, send: Callable[[StepRequest], None]) -> None:
+    def __init__(self, host: Host, job: ClaimedJob, send: Callable[[StepRequest], None], *, replays: bool) -> None:
         super().__init__(host, job, _RANDOM)
+        self.replays = replays
         self._send = send
         self._pending: dict[int, tuple[Future[StepReply], list[Dependency]]] = {}
 

@@ -31,9 +31,14 @@ REPLY_CHARS_MAX: Final = 1024 * 1024
 """A reply to a child process takes no further job of a join once it has this much text."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class SharedSteps:
-    """What the steps of all runs in a worker share. `lose` stops a run whose lease is lost."""
+    """What the steps of all runs in a worker share.
+
+    Attributes:
+        lose: Stops a run whose lease is lost.
+        replays: Whether each job is suspended after each step that it records, for tests.
+    """
 
     store: Store
     writer: StepWriter
@@ -41,6 +46,7 @@ class SharedSteps:
     leases: LockedLeaseTable
     random: Random
     lose: Callable[[Lease, Loss], None]
+    replays: bool = False
 
 
 class WorkerSteps(HostedSteps):
@@ -53,6 +59,7 @@ class WorkerSteps(HostedSteps):
     def __init__(self, run: "JobRun", shared: SharedSteps, loop: asyncio.AbstractEventLoop) -> None:
         super().__init__(run, run.job, shared.random)
         self.threads = 0
+        self.replays = shared.replays
         self._run = run
         self._shared = shared
         self._loop = loop

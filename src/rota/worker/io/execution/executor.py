@@ -261,6 +261,10 @@ class Executor:
                 one.ask_to_yield(one.job.id in asked)
         self._asked_to_yield = set(urgent)
 
+    def replay_steps(self) -> None:
+        """Makes later runs end after each step that they record."""
+        self._steps.replays = True
+
     async def close(self) -> None:
         """Closes the child processes, the job pool and the thread pool. Busy threads end only with the process."""
         await self._pool.close()
@@ -525,7 +529,7 @@ class Executor:
         self._add_task()
         entry = self._leases.watchdog_state.add(job.id)
         try:
-            report = await run_in_child(run, self._pool)
+            report = await run_in_child(run, self._pool, replays_steps=self._steps.replays)
         except (asyncio.CancelledError, ChildDied) as error:
             if run.must_stop():
                 return self._on_stopped(run)
