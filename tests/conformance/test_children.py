@@ -172,7 +172,7 @@ async def test_children_that_were_pruned_before_the_join_keep_their_outcomes(que
 async def test_a_spawn_with_a_held_key_gives_the_existing_job(queue: Queue) -> None:
     lease, existing = await started(queue), await queue.add("a", dedupe=open_key("k"))
     step = await write(queue, Spawn(lease, "a", 1, NewJob("a", dedupe=open_key("k"))))
-    assert step.child_id == existing
+    assert (step.child_id, step.result) == (existing, "false")
     await end(queue, existing)
     queue.advance(10)
     await queue.prune(keep_s=1)

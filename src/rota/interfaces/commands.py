@@ -10,7 +10,7 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from os import PathLike
 from pathlib import Path
-from typing import Any, BinaryIO, Final, Protocol, Self, TypedDict
+from typing import Any, BinaryIO, Final, Protocol, Self, TypedDict, runtime_checkable
 
 from rota.durations import Duration, to_seconds
 from rota.errors import ExecRefused
@@ -28,6 +28,7 @@ Stdin = bytes | Path | BinaryIO | Iterable[bytes] | AsyncIterable[bytes]
 """A command's input: bytes, a file path, an open binary file, an iterable of chunks or an `asyncio.StreamReader`."""
 
 
+@runtime_checkable
 class Receipt(Protocol):
     """The result of a command: how it ended, its exit status and its resource usage."""
 

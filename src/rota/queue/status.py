@@ -62,7 +62,8 @@ class StepStatus(Struct, frozen=True):
         type: The call that created it: `step`, `sleep`, `wait`, `spawn` or `join`.
         state: `waiting`, `done`, `failed` or `timed_out`. A step that is running its first try is not stored yet.
         number: Its position among the job's steps, from 1. None for a signal that no wait has received.
-        result: The step's result or the signal's value, as JSON values. Otherwise None.
+        result: The step's result or the signal's value, as JSON values. False for a spawn that got an existing job
+            because of its key. Otherwise None.
         tries: How many tries of the step have ended.
         error: Why its last try failed. None for a step that is `done`.
         started_at: When it began, or None.

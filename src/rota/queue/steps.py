@@ -54,7 +54,8 @@ class Step(Struct, frozen=True, gc=False):
 
     Attributes:
         number: Its position among the job's steps, from 1. It is None for a signal that no wait has received yet.
-        result: JSON text, exactly as it was written: a step's result or a signal's value.
+        result: JSON text, exactly as it was written: a step's result or a signal's value. A spawn has `false` if its
+            child is an existing job with the same key.
         tries: How many tries of the step have ended.
         error_class: With `error`, why the latest failed try failed.
         epoch: The lease epoch of the run that last wrote it.

@@ -95,7 +95,7 @@ def wait_timeout(name: str, timeout_s: Any) -> float | None:
 def joined_ids(name: str, jobs: Any, *, own_id: JobId) -> list[JobId]:
     """Returns the ids of the jobs of a join, in order."""
     if isinstance(jobs, str | bytes | Mapping) or not isinstance(jobs, Iterable):
-        raise StepError(f"Step {name!r} joins a {type(jobs).__name__}: pass a list of jobs, such as [child].")
+        raise StepError(f"Step {name!r} needs a list of jobs, such as [child], and got {type(jobs).__name__}.")
     given = list(jobs)
     if unawaited := [job for job in given if inspect.iscoroutine(job)]:
         for coroutine in unawaited:

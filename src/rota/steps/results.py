@@ -11,7 +11,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from rota.errors import PayloadError, StepError
-from rota.interfaces.commands import Completed
+from rota.interfaces import commands
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads import annotations
 from rota.queue.payloads.codec import MASKED, decoder, encode, short_path
@@ -28,6 +28,8 @@ CACHED_MAX: Final = 4096
 _ANY: Final = decoder(Any)
 _MASK: Final = '"**********"'
 """What pydantic writes in place of a secret."""
+_PROTOCOLS: Final = {commands.Receipt: Receipt}
+"""For the result of `ctx.run`, whose receipt is declared only as a protocol."""
 
 
 class Signature(Struct, frozen=True):
@@ -47,13 +49,15 @@ def signature_of(name: str, function: Callable[..., Any], given: Any) -> Signatu
         StepError: The function is a generator, or its type cannot be resolved or read from JSON.
     """
     plain: Any = function.func if type(function) is functools.partial else function
+    owner = None
     if type(plain) is types.MethodType:
-        plain = plain.__func__
+        plain, owner = plain.__func__, _owner_of(plain)
     if type(plain) is not types.FunctionType:
         return _inspected(name, function, given)
     try:
         # The code is the key, because a nested function is a new object in each run.
-        key = (plain.__code__, plain.__module__, plain.__annotations__.get("return", Any) if given is None else given)
+        declared = plain.__annotations__.get("return", Any) if given is None else given
+        key = (plain.__code__, plain.__module__, owner, declared)
         signature = _signatures.get(key)
     except (TypeError, NameError):
         return _inspected(name, function, given)
@@ -92,10 +96,29 @@ def _return_type(name: str, function: Any) -> Any:
         resolved = (typing.get_args(resolved) or (Any,))[-1]
     if resolved in (typing.NoReturn, typing.Never):
         return Any
+    if inspect.ismethod(function):
+        resolved = _with_self(resolved, _owner_of(function))
     # An outcome such as `rota.Snooze` is never stored.
     members = annotations.members(resolved)
     stored = [member for member in members if member not in HandlerOutcome.__args__]
     return resolved if len(stored) == len(members) else typing.Union[tuple(stored or [Any])]  # noqa: UP007
+
+
+def _owner_of(method: types.MethodType) -> type:
+    """Returns the class that `Self` stands for in a bound method or class method."""
+    return method.__self__ if isinstance(method.__self__, type) else type(method.__self__)
+
+
+def _with_self(annotation: Any, owner: type) -> Any:
+    """Replaces `Self` in an annotation, also inside one such as `list[Self]`."""
+    if annotation is typing.Self:
+        return owner
+    given = typing.get_args(annotation)
+    replaced = tuple(_with_self(argument, owner) for argument in given)
+    if replaced == given:
+        return annotation
+    origin: Any = typing.get_origin(annotation)
+    return (typing.Union if origin is types.UnionType else origin)[replaced]
 
 
 def _annotations_of(function: Any) -> dict[str, Any]:
@@ -111,12 +134,10 @@ def decoder_of(name: str, result_type: Any) -> Decode:
     """Returns the decoder for a type, or for plain JSON values if it is None. Raises `StepError` for a bad type."""
     if result_type is None or result_type is Any:
         return _ANY
-    if result_type is Completed:
-        return _decode_completed
     try:
         if isinstance(result_type, str) or not (callable(result_type) or hasattr(result_type, "__or__")):
             raise TypeError("it is not a type")
-        return _cached_decoder(result_type) if _is_hashable(result_type) else decoder(result_type, catches_all=True)
+        return (_cached_decoder if _is_hashable(result_type) else _new_decoder)(result_type)
     except (TypeError, NameError) as error:
         raise StepError(
             f"The type {inspect.formatannotation(result_type)} of step {name!r} cannot be read from JSON: {error}. "
@@ -124,21 +145,11 @@ def decoder_of(name: str, result_type: Any) -> Decode:
         ) from None
 
 
-class _StoredCompleted(Struct):
-    """The result of `ctx.run`, with the class of its receipt. `Completed` declares only a protocol."""
-
-    output: bytes
-    receipt: Receipt
+def _new_decoder(result_type: Any) -> Decode:
+    return decoder(result_type, catches_all=True, protocols=_PROTOCOLS)
 
 
-def _decode_completed(text: str) -> Completed:
-    stored = _cached_decoder(_StoredCompleted)(text)
-    return Completed(stored.output, stored.receipt)
-
-
-@functools.lru_cache(maxsize=CACHED_MAX)
-def _cached_decoder(result_type: Any) -> Decode:
-    return decoder(result_type, catches_all=True)
+_cached_decoder: Final = functools.lru_cache(maxsize=CACHED_MAX)(_new_decoder)
 
 
 def _is_hashable(value: Any) -> bool:

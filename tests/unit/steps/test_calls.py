@@ -6,21 +6,31 @@ import re
 from collections.abc import Awaitable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from typing import Self
 from uuid import UUID
 
 import pytest
 from pydantic import BaseModel, ConfigDict, SecretStr, computed_field
 
 import rota
+from rota.slots.messages import Receipt
 from rota.steps import replay
 from rota.testing import in_memory
 
 WHEN = datetime(2030, 1, 1, tzinfo=UTC)
+COMPLETED = rota.Completed(b"\xff", Receipt(ended_by="exit", exit=0))
 
 
 @dataclass
 class Size:
     width: int
+
+    def halves(self) -> list[Self] | None:
+        return [type(self)(self.width // 2)] * 2
+
+
+class Square(Size):
+    pass
 
 
 class Account(BaseModel):
@@ -101,6 +111,11 @@ async def run(app, body, *, for_s=None, **options):
         (later, {}, Size(2)),
         (account, {}, Account(name="ann")),
         (maybe_snoozes, {}, Size(3)),
+        (functools.partial(Account.model_validate, {"name": "ann"}), {}, Account(name="ann")),
+        (Size(4).halves, {}, [Size(2)] * 2),
+        (Square(4).halves, {}, [Square(2)] * 2),
+        (lambda: COMPLETED, {"type": rota.Completed}, COMPLETED),
+        (lambda: [COMPLETED, None], {"type": list[rota.Completed | None]}, [COMPLETED, None]),
     ],
 )
 async def test_every_run_gets_the_result_as_decoded_by_its_type(app, function, options, expected):
@@ -155,7 +170,7 @@ BAD_INPUT = {
     "is not a handler": lambda ctx: ctx.spawn("it", later),
     "no option 'width'": lambda ctx: ctx.spawn("it", "mail", width=1),
     "payload cannot be stored": lambda ctx: ctx.spawn("it", "mail", object()),
-    "pass a list": lambda ctx: ctx.join("it", ctx.id),
+    "needs a list": lambda ctx: ctx.join("it", ctx.id),
     "is not a job id": lambda ctx: ctx.join("it", [7]),
     "joins a coroutine": lambda ctx: ctx.join("it", [ctx.spawn("child", "mail")]),
     "joins the job itself": lambda ctx: ctx.join("it", [ctx.id]),
@@ -279,3 +294,15 @@ async def test_a_replay_ignores_a_duration_that_has_become_negative(app):
 
     row = await run(app, body, for_s=11)
     assert row.state == "done", row.last_error
+
+
+async def test_every_run_learns_whether_a_spawn_created_its_child(app):
+    created = []
+
+    async def body(ctx):
+        children = [await ctx.spawn(name, "other", dedupe=rota.open_key("k")) for name in ("first", "second")]
+        created.append([child.created for child in children])
+        await ctx.sleep("pause", 1)
+
+    await run(app, body, for_s=1)
+    assert created == [[True, False]] * 2

@@ -192,13 +192,16 @@ def cut_text(text: str, *, bytes_max: int = TEXT_BYTES_MAX) -> str:
     return raw[: bytes_max - len("…".encode())].decode("utf-8", "ignore") + "…"
 
 
-def decoder(payload_type: Any, *, catches_all: bool = False) -> Callable[[str], Any]:
+def decoder(
+    payload_type: Any, *, catches_all: bool = False, protocols: Mapping[Any, type] | None = None
+) -> Callable[[str], Any]:
     """Returns a function that decodes stored JSON into the handler's type, or raises `PayloadError` with the path.
 
     Args:
         payload_type: A dataclass, TypedDict, msgspec Struct, pydantic model, built-in type, or `Any`.
         catches_all: Whether unexpected exceptions from the type's own code also become a `PayloadError`. A worker
             passes False: there such an exception is a failed try, and the next try may succeed.
+        protocols: The class to decode for each runtime-checkable protocol that the type may contain.
 
     Raises:
         TypeError: JSON cannot be decoded into this type at all.
@@ -208,12 +211,13 @@ def decoder(payload_type: Any, *, catches_all: bool = False) -> Callable[[str], 
     if hasattr(payload_type, "model_validate_json"):
         decode: Callable[[str], Any] = functools.partial(_validate_pydantic, payload_type)
     else:
+        hook = _decodable if protocols is None else functools.partial(_decodable, protocols=protocols)
         try:
-            decode = msgspec.json.Decoder(payload_type, dec_hook=_decodable).decode
+            decode = msgspec.json.Decoder(payload_type, dec_hook=hook).decode
         except TypeError:
             if len(union := members(payload_type)) == 1:
                 raise
-            decode = functools.partial(_decode_union, [decoder(member) for member in union])
+            decode = functools.partial(_decode_union, [decoder(member, protocols=protocols) for member in union])
 
     takes_none = accepts_none(payload_type)
 
@@ -301,8 +305,10 @@ class _ModelError(ValueError):
         self.path = path
 
 
-def _decodable(wanted: Any, value: Any) -> Any:
+def _decodable(wanted: Any, value: Any, *, protocols: Mapping[Any, type] | None = None) -> Any:
     """Converts to a type that msgspec does not know. msgspec rejects the result if it is not of that type."""
+    if protocols is not None and wanted in protocols:
+        return msgspec.convert(value, protocols[wanted])
     if hasattr(wanted, "model_validate_json"):
         return _validate_pydantic(wanted, _encode(value))
     return from_json(wanted, value)

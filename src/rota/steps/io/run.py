@@ -146,7 +146,7 @@ class StepRun:
         assert step.child_id is not None, "a spawn that is done has a child"
         if inspect.isroutine(kind):
             self._handlers[step.child_id] = kind
-        return Enqueued(step.child_id, created=True)
+        return Enqueued(step.child_id, created=step.result is None)
 
     async def join(self, name: str, jobs: Any, result_type: Any, *, check: bool, blocking: bool) -> list[Any]:
         """Implements `ctx.join`."""

@@ -140,7 +140,8 @@ END
 $function$;
 
 -- Adds a child job, unless its step is already stored, and returns the step. The child's key may be held by an open
--- transaction, and the timeout keeps that from delaying other steps for long.
+-- transaction, and the timeout keeps that from delaying other steps for long. The step's result is false if the child
+-- is an existing job.
 CREATE FUNCTION :"schema".write_spawn(
     of_job uuid, of_epoch bigint, of_name text, of_number integer, kind text, payload jsonb, priority integer,
     tenant text, dedupe_key text, dedupe_scope text, run_after timestamptz, delay_s double precision,
@@ -150,7 +151,7 @@ CREATE FUNCTION :"schema".write_spawn(
     LANGUAGE plpgsql VOLATILE SET lock_timeout = '500ms' SET enable_seqscan = off SET jit = off AS $function$
 DECLARE
     clock  timestamptz := coalesce(at, now());
-    child  uuid;
+    child  record;
     stored :"schema".steps;
 BEGIN
     IF NOT :"schema".begin_step(of_job, of_epoch, of_name, of_number, 'spawn', clock) THEN
@@ -158,17 +159,18 @@ BEGIN
         RETURN stored;
     END IF;
     IF after IS NULL THEN
-        child := (:"schema".enqueue(
+        SELECT e.id, e.created INTO child FROM :"schema".enqueue(
             kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, delay_s, max_tries, trace,
-            parent_id => of_job, dedupe_window_s => dedupe_window_s, timeout_s => timeout_s, at => at)).id;
+            parent_id => of_job, dedupe_window_s => dedupe_window_s, timeout_s => timeout_s, at => at) AS e;
     ELSE
-        child := (:"schema".enqueue_after(
+        SELECT e.id, e.created INTO child FROM :"schema".enqueue_after(
             after, kind, payload, if_failed, priority, tenant, dedupe_key, dedupe_scope, run_after, delay_s, max_tries,
-            trace, parent_id => of_job, dedupe_window_s => dedupe_window_s, timeout_s => timeout_s, at => at)).id;
+            trace, parent_id => of_job, dedupe_window_s => dedupe_window_s, timeout_s => timeout_s, at => at) AS e;
     END IF;
     INSERT INTO :"schema".dependencies (job_id, awaited_id, position, type, step)
-    VALUES (of_job, child, 1, 'spawn', of_name);
-    UPDATE :"schema".steps AS s SET state = 'done', ended_at = clock, child_id = child
+    VALUES (of_job, child.id, 1, 'spawn', of_name);
+    UPDATE :"schema".steps AS s
+    SET state = 'done', ended_at = clock, child_id = child.id, result = CASE WHEN NOT child.created THEN 'false' END
     WHERE s.job_id = of_job AND s.name = of_name
     RETURNING s.* INTO stored;
     RETURN stored;

@@ -189,7 +189,7 @@ class StepCalls:
             **options: The options of `enqueue`, such as `priority`, `tenant` and `dedupe`.
 
         Returns:
-            The child, to pass to `join`. With `dedupe`, it may be an existing job. `created` is always true.
+            The child, to pass to `join`. With `dedupe`, it may be an existing job, and `created` is then false.
 
         Raises:
             StepError: The name is in use, or the child cannot be enqueued.
