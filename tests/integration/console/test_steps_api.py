@@ -199,3 +199,16 @@ async def test_a_job_is_found_and_signalled_in_any_of_several_databases(default_
             assert len((await get(client, f"/api/jobs/{job.id}/steps"))["signals"]) == 1
             assert f"/db/us/jobs/{first.id}" in (await client.get(f"/jobs/{job.id}", follow_redirects=True)).text
             assert "for 1 earlier job" in text_of(await client.get("/jobs"))
+
+
+async def test_a_dependent_is_reported_as_retried_only_if_it_stays_queued(site):
+    app, client = site.app, await site.client("operator")
+    first = await app.enqueue("three", {})
+    second = await app.enqueue("three", {}, after=[first])
+    await app.cancel(first)
+    for body in ({}, {"restart": True}):
+        response = await client.post(f"/api/jobs/{second.id}/retry", json=body)
+        assert response.status_code == 409 and "Retry that job first" in response.text
+    response = await client.post("/api/job-actions", json={"action": "retry", "ids": [str(second.id), str(first.id)]})
+    assert [result["outcome"] for result in response.json()["results"]] == ["retried", "retried"]
+    assert (await app.status(second)).state == "queued"

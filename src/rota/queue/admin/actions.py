@@ -61,6 +61,7 @@ class ActionOutcome(StrEnum):
     PERIODIC = "periodic"
     WAITING = "waiting"
     NO_SUCH_STEP = "no_such_step"
+    CANCELLED_AGAIN = "cancelled_again"
 
 
 CHANGES: Final = {
@@ -89,6 +90,7 @@ REFUSALS: Final = {
     ActionOutcome.PERIODIC: "The job is the next run of a periodic task. Use Run now on the Periodic page.",
     ActionOutcome.WAITING: "The job is waiting for a signal, a sleep or other jobs, and cannot continue before that.",
     ActionOutcome.NO_SUCH_STEP: "The job has no step of that name.",
+    ActionOutcome.CANCELLED_AGAIN: "The job depends on a job that did not succeed. Retry that job first.",
 }
 """The outcomes that left the job unchanged, each with its reason."""
 

@@ -67,7 +67,14 @@ class JobActions:
         Another tenant's job has the outcome `NOT_FOUND`.
         """
         async with self.transaction() as transaction:
-            return await self.apply_in(transaction, action, ids, actor=actor)
+            results = await self.apply_in(transaction, action, ids, actor=actor)
+        return await self._confirm_retries(results)
+
+    async def _confirm_retries(self, results: list[ActionResult]) -> list[ActionResult]:
+        """Corrects the results of committed retries whose jobs were cancelled again because of their `after`."""
+        retried = [result.id for result in results if result.outcome is ActionOutcome.RETRIED]
+        cancelled = {row["id"] for row in await self._sql.fetch("cancelled_again.sql", retried)} if retried else set()
+        return [ActionResult(one.id, ActionOutcome.CANCELLED_AGAIN) if one.id in cancelled else one for one in results]
 
     async def retry_from(self, job_id: JobId, step: str | None, *, actor: Actor) -> ActionResult:
         """Retries a job after clearing the step `step` and all later ones, or with None all its steps.
@@ -76,9 +83,10 @@ class JobActions:
         """
         try:
             async with self.transaction() as transaction:
-                return await self._retry_from(job_id, step, actor, transaction)
+                result = await self._retry_from(job_id, step, actor, transaction)
         except StepError:
             return ActionResult(job_id, ActionOutcome.NO_SUCH_STEP)
+        return (await self._confirm_retries([result]))[0]
 
     async def _retry_from(
         self, job_id: JobId, step: str | None, actor: Actor, transaction: ActionTransaction
