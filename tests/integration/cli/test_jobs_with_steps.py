@@ -1,6 +1,7 @@
 """The `rota jobs` commands on jobs that have steps or wait for other jobs."""
 
 import json
+from uuid import uuid4
 
 import pytest
 
@@ -89,3 +90,14 @@ async def test_a_job_is_added_after_others(jobs, rota, tmp_path):
     assert f"cancelled again: It was to run after job {first.id}" in rota("jobs", "retry", both, status=1)
     assert str((await jobs.claim("order")).id) == tolerant
     assert "was cancelled: It was to run after job" in rota("jobs", "add", "order", "{}", "--after", first.id)
+
+
+async def test_show_warns_if_the_role_cannot_read_steps(jobs, rota, psql):
+    job_id, role = await jobs.awaiting_approval(), f"reader_{uuid4().hex}"
+    grants = f"GRANT USAGE ON SCHEMA rota TO {role}; GRANT SELECT ON ALL TABLES IN SCHEMA rota TO {role}"
+    psql(jobs.dsn, f"CREATE ROLE {role} LOGIN; {grants}; REVOKE SELECT ON rota.steps FROM {role}")
+    try:
+        shown = rota("jobs", "show", job_id, "--dsn", jobs.dsn.replace("//rota@", f"//{role}@"))
+    finally:
+        psql(jobs.dsn, f"DROP OWNED BY {role}; DROP ROLE {role}")
+    assert "Grant it SELECT on rota.steps" in shown

@@ -7,6 +7,7 @@ from typing import Annotated, Any
 import typer
 from rich.text import Text
 
+from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema
 from rota.cli.queue import filters, history, job_ids, retries, signals, timeline
 from rota.cli.queue.job_ids import find
@@ -146,6 +147,13 @@ def show(  # noqa: PLR0917 - the options of a command
                 history.print_log(row, records)
         if as_json:
             terminal.print_json(reports)
+        if not await WaitQueries(store.database).allowed():
+            schema_name = store.database.target.schema
+            warn(
+                "Steps and related jobs are not shown, because this database role cannot read them. "
+                f"Grant it SELECT on {schema_name}.steps and {schema_name}.dependencies.",
+                as_json=as_json,
+            )
 
     run_on_store(work, dsn=dsn, schema=schema, ids=ids)
 
