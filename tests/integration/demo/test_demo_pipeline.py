@@ -11,7 +11,7 @@ import pytest
 
 from rota.demo.pipeline.evidence import Call, CallLog
 from rota.demo.pipeline.report import check_steps, check_video
-from rota.demo.pipeline.video import Video
+from rota.demo.pipeline.video import WORK, Editor, Video
 from rota.queue.steps import Step, StepState, StepType
 from rota.runners.media.io.tools import find_tools
 from tests.integration.programs import ROTA, nothing_runs, run, running
@@ -50,7 +50,7 @@ def test_killed_workers_repeat_no_finished_step_even_after_an_interrupted_demo(w
 
     done = run(argv, folder=work, timeout_s=280)
     assert (done.status, done.err) == (0, ""), done.out
-    for text in ("step 'encode' of part-", "step 'concat' of pipeline", "Killed all workers", "received 'approval'"):
+    for text in ("step 'encode' of part-", "step 'concat' of pipeline", "Killed all workers", "received the signal"):
         assert text in done.out
     assert "No finished step ran again." in done.out
     assert re.search(r"160×90, 100 frames in 4\.\d s. The source has 100 frames", done.out)
@@ -60,6 +60,13 @@ def test_killed_workers_repeat_no_finished_step_even_after_an_interrupted_demo(w
     assert {call.step for call in CallLog(own).read() if call.killed} == {"encode", "concat"}
     assert b"Approved by the demo" in (own / "video.mp4").read_bytes()
     assert sorted(path.name for path in own.iterdir()) == ["calls.jsonl", "video.mp4", "worker-1.log", "worker-2.log"]
+
+
+async def test_a_video_without_presentation_times_is_split(tmp_path, tools):
+    make(tools, *PICTURE, "-c:v", "mpeg4", "-bf", "2", tmp_path / "old.avi")
+    (tmp_path / WORK).mkdir()
+    parts = await Editor(tmp_path, tools).split(await Video.of(tmp_path / "old.avi", tools))
+    assert len(parts) == 4
 
 
 @pytest.mark.parametrize(("name", "reason"), [("tone.wav", "is not a video"), ("missing.mp4", "cannot be read")])
@@ -81,7 +88,9 @@ async def test_a_video_that_lacks_a_part_or_its_sound_or_has_another_size_is_an_
     source = await Video.of(work / CLIP, tools)
     make(tools, "-t", "3", *PICTURE, *SOUND, work / "short.mp4")
     make(tools, *PICTURE, work / "silent.mp4")
+    make(tools, "-t", "3.76", *PICTURE, *SOUND, work / "cut.mp4")
     assert await check_video(work / CLIP, source, tools)
+    assert await check_video(work / "cut.mp4", source, tools), "three cuts in open GOPs lose six frames"
     assert not await check_video(work / "short.mp4", source, tools)
     assert not await check_video(work / "silent.mp4", source, tools)
     assert not await check_video(work / CLIP, replace(source, width=320), tools)

@@ -11,7 +11,7 @@ from rota.demo.files import path_from_json
 from rota.demo.inputs import ffprobe_argv
 from rota.demo.media import WHOLE_TIMEOUT_S
 from rota.demo.pipeline.evidence import Call, tally
-from rota.demo.pipeline.video import Video
+from rota.demo.pipeline.video import PARTS, Video
 from rota.demo.probing import probe
 from rota.ids import JobId
 from rota.io import terminal
@@ -21,6 +21,8 @@ from rota.runners.media.io.tools import Tools
 DURATION_TOLERANCE_S: Final = 1.0
 FRAMES_SHARE_MIN: Final = 0.95
 """A cut loses the frames that refer across it (an open GOP). ffmpeg may add frames to make their rate constant."""
+FRAMES_LOST_MAX: Final = 4 * (PARTS - 1)
+"""The frames that the cuts may lose even in a short video, where they are a large share."""
 
 
 def check_steps(steps: Mapping[JobId, Sequence[Step]], names: Mapping[JobId, str], log: Sequence[Call]) -> bool:
@@ -54,13 +56,13 @@ async def check_video(path: Path, source: Video, tools: Tools) -> bool:
         f"{duration_s:.1f} s. The source has {source_frames:,} frames in {source.duration_s:.1f} s.\n"
     )
     matches = (
-        frames >= FRAMES_SHARE_MIN * source_frames
+        frames >= min(FRAMES_SHARE_MIN * source_frames, source_frames - FRAMES_LOST_MAX)
         and abs(duration_s - source.duration_s) <= DURATION_TOLERANCE_S
         and (info["width"], info["height"]) == (source.width, source.height)
         and (info["audio_index"] is None) == (source.audio_stream is None)
     )
     if not matches:
-        terminal.write("ERROR: the video does not match its source.\n")
+        terminal.write("ERROR: the video does not match its source, which may be truncated or damaged.\n")
     elif frames != source_frames:
         terminal.write("The counts differ because this file's frames cannot be cut exactly without decoding them.\n")
     return matches

@@ -136,8 +136,9 @@ class _Scenario:
         if (done := sum(part.state is State.DONE for part in parts)) < len(parts):
             encoded = done + sum(fraction_of(part) for part in parts if part.state is State.LEASED)
             line.show(f"{done} of {len(parts)} parts are encoded", encoded / len(parts))
-        else:
-            line.show(f"The pipeline is {'running' if job.state is State.LEASED else job.state}", fraction_of(job))
+        elif job.state not in ENDED:
+            activity = "is running" if job.state is State.LEASED else "waits for a worker"
+            line.show(f"The pipeline {activity}", fraction_of(job))
         self.runs = job.lease_epoch
         awaits_approval = any(step.name == APPROVAL and step.state is StepState.WAITING for step in steps)
         if awaits_approval and job.state is State.QUEUED and self._is_new(APPROVAL):
@@ -180,10 +181,14 @@ def _describe(step: Step) -> str:
     match step.type, step.state:
         case StepType.SPAWN, _:
             return f"spawned {step.name}"
-        case StepType.JOIN | StepType.WAIT, StepState.WAITING:
-            return f"waits for {step.name!r} without holding a slot"
-        case StepType.JOIN | StepType.WAIT, StepState.DONE:
-            return f"received {step.name!r}"
+        case StepType.JOIN, StepState.WAITING:
+            return "waits for its children without holding a slot"
+        case StepType.JOIN, _:
+            return "has the results of its children"
+        case StepType.WAIT, StepState.WAITING:
+            return f"waits for the signal {step.name!r} without holding a slot"
+        case StepType.WAIT, StepState.DONE:
+            return f"received the signal {step.name!r}"
         case _, StepState.DONE:
             return f"finished the step {step.name!r}"
         case _:

@@ -80,6 +80,7 @@ class Editor:
         muxer = "mov" if source.container == "mov" else "matroska"  # Only the first keeps a phone's rotation.
         cuts = [f"{source.duration_s * n / PARTS:.3f}" for n in range(1, PARTS)]
         args = [
+            "-fflags", "+genpts",  # AVI and MPEG files lack some presentation times, which Matroska needs.
             *input_args(files.path_from_json(source.path)), "-map", f"0:{source.stream}", "-c", "copy",
             "-f", "segment", "-segment_format", muxer, "-segment_times", ",".join(cuts),
             "-segment_time_delta", "0.1", "-reset_timestamps", "1",
