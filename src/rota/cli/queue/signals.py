@@ -62,7 +62,7 @@ def signal(  # noqa: PLR0917 - the options of a command
 
 
 def parse_value(text: str, *, may_be_text: bool = True) -> Any:
-    """Returns the value that a person means: JSON, Python's spelling of a constant, or else the text itself.
+    """Parses a signal's value: JSON, Python's spelling of a constant, or else the text itself.
 
     Raises:
         SettingsError: The text begins like a JSON object, array or string, or must be JSON, and is invalid.

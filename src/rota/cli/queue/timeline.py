@@ -71,7 +71,7 @@ def _start(step: TimelineStep, row: JobRow) -> str:
 
 def _details(step: TimelineStep, row: JobRow) -> Text:
     due = None
-    # The times of a job that has ended will not come.
+    # Once the job has ended, nothing happens at a step's due time.
     if step.due_at is not None and row.finished_at is None:
         due = terminal.between(step.due_at, row.now) if step.due_at > row.now else "now"
     match step.type, step.state:

@@ -36,8 +36,10 @@ def together(conn: Any, *, block: bool = False) -> AbstractAsyncContextManager[b
 
 
 class _Together:
-    """Not a generator: a handler whose lease has expired is dropped during the rollback, and asyncio logs an error when
-    it cannot close a generator that is still running.
+    """The context manager of `together`.
+
+    It is a class, because a handler whose lease has expired is dropped during the rollback, and asyncio logs an error
+    when it cannot close a generator that is still running.
     """
 
     _stack: AsyncExitStack

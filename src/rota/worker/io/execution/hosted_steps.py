@@ -99,7 +99,7 @@ class HostedSteps:
         self.host.progressed(None)
 
     def must_stop(self) -> bool:
-        """Like `Host.should_stop`, but the handler has not learned it."""
+        """Like `Host.should_stop`, but does not record that the handler has seen the request."""
         timeout = self.host.timeout
         return self.host.must_stop() or (timeout is not None and timeout.expired)
 

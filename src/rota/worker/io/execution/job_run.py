@@ -439,7 +439,7 @@ def _stepped(
     on_suspend: Callable[[], None],
     services: WorkerServices,
 ) -> Generator[Any, Any, Any]:
-    """Steps a handler's coroutine, and checks its lease before every step but the first.
+    """Drives a handler's coroutine, and checks its lease each time before it resumes.
 
     It then does the same for the coroutine that ends the handler's durable steps, if it has called any. This is
     `Host.with_steps`, inlined because it runs for every job.
