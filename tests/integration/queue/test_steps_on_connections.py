@@ -71,7 +71,7 @@ def test_a_signal_commits_with_the_callers_transaction(caller, sql, job_id):
     assert [signal(job_id, TEXT, value) for value in ({"by": TEXT}, 4)] == [True, False]
     assert stored(sql, job_id) == {}
     caller.commit()
-    assert stored(sql, job_id) == {TEXT: f'{{"by": "{TEXT}"}}'}
+    assert stored(sql, job_id) == {TEXT: f'{{"by":"{TEXT}"}}'}
 
     with pytest.raises(rota.EnqueueError, match=r"signal\(…\)"):
         if caller.is_async:
