@@ -101,7 +101,6 @@ class PrefetchChecks(Checks):
 
 @pytest.fixture(autouse=True)
 def prefetching(monkeypatch):
-    monkeypatch.setattr(history, "Server", PrefetchingServer)
     for name, value in {"HORIZON_S": 60.0, "WAIT_MAX_S": 6.0, "SAMPLE_RUNS": 1}.items():
         monkeypatch.setattr(prefetch, name, value)
 
@@ -115,7 +114,7 @@ def simulate():
         for _ in range(JOBS):
             kind, max_tries = world.random.choice(("quick", "thread")), world.random.choice((None,) * 9 + (1, 2))
             world.statement("enqueue", NewJob(kind, max_tries=max_tries))
-        history.play(seed, history.Faults(world, checks, []), jobs=JOBS)
+        history.play(seed, history.Faults(world, checks, [], server_class=PrefetchingServer), jobs=JOBS)
     return ends
 
 

@@ -41,6 +41,6 @@ def test_a_long_queue_is_listed_completely_and_its_count_is_marked(rota, migrate
     assert (len(listed["jobs"]), listed["next"]) == (1, None)
     overview = rota("admin", "jobs").out
     assert "25,001" in overview and "Queued jobs as of" in overview
-    assert "25,001 waiting as of" in rota("top", "--once").out
+    assert "25,001 due as of" in rota("top", "--once").out
     assert "25,001 jobs are due as of" in rota("doctor", "--json").out
     assert "as_of" in json.loads(rota("top", "--json").out)

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 from rich.console import Console
 
-from rota.demo.workspace import progress
+from rota.demo import progress
 from rota.runners.media.io.tools import find_tools
 from tests.faults.processes import ROOT
 from tests.faults.slot_sites import FAULTS_ROTA

@@ -51,6 +51,8 @@ class Held(Store):
 
     def _text(self, name: str) -> str:
         text = self._real_text(name)
+        if name == "apply_dependency_changes.sql":  # It precedes sweep.sql, and these jobs have no dependencies.
+            return text
         held = text.replace(*FIRST.get(name, CLOCK), 1)
         assert held != text, f"{name} cannot be held"
         return held

@@ -117,5 +117,5 @@ def test_overlap_is_the_time_shared_with_later_runs(
 def test_try_end_values_are_stable() -> None:
     assert {end.value for end in TryEnd} == {
         "done", "failed", "cancelled", "retry", "stopped", "killed", "fenced", "lost", "given_back", "snoozed",
-        "yielded",
+        "yielded", "suspended",
     }  # fmt: skip
