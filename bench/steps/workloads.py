@@ -71,7 +71,7 @@ async def sleeping(setup: Setup, jobs: int, idle_s: float) -> Figures:
             await deployment.wait_for_count(setup.system.waiting, count, "sleep")
             await server.run("VACUUM ANALYZE", "CHECKPOINT", database=deployment.database)
             deployments.append(deployment)
-        # A new server vacuums its catalogs in its first minute, and a worker first runs its tasks of each minute.
+        # Warm up: the first minute includes a new server's autovacuum and the worker's first count of the queue.
         await asyncio.sleep(idle_s)
         (worker, database), (base_worker, base_database) = await _cpu_ms_per_s(deployments, idle_s)
     return {"worker": worker, "database": database, "base_worker": base_worker, "base_database": base_database}

@@ -71,7 +71,7 @@ class JobActions:
         return await self._confirm_retries(results)
 
     async def _confirm_retries(self, results: list[ActionResult]) -> list[ActionResult]:
-        """Corrects the results of committed retries whose jobs were cancelled again because of their `after`."""
+        """Reports a committed retry as `CANCELLED_AGAIN` if a job that it depends on still has not succeeded."""
         retried = [result.id for result in results if result.outcome is ActionOutcome.RETRIED]
         cancelled = {row["id"] for row in await self._sql.fetch("cancelled_again.sql", retried)} if retried else set()
         return [ActionResult(one.id, ActionOutcome.CANCELLED_AGAIN) if one.id in cancelled else one for one in results]

@@ -262,7 +262,7 @@ class Executor:
         self._asked_to_yield = set(urgent)
 
     def replay_steps(self) -> None:
-        """Makes later runs end after each step that they record."""
+        """For tests: suspends each job after every step that it records, so that its handler starts again."""
         self._steps.replays = True
 
     async def close(self) -> None:

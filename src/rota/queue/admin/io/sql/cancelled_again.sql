@@ -1,4 +1,5 @@
--- Finds the retried jobs that their `after` has cancelled again. That happens when the retry commits.
+-- Finds the retried jobs that were cancelled again, as the retry committed, because a job in their `after` list did not
+-- succeed. Such a job has never been claimed, so its epoch is 0.
 -- Parameters: $1 ids uuid[] of jobs that were just retried.
 -- Rows: id.
 -- Locks: none.
