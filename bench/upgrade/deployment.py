@@ -23,6 +23,7 @@ from bench.upgrade import program
 RELEASES: Final = {
     "0.1.0": "04737ad477ae1085390efce1b254ef7019609858",
     "0.2.0": "d9fb160707b43ee845c291ce3b516f55f8c916ca",
+    "0.3.0": "ae18cbd44126cb872bc45529e9ece9aa28b78484",
 }
 """The commit of each release."""
 ROTA: Final = ("-m", "rota.cli.main")
