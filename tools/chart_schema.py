@@ -152,6 +152,8 @@ def setting(field: dataclasses.Field[Any]) -> Schema:
     name, allowed = field.name, field.metadata["allowed"]
     if typing.get_origin(field.type) is typing.Literal:
         return one_of(*typing.get_args(field.type))
+    if name == "fork":
+        return {"enum": [True, False, "always"]}
     if field.type is bool:
         return BOOLEAN
     if not (limits := re.fullmatch(r"([\d,.]+) to ([\d,.]+)", allowed)):

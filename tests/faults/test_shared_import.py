@@ -59,10 +59,10 @@ def test_the_program_is_imported_once_unless_it_starts_a_thread(
     assert (tmp_path / "imports").read_text() == "x" * imports
 
 
-@pytest.mark.parametrize(("fork", "imports"), [("true", 1), ("false", 3)])
-def test_forking_can_be_turned_off(jobs, tmp_path, fork, imports):
+@pytest.mark.parametrize(("fork", "imports"), [("true", 1), ("false", 3), ("always", 1)])
+def test_forking_can_be_turned_off_or_forced(jobs, tmp_path, fork, imports):
     (tmp_path / "shop.py").write_text(SHOP)
-    environ = {**os.environ, "ROTA_DSN": jobs.dsn, "ROTA_FORK": fork, "THREAD": ""}
+    environ = {**os.environ, "ROTA_DSN": jobs.dsn, "ROTA_FORK": fork, "THREAD": "1" * (fork == "always")}
     with subprocess.Popen([sys.executable, "-m", "rota", "worker", "shop"], cwd=tmp_path, env=environ) as supervisor:
         try:
             assert jobs.wait(jobs.add("imported_here"), "done").result is (fork == "false")

@@ -28,7 +28,7 @@ from rota.errors import SettingsError
 from rota.io import terminal
 from rota.io.logs import log
 from rota.io.process import flush, signals
-from rota.io.process.fork_safety import TURNED_OFF, why_unsafe
+from rota.io.process.fork_safety import why_unsafe
 from rota.io.process.supervisor import READY_OPTION, START_FAILED, Command, ProcessTree, with_forks
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.role import WEBHOOK_ROLE, roles_of
@@ -186,8 +186,8 @@ def worker(  # noqa: PLR0917 - the options of a command
 
         commands = worker_commands(program, count=processes, settings=app.settings, meters=folder)
         # A program may depend on the selected database while it is imported.
-        unsafe = "the workers use different databases" if covered(app.settings) else why_unsafe()
-        commands = with_forks(commands, in_fork, unsafe=unsafe if app.settings.fork else TURNED_OFF)
+        unsafe = "the workers use different databases" if covered(app.settings) else why_unsafe(app.settings.fork)
+        commands = with_forks(commands, in_fork, unsafe=unsafe)
         status = run(supervise(app, commands, meters=folder, health=service))
     _exit(status)
 
@@ -210,8 +210,7 @@ def _run_worker(
     """Makes this process, which has imported the program, a worker process."""
     # A process that imports the application again does not see the command-line options.
     os.environ.update(_environ_of(app.settings))
-    if app.settings.fork:
-        fork_server.start(close=health.descriptors)
+    fork_server.start(app.settings.fork, close=health.descriptors)
     metering = stats_recorder(app.settings, folder=meters, alone=not supervised)
     argv = _worker_argv(program, "--supervised" if supervised else "--alone", settings=app.settings, meters=meters)
 

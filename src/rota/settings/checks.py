@@ -87,6 +87,10 @@ def _to_switch(value: Any) -> bool | None:
     return True if word in ("true", "yes", "on", "1") else False if word in ("false", "no", "off", "0") else None
 
 
+def _to_switch_or_always(value: Any) -> bool | str | None:
+    return "always" if str(value).strip().lower() == "always" else _to_switch(value)
+
+
 def _to_switch_or_networks(value: Any) -> bool | str | None:
     if isinstance(value, bool):
         return value
@@ -100,6 +104,7 @@ def _to_switch_or_networks(value: Any) -> bool | str | None:
 text: Final = Check(_to_text, "text", "text that is not blank")
 comma_separated: Final = Check(_to_comma_separated, "comma-separated text, or a list")
 switch: Final = Check(_to_switch, "true or false")
+switch_or_always: Final = Check(_to_switch_or_always, "true, false or always")
 switch_or_networks: Final = Check(_to_switch_or_networks, "true, false, or networks such as 10.1.0.0/16,127.0.0.1")
 names: Final = Check(_to_names, "a name or a list of names")
 

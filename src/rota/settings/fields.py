@@ -18,6 +18,8 @@ from rota.settings import checks
 from rota.settings import databases as named
 from rota.settings.checks import Check
 
+ForkMode = bool | Literal["always"]
+
 URL_VARIABLE: Final = "DATABASE_URL"
 LIMIT_TABLES: Final = {"limits": "ROTA_LIMIT_", "fleet_limits": "ROTA_FLEET_LIMIT_"}
 """The settings that hold a limit for each kind, and the prefix of their environment variables."""
@@ -525,12 +527,12 @@ class Settings:
         WORKERS,
         "How long one `@app.lifespan` hook may take to start, and again to tear down. It is added to `start_s`.",
     )
-    fork: bool = _setting(
+    fork: ForkMode = _setting(
         True,
-        checks.switch,
+        checks.switch_or_always,
         WORKERS,
         "Whether worker and child processes are forked from one import of the program, where that is safe. Otherwise "
-        "each imports the program itself.",
+        "each imports the program itself. `always` forks without that check, as Celery does.",
     )
     prefetch: bool = _setting(
         True,

@@ -10,6 +10,7 @@ import msgspec
 from msgspec import Struct
 
 from rota.framing import FrameDecoder
+from rota.settings.fields import ForkMode
 from rota.worker.child_messages import FRAME_BYTES_MAX, HookSetup, ModulePath
 
 MARK_BYTES: Final = 8
@@ -18,13 +19,13 @@ CLEANUP_S: Final = 5.0
 
 
 class Program(Struct, frozen=True, tag=True):
-    """To the server: what to import. With `fresh`, it imports nothing, and each child is a new interpreter."""
+    """To the server: what to import. Without `fork`, it imports nothing, and each child is a new interpreter."""
 
     sys_path: list[str]
     modules: tuple[ModulePath, ...]
     hooks: HookSetup
     database_name: str | None
-    fresh: bool = False
+    fork: ForkMode = True
 
 
 class Serving(Struct, frozen=True, tag=True):

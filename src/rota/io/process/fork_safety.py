@@ -19,6 +19,7 @@ from rota.io import gevent_support
 from rota.io.process.forking import open_descriptors, plain_fork
 from rota.io.process.own_values import per_process_value
 from rota.io.process.tree import children_of
+from rota.settings.fields import ForkMode
 
 TURNED_OFF: Final = "the setting fork is off"
 HEALTH_THREAD: Final = "rota-health"
@@ -28,11 +29,13 @@ THREAD_EXIT_S: Final = 0.1
 """How long the kernel may still list a thread that has been joined."""
 
 
-def why_unsafe() -> str | None:
+def why_unsafe(mode: ForkMode = True) -> str | None:
     """Returns why a fork of this process could not run the program correctly, or None if it can.
 
-    Call it in the main thread, before an event loop is created.
+    Call it in the main thread, before an event loop is created. `mode` is the setting `fork`.
     """
+    if mode is not True:
+        return None if mode else TURNED_OFF
     if sys.platform != "linux":
         return "the system libraries of this platform do not support forking"
     if gevent_support.is_patched() or "eventlet.green.thread" in sys.modules:

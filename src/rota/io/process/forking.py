@@ -44,7 +44,7 @@ def plain_fork() -> int:
 def open_descriptors() -> dict[int, str]:
     """Returns what each file descriptor refers to, except for the standard streams and their copies (Linux)."""
     found = {}
-    for name in os.listdir("/proc/self/fd"):
+    for name in os.listdir("/proc/self/fd") if os.path.isdir("/proc/self/fd") else ():
         with contextlib.suppress(FileNotFoundError):
             found[int(name)] = os.readlink(f"/proc/self/fd/{name}")
     standard = {found.get(fd) for fd in range(3)}

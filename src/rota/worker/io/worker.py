@@ -53,6 +53,7 @@ from rota.queue.periodic import Declared
 from rota.queue.role import ALL_ROLES
 from rota.queue.servers import Server
 from rota.settings import WEBHOOK_KIND
+from rota.settings.fields import ForkMode
 from rota.version import __version__
 from rota.worker import shutdown
 from rota.worker.budget import budget_of
@@ -136,7 +137,7 @@ class WorkerOptions:
     declared: Mapping[str, DeclaredKind] = field(default_factory=dict)
     """All of the application's kinds, including those that only other workers run, for `rota.demand`."""
     concurrency: int | None = None
-    fork: bool = True
+    fork: ForkMode = True
     served: Served = ALL_QUEUES
 
 

@@ -21,6 +21,7 @@ from rota.io.logs.log import get_logger
 from rota.io.process.fork_safety import TURNED_OFF
 from rota.io.process.marks import kill_marked, new_mark
 from rota.io.process.tree import KILL_RETRY_S, kill_tree, signal_group
+from rota.settings.fields import ForkMode
 from rota.worker.child_forks import CLEANUP_S, MARK_BYTES, Exited, Forked, ForkMessage, Program, Serving, fork_frames
 from rota.worker.child_messages import START_S_MAX
 from rota.worker.io.children import child_launcher
@@ -191,7 +192,8 @@ async def _watch(fork: Fork, mark: int) -> None:
 class ForkClient:
     """Starts the child processes of one worker. Without `fork`, each is a new interpreter."""
 
-    def __init__(self, *, fork: bool) -> None:
+    def __init__(self, *, fork: ForkMode) -> None:
+        self._mode = fork
         self._prepared, Prepared.server = Prepared.server, None
         self._unsafe = Prepared.unsafe if fork else TURNED_OFF
         self._explained = False
@@ -242,13 +244,13 @@ class ForkClient:
 
     async def _replace_server(self, program: Program) -> None:
         if self._unsafe is None:
-            self._unsafe = await self._start_server(program)
+            self._unsafe = await self._start_server(structs.replace(program, fork=self._mode))
         if self._unsafe is None:
             return
         if not self._explained:
             self._explained = True
             log.warning("child processes cannot be forked, so each imports the program", reason=self._unsafe)
-        if error := await self._start_server(structs.replace(program, fresh=True)):
+        if error := await self._start_server(structs.replace(program, fork=False)):
             raise OSError(error)
 
     async def _start_server(self, program: Program) -> str | None:

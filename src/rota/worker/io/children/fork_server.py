@@ -15,6 +15,7 @@ from rota.framing import encode_frame
 from rota.io.process import flush, forking, signals
 from rota.io.process.fork_safety import why_unsafe
 from rota.io.process.prctl import become_subreaper, set_parent_death_signal
+from rota.settings.fields import ForkMode
 from rota.worker import transitions
 from rota.worker.child_forks import ForkMessage, Program, Serving, fork_frames
 from rota.worker.child_messages import READ_BYTES
@@ -23,15 +24,16 @@ from rota.worker.io.children.fork_client import Prepared, ServerProcess
 from rota.worker.io.children.fork_loop import ForkLoop, then_exit
 
 
-def start(*, close: Iterable[int] = ()) -> None:
+def start(mode: ForkMode, *, close: Iterable[int] = ()) -> None:
     """Forks the fork server from this process if that is safe, for the next worker that runs here.
 
     Call it after importing the program, and before starting an event loop or a thread.
 
     Args:
+        mode: The setting `fork`.
         close: The file descriptors that the server must not keep open.
     """
-    Prepared.unsafe = why_unsafe()
+    Prepared.unsafe = why_unsafe(mode)
     if Prepared.unsafe is not None:
         return
     worker = os.getpid()
@@ -69,10 +71,10 @@ def main(control_fd: int, worker: int) -> None:
         received = frames.feed(data)
     (program,) = received
     assert isinstance(program, Program), "the worker first names the program"
-    unsafe = None if program.fresh else why_unsafe() or _import(program) or why_unsafe()
+    unsafe = (why_unsafe(program.fork) or _import(program) or why_unsafe(program.fork)) if program.fork else None
     with then_exit(), contextlib.suppress(ConnectionError):
         control.sendall(encode_frame(Serving(unsafe)))
-        ForkLoop(control, worker=worker, fresh=program.fresh).run()
+        ForkLoop(control, worker=worker, fresh=not program.fork).run()
 
 
 def _import(program: Program) -> str | None:

@@ -19,6 +19,7 @@ from rota.io import timeouts
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.process.tree import signal_group
+from rota.settings.fields import ForkMode
 from rota.worker.child_forks import Program
 from rota.worker.child_messages import (
     MOVES_S,
@@ -59,7 +60,7 @@ class ChildOptions:
 
     hooks: HookSetup = field(default_factory=HookSetup)
     limits: RecycleLimits = field(default_factory=RecycleLimits)
-    fork: bool = True
+    fork: ForkMode = True
 
 
 class ChildDied(Exception):
