@@ -1,7 +1,7 @@
 """The messages between a worker and its fork server, in `rota.framing` format.
 
 A server that is a new interpreter first receives `Program`, and answers with `Serving`. To ask for a child, the worker
-sends the `MARK_BYTES` of its mark (`rota.io.process.marks`), together with the child's two sockets.
+sends the `MARK_BYTES` of its mark (`rota.io.process.marks`), with the child's two sockets and its shared memory.
 """
 
 from typing import Final

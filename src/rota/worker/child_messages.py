@@ -1,8 +1,8 @@
 """The messages between a worker and the child processes that run its handlers, in `rota.framing` format.
 
 A child runs one job at a time. It sends `Ready` and receives `Run`. While the handler runs, the child sends
-`ProgressReported`, `Emitted` and `LogWritten`, and the worker may send `Until` to extend the deadline or `Stop` to
-end the job. These updates travel on a second socket, in `ForRun`. The child finishes with `RunEnded`.
+`ProgressReported`, `Emitted` and `LogWritten`, and the worker may send `Stop` to end the job. Such
+updates travel on a second socket, in `ForRun`. The child finishes with `RunEnded`.
 `Exit` asks an idle child to tear down its lifespan hooks and exit.
 
 The messages for commands on exec servers are in `rota.worker.child_calls`, and those for steps in `child_steps`.
@@ -161,12 +161,6 @@ class Run(Struct, frozen=True, tag=True):
     """The fingerprint of the handler's registry, because several apps may register one function."""
 
 
-class Until(Struct, frozen=True, tag=True):
-    """To the child: the job's lease was extended to this deadline."""
-
-    deadline: float
-
-
 class Stop(Struct, frozen=True, tag=True):
     """To the child: stop the job. `ctx.should_stop` becomes true."""
 
@@ -181,7 +175,7 @@ class Waiting(Struct, frozen=True, tag=True):
     asked: bool
 
 
-RunUpdate = Until | Stop | Waiting | ExecReply | StepReply
+RunUpdate = Stop | Waiting | ExecReply | StepReply
 
 
 class ForRun(Struct, frozen=True, tag=True):

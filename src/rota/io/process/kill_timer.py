@@ -11,12 +11,17 @@ import threading
 from math import inf
 from typing import Final
 
+from rota.io.clock import lease_clock
+
 CLOCK_BOOTTIME: Final = 7
 """Linux's id of the clock that `rota.io.clock` uses."""
 SIGEV_SIGNAL: Final = 0
+SIGEV_THREAD: Final = 2
 SIGEV_THREAD_ID: Final = 4
 TIMER_ABSTIME: Final = 1
 NS: Final = 1_000_000_000
+WITHDRAW_LEAD_S: Final = 1.0
+"""How long before its time a `SuspensionTimer` is withdrawn, at most. A busy machine must get to start a thread."""
 
 
 class _Event(ctypes.Structure):
@@ -25,6 +30,15 @@ class _Event(ctypes.Structure):
     _fields_ = (
         ("value", ctypes.c_void_p), ("number", ctypes.c_int), ("notify", ctypes.c_int),
         ("thread", ctypes.c_int), ("rest", ctypes.c_char * 44),
+    )  # fmt: skip
+
+
+class _Call(ctypes.Structure):
+    """`struct sigevent` for SIGEV_THREAD: the C library calls `function(value)` in a new thread."""
+
+    _fields_ = (
+        ("value", ctypes.c_void_p), ("number", ctypes.c_int), ("notify", ctypes.c_int),
+        ("function", ctypes.c_void_p), ("rest", ctypes.c_char * 48),
     )  # fmt: skip
 
 
@@ -39,16 +53,20 @@ class KillTimer:
 
     Args:
         number: The signal. Any but SIGKILL goes to the thread that creates the timer, and interrupts its system call.
+        deletes: Another timer, which this one deletes instead of sending a signal.
     """
 
-    def __init__(self, number: int = signal.SIGKILL) -> None:
+    def __init__(self, number: int = signal.SIGKILL, *, deletes: "KillTimer | None" = None) -> None:
         self._timer = ctypes.c_void_p()
         self._libc: ctypes.CDLL | None = None
         if sys.platform == "linux":
             notify = SIGEV_SIGNAL if number == signal.SIGKILL else SIGEV_THREAD_ID
-            libc, event = ctypes.CDLL(None), _Event(None, number, notify, threading.get_native_id())
+            libc = ctypes.CDLL(None)
+            event: ctypes.Structure = _Event(None, number, notify, threading.get_native_id())
             # Old C libraries have it in librt instead.
-            if hasattr(libc, "timer_create"):
+            if hasattr(libc, "timer_create") and (deletes is None or deletes._libc is not None):
+                if deletes is not None:
+                    event = _Call(deletes._timer, 0, SIGEV_THREAD, ctypes.cast(libc.timer_delete, ctypes.c_void_p))
                 result = libc.timer_create(CLOCK_BOOTTIME, ctypes.byref(event), ctypes.byref(self._timer))
                 self._libc = libc if result == 0 else None
 
@@ -64,3 +82,36 @@ class KillTimer:
         libc, self._libc = self._libc, None
         if libc is not None:
             libc.timer_delete(self._timer)
+
+
+class SuspensionTimer:
+    """A kill timer that fires only if the process is suspended at its time.
+
+    A process in which C code holds the GIL cannot move a timer. So shortly before that time, a thread of the C library,
+    which needs no GIL, deletes the timer. In a suspended process that thread does not run.
+    """
+
+    def __init__(self) -> None:
+        self._spent: list[tuple[float, KillTimer]] = []
+        self._create()
+
+    def _create(self) -> None:
+        self._kill = KillTimer()
+        self._withdrawal = KillTimer(deletes=self._kill)
+        self._at = self._movable_until = inf
+
+    def set(self, at: float) -> None:
+        """Arms the timer for a time on the lease clock. `inf` disarms it."""
+        if at == self._at:
+            return
+        now = lease_clock()
+        if now >= self._movable_until:
+            # The deletion may be under way, so both timers are left alone until their time has passed.
+            self._spent.append((self._at, self._withdrawal))
+            while self._spent and self._spent[0][0] < now:
+                self._spent.pop(0)[1].close()
+            self._create()
+        lead_s = min(WITHDRAW_LEAD_S, (at - now) / 4)
+        self._at, self._movable_until = at, at - 2 * lead_s
+        self._kill.set(at)
+        self._withdrawal.set(at - lead_s)

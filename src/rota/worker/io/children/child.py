@@ -34,6 +34,7 @@ from rota.worker.io.children.child_deadline import DeadlineGuard
 from rota.worker.io.children.child_host import ChildHost
 from rota.worker.io.children.child_inbox import Inbox
 from rota.worker.io.children.child_loader import HooksFailed, get_handler, not_started
+from rota.worker.io.children.child_times import ChildTimes
 from rota.worker.io.execution.context import Context
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.job_logger import log_failure
@@ -44,14 +45,16 @@ from rota.worker.tracebacks import class_name, failure_of
 NAME: Final = "rota-child"
 
 
-def main(jobs_fd: int, updates_fd: int) -> None:
+def main(jobs_fd: int, updates_fd: int, times_fd: int) -> None:
     """Runs jobs until the worker sends `Exit` or closes the sockets."""
     # Only the worker decides when this process stops, so signals sent to its group are ignored.
     signals.ignore_stop_signals()
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     set_name(NAME)
     flush.use_line_buffering()
-    pid, sock, guard = os.getpid(), _socket(jobs_fd), DeadlineGuard()
+    times = ChildTimes(times_fd)
+    os.close(times_fd)
+    pid, sock, guard = os.getpid(), _socket(jobs_fd), DeadlineGuard(times)
     host = ChildHost(sock, guard)
     inbox = Inbox(sock, _socket(updates_fd), host)
     threading.Thread(target=inbox.read_updates, name="rota-updates", daemon=True).start()
@@ -59,7 +62,7 @@ def main(jobs_fd: int, updates_fd: int) -> None:
     waiting.LISTENERS.append(host.report_wait)
     host.send(Ready())
     while (request := inbox.next_job()) is not None:
-        report = host.with_run_state(_run(request, host))
+        report = host.with_run_state(_run(request, host, times))
         if os.getpid() != pid:
             # The handler has forked, and the copy has returned. It must not report this job or take the next one.
             os._exit(FORKED_EXIT)
@@ -78,7 +81,7 @@ def _socket(fd: int) -> socket.socket:
     return sock
 
 
-def _run(request: Run, host: ChildHost) -> RunEnded:
+def _run(request: Run, host: ChildHost, times: ChildTimes) -> RunEnded:
     try:
         handler = host.handler = get_handler(request, host)
     except HooksFailed as error:
@@ -98,7 +101,7 @@ def _run(request: Run, host: ChildHost) -> RunEnded:
         context = Context(job, payload, host=host)
         variables.run(CURRENT.set, context)
         if request.time_limit is not None:
-            host.timeout = TryTimeout(request.time_limit)
+            host.timeout = TryTimeout(request.time_limit, cpu_wait_s=times.cpu_wait_s)
             host.send(Started())
         if handler.is_async:
             start = partial(host.with_steps, partial(handler.call, context, payload))

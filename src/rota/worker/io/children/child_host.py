@@ -3,6 +3,7 @@
 import asyncio
 import socket
 import threading
+from math import inf
 from typing import Any
 from uuid import UUID
 
@@ -32,7 +33,6 @@ from rota.worker.child_messages import (
     RunEnded,
     RunUpdate,
     Stop,
-    Until,
     Waiting,
     WaitReported,
     frame,
@@ -110,8 +110,6 @@ class ChildHost(Host):
     def update(self, update: RunUpdate) -> None:
         """Applies a message about the running job. Call it from any thread."""
         match update:
-            case Until():
-                self._guard.move(update.deadline)
             case Stop():
                 self._stopping.set()
                 self.coroutines.cancel()
@@ -122,7 +120,7 @@ class ChildHost(Host):
 
     def end(self) -> None:
         """Closes the job's connections and its log, and reports how many records were dropped, if any."""
-        self._guard.set(None)
+        self._guard.set(inf)
         self._job_id = None
         self.reclaim_connections()
         with self._log_lock:

@@ -16,7 +16,7 @@ from rota.lease import HeldLease
 from rota.queue.job import ClaimedJob
 from rota.queue.metadata import with_trace_context
 from rota.queue.outcomes import GiveBack
-from rota.worker.child_messages import HandlerPath, ModulePath, Run, RunEnded, Until, outcome_message
+from rota.worker.child_messages import HandlerPath, ModulePath, Run, RunEnded, outcome_message
 from rota.worker.io.children.process_pool import ChildDied, ChildLost, ChildProcess, ProcessPool
 from rota.worker.io.execution.job_run import JobRun
 from rota.worker.io.execution.timeout_timers import ChildTimeout
@@ -45,7 +45,7 @@ async def run_in_child(run: JobRun, pool: ProcessPool, *, replays_steps: bool = 
         return structs.replace(_given_back(run, error), last=True)
     run.child = child
     deadlines = _DeadlineSender(run.held, child)
-    timeout = None if run.timeout is None else ChildTimeout(run, run.timeout, child.kill)
+    timeout = None if run.timeout is None else ChildTimeout(run, run.timeout, child, pool.jobs_per_cpu)
     try:
         if run.must_stop():
             raise ChildDied("The job had to stop while its child process was started")
@@ -119,7 +119,7 @@ class _DeadlineSender:
         # A lost lease has a deadline of 0, which is not sent: the child is already being stopped.
         if (deadline := self._held.deadline) > self._sent:
             self._sent = deadline
-            self._child.send(Until(deadline))
+            self._child.times.renew(deadline)
         self._schedule()
 
 

@@ -5,6 +5,7 @@ The children of a dead server finish their jobs. The worker then watches them, a
 
 import asyncio
 import contextlib
+import io
 import os
 import signal
 import socket
@@ -202,11 +203,12 @@ class ForkClient:
         self._turn = asyncio.Lock()
         self._requests: set[asyncio.Task[Fork]] = set()
 
-    async def fork(self, sockets: Sequence[socket.socket], program: Program) -> Fork:
+    async def fork(self, sockets: Sequence[socket.socket | io.FileIO], program: Program) -> Fork:
         """Starts a child, or raises OSError.
 
         Args:
-            sockets: The child's ends of its sockets, which are closed here. It exits when the other ends are closed.
+            sockets: The child's ends of its sockets, and its `ChildTimes`. They are closed here. It exits when the
+                other ends are closed.
             program: What a server imports, if one must be started.
         """
 

@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from rota.framing import encode_frame
+from rota.io.clock import lease_clock
 from rota.io.process import fd_passing, forking, signals
 from rota.io.process.marks import marks_of, set_mark
 from rota.io.process.prctl import become_subreaper, set_name, set_parent_death_signal
@@ -23,9 +24,11 @@ from rota.io.process.tree import KILL_RETRY_S, children_of, kill_and_reap_descen
 from rota.worker.child_forks import CLEANUP_S, MARK_BYTES, Exited, Forked
 from rota.worker.child_messages import READ_BYTES
 from rota.worker.io.children import child, child_launcher
+from rota.worker.io.children.child_deadline import KILL_LEAD_S, STEP_S
+from rota.worker.io.children.child_times import ChildTimes
 
 NAME: Final = "rota-forks"
-CHILD_SOCKETS: Final = 2
+CHILD_FILES: Final = 3
 _WAKING: Final = (signal.SIGCHLD, signal.SIGCONT)
 
 
@@ -57,6 +60,7 @@ class ForkLoop:
         self._fresh = fresh
         self._marks: dict[int, int] = {}
         """The mark of each running child, by its process ID."""
+        self._times: dict[int, ChildTimes] = {}
         self._unreported: list[Exited] = []
         self._give_up_at = 0.0
         self._spared = set(children_of(os.getpid()))
@@ -81,7 +85,7 @@ class ForkLoop:
         poll.register(self._woken, select.POLLIN)
         try:
             while os.getppid() == self._worker:
-                for fd, _ in poll.poll(KILL_RETRY_S * 1000 if self._unreported else None):
+                for fd, _ in poll.poll(self._wait_ms()):
                     if fd == self._woken:
                         os.read(fd, READ_BYTES)
                         continue
@@ -90,6 +94,7 @@ class ForkLoop:
                         return
                     self._control.sendall(encode_frame(self._fork(int.from_bytes(mark), sockets)))
                 self._reap()
+                self._kill_expired()
                 if self._unreported and not self._kill_orphans():
                     self._control.sendall(b"".join(map(encode_frame, self._unreported)))
                     self._unreported.clear()
@@ -100,10 +105,24 @@ class ForkLoop:
                 signal_group(pid, signal.SIGKILL)
             kill_and_reap_descendants()
 
+    def _wait_ms(self) -> float | None:
+        now = lease_clock()
+        waits_s = [min(STEP_S, times.deadline - KILL_LEAD_S - now) for times in self._times.values()]
+        waits_s += [KILL_RETRY_S] if self._unreported else []
+        return 1000 * max(0.0, min(waits_s)) if waits_s else None
+
+    def _kill_expired(self) -> None:
+        """Kills the children whose lease is about to expire. One that holds the GIL cannot do that itself."""
+        for pid, times in list(self._times.items()):
+            if lease_clock() >= times.deadline - KILL_LEAD_S:
+                kill_tree(pid)
+                del self._times[pid]
+
     def _fork(self, mark: int, sockets: list[int]) -> Forked:
         try:
-            if len(sockets) < CHILD_SOCKETS:
+            if len(sockets) < CHILD_FILES:
                 return Forked(mark, error="the fork server has too many open files")
+            times = ChildTimes(sockets[-1])
             if (pid := forking.plain_fork() if self._fresh else forking.fork()) == 0:
                 with then_exit():
                     self._run_child(mark, *sockets)
@@ -112,10 +131,11 @@ class ForkLoop:
         finally:
             for fd in sockets:
                 os.close(fd)
-        self._marks[pid] = mark
+        self._marks[pid], self._times[pid] = mark, times
         return Forked(mark, pid)
 
-    def _run_child(self, mark: int, jobs: int, updates: int) -> None:
+    def _run_child(self, mark: int, *files: int) -> None:
+        self._times.clear()
         set_mark(mark)
         signal.set_wakeup_fd(-1)
         for number, handler in self._handlers.items():
@@ -123,17 +143,18 @@ class ForkLoop:
         for fd in (self._control.detach(), self._woken, self._wake):
             os.close(fd)
         if self._fresh:
-            os.set_inheritable(jobs, True)
-            os.set_inheritable(updates, True)
-            argv = child_launcher.command(child.__name__, jobs, updates)
+            for fd in files:
+                os.set_inheritable(fd, True)
+            argv = child_launcher.command(child.__name__, *files)
             os.execv(argv[0], argv)  # noqa: S606 - no shell is wanted
-        child.main(jobs, updates)
+        child.main(*files)
 
     def _reap(self) -> None:
         with contextlib.suppress(ChildProcessError):
             while (ended := os.waitpid(-1, os.WNOHANG))[0]:
                 pid, status = ended
                 self._spared.discard(pid)
+                self._times.pop(pid, None)
                 if pid in self._marks:
                     signal_group(pid, signal.SIGKILL)
                     if not self._unreported:

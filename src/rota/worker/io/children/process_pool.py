@@ -17,6 +17,7 @@ from typing import Final
 
 from rota.io import timeouts
 from rota.io.clock import lease_clock
+from rota.io.host import cpu_count
 from rota.io.logs.log import get_logger
 from rota.io.process.tree import signal_group
 from rota.settings.fields import ForkMode
@@ -41,7 +42,7 @@ from rota.worker.child_messages import (
     Stop,
 )
 from rota.worker.handler import Handler
-from rota.worker.io.children import child_logs
+from rota.worker.io.children import child_logs, child_times
 from rota.worker.io.children.child_socket import ChildSocket
 from rota.worker.io.children.fork_client import Fork, ForkClient
 from rota.worker.io.hooks.registry import module_path
@@ -76,13 +77,17 @@ class ChildProcess:
 
     Attributes:
         pid: The child's process ID.
+        times: The times of its job, which it can read without a message.
         jobs: How many jobs it has run.
         unusable: Whether it has reported that it cannot run another job.
         load_s: How long it has spent on imports and on starting hooks.
         idle_until: When it is ended, unless it gets another job.
     """
 
-    def __init__(self, process: Fork, jobs: socket.socket, updates: socket.socket) -> None:
+    def __init__(
+        self, process: Fork, jobs: socket.socket, updates: socket.socket, times: child_times.ChildTimes
+    ) -> None:
+        self.times = times
         self._process = process
         self._socket = ChildSocket(jobs)
         self._updates = ChildSocket(updates)
@@ -152,6 +157,8 @@ class ChildProcess:
     def start_run(self, request: Run) -> None:
         """Sends an idle child its next job, without blocking. If the child is gone, `messages` reports that."""
         self._runs += 1
+        self.times.renew(request.deadline)
+        self.times.set_cpu_wait(0.0)
         self._socket.send(request)
 
     def send(self, update: RunUpdate) -> None:
@@ -208,6 +215,11 @@ class ProcessPool:
         self._database = database
         self._idle: list[ChildProcess] = []
         self._all: set[ChildProcess] = set()
+        self._cpus = cpu_count()
+
+    def jobs_per_cpu(self) -> float:
+        """Returns how many busy children there are for each CPU."""
+        return (len(self._all) - len(self._idle)) / self._cpus
 
     async def take(self, *, starting: Callable[[], object], module: ModulePath | None = None) -> ChildProcess:
         """Returns a child that is ready for a job.
@@ -299,10 +311,12 @@ class ProcessPool:
         with contextlib.ExitStack() as ours, contextlib.ExitStack() as theirs:
             jobs, their_jobs = _socket_pair(ours, theirs)
             updates, their_updates = _socket_pair(ours, theirs)
+            memory = theirs.enter_context(child_times.new_file())
+            times = child_times.ChildTimes(memory.fileno())
             theirs.pop_all()
-            process = await self._forks.fork((their_jobs, their_updates), program)
+            process = await self._forks.fork((their_jobs, their_updates, memory), program)
             ours.pop_all()
-        child = ChildProcess(process, jobs, updates)
+        child = ChildProcess(process, jobs, updates, times)
         self._all.add(child)
         try:
             child.set_up(begin)

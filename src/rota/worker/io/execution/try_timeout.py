@@ -35,15 +35,25 @@ Ended = tuple[Any, BaseException | None]
 class TryTimeout:
     """The timeout of one try.
 
+    Args:
+        cpu_wait_s: Returns how long the try has waited for a CPU, which does not count.
+
     Attributes:
         limit: The time limit and the grace period.
         exceeded: Whether the try has timed out. Once the handler has ended, this is final.
     """
 
-    def __init__(self, limit: TimeLimit, *, clock: Callable[[], float] = lease_clock) -> None:
+    def __init__(
+        self,
+        limit: TimeLimit,
+        *,
+        clock: Callable[[], float] = lease_clock,
+        cpu_wait_s: Callable[[], float] = lambda: 0.0,
+    ) -> None:
         self.limit = limit
         self.exceeded = False
         self._clock = clock
+        self._cpu_wait_s = cpu_wait_s
         self._ends_at = inf
         self._in_handler = False
         self._interruption: BaseException | None = None
@@ -52,7 +62,7 @@ class TryTimeout:
     @property
     def left_s(self) -> float:
         """The seconds until the limit. It is infinite before `start`, and negative after the limit."""
-        return self._ends_at - self._clock()
+        return self._ends_at + self._cpu_wait_s() - self._clock()
 
     @property
     def expired(self) -> bool:
@@ -163,7 +173,9 @@ class TryTimeout:
         return None
 
     def _on_alarm(self, _number: int, _frame: types.FrameType | None) -> None:
-        if self.exceeded or self._in_handler:
+        if self._in_handler and self._cpu_wait_s() and not self.expired:
+            signal.setitimer(signal.ITIMER_REAL, max(self.left_s, ALARM_S_MIN), ALARM_REPEAT_S)
+        elif self.exceeded or self._in_handler:
             signal.setitimer(signal.ITIMER_REAL, 0)
             self._raise_once()
 

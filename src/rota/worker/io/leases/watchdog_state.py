@@ -10,12 +10,12 @@ worker briefly.
 
 import mmap
 import os
-import tempfile
 import threading
 import weakref
 from typing import Final
 
 from rota.ids import JobId
+from rota.io.process import shared_memory
 from rota.worker.io.leases.watchdog_process import ENTRIES_MAX, ENTRY, ID_BYTES, OVERFLOW, OVERFLOW_AT, STATE_BYTES
 
 FREE: Final = bytes(ID_BYTES)
@@ -32,13 +32,8 @@ class WatchdogState:
     """
 
     def __init__(self) -> None:
-        if hasattr(os, "memfd_create"):
-            self.descriptor = os.memfd_create("rota-watchdog-state")
-        else:
-            with tempfile.TemporaryFile() as file:
-                self.descriptor = os.dup(file.fileno())
+        self.descriptor = shared_memory.create("rota-watchdog-state", STATE_BYTES)
         weakref.finalize(self, os.close, self.descriptor)
-        os.truncate(self.descriptor, STATE_BYTES)
         self.memory = mmap.mmap(self.descriptor, STATE_BYTES)
         self.words = memoryview(self.memory).cast("q")
         self._lock = threading.Lock()
