@@ -15,14 +15,17 @@ from rota.worker.handler import Handler
 
 DEFAULT_CONCURRENCY: Final = 20
 """Each thread and child process may hold a database connection, and PostgreSQL allows 100 by default."""
+DEFAULT_RESERVE: Final = 5
+"""The further places of `rota.worker.reserve`. A concurrency that is set has none."""
 
 
 @dataclass(frozen=True, slots=True)
 class Budget:
-    """At most `size` jobs of these kinds run at once in one worker process."""
+    """At most `size` jobs of these kinds run at once in one worker process, and `reserve` more if those take long."""
 
     size: int = 0
     kinds: frozenset[str] = frozenset()
+    reserve: int = 0
 
 
 NO_BUDGET: Final = Budget()
@@ -36,7 +39,9 @@ def budget_of(handlers: Mapping[str, Handler], concurrency: int | None) -> Budge
         if handler.kind.limit
         and (concurrency or (handler.kind.limit <= LIMIT and (handler.in_child or not handler.is_async)))
     )
-    return Budget(concurrency or DEFAULT_CONCURRENCY, kinds) if kinds else NO_BUDGET
+    if not kinds:
+        return NO_BUDGET
+    return Budget(concurrency, kinds) if concurrency else Budget(DEFAULT_CONCURRENCY, kinds, DEFAULT_RESERVE)
 
 
 def concurrency_of(roles: Sequence[str], settings: Settings) -> int | None:

@@ -57,6 +57,10 @@ class Slots:
     """The places of handlers that wait for other jobs."""
     reserved: int = 0
     """The places for which a claim is in flight."""
+    in_reserve: set[str] = field(default_factory=set)
+    """The kinds that run one job beyond the budget."""
+    starts: int = 0
+    """How many jobs of the budget's kinds have started."""
     _occupied: int = 0
     _payload_bytes: dict[str, int] = field(default_factory=dict)
     """The size of the last payload of each kind."""
@@ -82,7 +86,8 @@ class Slots:
 
     def places_with(self, lent: int) -> int:
         """Returns the free places of the budget if this many more were lent."""
-        return max(0, self.budget.size - max(0, self._occupied - self.lent - lent) - self.reserved)
+        used = self._occupied - len(self.in_reserve) - self.lent - lent
+        return max(0, self.budget.size - max(0, used) - self.reserved)
 
     def claim_requests(
         self, among: Collection[str] | None = None, *, allocate: Callable[[dict[str, Room]], dict[str, Room]] = dict
@@ -227,6 +232,7 @@ class Slots:
             self.running[kind] = self.running.get(kind, 0) + count
             if kind in self.sharing:
                 self._occupied += count
+                self.starts += count
         for kind, payload in {job.kind: job.payload for job in claimed}.items():
             self._payload_bytes[kind] = len(payload) or 1
 
@@ -236,6 +242,7 @@ class Slots:
         self.running[kind] -= count
         if kind in self.sharing:
             self._occupied -= count
+            self.in_reserve.discard(kind)
 
     @property
     def count(self) -> int:

@@ -32,6 +32,7 @@ from rota.worker.io.subscription import Subscription
 from rota.worker.io.tasks import BackgroundTasks
 from rota.worker.io.waiting_handlers import WaitingHandlers
 from rota.worker.overtaking import Overtaking
+from rota.worker.reserve import Reserve
 from rota.worker.wake_ups import WakeUps
 
 COALESCE_S: Final = 0.002
@@ -91,6 +92,9 @@ class ClaimLoop:
         self._prefetcher = self.starter.prefetcher
         self._allocator = Allocator(slots)
         self._overtaking = Overtaking(slots, executor.running_jobs)
+        self._reserve = Reserve(slots)
+        self._reserve_timer: asyncio.TimerHandle | None = None
+        self._running_jobs = executor.running_jobs
         self.waiting_handlers = WaitingHandlers(slots, kind_of=executor.kind_of, on_lent=self.notify_all_due)
         self._completer = completer
         self._leases = leases
@@ -127,6 +131,7 @@ class ClaimLoop:
                 if self._slots.allowances:
                     again |= await self._claim_urgent()
                 backoff.reset()
+            await self._claim_for_reserve()
 
     def wake(self) -> None:
         """Wakes the loop, which claims if any kind may have due jobs. A stopping worker gives back prefetched jobs."""
@@ -260,10 +265,7 @@ class ClaimLoop:
         """Claims the jobs that `rota.worker.overtaking` admits. Returns whether to claim again immediately."""
         if self._failed or self._is_behind() or not (shares := self._overtaking.full_shares()):
             return False
-        # The worker stays subscribed, because its next regular claim would come after the next slot is taken.
-        self.subscription.track_load(full=False)
-        if await self.subscription.subscribe():
-            self.notify_all_due()
+        await self._stay_subscribed()
         again = False
         for share in shares:
             if (request := self._overtaking.request(share)) is None:
@@ -279,6 +281,38 @@ class ClaimLoop:
             finally:
                 self._slots.reserved = 0
         return again
+
+    async def _claim_for_reserve(self) -> None:
+        """Claims the jobs that `rota.worker.reserve` admits."""
+
+        def wake() -> None:
+            self._reserve_timer = None
+            self._woken.set()
+
+        reserve = self._reserve
+        if (wait_s := reserve.opens_in_s(now=lease_clock())) and self._reserve_timer is None:
+            self._reserve_timer = asyncio.get_running_loop().call_later(wait_s, wake)
+        if wait_s != 0 or self._failed or self._is_behind() or not (idle := reserve.idle_kinds()):
+            return
+        await self._stay_subscribed()
+        if not (kinds := self._prefetcher.claimable(idle & self._maybe_due, now=lease_clock())):
+            return
+        self._maybe_due -= kinds
+        priorities = await self._claimer.next_priorities(sorted(kinds))
+        self._maybe_due.update(priorities)
+        self.conditions.claimed((), exhausted=kinds.difference(priorities))
+        for kind in reserve.in_order(priorities):
+            request = reserve.request(kind, priorities[kind], self._running_jobs())
+            if request is not None and await self._take([request], competing=False):
+                reserve.record_start(kind)
+        if self._slots.places:
+            self._woken.set()
+
+    async def _stay_subscribed(self) -> None:
+        """Keeps a full worker subscribed, for the jobs that cannot wait for its next regular claim."""
+        self.subscription.track_load(full=False)
+        if await self.subscription.subscribe():
+            self.notify_all_due()
 
     def _candidates(self) -> set[str]:
         """Returns the kinds that may have due jobs, without those that have to wait for a place in the budget."""
