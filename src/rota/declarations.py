@@ -45,7 +45,7 @@ from rota.queue.validation import PRIORITY_MAX, is_number
 from rota.settings import LIMIT_TABLES, Settings
 from rota.tasks.definition import Definition, module_of
 from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare
-from rota.worker.budget import check_roles
+from rota.worker.budget import check_roles, default_limit
 from rota.worker.handler import IS_TASK, PAYLOAD_TYPE, Handler, make_handler, payload_type_of, why_no_timeout
 from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.task_handler import HANDLER
@@ -425,7 +425,7 @@ class Declarations:
             SettingsError: A handler is invalid, or a limit is set for a kind that has no handler.
         """
         settings = self.settings
-        handlers = {}
+        handlers, usual_limit = {}, default_limit(settings, cpu_count)
         for name, (function, options) in self._functions.items():
             overrides = {key: value for key, value in options.items() if value is not None}
             lease_s = overrides.get("lease_s", settings.lease_s)
@@ -444,7 +444,7 @@ class Declarations:
                 has_own_lease="lease_s" in overrides,
                 quiet_s=settings.task_stall_s if hasattr(function, IS_TASK) and "lease_s" not in overrides else 0.0,
                 **{
-                    "limit": EXEC_LIMIT if overrides.get("exec") else settings.limit,
+                    "limit": EXEC_LIMIT if overrides.get("exec") else usual_limit,
                     "lease_s": lease_s,
                     # A short lease gets a shorter heartbeat interval, unless the kind sets one.
                     "heartbeat_s": min(settings.heartbeat_s, lease_s / 3) if is_number(lease_s, 1, inf) else 0,

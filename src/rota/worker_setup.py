@@ -18,6 +18,7 @@ from rota.settings import Settings
 from rota.settings.shared import shared_values
 from rota.webhooks.io.kind import WebhookKind
 from rota.worker.budget import concurrency_of
+from rota.worker.io.children.pooling import in_children
 from rota.worker.io.hooks.registry import Hooks
 from rota.worker.io.journals import Journals
 from rota.worker.io.worker import Worker, WorkerOptions
@@ -30,7 +31,7 @@ def new_worker(app: DatabaseClients, hooks: Hooks, *, ends_process: bool, meteri
     settings = app.settings
     served.only_jobs |= ends_process
     worker = Worker(
-        app.taken(),
+        in_children(app.taken(), app=app) if settings.pool == "process" else app.taken(),
         target=replace(app.target, application="rota worker"),
         options=WorkerOptions(
             poll_s=settings.poll_s,
@@ -52,6 +53,7 @@ def new_worker(app: DatabaseClients, hooks: Hooks, *, ends_process: bool, meteri
             recycle_children=RecycleLimits(settings.max_jobs_per_child, settings.max_memory_per_child_mib),
             concurrency=concurrency_of(roles_of(settings), settings),
             fork=settings.fork,
+            process_pool=settings.pool == "process",
             prefetch=settings.prefetch,
             declared=declared_kinds([handler.kind for handler in app.handlers.values()], table=settings.roles),
         ),

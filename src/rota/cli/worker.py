@@ -79,6 +79,15 @@ def worker(  # noqa: PLR0917 - the options of a command
             metavar="N",
         ),
     ] = None,
+    pool: Annotated[
+        str | None,
+        typer.Option(
+            "--pool",
+            "-P",
+            help="Where plain functions run: thread (the default), or process for one child process per CPU.",
+            metavar="POOL",
+        ),
+    ] = None,
     alone: Annotated[
         bool, typer.Option("--alone", help="Run one worker in this process, for use under your own supervisor.")
     ] = False,
@@ -162,7 +171,14 @@ def worker(  # noqa: PLR0917 - the options of a command
         queues = None if queue is None else ",".join(queue)
         _export_flags(dsn=dsn, schema=schema, role=",".join(role or ()), queue=queues, database=database_option.given)
         app = load_app(
-            program, dsn=dsn, schema=schema, role=role or None, queue=queues, concurrency=concurrency, **flags
+            program,
+            dsn=dsn,
+            schema=schema,
+            role=role or None,
+            queue=queues,
+            concurrency=concurrency,
+            pool=pool,
+            **flags,
         )
         _ = app.settings  # They are loaded on first use.
     setup_logging(app, program)
@@ -278,6 +294,7 @@ def _worker_argv(program: str, mode: str, *, settings: Settings, meters: Path | 
     argv = [sys.executable, "-P", "-m", "rota.cli.main", "worker", mode, program]
     argv += [f"{option}={limit}" for name, option in RECYCLE_OPTIONS.items() if (limit := getattr(settings, name))]
     argv += [f"--concurrency={places}"] if (places := concurrency_of(roles_of(settings), settings)) else []
+    argv += [f"--pool={settings.pool}"]
     argv += [f"--queue={name}" for name in settings.queue]
     argv += [] if settings.database is None else ["--database", settings.database]
     return argv if meters is None else [*argv, "--meters", str(meters)]

@@ -424,6 +424,13 @@ class Settings:
         "How many jobs one worker process runs at once, over all kinds. If unset, threads and child processes share 20 "
         "places, and coroutines and kinds with a limit above 10 have only their own limits.",
     )
+    pool: Literal["thread", "process"] = _setting(
+        "thread",
+        checks.one_of("thread", "process", threads="thread", processes="process", prefork="process"),
+        WORKERS,
+        "Where plain functions run unless they set `isolation`. With `process`, a worker has one child process per "
+        "CPU, or as many as `concurrency` allows.",
+    )
     role_concurrency: Mapping[str, int] = _table(
         checks.whole(1, 100_000),
         WORKERS,
@@ -885,7 +892,7 @@ PER_SERVER: Final = frozenset(
         "metrics_host", "metrics_token", "metrics_prefix", "fallback_dsn", "webhook_limit", "listen_dsn",
         "objects_session_token", "objects_credentials", "objects_addressing", "objects_stall_s", "objects_visible_s",
         "compute_mode", "local_slots", "workspace_image", "app", "lifespan_timeout_s", "max_jobs_per_worker",
-        "database", *DATABASE_TABLES, "concurrency", "role_concurrency", "fork", "queue",
+        "database", *DATABASE_TABLES, "concurrency", "role_concurrency", "fork", "queue", "pool",
         "timeout_grace_s", "task_stall_s", "health_port", "health_host", "pipe_host", "pipe_port",
         "max_memory_per_worker_mib", "max_jobs_per_child", "max_memory_per_child_mib", "webhook_proxy",
         *(name for name in CHECKS if name.startswith(("runner_", "gateway_", "console_", "credits_"))),

@@ -3,13 +3,13 @@
 See docs/adr/0024-concurrency-budget.md.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
 from rota.errors import SettingsError
 from rota.queue.kind import LIMIT
-from rota.queue.role import ALL_ROLES, DEFAULT_ROLE
+from rota.queue.role import ALL_ROLES, DEFAULT_ROLE, roles_of
 from rota.settings import Settings
 from rota.worker.handler import Handler
 
@@ -31,17 +31,32 @@ class Budget:
 NO_BUDGET: Final = Budget()
 
 
-def budget_of(handlers: Mapping[str, Handler], concurrency: int | None) -> Budget:
-    """Returns the budget of a worker. The default one leaves out coroutines, and kinds whose limit was raised."""
-    kinds = frozenset(
-        name
-        for name, handler in handlers.items()
-        if handler.kind.limit
-        and (concurrency or (handler.kind.limit <= LIMIT and (handler.in_child or not handler.is_async)))
-    )
-    if not kinds:
-        return NO_BUDGET
-    return Budget(concurrency, kinds) if concurrency else Budget(DEFAULT_CONCURRENCY, kinds, DEFAULT_RESERVE)
+def budget_of(handlers: Mapping[str, Handler], concurrency: int | None, *, children: int | None = None) -> Budget:
+    """Returns the budget of a worker. The default one leaves out coroutines, and kinds whose limit was raised.
+
+    Args:
+        children: The default size of the process pool, if the worker has `--pool process`.
+    """
+    enabled = {name: one for name, one in handlers.items() if one.kind.limit}
+    if concurrency:
+        budget = Budget(concurrency, frozenset(enabled))
+    elif children:
+        budget = Budget(children, frozenset(name for name, one in enabled.items() if one.in_child))
+    else:
+        kinds = frozenset(name for name, one in enabled.items() if one.kind.limit <= LIMIT and _has_thread(one))
+        budget = Budget(DEFAULT_CONCURRENCY, kinds, DEFAULT_RESERVE)
+    return budget if budget.kinds else NO_BUDGET
+
+
+def _has_thread(handler: Handler) -> bool:
+    return handler.in_child or not handler.is_async
+
+
+def default_limit(settings: Settings, cpus: Callable[[], int]) -> int:
+    """Returns the limit of a kind that sets none. One kind can fill a process pool, unless the setting was changed."""
+    if settings.pool != "process" or settings.limit != LIMIT:
+        return settings.limit
+    return max(LIMIT, concurrency_of(roles_of(settings), settings) or cpus())
 
 
 def concurrency_of(roles: Sequence[str], settings: Settings) -> int | None:

@@ -45,6 +45,7 @@ class Handler:
         decode: Converts stored JSON text to the function's payload type, or raises PayloadError.
         in_child: Whether all jobs of the kind run in child processes.
         registry: The kinds of the handler's app.
+        app_at: The module and the name of the app's variable, if a child process takes the function from there.
     """
 
     kind: Kind
@@ -54,6 +55,7 @@ class Handler:
     decode: Callable[[str], Any]
     in_child: bool = False
     registry: Registry = field(default_factory=Registry)
+    app_at: tuple[str, str] | None = None
 
     def runs_in_child(self, job: ClaimedJob) -> bool:
         """Returns whether this job runs in a child process, because of its kind or of its own timeout."""

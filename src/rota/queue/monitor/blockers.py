@@ -162,7 +162,7 @@ def _concurrency_used_up(facts: Facts, workers: Sequence[WorkerFacts]) -> Blocke
     for worker in workers:
         used, slots = worker.sharing, worker.facts.concurrency
         more = sum(used.values()) - slots
-        beyond = f", and {more:,} prefetched, waiting for a result or just ended" if more else ""
+        beyond = f", and {more:,} prefetched, waiting for a result, in reserve or just ended" if more else ""
         details.append(f"{worker.holder}   {slots:,} of {slots:,}{beyond}: {largest_kinds(used)}")
     move = _move_command(facts, ", or run: ", above=[facts.job.priority, *(rival.top for rival in facts.rivals)])
     return Blocker(

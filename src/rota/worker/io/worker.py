@@ -139,6 +139,7 @@ class WorkerOptions:
     concurrency: int | None = None
     fork: ForkMode = True
     served: Served = ALL_QUEUES
+    process_pool: bool = False
 
 
 class Worker:
@@ -203,7 +204,7 @@ class Worker:
             {name: handler.kind for name, handler in handlers.items()},
             cpus=cpu_count(),
             paused=None,
-            budget=budget_of(handlers, options.concurrency),
+            budget=budget_of(handlers, options.concurrency, children=cpu_count() if options.process_pool else None),
         )
         server = Server(
             self.holder, host, os.getpid(), __version__, self._options.role, self._options.settings_digest,

@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import cache
 from types import ModuleType, SimpleNamespace
 from typing import Any
@@ -151,6 +152,10 @@ def _import_handler(target: HandlerPath, kind: str, app: int) -> Handler:
         found: Any = SimpleNamespace(**_load_module(ModulePath(target.module, target.main_path)))
     else:
         found = importlib.import_module(target.module)
+    if target.declared_in is not None:
+        _load_module(target.declared_in)
+        handler: Handler = getattr(found, target.name).handlers[kind]
+        return replace(handler, in_child=True)
     found = find_handler(found, target.name, kind=kind)
     payload_type = getattr(found, PAYLOAD_TYPE, Any)
     declared = payload_type.function if isinstance(payload_type, Arguments) else found

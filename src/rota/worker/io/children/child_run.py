@@ -20,6 +20,7 @@ from rota.worker.child_messages import HandlerPath, ModulePath, Run, RunEnded, o
 from rota.worker.io.children.process_pool import ChildDied, ChildLost, ChildProcess, ProcessPool
 from rota.worker.io.execution.job_run import JobRun
 from rota.worker.io.execution.timeout_timers import ChildTimeout
+from rota.worker.io.hooks.registry import module_path
 
 NO_CHILD_WAIT_S: Final = 2.0
 """How long a job that got no child process stays in the queue, so that a machine out of memory can recover."""
@@ -35,7 +36,7 @@ async def run_in_child(run: JobRun, pool: ProcessPool, *, replays_steps: bool = 
     Raises:
         ChildDied: The child process ended during the job.
     """
-    target = handler_path(run.handler.function)
+    target = handler_path(run.handler.function, app_at=run.handler.app_at)
     try:
         child = await pool.take(
             starting=lambda: run.progressed(None), module=ModulePath(target.module, target.main_path)
@@ -123,16 +124,22 @@ class _DeadlineSender:
         self._schedule()
 
 
-def handler_path(function: Callable[..., Any]) -> HandlerPath:
+def handler_path(function: Callable[..., Any], *, app_at: tuple[str, str] | None = None) -> HandlerPath:
     """Returns the path by which a child process imports a handler's function."""
-    if function.__module__ != "__main__":
-        return HandlerPath(function.__module__, function.__qualname__)
+    if app_at is None:
+        return _path(function.__module__, function.__qualname__)
+    return structs.replace(_path(*app_at), declared_in=module_path(function.__module__))
+
+
+def _path(module: str, name: str) -> HandlerPath:
+    if module != "__main__":
+        return HandlerPath(module, name)
     main = sys.modules["__main__"]
     if main.__spec__ is not None:
-        return HandlerPath(main.__spec__.name, function.__qualname__)
+        return HandlerPath(main.__spec__.name, name)
     if not os.path.exists(path := getattr(main, "__file__", "")):
         raise SettingsError(
             "This job runs in a child process, because of timeout_s or isolation='process'. A child process cannot "
             "import a handler from a notebook, `python -c` or standard input: move it to a module."
         )
-    return HandlerPath("__main__", function.__qualname__, path)
+    return HandlerPath("__main__", name, path)

@@ -17,11 +17,11 @@ class Command(BaseCommand):
         """Adds the most commonly needed options of `rota worker`."""
         parser.add_argument("--processes", type=int, default=1, help="The number of worker processes. Default: 1.")
         parser.add_argument("--concurrency", "-c", type=int, help="The jobs that each worker process runs at once.")
+        parser.add_argument("--pool", "-P", help="Where plain functions run: thread (the default) or process.")
         parser.add_argument("--role", action="append", default=[], help="Run only this role's kinds. May be repeated.")
 
     def handle(self, *_args: Any, **options: Any) -> None:
         """Turns this process into `rota worker`, so that signals reach the worker itself."""
         flags = [f"--role={role}" for role in options["role"]]
-        if options["concurrency"] is not None:
-            flags.append(f"--concurrency={options['concurrency']}")
+        flags += [f"--{name}={options[name]}" for name in ("concurrency", "pool") if options[name] is not None]
         exec_rota(["worker", "rota.contrib.django.worker:app", *flags, "--processes", str(options["processes"])])

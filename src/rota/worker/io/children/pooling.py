@@ -1,0 +1,35 @@
+"""Moves an app's plain functions to child processes, for `--pool process`.
+
+A child finds them through the app instead of by their names, so closures and methods run there too.
+"""
+
+import sys
+from collections.abc import Mapping
+from dataclasses import replace
+from types import ModuleType
+
+from rota.errors import SettingsError
+from rota.worker.handler import Handler
+
+
+def in_children(handlers: Mapping[str, Handler], *, app: object) -> dict[str, Handler]:
+    """Returns the handlers, with each plain function in a child process unless it asks for a thread."""
+    variable = _variable_of(app)
+    return {
+        name: one if one.is_async or one.kind.isolation == "thread" else replace(one, in_child=True, app_at=variable)
+        for name, one in handlers.items()
+    }
+
+
+def _variable_of(app: object) -> tuple[str, str]:
+    """Returns the module and the name of a variable that holds the app. The outermost import has ended last."""
+    for module_name, module in reversed(list(sys.modules.items())):
+        # multiprocessing lists the main module under a second name.
+        if type(module) is ModuleType and module.__name__ == module_name:
+            for name, value in list(vars(module).items()):
+                if value is app:
+                    return module_name, name
+    raise SettingsError(
+        "With --pool process (the setting pool), child processes import the app. "
+        "Assign it to a variable at the top level of a module."
+    )
