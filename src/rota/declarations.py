@@ -46,11 +46,12 @@ from rota.settings import LIMIT_TABLES, Settings
 from rota.tasks.definition import Definition, module_of
 from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare
 from rota.worker.budget import check_roles, default_limit
-from rota.worker.handler import IS_TASK, PAYLOAD_TYPE, Handler, make_handler, payload_type_of, why_no_timeout
+from rota.worker.handler import PAYLOAD_TYPE, Handler, make_handler, payload_type_of, why_no_timeout
 from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.task_handler import HANDLER
 from rota.worker.job_options import RETRY_OPTIONS, KindOptions, with_defaults
 from rota.worker.signatures import signature_warning
+from rota.worker.time_limit import default_quiet_s
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 P = ParamSpec("P")
@@ -428,7 +429,7 @@ class Declarations:
         handlers, usual_limit = {}, default_limit(settings, cpu_count)
         for name, (function, options) in self._functions.items():
             overrides = {key: value for key, value in options.items() if value is not None}
-            lease_s = overrides.get("lease_s", settings.lease_s)
+            lease_s = overrides.get("lease_s", float(settings.lease_s))
             limit, fleet = (settings_module.limit_of(settings, name, table=table) for table in LIMIT_TABLES)
             if limit is not None:
                 overrides.pop("urgent_priority", None)
@@ -442,7 +443,7 @@ class Declarations:
                 runs_pass=name in self._passes,
                 timeout_grace_s=settings.timeout_grace_s,
                 has_own_lease="lease_s" in overrides,
-                quiet_s=settings.task_stall_s if hasattr(function, IS_TASK) and "lease_s" not in overrides else 0.0,
+                quiet_s=0.0 if "lease_s" in overrides else default_quiet_s(function, settings),
                 **{
                     "limit": EXEC_LIMIT if overrides.get("exec") else usual_limit,
                     "lease_s": lease_s,

@@ -33,6 +33,7 @@ is that of the replaced setting, followed by the name: `ROTA_DSN_EU`.
 """
 WEBHOOK_KIND: Final = "rota.webhook"
 """The built-in kind whose jobs deliver webhooks. `[limits]` and `[roles]` may name it in every program."""
+STALL_S_MAX: Final = 365 * 86_400.0
 
 # The headings of the settings reference.
 DATABASE: Final = "Database"
@@ -59,6 +60,15 @@ if TYPE_CHECKING:
 
 else:
     _Duration = float
+
+
+class _Default(float):
+    """A default that can be told from the same number in a program's settings."""
+
+
+def is_set(value: float) -> bool:
+    """Returns whether the program has given a value for `lease_s` or `task_stall_s`."""
+    return not isinstance(value, _Default)
 
 
 def in_unit_of(name: str, value: Any) -> Any:
@@ -118,7 +128,7 @@ class Settings:
         "Connections that an application uses for its own enqueues and lookups, per event loop.",
     )
     lease_s: _Duration = _setting(
-        300.0,
+        _Default(300),
         checks.seconds(1, 86_400),
         WORKERS,
         "How long a job may run without reporting progress, unless its kind sets this.",
@@ -522,11 +532,12 @@ class Settings:
         "How long a job that has exceeded its `timeout_s` may take to clean up before it is stopped by force.",
     )
     task_stall_s: float = _setting(
-        86_400.0,
-        checks.seconds(0, 365 * 86_400),
+        _Default(86_400),
+        checks.seconds(0, STALL_S_MAX),
         WORKERS,
         "How long the lease of an `@app.task` or a Django task is renewed although it reports no progress. The task "
-        "then counts as hung, and is stopped within `lease_s`. A task's own `lease_s` or `timeout_s` replaces this.",
+        "then counts as hung, and is stopped within `lease_s`. A task's own `lease_s` or `timeout_s` replaces this. "
+        "The default applies neither to Django's tasks, nor if the setting `lease_s` is given.",
     )
     lifespan_timeout_s: float = _setting(
         300.0,

@@ -31,6 +31,8 @@ AROUND = "__rota_around__"
 """The function attribute in which a framework adapter puts a wrapper for each call: `around(call, is_async=…)`."""
 IS_TASK = "__rota_is_task__"
 """The function attribute that marks the handler of a task, which is not expected to report progress."""
+CANNOT_REPORT = "__rota_cannot_report__"
+"""The function attribute that marks a task whose framework has no way to report progress."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,8 +8,9 @@ from rota.errors import JobTimeout
 from rota.queue.failures import from_message
 from rota.queue.job import ClaimedJob, Finish, Outcome
 from rota.queue.kind import Kind
+from rota.settings.fields import STALL_S_MAX, Settings, is_set
 from rota.stored_options import TIMEOUT_S_MAX, TIMEOUT_S_MIN
-from rota.worker.handler import Handler, why_no_timeout
+from rota.worker.handler import CANNOT_REPORT, IS_TASK, Handler, why_no_timeout
 
 KILLED: Final = "and did not stop within {grace_s:g} s, so its process was killed"
 ABANDONED: Final = (
@@ -39,6 +40,17 @@ def time_limit_of(job: ClaimedJob, kind: Kind) -> TimeLimit:
     assert timeout_s is not None, "neither the job nor its kind has a timeout"
     # The column has no constraint, so an UPDATE can set any value. This argument order turns NaN into the maximum.
     return TimeLimit(max(TIMEOUT_S_MIN, min(TIMEOUT_S_MAX, timeout_s)), kind.timeout_grace_s)
+
+
+def default_quiet_s(function: object, settings: Settings) -> float:
+    """Returns how long the lease of a handler without a `lease_s` of its own is renewed although it reports nothing."""
+    if not hasattr(function, IS_TASK):
+        return 0.0
+    if is_set(settings.task_stall_s):
+        return settings.task_stall_s
+    if hasattr(function, CANNOT_REPORT):
+        return STALL_S_MAX
+    return 0.0 if is_set(settings.lease_s) else float(settings.task_stall_s)
 
 
 def quiet_time_of(job: ClaimedJob, kind: Kind) -> float:
