@@ -18,6 +18,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import connections, reset_queries
 from django.db.backends.signals import connection_created
 
+from rota.contrib.django.pool import let_jobs_wait
 from rota.io import sync_bridge
 from rota.io.postgres import shortage
 from rota.io.postgres.error_classes import is_at_limit
@@ -156,6 +157,7 @@ def _manage_new_connections() -> None:
 
     @functools.wraps(connect)
     def connect_when_free(connection: Any, conn_params: Any) -> Any:
+        let_jobs_wait(connection, conn_params)
         job = shortage.start_wait()
         while True:
             try:
