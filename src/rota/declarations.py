@@ -60,7 +60,7 @@ KindOrHandler = str | Callable[..., Any]
 
 
 def _with_app_defaults(job: Function) -> Function:
-    """Wraps `Declarations.job`, whose own parameters cannot tell `timeout_s=None` from an option that was left out."""
+    """Wraps `Declarations.job`, whose own parameters cannot tell a default that is written out from an omission."""
     signature = inspect.signature(job)
 
     @wraps(job)
@@ -71,7 +71,8 @@ def _with_app_defaults(job: Function) -> Function:
             if not callable(function):
                 raise SettingsError(f"@app.job takes the kind's name as a string, or a function; not {function!r}.")
             kind = name if name and isinstance(name, str) else app._default_name(function)
-            return job(app, kind, **with_defaults(options, app._defaults, name=kind))(function)
+            written = with_defaults(options, app._defaults, name=kind)
+            return job(app, kind, **{"at_most_once": None, **written})(function)
 
         return register if name is None or isinstance(name, str) else register(name)
 
@@ -192,7 +193,8 @@ class Declarations:
                 counts as failed. A plain function with a timeout runs in a child process, because a thread cannot be
                 stopped. See docs/guide/timeouts-and-cancellation.md.
             at_most_once: Never starts a job again once its handler has started, even after a crash or a shutdown. The
-                job fails instead. See docs/guide/delivery-guarantees.md.
+                job fails instead. If you write out False, a job with `max_tries=1` runs again after a crash that
+                another job may have caused. See docs/guide/delivery-guarantees.md.
             compensate: Cancelling a job that has begun its steps does not stop it. Its steps raise `JobCancelled`, and
                 it can run further steps to undo its work. See docs/guide/steps.md.
 
@@ -229,7 +231,8 @@ class Declarations:
             self._passes.pop(kind, None)
             payload_type = cache(partial(_payload_type, function, kind, _given_type(options)))
             no_timeout = why_no_timeout(function, isolation=isolation)
-            self._registry.add(function, KindRules(kind, payload_type, options["max_tries"], at_most_once, no_timeout))
+            rules = KindRules(kind, payload_type, options["max_tries"], bool(at_most_once), no_timeout)
+            self._registry.add(function, rules)
             if payload is not Any:
                 with suppress(AttributeError, TypeError):
                     setattr(getattr(function, "__func__", function), PAYLOAD_TYPE, payload)
@@ -441,6 +444,7 @@ class Declarations:
             kind = Kind(
                 name=name,
                 runs_pass=name in self._passes,
+                repeats_only_try=not overrides.get("at_most_once", True),
                 timeout_grace_s=settings.timeout_grace_s,
                 has_own_lease="lease_s" in overrides,
                 quiet_s=0.0 if "lease_s" in overrides else default_quiet_s(function, settings),

@@ -20,6 +20,15 @@ async def test_a_shared_crash_fails_no_job_even_if_the_leases_expire_apart(queue
     assert [(job.tries, job.crashes, job.solo_crashes) for job in await queue.claim()] == [(1, 1, None)] * 2
 
 
+async def test_a_shared_crash_fails_the_only_try_of_a_strict_kind(queue: Queue) -> None:
+    ids = [await queue.add(max_tries=2)]
+    await queue.claim()
+    await crash(queue)
+    ids += [await queue.add(max_tries=1), await queue.add(max_tries=1, dedupe=queued_key("key"))]
+    await crash(queue, strict={job.kind for job in await queue.claim()})
+    assert await queue.states(ids) == [State.QUEUED, State.FAILED, State.FAILED]
+
+
 @pytest.mark.parametrize(
     ("solo", "runs", "neighbour"), [(True, SOLO_CRASHES_MAX, State.QUEUED), (False, CRASHES_MAX, State.FAILED)]
 )

@@ -12,7 +12,7 @@ import rota
 
 RECORDS = "FAULTS_RECORDS"
 
-app = rota.App()
+app = rota.App(defaults={"at_most_once": False})
 OPTIONS = {"limit": 300, "retry": rota.Fixed(0)}
 
 

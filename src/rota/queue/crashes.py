@@ -2,6 +2,7 @@
 
 A crash takes all jobs of a worker with it, and the database cannot see which one caused it. Each job counts the leases
 that it has lost. It becomes a *suspect*, which workers run apart (`rota.worker.suspects`), before it can fail.
+The exception is a job with `max_tries=1`, which any crash fails unless its kind has `at_most_once=False` written out.
 
 Progress resets the counts of a job with steps. A run that has finished a step and is then interrupted, by a crash, a
 stall or a timeout, is the first try and at most the first crash. If it is suspended or given back, both counts are 0.
@@ -14,6 +15,7 @@ from typing import Final
 
 from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob
+from rota.queue.kind import Kind
 
 SOLO_CRASHES_MAX: Final = 3
 """A job is to blame once this many workers have died while it ran *solo*, as their only suspect."""
@@ -41,6 +43,16 @@ class CrashRecord:
     def is_to_blame(self, *, had_neighbours: bool) -> bool:
         """Returns whether the crash that was counted last may fail the job."""
         return not had_neighbours or self.solo_crashes >= SOLO_CRASHES_MAX or self.crashes >= CRASHES_MAX
+
+
+def is_strict(kind: Kind) -> bool:
+    """Returns whether any crash fails the kind's jobs with one try. At-most-once jobs record their start instead."""
+    return not (kind.repeats_only_try or kind.at_most_once)
+
+
+def may_repeat(job: ClaimedJob, kind: Kind) -> bool:
+    """Returns whether a job that has started may run again after a crash for which it is not to blame."""
+    return not kind.at_most_once and (job.max_tries > 1 or kind.repeats_only_try)
 
 
 def is_suspect(job: ClaimedJob) -> bool:

@@ -68,6 +68,7 @@ class Kind:
             claims that are lost before the start.
         compensate: Whether the cancellation of a job is raised by its step calls, instead of stopping it.
         quiet_s: How long the worker renews the lease of a job that reports no progress.
+        repeats_only_try: Whether a job with one try runs again after a crash for which it is not to blame.
     """
 
     name: str
@@ -96,6 +97,7 @@ class Kind:
     at_most_once: bool = False
     compensate: bool = False
     quiet_s: float = 0.0
+    repeats_only_try: bool = False
 
     def check(self) -> None:
         """Validates the settings.

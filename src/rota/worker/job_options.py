@@ -87,10 +87,10 @@ class EnqueueOptions(JobOptions, total=False):
 def with_defaults(options: Mapping[str, Any], defaults: Mapping[str, Any], *, name: object) -> dict[str, Any]:
     """Returns a kind's options with those of the app's defaults that they do not override or contradict."""
     merged = {**defaults, **options}
+    runs_again = options.get("compensate") or any(options.get(one, 1) != 1 for one in RETRY_OPTIONS)
     contradicted = [
         *((*RETRY_OPTIONS, "compensate") if options.get("at_most_once") else ()),
-        *(["at_most_once"] if any(options.get(one, 1) != 1 for one in RETRY_OPTIONS) else ()),
-        *(["at_most_once"] if options.get("compensate") else ()),
+        *(["at_most_once"] if runs_again and defaults.get("at_most_once") else ()),
         *(["timeout_s"] if options.get("isolation") == "thread" else ()),
         *(["isolation"] if options.get("timeout_s") and merged.get("isolation") == "thread" else ()),
         *(["heartbeat_s"] if "lease_s" in options else ()),

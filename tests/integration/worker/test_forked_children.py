@@ -45,7 +45,7 @@ def facts(ctx):
     assert signal.getsignal(signal.SIGCHLD) is on_child and not signal.pthread_sigmask(signal.SIG_BLOCK, ())
     return [os.getpid(), random.random(), generator.random(), uuid.uuid4().hex]
 
-@app.job(timeout_s=600, max_tries=1)
+@app.job(timeout_s=600, max_tries=1, at_most_once=False)
 def hold(ctx, payload):
     daemon = subprocess.check_output("sleep 600 >&- & echo $!", shell=True, start_new_session=True, env={})
     Path(payload["name"]).write_text(f"{os.getpid()} {int(daemon)}")

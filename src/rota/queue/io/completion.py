@@ -318,7 +318,13 @@ class Completions:
         return {JobId(row["id"]) for row in await self._sql.fetch("held_rows.sql", list(ids), conn=conn)}
 
     async def sweep(
-        self, *, grace_s: float, limit: int, takes: Collection[str] | None, now: datetime | None
+        self,
+        *,
+        grace_s: float,
+        limit: int,
+        takes: Collection[str] | None,
+        strict: Collection[str],
+        now: datetime | None,
     ) -> list[Swept]:
         """Ends expired leases. Jobs with a queued-scope key are handled last, one at a time.
 
@@ -326,7 +332,7 @@ class Completions:
         """
         await self._sql.fetch("apply_dependency_changes.sql")
         kinds = None if takes is None else list(takes)
-        rows = await self._sql.fetch("sweep.sql", limit, grace_s, None, now, kinds, False)
+        rows = await self._sql.fetch("sweep.sql", limit, grace_s, None, now, kinds, list(strict), False)
         swept = [row for row in rows if row["state"] != State.LEASED]
         keyed = [row["id"] for row in rows if row["state"] == State.LEASED]
         timeouts = 0
@@ -337,7 +343,7 @@ class Completions:
                 break
             self._swept_to = job_id
             try:
-                swept += await self._requeue_keyed("sweep.sql", 1, grace_s, job_id, now, kinds)
+                swept += await self._requeue_keyed("sweep.sql", 1, grace_s, job_id, now, kinds, list(strict))
             except DatabaseAway:
                 timeouts += 1
         else:

@@ -449,6 +449,7 @@ class Store:
         grace_s: float = CANCEL_GRACE_S,
         limit: int = SWEEP_MAX,
         takes: Collection[str] | None = None,
+        strict: Collection[str] = (),
         now: datetime | None = None,
     ) -> list[Swept]:
         """Ends expired leases, and requeues or ends their jobs.
@@ -458,9 +459,10 @@ class Store:
             limit: The most leases to end.
             takes: The kinds that this worker runs (None for all). A job on its last try is failed only if its kind is
                 one of them.
+            strict: Those whose jobs with one try fail even if they are not to blame.
             now: For tests.
         """
-        return await self._completions.sweep(grace_s=grace_s, limit=limit, takes=takes, now=now)
+        return await self._completions.sweep(grace_s=grace_s, limit=limit, takes=takes, strict=strict, now=now)
 
     # Changing open jobs
 

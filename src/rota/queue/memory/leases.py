@@ -291,11 +291,13 @@ class MemoryLeases:
         grace_s: float = CANCEL_GRACE_S,
         limit: int = 1000,
         takes: Collection[str] | None = None,
+        strict: Collection[str] = (),
         now: datetime | None = None,
     ) -> list[Swept]:
         """Ends at most `limit` expired leases. Jobs with a queued-scope key come last.
 
         A job on its last try is failed only if its kind is in `takes`, the kinds that this worker runs (None for all).
+        In the `strict` kinds, a job with one try fails even if it is not to blame.
         """
         at = self._rows.time(now)
         leased = [row for row in self._rows.open.values() if row.state is State.LEASED and _may_sweep(row, takes)]
@@ -307,7 +309,10 @@ class MemoryLeases:
         ordered = sorted(to_end.values(), key=lambda row: row.id)
         plain = [(row, self._had_neighbours(row)) for row in ordered if row.dedupe_scope is not Scope.QUEUED]
         keyed = ((row, self._had_neighbours(row)) for row in ordered if row.dedupe_scope is Scope.QUEUED)
-        return [self._end_lease(row, at, had_neighbours=shared) for row, shared in chain(plain, keyed)]
+        return [
+            self._end_lease(row, at, had_neighbours=shared, is_strict=row.kind in strict)
+            for row, shared in chain(plain, keyed)
+        ]
 
     def set_back(self, *, ahead_s: float = CLOCK_AHEAD_S, now: datetime | None = None) -> tuple[int, int]:
         """Repairs timestamps that are more than `ahead_s` seconds in the future because the clock was set back.
@@ -445,7 +450,7 @@ class MemoryLeases:
             for one in lost
         )
 
-    def _end_lease(self, row: JobRow, at: datetime, *, had_neighbours: bool) -> Swept:
+    def _end_lease(self, row: JobRow, at: datetime, *, had_neighbours: bool, is_strict: bool) -> Swept:
         if self._steps.has_progressed(Lease(row.id, row.lease_epoch)):
             row = self._reset_counts(row)
         assert row.lease_until is not None and row.leased_by is not None, f"{row.id} is leased without a lease"
@@ -457,7 +462,9 @@ class MemoryLeases:
             error = _coalesce(row.last_error, "Cancelled")
         elif record.once_epoch is not None:
             state, error, cause = State.FAILED, NOT_REPEATED, INTERRUPTED
-        elif row.tries >= max_tries and record.is_to_blame(had_neighbours=had_neighbours):
+        elif row.tries >= max_tries and (
+            (is_strict and max_tries == 1) or record.is_to_blame(had_neighbours=had_neighbours)
+        ):
             state, error = State.FAILED, LAST_TRY
         else:
             error = (

@@ -16,6 +16,7 @@ from rota.io.clock import lease_clock
 from rota.io.health.database import DatabaseHealth
 from rota.io.logs.log import get_logger
 from rota.queue.capacity_report import ServerFacts
+from rota.queue.crashes import is_strict
 from rota.queue.io.enqueue import BATCHES_MAX
 from rota.queue.io.store import Store
 from rota.queue.job import State
@@ -23,6 +24,7 @@ from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.pause import paused_of
 from rota.worker import transitions
 from rota.worker.capacity import Slots
+from rota.worker.handler import Handler
 from rota.worker.io.claim_loop import ClaimLoop
 from rota.worker.io.claimer import Claimer
 from rota.worker.io.execution.executor import Executor
@@ -44,7 +46,7 @@ class PollLoop:
     """The poll loop of one worker.
 
     Args:
-        kinds: The kinds that this worker runs.
+        handlers: The handlers of the kinds that this worker runs.
         store: The queue.
         claimer: Runs the poll query, using its claim cursors.
         slots: The worker's free slots.
@@ -69,7 +71,7 @@ class PollLoop:
 
     def __init__(
         self,
-        kinds: Collection[str],
+        handlers: Mapping[str, Handler],
         *,
         store: Store,
         claimer: Claimer,
@@ -87,7 +89,8 @@ class PollLoop:
         random: Random,
         recorder: StatsRecorder | None,
     ) -> None:
-        self._kinds = kinds
+        self._kinds = handlers.keys()
+        self._strict = [name for name, handler in handlers.items() if is_strict(handler.kind)]
         self._store = store
         self._claimer = claimer
         self._slots = slots
@@ -174,7 +177,7 @@ class PollLoop:
         return self._cancel_grace_s + CANCEL_MARGIN_S
 
     async def _sweep(self) -> None:
-        ended = await self._store.sweep(grace_s=self._cancel_timeout_s, takes=self._kinds)
+        ended = await self._store.sweep(grace_s=self._cancel_timeout_s, takes=self._kinds, strict=self._strict)
         self._claimer.returned(swept.kind for swept in ended)
         for swept in ended:
             facts = {

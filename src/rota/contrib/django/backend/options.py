@@ -42,10 +42,14 @@ def own_options(function: Callable[..., Any]) -> Mapping[str, Any]:
     return options
 
 
-def combined(of_backend: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:
+def combined(of_backend: Mapping[str, Any], own: Mapping[str, Any], *, of_app: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the options of a task's kind. An at-most-once task does not inherit the backend's retries."""
     dropped = RETRY_OPTIONS if own.get("at_most_once") else ()
-    return {**DEFAULTS, **{name: value for name, value in of_backend.items() if name not in dropped}, **own}
+    written = {name: value for name, value in of_backend.items() if name not in dropped} | dict(own)
+    if "max_tries" in written or of_app.get("max_tries") == 1 or of_app.get("at_most_once"):
+        return DEFAULTS | written
+    # One try that the program has not asked for is no reason to fail a job after another job's crash.
+    return DEFAULTS | {"at_most_once": False} | written
 
 
 def check(options: Mapping[str, Any], *, owner: str) -> None:

@@ -67,7 +67,7 @@ class Registry:
 
 def _declare(route: Route, app: App, backend: Any) -> None:
     function = route.task.func
-    options = task_options.combined(backend.options, task_options.own_options(function))
+    options = task_options.combined(backend.options, task_options.own_options(function), of_app=app._defaults)
     handler = handler_of(route, app=app, options=options, sender=type(backend))
     # A child process imports a handler by these two names, after it has declared the same kinds.
     handler.__module__ = function.__module__

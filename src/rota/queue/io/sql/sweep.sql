@@ -1,6 +1,7 @@
 -- Ends expired leases. The job is requeued, or cancelled if that was requested. It does not matter whether the process
 -- that held the lease is alive. A job fails if it has started at most once (record_start.sql), or if it was on its last
--- try and is to blame by the rules and limits of queue/crashes.py. Otherwise a last try is not counted.
+-- try and is to blame by the rules and limits of queue/crashes.py. Otherwise a last try is not counted,
+-- unless it is the only try of a job of a strict kind.
 -- A run that has finished a step counts as the first try and the first crash.
 -- It also ends jobs whose worker has not responded to a cancellation within the grace period (requesting one does not
 -- change the lease). The leases of runners are left to the gateways.
@@ -9,8 +10,8 @@
 -- A job with a queued-scope key may have to wait for an uncommitted duplicate, so it is only reported, with the state
 -- leased. The caller then sweeps it separately, with $3.
 -- Parameters: $1 limit integer, $2 cancel grace_s float8, $3 sweep only this job uuid or null, $4 now timestamptz or
---   null, $5 the kinds that this worker runs text[] (null: all), $6 boolean: a unique violation has shown that a
---   duplicate of job $3 was queued, even if it has been claimed since.
+--   null, $5 the kinds that this worker runs text[] (null: all), $6 the strict ones among them text[], $7 boolean: a
+--   unique violation has shown that a duplicate of job $3 was queued, even if it has been claimed since.
 -- Rows, in id order: id, kind, epoch (of the lease that ended), holder, new state, tries, batch_id.
 -- Locks: the rows, FOR UPDATE SKIP LOCKED, so a row that its worker is writing is skipped.
 -- Index: open_jobs_lease and open_jobs_cancel to find, open_jobs_pkey to write (for BETWEEN, see finish.sql);
@@ -44,7 +45,7 @@ WITH clock AS MATERIALIZED (
            CASE WHEN o.once_epoch IS NOT NULL
                 THEN 'The job was interrupted after it had started, and at_most_once forbids another run'
                 WHEN counted.used < coalesce(o.max_tries, 1) THEN NULL
-                WHEN counted.solo_total >= 3 OR counted.total >= 100
+                WHEN counted.solo_total >= 3 OR counted.total >= 100 OR (o.max_tries = 1 AND o.kind = ANY ($6::text[]))
                   -- Its worker had no other job: none is still leased, and none has been swept before this one.
                   OR (o.leased_by NOT IN (SELECT busy.leased_by FROM busy) AND NOT EXISTS (
                       SELECT FROM :"schema".tries AS t
@@ -66,7 +67,7 @@ WITH clock AS MATERIALIZED (
            CASE WHEN $3 IS NULL AND o.dedupe_scope = 'queued' THEN 'leased'
                 WHEN o.cancel_asked_at IS NOT NULL THEN 'cancelled'
                 WHEN o.failure IS NOT NULL THEN 'failed'
-                WHEN $6::boolean THEN 'done'
+                WHEN $7::boolean THEN 'done'
                 WHEN EXISTS (SELECT FROM :"schema".open_jobs AS twin
                              WHERE o.dedupe_scope = 'queued' AND twin.dedupe_scope = 'queued'
                                AND twin.state = 'queued' AND twin.dedupe_key = o.dedupe_key) THEN 'done'

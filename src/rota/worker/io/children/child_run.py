@@ -13,6 +13,7 @@ from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.io.tracing import RunSpan
 from rota.lease import HeldLease
+from rota.queue.crashes import may_repeat
 from rota.queue.job import ClaimedJob
 from rota.queue.metadata import with_trace_context
 from rota.queue.outcomes import GiveBack
@@ -68,7 +69,7 @@ async def run_in_child(run: JobRun, pool: ProcessPool, *, replays_steps: bool = 
         # If the worker did not kill the child and the lease has expired, the child enforced the deadline itself.
         run.held.guarded = not run.killed and lease_clock() >= run.held.deadline - run.held.stop_margin_s
         run.killed = run.killed or run.held.guarded
-        if isinstance(error, ChildLost) and not run.killed and not run.handler.kind.at_most_once:
+        if isinstance(error, ChildLost) and not run.killed and may_repeat(run.job, run.handler.kind):
             return _given_back(run, error)
         raise
     except asyncio.CancelledError:

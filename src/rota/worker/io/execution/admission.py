@@ -10,7 +10,7 @@ from msgspec import structs
 from rota.errors import RotaError, SettingsError
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
-from rota.queue.crashes import INTERRUPTED, NOT_REPEATED
+from rota.queue.crashes import INTERRUPTED, NOT_REPEATED, may_repeat
 from rota.queue.error_rules import forbid_retry
 from rota.queue.io.store import Store
 from rota.queue.job import Release
@@ -104,7 +104,8 @@ class Admission:
     def _place(self, run: JobRun) -> Placement | None:
         job, now = run.job, lease_clock()
         in_child = run.handler.runs_in_child(job)
-        movable = in_child or job.kind in self._movable
+        # A move may have to be undone, which repeats the job.
+        movable = in_child or (job.kind in self._movable and may_repeat(job, run.handler.kind))
         if (in_child and (job.crashes or 0) < SOLO_AFTER) or not self._suspects.includes(job, movable=movable, now=now):
             return None
         if job.crashes:
@@ -140,7 +141,7 @@ class Admission:
 def _can_move(handler: Handler) -> bool:
     """Returns whether the kind leaves the choice of the process to Rota, and a child would import the same handler."""
     kind, function = handler.kind, handler.function
-    if kind.isolation != "auto" or kind.exec or kind.at_most_once:
+    if kind.isolation != "auto" or kind.exec:
         return False
     try:
         module = function.__module__
