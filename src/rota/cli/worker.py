@@ -359,10 +359,12 @@ def worker_tree(commands: list[Command], settings: Settings, *, lifespan_hooks: 
     """Returns a supervisor for these worker processes. Each lifespan hook extends the time that they have to start."""
     hooks_s = settings.lifespan_timeout_s * lifespan_hooks
     commands = [replace(command, ready_s=command.ready_s and command.ready_s + hooks_s) for command in commands]
-    kill_s = settings.stop_grace_s + KILL_AFTER_S
+    kill_s = unresponsive_s = settings.stop_grace_s + KILL_AFTER_S
     if not lifespan_hooks:
-        kill_s = shutdown.wait_s(kill_s, by_s=shutdown.EXITED_S, grace_s=settings.stop_grace_s, elapsed_s=0.0)
-    return ProcessTree(commands, grace_s=kill_s, hurry=FORCE_SIGNAL, outlives=PROGRAM)
+        unresponsive_s = shutdown.wait_s(
+            kill_s, by_s=shutdown.UNRESPONSIVE_S, grace_s=settings.stop_grace_s, elapsed_s=0.0
+        )
+    return ProcessTree(commands, grace_s=kill_s, unresponsive_s=unresponsive_s, hurry=FORCE_SIGNAL, outlives=PROGRAM)
 
 
 async def supervise(

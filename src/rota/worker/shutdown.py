@@ -1,16 +1,17 @@
-"""The time limits of a shutdown. The default one fits into the 30 seconds that Kubernetes, ECS and Heroku allow."""
+"""The time limits of a shutdown. The default one fits into the 30 seconds that Kubernetes, ECS and Heroku allow.
+
+Only a handler that is still cleaning up can make it take longer.
+"""
 
 from typing import Final
 
 DEFAULT_GRACE_S: Final = 25.0
-CHILD_STOP_S: Final = 1.5
-"""How long after the grace period a child process may take to stop its job before it is killed."""
-HANDLER_STOP_S: Final = 2.0
-"""How long after the default grace period a worker waits for the handlers that it has asked to stop."""
-WRITTEN_S: Final = 2.5
+HANDLER_STOP_S: Final = 3.75
+"""How long after the default grace period a worker waits for threads that have not noticed the request to stop."""
+WRITTEN_S: Final = 4.25
 """How long after it a worker tries to write its completions while the database is unavailable."""
-EXITED_S: Final = 3.5
-"""How long after it the supervisor kills a worker that has no lifespan hooks to tear down."""
+UNRESPONSIVE_S: Final = 3.5
+"""How long after it the supervisor kills a worker that has not begun to shut down, and has no lifespan hooks."""
 
 
 def wait_s(longest_s: float, *, by_s: float, grace_s: float, elapsed_s: float) -> float:

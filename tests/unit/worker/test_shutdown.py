@@ -8,8 +8,9 @@ from rota.worker import shutdown
 
 
 def test_the_default_shutdown_ends_within_thirty_seconds():
-    killed_s = shutdown.wait_s(45, by_s=shutdown.EXITED_S, grace_s=Settings().stop_grace_s, elapsed_s=0)
+    killed_s = shutdown.wait_s(45, by_s=shutdown.UNRESPONSIVE_S, grace_s=Settings().stop_grace_s, elapsed_s=0)
     assert killed_s + OUTLIVES_AT_EXIT_S <= 29.5
+    assert shutdown.wait_s(45, by_s=shutdown.WRITTEN_S, grace_s=Settings().stop_grace_s, elapsed_s=0) <= 29.5
 
 
 @pytest.mark.parametrize(("grace_s", "elapsed_s", "expected"), [(25, 25, 2), (25, 28, 0.5), (25, 3, 5), (60, 60, 5)])

@@ -12,6 +12,7 @@ import os
 import signal
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from math import inf
 from pathlib import Path
 from random import Random
 from typing import Final
@@ -22,7 +23,7 @@ import psutil
 from rota.io import timeouts
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
-from rota.io.health.state import READY
+from rota.io.health.state import DRAINING, READY
 from rota.io.logs.log import get_logger
 from rota.io.process.forked_child import ForkedChild
 from rota.io.process.prctl import become_subreaper, set_parent_death_signal
@@ -101,6 +102,7 @@ class ProcessTree:
     Args:
         commands: The children to run.
         grace_s: How long a child may take to stop before it is killed.
+        unresponsive_s: A shorter time for a child that has not reported that it is draining.
         restart: Whether to restart a child that crashed.
         hurry: The signal that a second `stop` sends. With a signal other than SIGTERM, a child can tell a forced
             shutdown from a SIGTERM that it received from both the supervisor and another process.
@@ -116,6 +118,7 @@ class ProcessTree:
         commands: Sequence[Command],
         *,
         grace_s: float,
+        unresponsive_s: float = inf,
         restart: bool = True,
         hurry: signal.Signals = signal.SIGTERM,
         outlives: Path | None = None,
@@ -123,6 +126,8 @@ class ProcessTree:
         self._commands = commands
         self._hurry = hurry
         self._grace_s = grace_s
+        self._unresponsive_s = min(unresponsive_s, grace_s)
+        self._draining: WeakSet[Child] = WeakSet()
         self._restart = restart
         self._outlives = outlives
         self._outliving: dict[int, asyncio.Task[None]] = {}
@@ -314,6 +319,8 @@ class ProcessTree:
             if not reports:
                 return
             self._was_ready = True
+            if DRAINING in reports or RETIRING in reports:
+                self._draining.add(child)
             if RETIRING in reports:
                 retiring.set_result(child.pid)
                 return
@@ -358,7 +365,9 @@ class ProcessTree:
         stopping = asyncio.create_task(self._stopping.wait())
         await asyncio.wait({ended, stopping}, return_when=asyncio.FIRST_COMPLETED)
         stopping.cancel()
-        done, _ = await asyncio.wait({ended}, timeout=self._grace_s)
+        done, _ = await asyncio.wait({ended}, timeout=self._unresponsive_s)
+        if not done and child in self._draining:
+            done, _ = await asyncio.wait({ended}, timeout=self._grace_s - self._unresponsive_s)
         if not done:
             log.warning("a process did not stop in time and is killed", pid=child.pid)
             _signal(child, signal.SIGKILL)

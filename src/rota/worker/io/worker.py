@@ -68,7 +68,6 @@ from rota.worker.io.completer import Completer
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.exec_position import ExecPositions
 from rota.worker.io.execution.executor import Executor
-from rota.worker.io.execution.job_run import KILL_GRACE_S
 from rota.worker.io.execution.log_writer import LogWriter
 from rota.worker.io.execution.threads import DefaultExecutor
 from rota.worker.io.failure_handlers import FailureHandlers
@@ -98,7 +97,7 @@ POLL_LATE_S: Final = 2.0
 CLAIM_WAIT_S: Final = 5.0
 """How long a stopping worker waits for a claim in flight. If no reply comes, the claimed jobs' leases expire."""
 CANCEL_WAIT_S: Final = 5.0
-"""How long a stopping worker waits for the coroutines that it has cancelled."""
+"""How long a stopping worker waits for handlers to clean up."""
 FLUSH_S: Final = 10.0
 """How long a stopping worker tries to write its completions while the database is unavailable."""
 SHUTDOWN_WRITES_S: Final = 2.0
@@ -683,8 +682,11 @@ class Worker:
         grace_s = self._phase_s(self._options.stop_grace_s, by_s=0.0)
         await asyncio.wait({force, idle}, timeout=grace_s, return_when=asyncio.FIRST_COMPLETED)
         force.cancel()
-        self._executor.give_back_all(kill_after_s=self._phase_s(KILL_GRACE_S, by_s=shutdown.CHILD_STOP_S))
+        self._executor.give_back_all()
+        cleanup_ends = lease_clock() + CANCEL_WAIT_S
         await asyncio.wait({idle}, timeout=self._phase_s(CANCEL_WAIT_S, by_s=shutdown.HANDLER_STOP_S))
+        if self._executor.is_cleaning_up():
+            await asyncio.wait({idle}, timeout=max(0.0, cleanup_ends - lease_clock()))
         if not self._options.ends_process:
             # The process lives on, so it keeps its leases until the threads end. The heartbeat thread enforces them.
             await idle

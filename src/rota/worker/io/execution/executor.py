@@ -228,11 +228,15 @@ class Executor:
                 run.given_back = True
                 run.stop()
 
-    def give_back_all(self, *, kill_after_s: float = KILL_GRACE_S) -> None:
-        """Like `give_back`, for all running jobs. Child processes that do not stop are killed after `kill_after_s`."""
+    def give_back_all(self) -> None:
+        """Like `give_back`, for all running jobs. A cancelled one loses the rest of its grace period."""
         for run in self._running.values():
-            run.kill_after_s = min(run.kill_after_s, kill_after_s)
+            run.kill_after_s = min(run.kill_after_s, KILL_GRACE_S)
         self.give_back(self.running_jobs())
+
+    def is_cleaning_up(self) -> bool:
+        """Returns whether a handler that has noticed the request to stop is still running."""
+        return any(run.stop_seen or not run.in_thread for run in self._running.values())
 
     def exit_writes(self) -> list[Write]:
         """Returns the completions of the jobs that are still running at the end of a shutdown."""
