@@ -29,6 +29,7 @@ class ServerFacts:
         concurrency_lent: How many of their running jobs have freed their place while they wait for another job.
         follows_overrides: Whether it applies the limits that operators set. Workers up to 0.2.0 do not.
         guest_kinds: The kinds that it runs only for the jobs that name one of its queues.
+        connections: How many database connections it can need, or 0 behind a pooler.
     """
 
     cpus: int = 0
@@ -40,6 +41,7 @@ class ServerFacts:
     concurrency_lent: int = 0
     follows_overrides: bool = False
     guest_kinds: tuple[str, ...] = ()
+    connections: int = 0
 
     def concurrency_used(self, running: Mapping[str, int]) -> int:
         """Returns how much of the worker's concurrency these running jobs use."""
@@ -66,6 +68,9 @@ class ServerFacts:
 
 
 NO_FACTS: Final = ServerFacts()
+FEWER_CONNECTIONS: Final = (
+    "Each job in a thread or child process may open one. Set --concurrency, raise the server's limit, or use a pooler."
+)
 UNCLAIMED_MAX: Final = 100_000
 """Counting the jobs ahead of another stops at this number. A more exact figure would be of no use."""
 

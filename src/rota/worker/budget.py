@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from rota.errors import SettingsError
-from rota.queue.kind import LIMIT
+from rota.queue.kind import LIMIT, Kind
 from rota.queue.role import ALL_ROLES, DEFAULT_ROLE, roles_of
 from rota.settings import Settings
 from rota.worker.handler import Handler
@@ -50,6 +50,18 @@ def budget_of(handlers: Mapping[str, Handler], concurrency: int | None, *, child
 
 def _has_thread(handler: Handler) -> bool:
     return handler.in_child or not handler.is_async
+
+
+def threads_max(handlers: Mapping[str, Handler], kinds: Mapping[str, Kind], budget: Budget, *, cpus: int) -> int:
+    """Returns how many jobs can run in threads and child processes at once, without those that exec servers limit."""
+    own = [kind for name, kind in kinds.items() if _has_thread(handlers[name]) and not kind.exec]
+
+    def total(group: list[Kind]) -> int:
+        others = sum(min(kind.limit, kind.limits.fleet or kind.limit) for kind in group if not kind.cpu_bound)
+        return others + cpus * any(kind.cpu_bound for kind in group)
+
+    shared = total([kind for kind in own if kind.name in budget.kinds])
+    return min(shared, budget.size + budget.reserve) + total([kind for kind in own if kind.name not in budget.kinds])
 
 
 def default_limit(settings: Settings, cpus: Callable[[], int]) -> int:

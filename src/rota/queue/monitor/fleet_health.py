@@ -11,6 +11,7 @@ from functools import partial
 from typing import Final
 
 from rota.durations import duration
+from rota.queue.capacity_report import FEWER_CONNECTIONS
 from rota.queue.monitor.health import Check, Level
 from rota.queue.overrides import LimitOverride
 from rota.queue.pause import Pause
@@ -46,6 +47,7 @@ class FleetHealth:
         due_as_of: When the due jobs of a long queue were counted, or None if `due` is current.
         failing: The housekeeping tasks that keep failing in workers and gateways.
         overrides: The limits that operators have set in place of the code's.
+        connections_allowed: The connection limit of the server, the database or the role.
     """
 
     now: datetime
@@ -58,18 +60,28 @@ class FleetHealth:
     due_as_of: datetime | None = None
     failing: Sequence[FailingTask] = ()
     overrides: Sequence[LimitOverride] = ()
+    connections_allowed: int = 100
 
 
 def examine_fleet(fleet: FleetHealth) -> list[Check]:
     """Checks the workers and the jobs."""
     return [
         *_servers(fleet),
+        *_connections(fleet),
         *_orphans(fleet),
         *_leases(fleet),
         *_housekeeping(fleet),
         *_pauses(fleet),
         *_limits(fleet),
     ]
+
+
+def _connections(fleet: FleetHealth) -> Iterator[Check]:
+    allowed = fleet.connections_allowed
+    needs = {one.holder: one.facts.connections for one in fleet.servers if one.live and one.facts.connections > allowed}
+    if needs:
+        finding = f"a worker can need {max(needs.values()):,} connections, but the database allows {allowed:,}"
+        yield Check("servers", Level.WARNING, f"{finding}: {_some(sorted(needs))}", FEWER_CONNECTIONS)
 
 
 def _servers(fleet: FleetHealth) -> Iterator[Check]:

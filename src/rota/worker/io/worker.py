@@ -41,7 +41,7 @@ from rota.io.postgres.listener import Listener
 from rota.io.process import flush, gc_tuning
 from rota.io.process.system_check import log_missing_features
 from rota.lease import Lease, Renewal
-from rota.queue.capacity_report import ServerFacts, kinds_of
+from rota.queue.capacity_report import FEWER_CONNECTIONS, ServerFacts, kinds_of
 from rota.queue.conditions import ALL_QUEUES, Served
 from rota.queue.declared_kinds import DeclaredKind
 from rota.queue.history import TryEnd
@@ -56,7 +56,7 @@ from rota.settings import WEBHOOK_KIND
 from rota.settings.fields import ForkMode
 from rota.version import __version__
 from rota.worker import shutdown
-from rota.worker.budget import budget_of
+from rota.worker.budget import budget_of, threads_max
 from rota.worker.capacity import Slots
 from rota.worker.child_messages import CHILD_MAIN
 from rota.worker.handler import Handler
@@ -90,6 +90,8 @@ from rota.worker.recycling import RecycleLimits
 
 BUSY_CONNECTIONS: Final = 2
 """Pool connections that a busy worker uses continuously: one claims while the other writes completions."""
+OTHER_CONNECTIONS: Final = 2
+"""A worker's connections outside its pool: one renews leases and one listens."""
 WARM_S: Final = 2.0
 """How long a starting worker waits for those connections to open."""
 POLL_LATE_S: Final = 2.0
@@ -517,6 +519,7 @@ class Worker:
         if self._recorder is not None:
             loops.append(asyncio.create_task(self._recorder.run(MonitorQueries(self._database).clock_ahead_s)))
         log_missing_features()
+        self._background.start(self._check_connections())
         log.info("worker started", holder=self.holder, kinds=len(self._handlers), database=self._target.shown)
         try:
             await self._stopping.wait()
@@ -607,8 +610,24 @@ class Worker:
             self._slots.cpus if cpu_bound_kinds else 0, self._slots.cpus_reserved, cpu_bound_kinds,
             None if self._exec_capacity is None else self._exec_capacity(),
             self._slots.budget.size, tuple(sorted(self._slots.budget.kinds)), self._slots.lent, follows_overrides=True,
-            guest_kinds=self._options.served.guests or (),
+            guest_kinds=self._options.served.guests or (), connections=self._connections_max(),
         )  # fmt: skip
+
+    def _connections_max(self) -> int:
+        if self._target.pooler != "none":
+            return 0
+        jobs = threads_max(self._handlers, self._slots.kinds, self._slots.budget, cpus=self._slots.cpus)
+        return jobs + self._options.job_pool_size + OTHER_CONNECTIONS
+
+    async def _check_connections(self) -> None:
+        allowed = await MonitorQueries(self._database).connections_allowed()
+        if (needed := self._connections_max()) > allowed:
+            log.warning(
+                "the worker can need more connections than the database allows",
+                needed=needed,
+                allowed=allowed,
+                advice=FEWER_CONNECTIONS,
+            )
 
     async def _unclaimed(self, call: Call) -> int:
         """Returns how many unclaimed jobs are ahead of an exec call made by one of this worker's jobs."""

@@ -72,6 +72,7 @@ async def read_fleet(database: Database, *, spawn: Spawn | None = None) -> Fleet
         overrides=await read_overrides(database),
         last_tries={row["kind"]: row["count"] for row in last_tries},
         failing=[FailingTask(**row) for row in failing],
+        connections_allowed=await MonitorQueries(database).connections_allowed(),
     )
 
 

@@ -103,6 +103,10 @@ class MonitorQueries:
         """Returns the ids of the jobs that sort just before and just after each of these."""
         return [JobId(row["id"]) for row in await self._fetch("adjacent_ids.sql", ids)]
 
+    async def connections_allowed(self) -> int:
+        """Returns how many connections this role may have to this database."""
+        return int((await self._fetch("connections_allowed.sql"))[0]["allowed"])
+
     async def clock_ahead_s(self) -> float:
         """Returns how many seconds the database's clock is ahead of this machine's, accurate to half a round trip."""
         before = datetime.now(UTC)
