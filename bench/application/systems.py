@@ -3,7 +3,7 @@
 import compileall
 import tempfile
 import tomllib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -36,19 +36,26 @@ class System:
 
 QUEUES: Final = ("rota", "celery", "procrastinate")
 _CELERY: Final = "celery --app=bench.application.queues.celery worker --loglevel=info"
+_ROTA: Final = System(
+    "rota",
+    "django rota worker",
+    "SELECT count(*) FROM rota.open_jobs",
+    "SELECT (payload->'kwargs'->>'number')::int FROM rota.jobs WHERE state = 'done'",
+)
 SYSTEMS: Final = {
-    "rota": System(
-        "rota",
-        "django rota worker",
-        "SELECT count(*) FROM rota.open_jobs",
-        "SELECT (payload->'kwargs'->>'number')::int FROM rota.jobs WHERE state = 'done'",
+    "rota": _ROTA,
+    "rota_pool": replace(
+        _ROTA, worker=f"{_ROTA.worker} --pool=process --concurrency={CONCURRENCY}", skips=("crash", "timeouts", "idle")
+    ),
+    "rota_two": replace(
+        _ROTA, worker=f"{_ROTA.worker} --pool=process --concurrency=2", skips=("backlog", "crash", "idle")
     ),
     "celery": System("celery", f"{_CELERY} --concurrency={CONCURRENCY}"),
     "celery_prefetch": System(
         "celery", f"{_CELERY} --concurrency={CONCURRENCY} --prefetch-multiplier=1", skips=("crash", "timeouts", "idle")
     ),
     "celery_frozen": System("celery", f"{_CELERY} --concurrency={CONCURRENCY}", skips=("backlog", "crash")),
-    "celery_two": System("celery", f"{_CELERY} --concurrency=2", skips=("backlog", "crash", "timeouts")),
+    "celery_two": System("celery", f"{_CELERY} --concurrency=2", skips=("backlog", "crash")),
     "procrastinate": System(
         "procrastinate",
         "bench.application.queues.procrastinate",

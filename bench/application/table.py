@@ -22,6 +22,7 @@ class Row(NamedTuple):
         target: A comparison and a bound, for the ratio if there is a base, and otherwise for the value.
         combine: Turns the values of the rounds into one.
         variant: The system that takes the place of Celery, and is the only peer.
+        rota: The system that takes the place of Rota beside that variant.
     """
 
     key: str
@@ -31,6 +32,7 @@ class Row(NamedTuple):
     target: tuple[str, float] | None = None
     combine: Callable[[list[float]], float] = statistics.median
     variant: str | None = None
+    rota: str = "rota"
 
 
 ROWS: Final = (
@@ -39,13 +41,24 @@ ROWS: Final = (
     Row("crash_failed", "Healthy jobs that fail beside a crash, of 50", target=("=", 0), combine=max),
     Row("rate", "Jobs a second", 1, max, ("≥", 1)),
     Row("rate", "… against Celery with a prefetch multiplier of 1", 1, "celery", variant="celery_prefetch"),
+    Row("rate", "… with `--pool process`", 1, "celery", variant="celery", rota="rota_pool"),
     Row("urgent_p50", "An urgent job's wait, p50 (ms)", 0, min),
     Row("urgent_p50", "… against Celery with a prefetch multiplier of 1", 0, "celery", variant="celery_prefetch"),
     Row("urgent_p95", "An urgent job's wait, p95 (ms)", 0, min),
     Row("urgent_ahead", "Jobs that start during that wait, p50", target=("=", 0)),
     Row("timeouts_mb", "Memory with timeouts (MB)", 0, "celery", ("≤", 1)),
     Row("timeouts_mb", "… against Celery with `gc.freeze()`", 0, "celery", variant="celery_frozen"),
+    Row(
+        "timeouts_mb",
+        "… with a pool of two processes each",
+        0,
+        "celery",
+        ("≤", 1),
+        variant="celery_two",
+        rota="rota_two",
+    ),
     Row("backlog_mb", "Memory under the backlog (MB)", 0, "celery"),
+    Row("backlog_mb", "… with `--pool process`", 0, "celery", ("≤", 1), variant="celery", rota="rota_pool"),
     Row("idle_mb", "Idle memory (MB)", 0, "celery", ("≤", 1)),
     Row("idle_mb", "… against Celery with `gc.freeze()`", 0, "celery", variant="celery_frozen"),
     Row("idle_mb", "… against Celery with two processes", 0, "celery", ("≤", 1), variant="celery_two"),
@@ -62,13 +75,15 @@ def table(samples: Sequence[Sample]) -> str:
     """Returns the table of the measures that have samples."""
     lines = [["Measure", *(name.title() for name in QUEUES), "Ratio", "Target", "Met"]]
     for row in ROWS:
-        systems = {queue: queue for queue in QUEUES} if row.variant is None else {"rota": "rota", "celery": row.variant}
+        systems = (
+            {queue: queue for queue in QUEUES} if row.variant is None else {"rota": row.rota, "celery": row.variant}
+        )
         values = {
             queue: row.combine(rounds)
             for queue, system in systems.items()
             if (rounds := [sample.value for sample in samples if sample.key == f"{row.key}.{system}"])
         }
-        if values and (row.variant is None or "celery" in values):
+        if values and (row.variant is None or len(values) == 2):
             cells = [f"{values[name]:,.{row.digits}f}" if name in values else "" for name in QUEUES]
             lines.append([row.label, *cells, *_verdict(row, values)])
     heading, *rows = (f"| {' | '.join(line)} |" for line in lines)
