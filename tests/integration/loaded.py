@@ -1,93 +1,91 @@
-"""Starts the `rota` command by forking a process that has already imported it, because imports dominate its cost.
+"""Starts a program by forking a process that has already imported Rota, because imports dominate its cost.
 
-The new process is an ordinary child of the test process, with its own session, folder, environment, output and exit
-status, and has imported what its command would. Only the arguments and environment that /proc shows are those of the
-preloaded process. Anything that depends on a fresh interpreter (imports, encodings, pipes) is tested with
-`programs.run`.
+This applies to the `rota` command, and to Python programs that are given a database or Django's settings. Only Rota and
+libraries are preloaded, never the program. The new process is an ordinary child of the test process, with its own
+session, folder, environment, streams and exit status. Only the arguments and environment that /proc shows are those of
+the preloaded process.
+
+A test of imports adds `FRESH` to the program's environment. Code after `-c` that names `sys.modules` or gevent always
+gets a fresh interpreter.
 """
 
 import atexit
 import ctypes
-import functools
-import gc
-import importlib
 import json
 import os
 import signal
+import socket
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
-ENTRIES = {"rota.cli.main": "main", "tests.faults.rota_program": "run"}
-"""The modules that can be started this way, and their entry functions."""
-SHORT_LIVED = (
-    "rota.cli.queue.jobs",
-    "rota.cli.queue.why",
-    "rota.cli.queue.passes",
-    "rota.cli.queue.pause",
-    "rota.cli.queue.admin",
-    "rota.cli.doctor",
-)
-PRELOADS = {
-    **dict.fromkeys(
-        ("jobs", "passes", "pause", "resume", "admin", "doctor", "migrate"), (*SHORT_LIVED, "rota.cli.migrate")
-    ),
-    **{
-        module.rpartition(".")[2]: (f"rota.cli.{module}", "structlog", "uvloop")
-        for module in ("worker", "slots.execserver", "runners.gateway", "runners.runner")
-    },
-    "exec": ("rota.cli.slots.exec",),
-    "accounts": ("rota.cli.accounts.accounts",),
+from rota.cli.main import COMMANDS
+from tests.integration import preloader
+
+FRESH = {"TESTS_FRESH_INTERPRETER": "1"}
+SERVICE = ("structlog", "uvloop", "rota.io.logs.output")
+WORKER = (*SERVICE, "rota.worker_setup", "rota.runners.journal.io.worker", "rota.runners.journal.io.from_settings")
+ON_THEIR_OWN = {
+    "worker": WORKER,
+    **dict.fromkeys(("dev", "console", "execserver", "gateway", "runner"), SERVICE),
+    **dict.fromkeys(("exec", "slots", "config", "objects", "demo"), ()),
 }
-"""The commands that are preloaded, and the modules that each one imports."""
-PER_TEST_PREFIXES = ("ROTA_", "FAULTS_", "PYTEST_")
-"""Prefixes of the variables that no import reads, which may therefore differ from the preloaded process's."""
+"""The commands that each have a preloaded process, and what they import later. All other commands share one."""
+APPLICATION = ("rota.app",)
+DJANGO = (*APPLICATION, "psycopg", "django.core.management", "django.db.models", "django.db.migrations", "django.urls")
+READ_AT_STARTUP = (
+    "PYTHON", "LANG", "LC_", "TZ", "LD_", "SSL", "OPENSSL_", "AIOHTTP_", "WEBSOCKETS_", "PROMETHEUS_", "COVERAGE_",
+)  # fmt: skip
+"""Prefixes of the variables that the interpreter or an import reads, which a fork cannot change."""
+PRELOADED_MAX = 20
 PR_SET_CHILD_SUBREAPER, PR_GET_CHILD_SUBREAPER = 36, 37
 
 _one_at_a_time = threading.Lock()
+_preloaded: dict[object, "_Preloaded"] = {}
+"""The least recently used comes first."""
 
 
-class Forked:
-    """A forked child process, with the methods of `Popen` that the tests use."""
+class Process(subprocess.Popen[bytes]):
+    """A program in its own session, which is forked from a preloaded process if possible."""
 
-    def __init__(self, pid: int) -> None:
-        self.pid = pid
-        self.returncode: int | None = None
-        self._reaping = threading.Lock()
+    def __init__(
+        self,
+        argv: Sequence[str | Path],
+        *,
+        cwd: Path,
+        env: Mapping[str, str],
+        stdin: Any = subprocess.DEVNULL,
+        stdout: Any = subprocess.PIPE,
+        stderr: Any = subprocess.PIPE,
+    ) -> None:
+        words = [str(word) for word in argv]
+        self._modules = () if FRESH.keys() & env.keys() else _modules_of(words, env)
+        self._startup = {name: str(value) for name, value in env.items() if value and name.startswith(READ_AT_STARTUP)}
+        self._request = None
+        if self._modules and _may_share(self._startup):
+            self._request = json.dumps([words[1:], os.path.abspath(cwd), dict(env), _umask()], default=str).encode()
+        super().__init__(argv, cwd=cwd, env=env, stdin=stdin, stdout=stdout, stderr=stderr, start_new_session=True)
 
-    def poll(self) -> int | None:
-        with self._reaping:
-            if self.returncode is None and (ended := os.waitpid(self.pid, os.WNOHANG))[0]:
-                self.returncode = os.waitstatus_to_exitcode(ended[1])
-            return self.returncode
-
-    def wait(self, timeout: float | None = None) -> int:
-        started_at = time.monotonic()
-        while (status := self.poll()) is None:
-            if timeout is not None and time.monotonic() - started_at > timeout:
-                raise subprocess.TimeoutExpired(f"process {self.pid}", timeout)
-            time.sleep(0.01)
-        return status
-
-    def send_signal(self, number: int) -> None:
-        if self.poll() is None:
-            os.kill(self.pid, number)
-
-    def kill(self) -> None:
-        self.send_signal(signal.SIGKILL)
-
-
-Process = Forked | subprocess.Popen[bytes]
+    def _execute_child(self, *args: Any) -> None:
+        """Replaces the step of `Popen` that creates the process."""
+        if self._request is None or len(self._request) > preloader.REQUEST_BYTES_MAX:
+            super()._execute_child(*args)
+            return
+        stdin, _, _, stdout, _, stderr = pipes = args[10:16]
+        with _one_at_a_time:
+            self.pid = _preloaded_with(self._modules, self._startup).fork(self._request, [stdin, stdout, stderr])
+        self._child_created = True
+        self._close_pipe_fds(*pipes)
 
 
 def start(
     argv: Sequence[str | Path], *, folder: Path, environ: Mapping[str, str], output: Path, errors: Path
 ) -> Process:
-    """Starts a program in its own session, without input. A command in `PRELOADS` is forked from a preloaded process.
+    """Starts a program without input.
 
     Args:
         argv: The command.
@@ -98,29 +96,91 @@ def start(
     """
     for path in (output, errors):
         path.write_bytes(b"")
-    match [str(word) for word in argv]:
-        case [sys.executable, "-P", "-m", module, command, *args] if module in ENTRIES and command in PRELOADS:
-            common = tuple(
-                sorted((name, value) for name, value in environ.items() if not name.startswith(PER_TEST_PREFIXES))
-            )
-            if _may_share(common):
-                with _one_at_a_time, _adopting():
-                    parent = _preloaded_process((module, *PRELOADS[command]), common)
-                    request = [[command, *args], str(folder), dict(environ), str(output), str(errors)]
-                    print(json.dumps(request), file=parent.stdin, flush=True)
-                    return Forked(int(parent.stdout.readline()))
     with output.open("ab") as out, errors.open("ab") as err:
-        return subprocess.Popen(
-            argv, cwd=folder, env=environ, stdin=subprocess.DEVNULL, stdout=out, stderr=err, start_new_session=True
-        )
+        return Process(argv, cwd=folder, env=environ, stdout=out, stderr=err)
 
 
-def _may_share(environ: Sequence[tuple[str, str]]) -> bool:
-    """Whether a preloaded process could be reused: not if it has one test's folder in its environment, or its
-    `nohup`.
-    """
-    per_test = any("/pytest-of-" in value for _, value in environ) or signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
-    return sys.platform == "linux" and not per_test
+def _modules_of(argv: list[str], environ: Mapping[str, str]) -> tuple[str, ...]:
+    """Returns the modules to preload for a program, or none if it needs a new process."""
+    if argv[0] != sys.executable:
+        return ()
+    match argv[2:] if argv[1] == "-P" else argv[1:]:
+        case ["-m", module, *words] if module in preloader.ENTRIES:
+            # Without -P, the module may come from the working folder.
+            return (module, *_command_modules(words[0] if words else "")) if argv[1] == "-P" else ()
+        case ["-c", code, *_] if "sys.modules" in code or "gevent" in code:
+            return ()
+        case ["-m", "django" | "unittest" | "uvicorn", *_] | ["-c", *_]:
+            pass
+        case [script, *_] if script.endswith(".py"):
+            pass
+        case _:
+            return ()
+    if "DJANGO_SETTINGS_MODULE" in environ or argv[1].endswith("manage.py"):
+        return DJANGO
+    return APPLICATION if "ROTA_DSN" in environ else ()
+
+
+def _command_modules(command: str) -> list[str]:
+    if command in ON_THEIR_OWN:
+        return [f"rota.cli.{COMMANDS[command].module}", *ON_THEIR_OWN[command]]
+    entries = [entry for name, entry in COMMANDS.items() if name not in ON_THEIR_OWN]
+    return [f"rota.cli.{one.module}" for entry in entries for one in (entry, *entry.adds.values())]
+
+
+def _may_share(startup: Mapping[str, str]) -> bool:
+    """Whether other tests could use the same preloaded process: not with one test's folder, or its `nohup`."""
+    paths = [path for value in startup.values() for path in value.split(os.pathsep)]
+    # The source of an earlier release is in a temporary folder too.
+    per_test = any("/pytest-of-" in path and not Path(path, "rota/version.py").exists() for path in paths)
+    relative = not all(map(os.path.isabs, startup.get("PYTHONPATH", "/").split(os.pathsep)))
+    return sys.platform == "linux" and not (per_test or relative or signal.getsignal(signal.SIGHUP) is signal.SIG_IGN)
+
+
+def _umask() -> int:
+    """`os.umask` would change it for a moment, also for other threads."""
+    return int(Path("/proc/self/status").read_text().partition("Umask:")[2].split()[0], 8)
+
+
+class _Preloaded:
+    """A process that runs `preloader.py`."""
+
+    def __init__(self, modules: Sequence[str], environ: Mapping[str, str]) -> None:
+        self._requests, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        with theirs:
+            self.popen = subprocess.Popen(
+                [sys.executable, "-P", preloader.__file__, str(theirs.fileno()), *modules], env=environ, cwd="/",
+                pass_fds=[theirs.fileno()], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+            )  # fmt: skip
+        assert self._requests.recv(100) == b"loaded", f"{modules} cannot be loaded: {self.stop()}"
+
+    def fork(self, request: bytes, streams: Sequence[int]) -> int:
+        with _adopting():
+            socket.send_fds(self._requests, [request], streams)
+            return int(self._requests.recv(100))
+
+    def stop(self) -> str:
+        """Ends the process, but not its forks, and returns its output."""
+        self._requests.shutdown(socket.SHUT_RDWR)
+        self._requests.close()
+        return self.popen.communicate()[0].decode()
+
+
+def _preloaded_with(modules: tuple[str, ...], environ: Mapping[str, str]) -> _Preloaded:
+    key = modules, frozenset(environ.items())
+    # A supervisor that runs in the test process may have killed it as an orphan.
+    if key in _preloaded and _preloaded[key].popen.poll() is not None:
+        _preloaded.pop(key).stop()
+    _preloaded[key] = _preloaded.pop(key, None) or _Preloaded(modules, environ)
+    if len(_preloaded) > PRELOADED_MAX:
+        _preloaded.pop(next(iter(_preloaded))).stop()
+    return _preloaded[key]
+
+
+@atexit.register
+def _stop_all() -> None:
+    for process in _preloaded.values():
+        process.stop()
 
 
 @contextmanager
@@ -133,63 +193,3 @@ def _adopting() -> Iterator[None]:
         yield
     finally:
         prctl(PR_SET_CHILD_SUBREAPER, before.value, 0, 0, 0)
-
-
-@functools.cache
-def _preloaded_process(modules: tuple[str, ...], environ: tuple[tuple[str, str], ...]) -> subprocess.Popen[str]:
-    """Starts a preloaded process. It exits when its input closes, and so even if the tests are killed."""
-    parent = subprocess.Popen(
-        [sys.executable, "-P", __file__, *modules], env=dict(environ), cwd="/", text=True, stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-    )  # fmt: skip
-    atexit.register(parent.communicate)
-    if (first_line := parent.stdout.readline()) != "loaded\n":
-        raise AssertionError(f"{modules} cannot be loaded: {first_line}{parent.communicate()[0]}")
-    return parent
-
-
-def _serve(modules: Sequence[str]) -> None:
-    import typer
-
-    entry, *_ = map(importlib.import_module, modules)
-    # Typer imports more of itself when it first reads a command's options.
-    typer.main.get_command(sys.modules["rota.cli.main"].app)
-    gc.freeze()
-    print("loaded", flush=True)
-    while line := sys.stdin.readline():
-        pid_reader, pid_writer = os.pipe()
-        if intermediate := os.fork():
-            os.close(pid_writer)
-            os.waitpid(intermediate, 0)
-            with open(pid_reader) as pid:
-                print(pid.read(), flush=True)
-            continue
-        os.close(pid_reader)
-        _set_up_child(*json.loads(line), pid_writer=pid_writer)
-        getattr(entry, ENTRIES[modules[0]])()
-        return
-
-
-def _set_up_child(
-    args: list[str], folder: str, environ: dict[str, str], output: str, errors: str, *, pid_writer: int
-) -> None:
-    """Forks again and exits, so that the test process adopts the child. The child reports its PID when it is set up."""
-    intermediate = os.getpid()
-    if os.fork():
-        os._exit(0)
-    while os.getppid() == intermediate:
-        os.sched_yield()
-    os.setsid()
-    for number, path in enumerate((os.devnull, output, errors)):
-        opened = os.open(path, os.O_RDWR | os.O_APPEND)
-        os.dup2(opened, number)
-        os.close(opened)
-    os.chdir(folder)
-    os.environ.update(environ)
-    sys.argv = ["rota", *args]
-    with open(pid_writer, "w") as pid:
-        pid.write(str(os.getpid()))
-
-
-if __name__ == "__main__":
-    _serve(sys.argv[1:])

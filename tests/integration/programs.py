@@ -7,7 +7,6 @@ import os
 import signal
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -27,10 +26,12 @@ ROTA = (sys.executable, "-P", "-m", "rota.cli.main")
 
 def until(condition: Callable[[], Any], what: str, *, timeout_s: float = WAIT_S) -> Any:
     """Polls until `condition` returns a true value, and returns that. On a timeout it fails with `what`."""
-    deadline = time.monotonic() + timeout_s
+    started_at = time.monotonic()
     while not (found := condition()):
-        assert time.monotonic() < deadline, f"not within {timeout_s:g} s: {what}"
-        time.sleep(0.02)
+        waited_s = time.monotonic() - started_at
+        assert waited_s < timeout_s, f"not within {timeout_s:g} s: {what}"
+        # A condition that starts a program would otherwise keep a core busy for the whole wait.
+        time.sleep(min(0.02 + waited_s / 20, 0.15))
     return found
 
 
@@ -133,25 +134,24 @@ def run(
     stdin: str = "",
 ) -> Done:
     """Runs a program to completion, with `stdin` as its input and its output going through pipes."""
-    done = subprocess.run(
-        argv, cwd=folder, env=clean_environment(environ), input=stdin.encode(), capture_output=True, check=False,
-        timeout=timeout_s,
-    )  # fmt: skip
-    return Done(done.returncode, done.stdout.decode(), done.stderr.decode())
+    return run_in(clean_environment(environ), argv, folder=folder, timeout_s=timeout_s, stdin=stdin)
+
+
+def run_in(
+    environ: Mapping[str, str], argv: Sequence[str | Path], *, folder: Path, timeout_s: float = WAIT_S, stdin: str = ""
+) -> Done:
+    """Like `run`, with `environ` as the whole environment."""
+    with loaded.Process(argv, cwd=folder, env=environ, stdin=subprocess.PIPE) as process:
+        try:
+            out, err = process.communicate(stdin.encode(), timeout_s)
+        finally:
+            process.kill()
+    return Done(process.returncode, out.decode(), err.decode())
 
 
 def run_rota(args: Sequence[str], *, folder: Path, environ: Mapping[str, str]) -> Done:
-    """Runs the `rota` command to completion. If `environ` has only Rota's settings, a preloaded process is forked."""
-    if not all(name.startswith("ROTA_") for name in environ):
-        return run([*ROTA, *args], folder=folder, environ=environ)
-    with tempfile.TemporaryDirectory() as outputs:
-        out, err = Path(outputs, "out"), Path(outputs, "err")
-        popen = loaded.start([*ROTA, *args], folder=folder, environ=clean_environment(environ), output=out, errors=err)
-        try:
-            return Done(popen.wait(WAIT_S), out.read_bytes().decode(), err.read_bytes().decode())
-        finally:
-            popen.kill()
-            popen.wait()
+    """Runs the `rota` command to completion."""
+    return run([*ROTA, *args], folder=folder, environ=environ)
 
 
 def lives(pid: int) -> bool:

@@ -2,7 +2,6 @@
 
 import json
 import os
-import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,6 +9,7 @@ from pathlib import Path
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
+from tests.integration.programs import run_in
 from tests.postgres_servers import Server
 
 SITE = Path(__file__).parent / "django_site"
@@ -24,12 +24,9 @@ def environment(dsn: str, **more: object) -> dict[str, str]:
 
 
 def run(dsn: str, *args: str, **variables: str) -> str:
-    env = environment(dsn) | variables
-    done = subprocess.run(
-        [sys.executable, *args], cwd=SITE, env=env, capture_output=True, text=True, timeout=280, check=False
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    done = run_in(environment(dsn) | variables, [sys.executable, *args], folder=SITE, timeout_s=280)
+    assert done.status == 0, done.out + done.err
+    return done.out
 
 
 @pytest.fixture(scope="module")

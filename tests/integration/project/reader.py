@@ -15,6 +15,8 @@ from typing import Final
 
 import asyncpg
 
+from tests.integration import loaded
+from tests.integration.programs import ROTA, run_in
 from tests.pages import Block
 
 COMMAND_S_MAX: Final = 60.0
@@ -26,6 +28,12 @@ UNFINISHED_JOBS: Final = """
        OR state = 'queued' AND (run_after <= now() OR kind NOT IN (SELECT name FROM rota.passes))
 """
 """Counts open jobs, except the future run that a periodic task always has."""
+
+
+def _argv_of(command: str) -> list[str]:
+    """Splits a command, and names its program so that it can be preloaded."""
+    program, *args = shlex.split(command)
+    return [*{"rota": ROTA, "python": [sys.executable]}.get(program, [program]), *args]
 
 
 @dataclass
@@ -51,20 +59,16 @@ class Reader:
 
     def run(self, command: str) -> str:
         """Runs a command, asserts that it succeeds, and returns its standard output."""
-        done = subprocess.run(
-            shlex.split(command), cwd=self.folder, env=self.environ, capture_output=True, text=True,
-            timeout=COMMAND_S_MAX, check=False,
-        )  # fmt: skip
-        assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
-        return done.stdout
+        done = run_in(self.environ, _argv_of(command), folder=self.folder, timeout_s=COMMAND_S_MAX)
+        assert done.status == 0, f"{command}\n{done.out}{done.err}"
+        return done.out
 
     def start_worker(self, command: str) -> None:
         """Starts a worker in the background."""
-        log = (self.folder / f"worker{len(self.workers)}.log").open("wb")
-        with log:
-            self.workers.append(
-                subprocess.Popen(shlex.split(command), cwd=self.folder, env=self.environ, stdout=log, stderr=log)
-            )
+        log = self.folder / f"worker{len(self.workers)}.log"
+        self.workers.append(
+            loaded.start(_argv_of(command), folder=self.folder, environ=self.environ, output=log, errors=log)
+        )
 
     def settle(self) -> None:
         """Waits until all jobs have finished."""

@@ -18,6 +18,7 @@ from typer.main import get_command
 from typer.testing import CliRunner
 
 from rota.cli.main import app
+from tests.integration.loaded import FRESH
 from tests.integration.programs import ROTA, run, running, until
 
 PROGRAM = """
@@ -68,7 +69,10 @@ def test_every_command_shows_its_help():
 
 
 @pytest.fixture
-def folder(tmp_path):
+def folder(tmp_path, monkeypatch):
+    """A working folder. Every command makes its own imports, as it does for a user."""
+    for name, value in FRESH.items():
+        monkeypatch.setenv(name, value)
     (tmp_path / "work").mkdir()
     return tmp_path / "work"
 
