@@ -7,10 +7,12 @@ psql                        runs SQL on a DSN and returns the rows as lines
 """
 
 import asyncio
+import fcntl
 import gc
 import os
 import signal
 from collections.abc import Generator, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import hypothesis
@@ -45,6 +47,8 @@ if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
 # Without ROTA_DSN, Rota falls back to these variables: no test may reach a developer's own database.
 for name in [name for name in os.environ if name == "DATABASE_URL" or name.startswith("PG")]:
     del os.environ[name]
+# Some tests run pytest on a project of their own, which would spend seconds on importing this plugin.
+os.environ["PYTEST_ADDOPTS"] = "-p no:schemathesis"
 # By default hypothesis fails a test whose examples are slow to generate or run, which depends on the machine's load.
 # It would also draw other examples in each run.
 hypothesis.settings.register_profile(
@@ -56,7 +60,7 @@ hypothesis.settings.load_profile("rota")
 pytest.register_assert_rewrite("tests.integration", "tests.faults")
 
 HERE = Path(__file__).parent
-PROCESSES_MIN = 4
+PROCESSES_MIN = 5
 """Tests mostly wait for programs and servers, so a machine with few cores can run more processes than it has cores."""
 
 
@@ -106,9 +110,27 @@ def is_slow(item: pytest.Item) -> bool:
     return on_other_server or item.get_closest_marker("slow") is not None
 
 
-def pytest_collection_finish() -> None:
-    """Freezes the collected tests, so that the garbage collector does not scan these long-lived objects repeatedly."""
-    gc.freeze()
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Keeps the garbage collector from scanning the modules and tests, which live as long as the process."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.set_threshold(10_000)
+        gc.enable()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, object, object]:
+    """Lets one process at a time import a test file, so that only the first compiles it and its imports."""
+    if not isinstance(collector, pytest.Module):
+        return (yield)
+    with collector.path.open("rb") as file:
+        with suppress(OSError):  # some file systems have no such locks
+            fcntl.flock(file, fcntl.LOCK_EX)
+        return (yield)
 
 
 def prepare(dsn: str) -> None:
