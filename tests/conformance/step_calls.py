@@ -57,4 +57,4 @@ async def due_at(queue, job_id):
 
 
 async def check_transactions(queue, lease, *rolled_back):
-    return await _call(queue, "check_transactions", lease, rolled_back)
+    return await _call(queue, "check_transactions", lease, rolled_back, timed=False)

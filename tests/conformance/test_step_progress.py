@@ -116,11 +116,10 @@ async def test_a_job_with_steps_keeps_its_latest_log_records_of_any_run(queue, a
     assert (len(kept), kept[0].epoch) == (LOG_LINES_KEPT, 4)
 
 
-async def test_a_rolled_back_step_is_reopened_and_is_no_progress(queue):
+async def test_a_rolled_back_step_is_marked_and_stays_done(queue):
     lease = await on_last_try(queue)
     await write(queue, Succeeded(lease, "book", 2, "1"))
     assert await check_transactions(queue, Lease(lease.job_id, 1), "book") == Uncommitted()
     assert await check_transactions(queue, lease, "book", "unknown") == Uncommitted(["book"])
     first, book = (await load(queue, lease.job_id)).steps
-    assert (first.state, book.state, book.result, book.tries, book.due_in_s) == ("done", "waiting", None, 0, 0)
-    assert await crash(queue) == [State.FAILED]
+    assert (first.error_class, book.error_class, book.state, book.result) == (None, "LostWrite", "done", "1")

@@ -24,8 +24,10 @@ RESULTS_BYTES_MAX: Final = 32 * 1024 * 1024
 """The most JSON in the results of all steps of one job, which every run loads."""
 POSTPONED: Final = "rota.Snooze"
 """The error class of a try that has asked to run later. Such a try is not counted."""
+LOST_WRITE: Final = "LostWrite"
+"""The error class of a step that is done, although its changes were rolled back. A replay fails there."""
 ROLLED_BACK: Final = "Its changes were rolled back with a transaction of the handler"
-"""The error of a step that is reopened for that reason."""
+"""The error of such a step."""
 NEVER: Final = datetime(9999, 1, 1, tzinfo=UTC)
 """The `run_after` of a job that waits without a timeout."""
 

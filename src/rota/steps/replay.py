@@ -121,6 +121,12 @@ class Replay:
             )
         return number
 
+    def skip(self, step: Step) -> None:
+        """Passes a stored step without a call."""
+        self.number(step.name, step)
+        self.turns.begin(step.name)
+        self.turns.drop(step.name)
+
     def count_result(self, name: str, result: str) -> None:
         """Adds a new result to the job's total. Raises `StepError` if that would exceed the limit."""
         total = self._bytes + _size(result)

@@ -50,7 +50,7 @@ class StepsOfRun(LocalSteps):
         return await super().write(without_real_time(write), blocking=blocking)
 
     async def check_transactions(self, rolled_back: list[str], *, blocking: bool) -> Uncommitted:
-        """Reopens the steps whose changes were rolled back. The test's database, if any, knows the transactions."""
+        """Marks the steps whose changes were rolled back. The test's database, if any, knows the transactions."""
         borrowed, query = BorrowedConnection(self.host, self.job.id), (list(self._xacts), list(self._xacts.values()))
         rows = []
         with suppress(NoDatabase):

@@ -27,7 +27,7 @@ class GiveUpKey(Struct, frozen=True, tag=True):
 
 
 class CheckTransactions(Struct, frozen=True, tag=True):
-    """Asks the worker to reopen the steps whose changes were rolled back, including those that it names."""
+    """Asks the worker to mark the steps whose changes were rolled back, including those that it names."""
 
     rolled_back: list[str]
 

@@ -49,7 +49,7 @@ def logs(ctx):
 def writes_and_sleeps(ctx, dies):
     with ctx.connection() as conn, conn.transaction():
         ctx.step_sync("book", conn.execute, "INSERT INTO ledger VALUES (1)")
-        if dies == "always" or (dies == "once" and ctx.job.lease.epoch == 1):
+        if dies and ctx.job.lease.epoch == 1:
             os._exit(1)
         if not dies:
             ctx.sleep_sync("nap", 0.05)

@@ -1,4 +1,4 @@
-"""A step without `conn=` whose changes are rolled back with a transaction of the handler is never skipped."""
+"""A step without `conn=` whose changes the handler rolls back is neither skipped nor repeated."""
 
 import asyncio
 import json
@@ -101,7 +101,7 @@ def names_the_step(error):
 
 
 @pytest.mark.parametrize("transaction", TRANSACTIONS)
-async def test_a_sleep_in_the_transaction_fails_the_job_and_a_retry_repeats_the_step(bench, migrated_dsn, transaction):
+async def test_a_sleep_in_the_transaction_fails_the_job_until_the_step_is_cleared(bench, migrated_dsn, transaction):
     @bench.app.job
     async def flow(ctx):
         async with transaction(ctx, migrated_dsn) as call:
@@ -118,8 +118,10 @@ async def test_a_sleep_in_the_transaction_fails_the_job_and_a_retry_repeats_the_
         assert (state, rows) == ("failed", 0) and names_the_step(error), error
         is_fixed = True
         await bench.store.retry(job.id)
+        state, rows, error = await outcome(bench, job)
+        assert (state, rows, bench.ran) == ("failed", 0, ["other"]) and names_the_step(error), error
+        await bench.store.retry(job.id, from_step="book")
         assert (await outcome(bench, job))[:2] == ("done", 1)
-    assert bench.ran == ["other"]
     assert await bench.value("SELECT count(xact_id) FROM rota.steps") == 0
 
 
@@ -140,7 +142,7 @@ async def test_other_rollbacks_fail_the_job_too(bench, ending):
         job = await bench.app.enqueue(flow)
         state, rows, error = await outcome(bench, job)
     assert (state, rows) == ("failed", 0) and (error == "no" if ending == "fail" else names_the_step(error)), error
-    assert (await bench.store.steps.load(job.id)).steps[0].state == "waiting"
+    assert (await bench.store.steps.load(job.id)).steps[0].error_class == "LostWrite"
 
 
 @pytest.mark.parametrize("has_written", [False, True])
@@ -178,7 +180,7 @@ async def test_concurrent_steps_share_a_connection(bench, commits):
         job = await bench.app.enqueue(flow)
         assert (await outcome(bench, job))[:2] == (("done", 3) if commits else ("failed", 0))
     steps = (await bench.store.steps.load(job.id)).steps[:3]
-    assert {(step.state, step.tries) for step in steps} == {("done", 1) if commits else ("waiting", 0)}
+    assert {(step.state, step.error_class) for step in steps} == {("done", None if commits else "LostWrite")}
 
 
 @pytest.mark.parametrize("isolation", ["thread", "process"])
@@ -189,11 +191,40 @@ async def test_a_plain_handler_gets_the_error(bench, isolation):
     assert (state, rows) == ("failed", 0) and names_the_step(error), error
 
 
-@pytest.mark.parametrize(("dies", "expected"), [("once", ("done", 1)), ("always", ("failed", 0))])
-async def test_a_step_that_is_lost_with_a_crash_runs_again_and_is_no_progress(bench, dies, expected):
+async def test_a_step_whose_changes_are_lost_with_a_crash_is_not_repeated(bench):
     bench.app.job("flow", isolation="process", retry=RETRY)(program.writes_and_sleeps)
     async with working(bench.app):
-        assert (await outcome(bench, await bench.app.enqueue("flow", dies)))[:2] == expected
+        state, rows, error = await outcome(bench, await bench.app.enqueue("flow", "once"))
+    assert (state, rows) == ("failed", 0) and names_the_step(error), error
+
+
+@pytest.mark.parametrize(
+    ("before", "statement"),
+    [
+        ("COMMIT", "SELECT * FROM ledger FOR UPDATE"),
+        ("COMMIT", "SELECT pg_current_xact_id(), nextval('numbers'), pg_advisory_xact_lock(1)"),
+        ("COMMIT", "CREATE TEMPORARY TABLE scratch AS SELECT 1"),
+        ("SELECT 1", "SELECT * FROM ledger FOR SHARE; UPDATE ledger SET cents = 2 WHERE false"),
+        ("SELECT 1", "LOCK ledger"),
+        (BOOK, "SELECT * FROM ledger FOR UPDATE"),
+    ],
+)
+async def test_a_lock_is_not_a_write(bench, migrated_dsn, before, statement):
+    def charge(conn):
+        conn.execute(statement)
+        bench.ran.append("charge")
+
+    @bench.app.job
+    def flow(ctx):
+        with psycopg.connect(migrated_dsn) as conn:
+            conn.execute(f"CREATE SEQUENCE IF NOT EXISTS numbers; {BOOK}; COMMIT")
+            conn.execute(before)
+            ctx.step("charge", charge, conn)
+            ctx.sleep("nap", 0.05)
+
+    async with working(bench.app):
+        state, _, error = await outcome(bench, await bench.app.enqueue(flow))
+    assert (state, error, bench.ran) == ("done", None, ["charge"])
 
 
 async def test_a_transaction_that_stays_open_is_not_trusted(bench, migrated_dsn, monkeypatch):

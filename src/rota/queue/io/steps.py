@@ -16,6 +16,7 @@ from rota.io.postgres.statements import Statements
 from rota.lease import Lease
 from rota.queue.io.dependencies import read_dependencies, read_joins, turn_columns, write_joins, write_spawns
 from rota.queue.steps import (
+    LOST_WRITE,
     NEVER,
     ROLLED_BACK,
     Dependency,
@@ -179,12 +180,10 @@ class SqlSteps:
         )
         return _in_order({row[0] - 1: row for row in rows}, len(writes))
 
-    async def check_transactions(
-        self, lease: Lease, rolled_back: Sequence[str], *, now: datetime | None = None
-    ) -> Uncommitted:
-        """Reopens the named steps, and those that wrote in a transaction which has been aborted since."""
+    async def check_transactions(self, lease: Lease, rolled_back: Sequence[str]) -> Uncommitted:
+        """Marks the named steps, and those that wrote in a transaction which has been aborted since."""
         rows = await self._sql.fetch(
-            "check_transactions.sql", lease.job_id, lease.epoch, self._holder, rolled_back, ROLLED_BACK, now
+            "check_transactions.sql", lease.job_id, lease.epoch, self._holder, rolled_back, ROLLED_BACK, LOST_WRITE
         )
         return Uncommitted(
             [name for name, status in rows if status == "aborted"],

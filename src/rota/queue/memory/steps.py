@@ -18,6 +18,7 @@ from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.memory.streams import MemoryStreams
 from rota.queue.signals import unread_problem
 from rota.queue.steps import (
+    LOST_WRITE,
     NAME_LENGTH_MAX,
     NEVER,
     POSTPONED,
@@ -215,19 +216,14 @@ class MemorySteps:
             return step
         return structs.replace(step, state=StepState.DONE, epoch=write.lease.epoch, ended_at=at)
 
-    def check_transactions(
-        self, lease: Lease, rolled_back: Sequence[str], *, now: datetime | None = None
-    ) -> Uncommitted:
-        """Reopens the named steps. This store knows no transactions."""
+    def check_transactions(self, lease: Lease, rolled_back: Sequence[str]) -> Uncommitted:
+        """Marks the named steps. This store knows no transactions."""
         steps = self._steps.get(lease.job_id, {}) if self._rows.leased(lease) else {}
         done = [step for step in steps.values() if step.type is StepType.STEP and step.state is StepState.DONE]
-        reopened = [step for step in done if step.name in rolled_back]
-        for step in reopened:
-            steps[step.name] = structs.replace(
-                step, state=StepState.WAITING, result=None, tries=step.tries - 1, ended_at=None,
-                due_at=self._rows.time(now), error_class="RolledBack", error=ROLLED_BACK,
-            )  # fmt: skip
-        return Uncommitted([step.name for step in reopened])
+        names = [step.name for step in done if step.name in rolled_back]
+        for name in names:
+            steps[name] = structs.replace(steps[name], error_class=LOST_WRITE, error=ROLLED_BACK)
+        return Uncommitted(names)
 
     def compensation_request(self, lease: Lease) -> str | None:
         """Records that a running job compensates, and returns the reason if it has been cancelled."""

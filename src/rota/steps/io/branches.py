@@ -26,6 +26,7 @@ from rota.steps.io.call import Call
 from rota.steps.io.repeated_logs import RepeatedLogs
 from rota.steps.io.scheduler import Scheduler
 from rota.steps.io.services import StepServices
+from rota.steps.io.timeouts import SleepFor
 from rota.steps.io.transactions import Transactions
 from rota.steps.replay import Replay, check_type, recheck_in_s
 from rota.steps.suspension import Suspended, Suspension
@@ -49,10 +50,10 @@ class Branches:
         on_wait: Awaited before a call waits for an event, and again with True before it continues. It may raise.
     """
 
-    def __init__(self, services: StepServices) -> None:
+    def __init__(self, services: StepServices, sleep: SleepFor) -> None:
         self.unstarted: dict[str, Coroutine[Any, Any, Any]] = {}
         self.threads: dict[str, asyncio.Future[Any]] = {}
-        self.scheduler = Scheduler(services, self._suspend)
+        self.scheduler = Scheduler(services, self._suspend, sleep)
         self.unstored: dict[str, Order] = {}
         self.transactions = Transactions(services)
         self.logs = RepeatedLogs(is_replay=bool(services.job._has_steps))
@@ -97,7 +98,8 @@ class Branches:
     def begin(self, call: Call, replay: Replay) -> None:
         """Matches a call with its stored step, and gives it its place."""
         with self.scheduler.lock:
-            self._replay, self.scheduler.turns = replay, replay.turns
+            self._replay = self.scheduler.replay = replay
+            self.scheduler.turns = replay.turns
             call.stored = replay.find(call.name, call.type)
             call.number, call.after_turn = replay.number(call.name, call.stored), replay.turns.received
             replay.turns.begin(call.name)
@@ -278,6 +280,8 @@ class Branches:
         Their steps in progress finish and are recorded, unless the job must stop.
         """
         if (self.unstarted or self.scheduler.calls) and error is None:
+            if self.scheduler.timeouts is not None:
+                self.scheduler.timeouts.cancel()
             # This starts the tasks that the handler has created last, and delivers its last cancellations.
             try:
                 await asyncio.sleep(0)

@@ -21,6 +21,7 @@ class Call:
         is_ready: Whether it is parked with an outcome, and waits only for its turn.
         is_next: Whether its turn has come.
         is_received: Whether the handler gets its outcome, or its cancellation, in turn.
+        is_timeout: Whether it is the sleep for an `asyncio` timeout, and not a call of the handler.
         due_at: When its sleep, timeout or backoff ends, by `now`.
         recheck_at: When it asks the store again, if the run lasts that long.
         interruption: What it raises when it continues.
@@ -28,8 +29,8 @@ class Call:
 
     __slots__ = (
         "_cancellations", "after_turn", "blocking", "cancellation", "due_at", "interruption", "is_abandoned",
-        "is_next", "is_ready", "is_received", "name", "number", "recheck_at", "released", "stored", "task", "thread",
-        "tries", "type",
+        "is_next", "is_ready", "is_received", "is_timeout", "name", "number", "recheck_at", "released", "stored",
+        "task", "thread", "tries", "type",
     )  # fmt: skip
 
     released: asyncio.Future[None] | threading.Event
@@ -43,7 +44,7 @@ class Call:
         self.number = self.after_turn = self.tries = 0
         self.stored: Step | None = None
         self.cancellation: asyncio.CancelledError | None = None
-        self.is_abandoned = self.is_ready = self.is_next = self.is_received = False
+        self.is_abandoned = self.is_ready = self.is_next = self.is_received = self.is_timeout = False
         self.due_at = self.recheck_at = math.inf
         self.interruption: BaseException | None = None
         self._cancellations = 0 if self.task is None else self.task.cancelling()

@@ -71,7 +71,7 @@ class Compensation:
         self._started.discard(call.name)
         # If new code has added the call, the handler must first learn which of the later steps have run.
         is_inserted = call.type is StepType.STEP and call.stored is None and replay.has_later_steps()
-        if call.name in self._exempt or (is_inserted and branches.scheduler.is_alone(call)):
+        if call.is_timeout or call.name in self._exempt or (is_inserted and branches.scheduler.is_alone(call)):
             if not self._answered:
                 # The query also records that the job compensates.
                 await self._request(blocking=call.blocking)

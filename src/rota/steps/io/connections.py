@@ -20,11 +20,17 @@ VERSION_MIN: Final = 13
 
 _STATE: Final = """
     SELECT CAST(extract(epoch FROM pg_postmaster_start_time()) AS text) || '/' || CAST(id AS text) AS xact,
-           CASE WHEN id IS NOT NULL AND CAST(current_setting('track_counts') AS boolean) THEN (
+           CASE WHEN CAST(current_setting('track_counts') AS boolean) THEN (
                SELECT sum(pg_stat_get_xact_tuples_inserted(oid) + pg_stat_get_xact_tuples_updated(oid)
                           + pg_stat_get_xact_tuples_deleted(oid))
-               FROM pg_catalog.pg_class WHERE relkind = 'r') END AS changes
+               FROM pg_catalog.pg_class WHERE relkind = 'r' AND relpersistence <> 't') END AS changes,
+           has_table_privilege('pg_catalog.pg_locks', 'SELECT')
+               AND has_function_privilege('pg_catalog.pg_lock_status()', 'EXECUTE') AS sees_locks
     FROM {function}() AS id"""
+_WRITE_LOCKS: Final = """
+    SELECT count(*) AS locks FROM pg_catalog.pg_locks AS l LEFT JOIN pg_catalog.pg_class AS c ON c.oid = l.relation
+    WHERE l.pid = pg_backend_pid() AND l.locktype = 'relation' AND l.mode NOT IN ('AccessShareLock', 'RowShareLock')
+      AND (c.oid IS NULL OR c.relkind <> 'S' AND c.relpersistence <> 't')"""
 _libraries: dict[type, str | None] = {}
 
 
@@ -32,21 +38,24 @@ class TransactionState(NamedTuple):
     """What a connection's transaction has written so far.
 
     Attributes:
-        xact: The transaction as SERVER/ID (see the SQL function `local_xact_id`), or None if it has written nothing.
-        changes: A number that grows with each changed row, or None if the server does not count them.
+        xact: The transaction as SERVER/ID (see the SQL function `local_xact_id`), or None if it has no ID yet.
+        changes: A number that grows with each changed row, or None if the server does not count them. It may
+            include the connection's earlier transactions.
         unflushed: The identities of the objects that an SQLAlchemy session has yet to write.
+        only_reads: Whether its locks show that it has changed no table. Locking a row also gives a transaction an ID.
     """
 
     xact: str | None = None
     changes: int | None = None
     unflushed: frozenset[int] = frozenset()
+    only_reads: bool = False
 
     def has_written_since(self, before: "TransactionState") -> bool:
         """Returns whether the transaction has changes that it did not have at an earlier time."""
         if self.xact is None:
             return False
-        is_same = (self.xact, self.changes) == (before.xact, before.changes) and self.changes is not None
-        return not (is_same and self.unflushed <= before.unflushed)
+        is_same = before.xact in (None, self.xact) and self.changes is not None and self.changes == before.changes
+        return not ((self.only_reads or is_same) and self.unflushed <= before.unflushed)
 
 
 def connections_of(function: Any, args: tuple[Any, ...], lent: Iterable[Any], *, blocking: bool) -> list[Any]:
@@ -137,7 +146,8 @@ async def state_of(conn: Any) -> TransactionState:
         unflushed = frozenset(map(id, (*conn.new, *conn.dirty, *conn.deleted)))
     function = "pg_current_xact_id" if unflushed else "pg_current_xact_id_if_assigned"
     row = await _fetch(conn, _STATE.format(function=function))
-    return TransactionState(row["xact"], row["changes"], unflushed)
+    only_reads = bool(row["xact"] and row["sees_locks"]) and not (await _fetch(conn, _WRITE_LOCKS))["locks"]
+    return TransactionState(row["xact"], row["changes"], unflushed, only_reads)
 
 
 async def _fetch(conn: Any, text: str) -> adapters.Row:

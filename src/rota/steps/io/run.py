@@ -20,6 +20,7 @@ from rota.ids import JobId
 from rota.io.logs.log import get_logger
 from rota.queue.job import Enqueued, NewJob
 from rota.queue.steps import (
+    LOST_WRITE,
     NAME_LENGTH_MAX,
     Dependency,
     Discard,
@@ -42,6 +43,7 @@ from rota.steps.io.compensation import Compensation
 from rota.steps.io.first import race
 from rota.steps.io.services import StepServices
 from rota.steps.io.step_try import CURRENT_STEP, CurrentStep, StepCall, StepTry, run_on_new_loop
+from rota.steps.io.transactions import lost_write
 from rota.steps.joins import join_results, join_timed_out
 from rota.steps.replay import Action, Replay, action_for
 from rota.steps.results import Decode, decode_result, decoder_of, misfit, signature_of
@@ -70,7 +72,7 @@ class StepRun:
 
     def __init__(self, services: StepServices) -> None:
         self.services = services
-        self.branches = Branches(services)
+        self.branches = Branches(services, self._sleep_for_timeout)
         self._compensation = Compensation(services, self.branches) if services.compensates else None
         self._names: dict[str, object] = {}
         # No earlier run can have stored a step. A signal that came first is received by the wait's write.
@@ -162,6 +164,8 @@ class StepRun:
         step = await self._call(name, StepType.STEP, advance, blocking=blocking)
         if step.state is StepState.FAILED:
             raise step_failed(step) from error
+        if step.error_class == LOST_WRITE:
+            raise lost_write(name)
         return decode_result(name, step.result, signature.decode)
 
     async def patched(self, name: str, *, blocking: bool) -> bool:
@@ -190,6 +194,24 @@ class StepRun:
             )
 
         await self._stored(name, StepType.SLEEP, writing, blocking=blocking)
+
+    async def _sleep_for_timeout(self, name: str, seconds: float) -> None:
+        """Sleeps until an `asyncio` timeout is due. `timeouts` explains why the write has no turn."""
+        services, branches = self.services, self.branches
+
+        async def advance(call: Call, replay: Replay) -> Step:
+            if call.stored is not None and action_for(call.stored) is Action.SUSPEND:
+                await branches.wait_for_event(call, call.stored)
+            elif call.stored is not None:
+                await branches.wait_for_turn(call)
+            write = Sleep(services.job.lease, name, call.number, seconds, after_turn=call.after_turn)
+            while True:
+                step = branches.accepted(name, call.type, await services.write(write, blocking=False))
+                if step.state is not StepState.WAITING:
+                    return step
+                await branches.wait_for_event(call, step)
+
+        await self._call(name, StepType.SLEEP, advance, blocking=False, is_timeout=True)
 
     async def wait(self, name: str, timeout_s: Any, value_type: Any, default: Any, *, blocking: bool) -> Any:
         """Implements `ctx.wait`."""
@@ -346,8 +368,9 @@ class StepRun:
         return await self._call(name, called, advance, blocking=blocking, before_turn=read_outcomes)
 
     async def _call(
-        self, name: str, called: StepType, advance: Advance, *, blocking: bool, before_turn: Prepare | None = None
-    ) -> Step:
+        self, name: str, called: StepType, advance: Advance, *, blocking: bool, before_turn: Prepare | None = None,
+        is_timeout: bool = False,
+    ) -> Step:  # fmt: skip
         """Returns a step that has ended, in its turn. A call that the handler cancels raises that in its turn too.
 
         Args:
@@ -355,6 +378,7 @@ class StepRun:
             before_turn: Reads what the caller needs besides the step. Nothing may be awaited after the turn.
         """
         call = self.branches.enter(name, called, blocking=blocking)
+        call.is_timeout = is_timeout
         try:
             while True:
                 try:
@@ -404,7 +428,7 @@ class StepRun:
                 unstored = branches.order(call)
         if before_turn is not None:
             await before_turn(replay)
-        if unstored is not None and not branches.scheduler.is_alone(call):
+        if unstored is not None and not (call.is_timeout or branches.scheduler.is_alone(call)):
             branches.accepted(call.name, call.type, await self.services.write(unstored, blocking=blocking))
             unstored = None
         await branches.wait_for_turn(call)

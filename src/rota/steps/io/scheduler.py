@@ -18,7 +18,8 @@ from rota.steps.io.call import Call
 from rota.steps.io.services import StepServices
 from rota.steps.io.task_activity import Activity, task_activity
 from rota.steps.io.thread_activity import started_threads, thread_patience_s
-from rota.steps.replay import RUN_AGAIN
+from rota.steps.io.timeouts import SleepFor, Timeouts
+from rota.steps.replay import RUN_AGAIN, Replay
 from rota.steps.turns import Turns
 
 QUIET_ITERATIONS: Final = 6
@@ -30,8 +31,6 @@ THREADS_IDLE_S: Final = 0.05
 """How long threads must look idle. One that has been woken looks idle until it gets the interpreter's lock."""
 POLL_S: Final = 0.05
 """How often a run with parked calls checks what nothing notifies it of."""
-TIMER_S_MAX: Final = 60.0
-"""The longest `asyncio` timeout around a waiting call. The job keeps its slot until then."""
 
 
 class Scheduler:
@@ -40,15 +39,21 @@ class Scheduler:
     Args:
         services: The host of the run.
         suspend: Ends the run. It is called when all calls are parked.
+        sleep: Makes the call that stands for an `asyncio` timeout.
 
     Attributes:
+        replay: The stored steps, once they are loaded.
+        timeouts: The handler's timeouts, once it has waited inside one.
         turns: The order of the outcomes, once the stored steps are loaded.
         calls: The calls in progress, by name.
         parked: Those that wait for their turn or for an event.
         ending: The parked calls that need the run to end, whatever else the handler is doing.
     """
 
-    def __init__(self, services: StepServices, suspend: Callable[[], None]) -> None:
+    def __init__(self, services: StepServices, suspend: Callable[[], None], sleep: SleepFor) -> None:
+        self.replay: Replay | None = None
+        self.timeouts: Timeouts | None = None
+        self._sleep = sleep
         self.lock = threading.RLock()
         self.turns = Turns(())
         self.calls: dict[str, Call] = {}
@@ -179,29 +184,42 @@ class Scheduler:
         """With all calls parked, acts if the handler cannot continue by itself. Returns whether it has acted."""
         if any(call.is_waking for call in self.parked.values()):
             return False
+        quiet_s, activity = self._quiet_s(now), self._activity(now)
+        if activity.patience_s < math.inf and self._update_timeouts(activity, suspends=False):
+            return True
         if self.ending:
             self._suspend()
             return True
-        quiet_s, activity = self._quiet_s(now), self._activity(now)
         if quiet_s < activity.patience_s:
             return False
         return self._end_run(activity, now) if first is None else self._continue_replay(first, activity)
 
     def _end_run(self, activity: Activity, now: float) -> bool:
-        """Suspends an idle run, unless a timeout of the handler comes before all of its events."""
-        earliest = min(self.parked.values(), key=lambda call: call.due_at)
-        timer_s = min((timer.left_s for timer in activity.timers), default=math.inf)
-        if timer_s >= earliest.due_at - now:
+        """Suspends an idle run, unless a short timeout of the handler comes before all of its events."""
+        calls = self.parked.values()
+        if self.timeouts is not None and (timers := self.timeouts.without_sleep(activity.timers)):
+            timer_s = min(timer.left_s for timer in timers)
+            hold_s = self._services.hold_s(at_join=any(call.type is StepType.JOIN for call in calls))
+            if timer_s <= hold_s and timer_s < min(call.due_at for call in calls) - now:
+                self._services.progressed()
+                return False
+        if not self._update_timeouts(activity, suspends=True):
             self._suspend()
-        elif timer_s > TIMER_S_MAX:
-            self.release(earliest, _timer_too_long(earliest))
-        else:
-            self._services.progressed()
-            return False
         return True
+
+    def _update_timeouts(self, activity: Activity, *, suspends: bool) -> bool:
+        if self.timeouts is None:
+            if not activity.timers or self.replay is None:
+                return False
+            self.timeouts = Timeouts(self.replay, self._sleep)
+        created = self._services.created_tasks({timer.task.get_loop() for timer in activity.timers})
+        return self.timeouts.update(activity.timers, self.parked.values(), created, suspends=suspends)
 
     def _continue_replay(self, first: Call, activity: Activity) -> bool:
         """Acts when an idle handler has not made or cancelled the call that the stored order has next."""
+        if first.is_ready and not self.turns.is_early(first.name):
+            # The expected call was a timeout's sleep, which has just been skipped.
+            return False
         timers = [one for one in activity.timers if not first.is_ready or not one.cancels or activity.awaits_branch]
         if timers:
             # In the first run, a timeout fired here. Firing one of several early could change their order.
@@ -245,13 +263,6 @@ class Scheduler:
             if call.recheck_at <= now or (a_sleep_ends and call.type not in (StepType.SLEEP, StepType.STEP)):
                 self.release(call)
         self._recheck_at = min((call.recheck_at for call in self.parked.values()), default=math.inf)
-
-
-def _timer_too_long(call: Call) -> StepError:
-    return StepError(
-        f"Step {call.name!r} waits inside an asyncio timeout of over {TIMER_S_MAX:g} seconds, which would not survive "
-        "the job's suspension. Pass timeout_s to the call, or race it against a ctx.sleep with ctx.first."
-    )
 
 
 def _still_awaited(call: Call) -> StepError:

@@ -56,7 +56,7 @@ class StepServices(Protocol):
         ...
 
     def check_transactions(self, rolled_back: list[str], *, blocking: bool) -> Awaitable[Uncommitted]:
-        """Reopens the named steps, and those that wrote in a transaction which has been aborted since."""
+        """Marks as `LOST_WRITE` the named steps, and those that wrote in a transaction which has been aborted since."""
         ...
 
     def lent_connections(self, owner: object) -> list[Any]:
@@ -81,6 +81,10 @@ class StepServices(Protocol):
 
     def decode_result(self, kind: str, text: str) -> Any:
         """Decodes the result of another job."""
+        ...
+
+    def hold_s(self, *, at_join: bool) -> float:
+        """Returns the longest `asyncio` timeout for which a waiting job keeps its slot."""
         ...
 
     def progressed(self) -> None:

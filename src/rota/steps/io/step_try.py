@@ -25,6 +25,7 @@ from rota.queue.steps import Failed, Step, StepState, StepType, Succeeded
 from rota.steps.io.branches import Branches
 from rota.steps.io.call import Call
 from rota.steps.io.connections import connections_of
+from rota.steps.io.except_clauses import is_caught_by_name
 from rota.steps.io.services import StepServices
 from rota.steps.replay import Replay, idempotency_key
 from rota.steps.results import Signature, encode_result
@@ -287,6 +288,9 @@ class StepTry(Struct):
         if isinstance(error, StepError) or not isinstance(error, Exception | SystemExit | BaseExceptionGroup):
             raise error
         failed = services.describe(error)
+        postpones = isinstance(error, Yield) if failed is None else failed.is_postponed
+        if postpones and is_caught_by_name(error, self.place, services):
+            raise error
         if failed is None:
             # Like the other ways to postpone a step, this must pass through `except Exception`.
             raise Yielded if isinstance(error, Yield) else error

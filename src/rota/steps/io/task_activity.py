@@ -9,7 +9,7 @@ import gc
 import math
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
-from types import CellType, MethodType
+from types import CellType, FrameType, MethodType
 from typing import Any, Final, NamedTuple
 
 from rota.io import private_api
@@ -40,21 +40,34 @@ class Timer(NamedTuple):
     Attributes:
         handle: The `asyncio.Timeout` or the event loop's timer.
         cancels: Whether it cancels what the task awaits, which that of `wait` does not.
+        when: Its deadline on the event loop's clock.
     """
 
     left_s: float
     task: Any
     handle: Any
     cancels: bool
+    when: float
+
+    @property
+    def key(self) -> tuple[int, float]:
+        """Identifies it while it exists. A timeout that is rescheduled counts as another one."""
+        return id(self.handle), self.when
+
+    def is_active(self) -> bool:
+        """Returns whether its task is still inside it."""
+        if isinstance(self.handle, asyncio.Timeout):
+            return "[active]" in repr(self.handle) and self.handle.when() == self.when
+        return not self.handle.cancelled()
 
     def fire(self) -> None:
         """Lets it expire now. It does nothing in another thread than its event loop's."""
-        if asyncio._get_running_loop() is not self.task.get_loop():
+        if asyncio._get_running_loop() is not self.task.get_loop() or not self.is_active():
             return
         if isinstance(self.handle, asyncio.Timeout):
             self.handle.reschedule(self.task.get_loop().time())
-        else:
-            self.task._fut_waiter.set_result(None)
+        elif (waiter := self.task._fut_waiter) is not None and not waiter.done():
+            waiter.set_result(None)
 
 
 @dataclass(slots=True)
@@ -75,6 +88,18 @@ class Activity:
 def is_internal(module: str) -> bool:
     """Returns whether a module starts and awaits tasks for Rota's own purposes."""
     return module.startswith("rota.") and module != RACES and not module.startswith("rota.demo.")
+
+
+def lineage(task: Task | None, created: Mapping[Task, Origin]) -> Iterator[Task]:
+    """Yields a task, the one that created it, and so on."""
+    while task is not None:
+        yield task
+        task = created[task].parent if task in created else None
+
+
+def frames_of(coroutine: Any) -> list[FrameType]:
+    """Returns the frames of a suspended coroutine, the innermost first."""
+    return [_frame(each) for each in _chain(coroutine)][::-1]
 
 
 def task_activity(
@@ -206,5 +231,5 @@ def _timers(task: Task, chain: list[Any]) -> list[Timer]:
             is_timer = is_handle or (type(value) is asyncio.Timeout and "[active]" in repr(value))
             if is_timer and (when := value.when()) is not None:
                 cancels = _frame(coroutine).f_code.co_name != "_wait" or not is_handle
-                timers[id(value)] = Timer(when - task.get_loop().time(), task, value, cancels)
+                timers[id(value)] = Timer(when - task.get_loop().time(), task, value, cancels, when)
     return list(timers.values())

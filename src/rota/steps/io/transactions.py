@@ -1,8 +1,9 @@
 """Detects a step that is recorded although its changes were rolled back with a transaction of the handler.
 
 A step without `conn=` is recorded on a connection of the worker. If its function has written in a transaction that is
-still open, the record names that transaction. When the run ends and another may follow, the store reopens the steps of
-aborted transactions, and the job fails. If the run is lost instead, the next one does the same check, and repeats them.
+still open, the record names that transaction. When the run ends and another may follow, the store marks the steps of
+aborted transactions, and the job fails. If the run is lost instead, the next one does the same check.
+A marked step may have had other effects, so it is not repeated. It fails every replay until an operator clears it.
 """
 
 import asyncio
@@ -34,6 +35,14 @@ SAFE_FORM: Final = (
     "Pass the connection as ctx.step(…, conn=conn), so that the step is recorded in the same transaction, or open the "
     "transaction inside the step's function."
 )
+
+
+def lost_write(name: str, when: str = "in an earlier run") -> StepError:
+    """Returns the error for a step that is recorded without its changes."""
+    return StepError(
+        f"Step {name!r} wrote in a transaction that was rolled back {when}, so it is recorded without its changes. "
+        f"If it is safe to repeat it and the later steps, run `rota jobs retry ID --from-step NAME`. {SAFE_FORM}"
+    )
 
 
 @dataclass(slots=True)
@@ -137,7 +146,7 @@ class Transactions:
         return await asyncio.to_thread(lambda: asyncio.run(read()))
 
     async def check_lost_run(self, *, blocking: bool) -> None:
-        """Reopens the steps whose changes were lost with an earlier run.
+        """Marks the steps whose changes were lost with an earlier run.
 
         Raises:
             StepError: The transaction of such a step is still open.
@@ -149,7 +158,7 @@ class Transactions:
             )
 
     async def error_at_end(self, ending: Any, *, suspended: bool, blocking: bool) -> StepError | None:
-        """Reopens the steps whose changes this run has rolled back, and returns the error that then fails the job.
+        """Marks the steps whose changes this run has rolled back, and returns the error that then fails the job.
 
         Args:
             ending: What the handler has raised, or else returned.
@@ -170,10 +179,7 @@ class Transactions:
         if is_final and not suspended:
             return None
         cause = "the job's suspension" if suspended else type(ending).__name__
-        error = StepError(
-            f"Step {names[0]!r} wrote in a transaction that was rolled back before the run ended with {cause}, so the "
-            f"next run would skip the step without its changes. {SAFE_FORM}"
-        )
+        error = lost_write(names[0], f"before the run ended with {cause}")
         error.__cause__ = ending if isinstance(ending, Exception) and not suspended else None
         return error
 

@@ -1,7 +1,7 @@
 -- Checks the handler's transactions in which the steps of a job have written, fenced by epoch. A step whose changes
--- were rolled back is reopened, so that it runs again. One whose transaction has committed is not checked again.
--- Parameters: $1 job id uuid, $2 epoch bigint, $3 holder text (null: any holder), $4 more steps to reopen text[],
---   $5 the error to store with them text, $6 now timestamptz or null.
+-- were rolled back stays done, with an error. One whose transaction has ended is not checked again.
+-- Parameters: $1 job id uuid, $2 epoch bigint, $3 holder text (null: any holder), $4 more steps to mark text[],
+--   $5 the error to store with them text, $6 its class text.
 -- Rows, in the order of the steps: name and status (aborted or in progress). None if the lease was lost.
 -- Locks: the job, as in record_steps.sql; the steps.
 -- Index: open_jobs_pkey, steps_pkey.
@@ -14,10 +14,9 @@ WITH checked AS MATERIALIZED (
 ), confirmed AS (
     UPDATE :"schema".steps AS s SET xact_id = NULL
     WHERE s.job_id = $1::uuid AND s.name = ANY (ARRAY(SELECT c.name FROM checked AS c WHERE c.status = 'committed'))
-), reopened AS (
+), marked AS (
     UPDATE :"schema".steps AS s
-    SET xact_id = NULL, state = 'waiting', result = NULL, tries = s.tries - 1, ended_at = NULL,
-        due_at = coalesce($6::timestamptz, now()), error_class = 'RolledBack', error = $5::text
+    SET xact_id = NULL, error_class = $6::text, error = $5::text
     WHERE s.job_id = $1::uuid AND s.name = ANY (ARRAY(SELECT c.name FROM checked AS c WHERE c.status = 'aborted'))
 )
 SELECT checked.name, checked.status FROM checked WHERE checked.status <> 'committed' ORDER BY checked.number

@@ -64,7 +64,7 @@ class ChildSteps(HostedSteps):
         await self._ask(GiveUpKey(), blocking=blocking)
 
     async def check_transactions(self, rolled_back: list[str], *, blocking: bool) -> Uncommitted:
-        """Reopens the steps whose changes were rolled back."""
+        """Marks the steps whose changes were rolled back."""
         return (await self._ask(CheckTransactions(rolled_back), blocking=blocking)).uncommitted or Uncommitted()
 
     async def _ask(self, request: Query | StepWrite, *, blocking: bool) -> StepReply:

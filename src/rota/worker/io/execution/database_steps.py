@@ -106,7 +106,7 @@ class WorkerSteps(HostedSteps):
         await self._read(lambda: self._shared.store.steps.give_up_key(self.job.lease), blocking=blocking)
 
     async def check_transactions(self, rolled_back: list[str], *, blocking: bool) -> Uncommitted:
-        """Reopens the steps whose changes were rolled back."""
+        """Marks the steps whose changes were rolled back."""
         steps = self._shared.store.steps
         return await self._read(lambda: steps.check_transactions(self.job.lease, rolled_back), blocking=blocking)
 

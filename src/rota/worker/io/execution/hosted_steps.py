@@ -15,6 +15,7 @@ from rota.queue.error_rules import Ancestry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps, Succeeded, Uncommitted
 from rota.steps.io.task_activity import Origin
+from rota.steps.io.timeouts import BRIEF_HOLD_S, HOLD_S
 from rota.steps.tries import FailedTry, backoff_of_kind
 from rota.worker.handler import AROUND
 from rota.worker.step_failures import failed_try_of
@@ -32,6 +33,8 @@ class HostedSteps:
     """The part of `rota.steps.io.services.StepServices` that all hosts share. That protocol documents the methods."""
 
     replays = False
+    runs_alone = False
+    """Whether nothing else happens while the job runs, as in a test."""
 
     def __init__(self, host: "Host", job: ClaimedJob, random: Random) -> None:
         self.host = host
@@ -80,6 +83,11 @@ class HostedSteps:
     def decode_result(self, kind: str, text: str) -> Any:
         """Decodes the result of another job, as `app.result` does."""
         return self.host.handler.registry.decode_result(kind, text)
+
+    def hold_s(self, *, at_join: bool) -> float:
+        """Frees the slot early if the event may need it, unless a suspension would fail the job or roll it back."""
+        must_stay = self.host.handler.kind.at_most_once or self.lent_connections(self.handler_task())
+        return BRIEF_HOLD_S if (at_join or self.runs_alone) and not must_stay else HOLD_S
 
     def progressed(self) -> None:
         """Records that the job made progress."""
@@ -154,6 +162,8 @@ class LocalSteps(HostedSteps):
         store: Such as `MemoryStore.steps`.
         replays: Whether to suspend the job after each step that it records.
     """
+
+    runs_alone = True
 
     def __init__(
         self, host: "Host", job: ClaimedJob, *, store: LocalStore, random: Random, replays: bool = False
