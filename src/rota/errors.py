@@ -189,7 +189,10 @@ class WebhookNotFound(RotaError):
 
 
 class DatabaseError(RotaError):
-    """The database cannot be used, for example because it rejects the login. The message says why and what to do."""
+    """The database cannot be used, for example because it rejects the login. The message says why and what to do.
+
+    An error for which Rota has no explanation of its own is also an instance of asyncpg's exception class.
+    """
 
 
 class DatabaseAway(DatabaseError):

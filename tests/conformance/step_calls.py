@@ -9,8 +9,8 @@ async def started(queue, **options):
     return await queue.claim_one(await queue.add(**options))
 
 
-async def _call(queue, name, *args):
-    result = getattr(queue.inner.steps, name)(*args, now=queue.now)
+async def _call(queue, name, *args, timed=True):
+    result = getattr(queue.inner.steps, name)(*args, **({"now": queue.now} if timed else {}))
     if queue.memory is None:
         return await result
     queue.memory.check_invariants()

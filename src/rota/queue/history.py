@@ -172,7 +172,7 @@ class JobLog:
 
 def _fields(fields: Mapping[str, Any]) -> str:
     try:
-        return encode(fields, what="log line", bytes_max=FIELDS_BYTES_MAX)
+        return encode(fields, what="log line", bytes_max=FIELDS_BYTES_MAX, stored_max=FIELDS_BYTES_MAX)
     except PayloadError:
         # Logging must not fail, so values that cannot be stored as JSON are converted to text.
         share = max(20, FIELDS_BYTES_MAX // (4 * len(fields)))

@@ -10,8 +10,9 @@ from typing import Any, Final
 import msgspec
 
 from rota.errors import EnqueueError
+from rota.queue.payloads.changes import warn_once
 from rota.queue.payloads.codec import encode
-from rota.queue.payloads.round_trip import UNTYPED
+from rota.queue.payloads.round_trip import UNTYPED, describe
 
 METADATA_BYTES_MAX: Final = 8 * 1024
 """The most JSON in one job's metadata. It is meant for IDs and headers, and is read with every claim."""
@@ -49,7 +50,10 @@ def with_metadata(trace: str | None, metadata: object) -> str | None:
     context = trace_context_of(trace)
     if not metadata:
         return context
-    return f"{context or ''}\n{UNTYPED.checked(metadata, _write, what='metadata')}"
+    text, difference = UNTYPED.try_encode(metadata, _write, what="metadata")
+    if difference is not None:
+        warn_once(describe("metadata", difference))
+    return f"{context or ''}\n{text}"
 
 
 def with_trace_context(trace: str | None, context: str) -> str:

@@ -15,7 +15,7 @@ UNREAD_BYTES_MAX: Final = 32 * 1024 * 1024
 """The most JSON in either. A job's steps cannot hold more."""
 
 # As input, because a wait may decode the value into the same pydantic model.
-_write: Final = partial(encode, bytes_max=RESULT_BYTES_MAX, as_input=True, as_text=True)
+_write: Final = partial(encode, bytes_max=RESULT_BYTES_MAX, stored_max=RESULT_BYTES_MAX, as_input=True, as_text=True)
 
 
 def encode_signal(name: Any, value: Any) -> str:

@@ -14,8 +14,8 @@ from rota.errors import PayloadError, StepError
 from rota.interfaces import commands
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads import annotations
-from rota.queue.payloads.codec import decoder, encode
-from rota.queue.payloads.round_trip import UNTYPED, PayloadType
+from rota.queue.payloads.codec import MASKED, decoder, encode
+from rota.queue.payloads.round_trip import UNTYPED, PayloadType, describe
 from rota.queue.payloads.subclasses import with_subclasses
 from rota.queue.steps import RESULT_BYTES_MAX
 from rota.slots.messages import Receipt
@@ -177,16 +177,26 @@ def _is_hashable(value: Any) -> bool:
     return True
 
 
-def encode_result(name: str, value: Any, result_type: PayloadType) -> str:
-    """Returns the JSON text of a step's result. Raises `StepError` if it cannot be stored, or would lose data."""
+def encode_result(name: str, value: Any, result_type: PayloadType) -> tuple[str, str | None]:
+    """Returns the JSON text of a step's result, and a warning if decoding it gives another value.
+
+    The step has had its effect, and the handler may never read the result.
+
+    Raises:
+        StepError: The result cannot be stored.
+    """
+    if value is None:
+        return "null", None
+    what = f"result of step {name!r}"
     try:
-        return (
-            "null"
-            if value is None
-            else result_type.checked(value, _write, what=f"result of step {name!r}", finished=True)
-        )
+        text, difference = result_type.try_encode(value, _write, what=what, finished=True)
     except PayloadError as error:
         raise StepError(str(error)) from None
+    if difference is None or difference.minor:
+        return text, None
+    if difference.reason == MASKED and "*****" in text:
+        raise StepError(describe(what, difference))
+    return text, describe(what, difference)
 
 
 def misfit(text: str | None, decode: Decode) -> str | None:

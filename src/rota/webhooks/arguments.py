@@ -151,12 +151,17 @@ def event(type: object, data: Any, of_tenant: object) -> tuple[str, str, str | N
 
 def _json(data: Any) -> str:
     """Encodes an event's data. `msgspec.Raw` is validated and then passed on, so that its numbers keep all digits."""
-    what, write = "event's data", partial(encode, bytes_max=DATA_BYTES_MAX)
+    what, write = "event's data", partial(encode, bytes_max=DATA_BYTES_MAX, stored_max=DATA_BYTES_MAX)
     try:
         if not isinstance(data, msgspec.Raw):
             return encode_output(data, write, what=what)
         encode_output(msgspec.json.decode(data), write, what=what)
-        check_size(msgspec.json.format(data, indent=-1).decode(), what=what, bytes_max=DATA_BYTES_MAX)
+        check_size(
+            msgspec.json.format(data, indent=-1).decode(),
+            what=what,
+            bytes_max=DATA_BYTES_MAX,
+            stored_max=DATA_BYTES_MAX,
+        )
         exact_json.check_keys(bytes(data))
         return bytes(data).decode()
     except (PayloadError, msgspec.DecodeError, ValueError, RecursionError) as error:

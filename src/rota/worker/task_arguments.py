@@ -61,6 +61,7 @@ class Argument:
         self._check = decoder(annotation, catches_all=True)
         self._type = PayloadType(annotation)
         self._is_untyped = annotations.is_untyped([annotation])
+        self._type.takes_base64 = not self._is_untyped
         self._takes_str = annotations.allows([annotation], "") and not self._is_untyped
         self.needs_bytes = annotations.allows([annotation], b"") and not annotations.allows([annotation], "")
 
@@ -159,7 +160,9 @@ class Arguments(PayloadType, CustomPayload):
         text = f"{{{','.join(fields)}}}"
         # No float grows a hundredfold when it is stored.
         if len(fields) > 1 and len(text) > PAYLOAD_BYTES_MAX // 100:
-            check_size(text, what=f"payload of task {self._kind!r}")
+            # The fields have their large numbers written out already.
+            compact = msgspec.json.encode(msgspec.json.decode(text)).decode() if len(text) > PAYLOAD_BYTES_MAX else text
+            check_size(compact, what=f"payload of task {self._kind!r}")
         return text
 
     def for_batch(self, text: str) -> str:

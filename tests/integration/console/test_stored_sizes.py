@@ -19,9 +19,9 @@ def test_the_limit_is_exact_for_what_postgresql_returns(dsn):
     with psycopg.connect(dsn) as conn:
         for value in (1e308, -1.5e-300, 5e-324, 1e-9, 1e16, 1.2345678901234567e26, 0.5, '"1e308]'):
             (size,) = conn.execute("SELECT octet_length(%s::jsonb::text)", [encode([value])]).fetchone()
-            encode([value], bytes_max=size)
+            encode([value], stored_max=size)
             with pytest.raises(rota.PayloadError, match="bytes of JSON"):
-                encode([value], bytes_max=size - 1)
+                encode([value], bytes_max=size - 1, stored_max=size - 1)
 
 
 def test_sql_refuses_a_payload_whose_text_is_too_large(migrated_dsn):
@@ -40,7 +40,7 @@ async def test_the_api_refuses_numbers_that_cannot_be_stored(site, app):
     jobs, events = ("/api/jobs", '"kind":"work","payload"'), ("/api/webhooks/events", '"type":"a","data"')
     for (path, fields), number, count, reason in [
         (jobs, "1e308", 150_000, "46,800,001 bytes"),
-        (jobs, "1e-308", 100_000, "without exponents"),
+        (jobs, "1e-308", 120_000, "without exponents"),
         (jobs, "1e-16000", 1, "rounded to 0"),
         ((f"/api/jobs/{job.id}/signals", '"name":"go","value"'), "1e308", 5000, "1048576 bytes"),
         (events, "1e-16000", 50_000, "without exponents"),

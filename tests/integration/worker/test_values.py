@@ -21,5 +21,5 @@ async def test_a_workflow_gets_its_values(migrated_dsn, isolation):
 
 def test_the_stored_sizes_of_a_tasks_arguments_add_up():
     task = rota.App(settings=rota.Settings()).task(name="pair")(lambda a, b: None)
-    with pytest.raises(rota.PayloadError, match=r"payload of task 'pair' has 18,.* without exponents"):
-        task.new([1e-300] * 30_000, [1e-300] * 30_000)
+    with pytest.raises(rota.PayloadError, match=r"payload of task 'pair' has 36,.* without exponents"):
+        task.new([1e-300] * 60_000, [1e-300] * 60_000)

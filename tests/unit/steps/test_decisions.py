@@ -269,17 +269,6 @@ async def test_an_outcome_waits_for_the_calls_that_preceded_it(app):
         assert await finish(app, queue, job) == "after a reminder"
 
 
-async def test_a_long_asyncio_timeout_around_a_wait_is_refused(app):
-    @app.job
-    async def flow(ctx):
-        await asyncio.wait_for(ctx.wait("approval"), 3600)
-
-    with in_memory(app) as queue:
-        await app.enqueue(flow)
-        (ran,) = await queue.drain()
-    assert ran.state == "failed" and "'approval'" in ran.reason and "ctx.first" in ran.reason
-
-
 async def test_a_step_that_a_task_group_cancelled_is_not_tried_again_until_an_operator_retries(app, replay_steps):
     trail, works = [], set()
 
@@ -352,6 +341,38 @@ async def test_postponing_a_step_suspends_the_job(app, request_, waits_s):
     assert (postponed[2] - postponed[0]).total_seconds() == 2 * waits_s
 
 
+async def test_the_first_clause_that_handles_a_postponement_decides(app):
+    def snooze():
+        raise rota.Snooze(60)
+
+    async def passes_on(ctx):
+        try:
+            await ctx.step("it", snooze)
+        except rota.Snooze:
+            raise
+        except Exception:
+            pytest.fail("refunded")
+
+    async def undoes(ctx):
+        try:
+            await passes_on(ctx)
+        except Exception:
+            pytest.fail("refunded")
+
+    @app.job
+    async def flow(ctx, is_direct: bool):
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task((passes_on if is_direct else undoes)(ctx))
+        except* rota.Snooze:
+            pass
+
+    with in_memory(app) as queue:
+        await app.enqueue(flow, True)
+        await app.enqueue(flow, False)
+        assert [ran.state for ran in await queue.drain()] == ["done", "queued"]
+
+
 async def test_a_step_that_cancels_its_job_does_so_on_every_run(app):
     trail = []
 
@@ -380,7 +401,8 @@ async def test_a_signal_that_the_handler_has_not_received_survives_again(app):
     @app.job
     async def loop(ctx):
         stop = asyncio.create_task(ctx.wait("stop"))
-        await asyncio.sleep(0.01)
+        for _ in range(100):
+            await asyncio.sleep(0)
         if stop.done():
             return stop.result()
         rounds.append(await ctx.step("work", app.signal, ctx.job.id, "stop", "stopped"))

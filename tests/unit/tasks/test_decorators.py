@@ -104,6 +104,13 @@ def wrappers(function):
     def adds_option(*args, loud=False, **kwargs):
         return function(*args, **kwargs) + "!" * loud
 
+    def supplies_in_helper(*args, **kwargs):
+        dict.setdefault(kwargs, "session", Session())
+        return function(*args, **kwargs)
+
+    def supplies_if_missing(*args):
+        return function(DAY, *args) if len(args) == 1 else function(*args)
+
     return locals()
 
 
@@ -133,6 +140,9 @@ CALLS = [
     ("supplies_keyword", session_first, (), {"day": DAY}),
     ("supplies_default", session_last, (DAY,), {}),
     ("supplies_default", session_last, (DAY,), {"session": "given"}),
+    ("supplies_in_helper", session_last, (DAY,), {}),
+    ("supplies_if_missing", plain, (2,), {}),
+    ("supplies_if_missing", plain, (date(2031, 1, 1), 2), {}),
     ("injects", session_last, (DAY,), {}),
     ("parses", plain, ("2030-01-02", 2), {}),
     ("parses_item", plain, ("2030-01-02", 2), {}),
@@ -229,3 +239,15 @@ async def test_a_decorator_class_supplies_an_argument():
         job = await count.aenqueue(2)
         await queue.drain()
         assert await app.result(job) == ["session", 2]
+
+
+def test_a_decorator_object_may_supply_an_argument_elsewhere():
+    class WithSession:
+        def __call__(self, *args):
+            return self.run(args)
+
+        def run(self, args):
+            return session_last(*args, Session())
+
+    function = functools.wraps(session_last)(WithSession())
+    assert result_of(function, lambda _, task: task.enqueue(DAY)) == function(DAY)

@@ -26,7 +26,8 @@ import asyncpg
 from rota import dsn as dsns
 from rota.errors import DatabaseAway, DatabaseError, RotaError, SchemaError, SettingsError
 from rota.io.postgres import fragments, served, shortage, startup
-from rota.io.postgres.error_classes import is_at_limit, is_data_error, is_unavailable
+from rota.io.postgres.dual_errors import also_as
+from rota.io.postgres.error_classes import is_at_limit, is_data_error, is_server_condition, is_unavailable
 from rota.io.postgres.hosts import connect_to_any, declined_tls, total_timeout_s
 from rota.io.postgres.parameters import defaults_for, resolve
 from rota.io.postgres.pool import Lender
@@ -311,14 +312,24 @@ def to_rota_error(error: Exception, target: Target) -> Exception:  # noqa: PLR09
             return SettingsError(
                 f"A connection pooler at {target.shown} loses prepared statements. Set ROTA_POOLER=transaction."
             )
+        case asyncpg.ObjectNotInPrerequisiteStateError() if "accepting connections" in str(error):
+            return DatabaseAway(f"The database at {target.shown} does not accept connections (ALLOW_CONNECTIONS).")
+        case _:
+            other = _other_error(error, target)
+            if other is None:
+                return error
+            return other if is_server_condition(error) else also_as(other, error)
+
+
+def _other_error(error: Exception, target: Target) -> RotaError | None:
+    """Converts an error that is not about the settings or the schema. Returns None for a bug."""
+    match error:
         case asyncpg.exceptions.PostgresError() if is_at_limit(error):
             return DatabaseAway(
                 f"The database at {target.shown} has no free connection: {error}. Raise max_connections, the "
                 "CONNECTION LIMIT of the role or the database, or the pooler's size, or run fewer processes; each "
                 "worker needs at least 3."
             )
-        case asyncpg.ObjectNotInPrerequisiteStateError() if "accepting connections" in str(error):
-            return DatabaseAway(f"The database at {target.shown} does not accept connections (ALLOW_CONNECTIONS).")
         case asyncpg.ReadOnlySQLTransactionError():
             return DatabaseAway(READ_ONLY.format(place=target.shown))
         case _ if is_unavailable(error):
@@ -328,7 +339,7 @@ def to_rota_error(error: Exception, target: Target) -> Exception:  # noqa: PLR09
             state = getattr(error, "sqlstate", None)
             return DatabaseError(f"The database at {target.shown} refuses a statement (SQLSTATE {state}): {error}")
         case _:
-            return error
+            return None
 
 
 async def why_read_only(conn: Connection, target: Target) -> str:

@@ -60,6 +60,11 @@ def is_unavailable(error: BaseException) -> bool:
     )
 
 
+def is_server_condition(error: BaseException) -> bool:
+    """Whether the class of a driver error alone shows that the database is unavailable."""
+    return isinstance(error, _UNAVAILABLE_ERRORS)
+
+
 def is_at_limit(error: BaseException) -> bool:
     """Whether a server or a pooler refused a connection because it is full. Only PostgreSQL has a code for that."""
     return isinstance(error, asyncpg.TooManyConnectionsError) or _AT_LIMIT.search(str(error)) is not None

@@ -27,6 +27,9 @@ from rota.queue.payloads.scalars import from_json, to_builtin
 PAYLOAD_BYTES_MAX: Final = 16 * 1024 * 1024
 """The most bytes of JSON in one payload or result. Larger data belongs in an object store, with its key in the job."""
 
+STORED_BYTES_MAX: Final = 32 * 1024 * 1024
+"""The database's limit for a payload, whose numbers it writes without exponents."""
+
 TEXT_BYTES_MAX: Final = 8 * 1024
 """Error and progress texts are truncated to this many bytes."""
 
@@ -90,6 +93,7 @@ def encode(
     *,
     what: str = "payload",
     bytes_max: int = PAYLOAD_BYTES_MAX,
+    stored_max: int = STORED_BYTES_MAX,
     as_input: bool = False,
     as_text: bool = False,
 ) -> str:
@@ -98,7 +102,8 @@ def encode(
     Args:
         value: A JSON value, dataclass, TypedDict, msgspec Struct or pydantic model.
         what: What to call the value in error messages.
-        bytes_max: The limit of the stored size, in bytes of UTF-8.
+        bytes_max: The limit of the JSON text, in bytes of UTF-8.
+        stored_max: The limit once its numbers are written without exponents.
         as_input: Whether to write pydantic models as input for their own class, without computed fields and aliases.
         as_text: Whether the column has the type text instead of jsonb.
 
@@ -115,7 +120,7 @@ def encode(
     text = data.decode()
     has_exponent = numbers.may_have_exponent(text)
     if has_exponent or len(data) > bytes_max:
-        check_size(text, what=what, bytes_max=bytes_max, as_text=as_text)
+        check_size(text, what=what, bytes_max=bytes_max, stored_max=stored_max, as_text=as_text)
     if len(text) > 2 * DEPTH_MAX and _is_too_deep(text):
         raise _cannot_store(what, "$", _TOO_DEEP)
     # msgspec writes NaN as null and U+0000 as an escape, so the slow search is needed only if the text has either.
@@ -126,17 +131,25 @@ def encode(
     return numbers.write_out_large(text) if has_exponent else text
 
 
-def check_size(text: str, *, what: str, bytes_max: int = PAYLOAD_BYTES_MAX, as_text: bool = False) -> None:
+def check_size(
+    text: str,
+    *,
+    what: str,
+    bytes_max: int = PAYLOAD_BYTES_MAX,
+    stored_max: int = STORED_BYTES_MAX,
+    as_text: bool = False,
+) -> None:
     """Raises `PayloadError` if JSON text would be too large once it is stored. The options are those of `encode`."""
     size = len(text.encode())
     try:
         added = numbers.growth(text, as_text=as_text) if size <= bytes_max else 0
     except ArithmeticError:
         raise PayloadError(f"The {what} has a number with too many digits: send it as a string.") from None
-    if size + added > bytes_max:
+    limit = bytes_max if size > bytes_max else stored_max
+    if size + added > limit:
         raise PayloadError(
             f"The {what} has {size + added:,} bytes of JSON{' when stored without exponents' if added else ''}; "
-            f"at most {bytes_max:,} are allowed. Store the bytes elsewhere and put their address here."
+            f"at most {limit:,} are allowed. Store the bytes elsewhere and put their address here."
         )
 
 

@@ -41,13 +41,23 @@ class Difference:
         path: The field's path, such as `$.parts[2].name`.
         reason: The rest of a sentence that starts with the path.
         of_type: Whether the field's type is at fault, so that a handler which takes plain JSON would get its data.
-        minor: Whether the value only takes its usual JSON form, which is no reason to refuse finished work.
+        minor: Whether the value only takes its usual JSON form, which is no reason to warn about finished work.
     """
 
     path: str
     reason: str
     of_type: bool = False
     minor: bool = False
+
+    @property
+    def is_base64(self) -> bool:
+        """Whether bytes arrive as text, from which the reader can restore them."""
+        return self.reason == _BASE64
+
+    @property
+    def is_collision(self) -> bool:
+        """Whether one entry of a mapping replaces another."""
+        return self.reason == _COLLIDING
 
 
 class _Pair(NamedTuple):
@@ -83,7 +93,7 @@ def find_losses(root: Any, *, path: str = "$", in_models: bool = True) -> Iterat
     done: set[int] = set()
     for at, value, _ in _parts(root, path, done=done):
         if isinstance(value, Mapping):
-            if _keys_collide(value):
+            if _keys_collide(value) and _json_of(value) != _json_of(dict(reversed(list(value.items())))):
                 yield Difference(at, _COLLIDING)
         elif in_models and is_model(value) and fields_of(value) is not None:
             own = _own_differences(value, at)

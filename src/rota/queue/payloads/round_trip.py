@@ -1,4 +1,6 @@
-"""The rule for stored values: the reader gets the value or a documented conversion, or it is refused with its path.
+"""The rule for stored values: the reader gets the value or a documented conversion, or the writer learns its path.
+
+A payload that would lose data is refused. The result of a finished step, and bytes that arrive as text, only warn.
 
 The check decodes the JSON text as the reader will, and compares the two values. How much it can refuse depends on what
 the writer knows: `PayloadType` has the reader's type, `encode_for_unknown_handler` only the value's own class, and
@@ -17,6 +19,7 @@ import msgspec
 
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations
+from rota.queue.payloads.changes import warn_once
 from rota.queue.payloads.codec import MASKED, accepts_none, decoder, encode, is_plain, short_path
 from rota.queue.payloads.differences import SCALARS, Difference, find_base64, find_differences, find_losses
 
@@ -34,6 +37,9 @@ class PayloadType:
         NameError: One of its annotations cannot be resolved.
     """
 
+    takes_base64 = True
+    """Whether bytes that arrive as text are accepted."""
+
     def __init__(self, annotation: Any, decode: Callable[[str], Any] | None = None) -> None:
         self._annotation = annotation
         self._decode = decode or decoder(annotation, catches_all=True)
@@ -47,24 +53,23 @@ class PayloadType:
         Raises:
             PayloadError: A field cannot be stored, or would not arrive unchanged. The error has its path.
         """
-        return self._none if value is None else self.checked(value, encode, what="payload")
-
-    def checked(self, value: Any, write: Write, *, what: str, finished: bool = False) -> str:
-        """Like `encode`, for any stored value.
-
-        Args:
-            finished: Whether the value is the result of work that a refusal would waste. A minor difference is then
-                accepted. So is a value that does not fit the type, because decoding it reports that.
-        """
-        text, difference = self.try_encode(value, write, what=what, finished=finished)
-        if difference is not None and not (finished and difference.minor):
-            raise _refusal(what, difference)
+        if value is None:
+            return self._none
+        text, difference = self.try_encode(value, encode, what="payload")
+        if difference is not None:
+            if not (difference.is_base64 and self.takes_base64):
+                raise refusal("payload", difference)
+            warn_once(describe("payload", difference))
         return text
 
     def try_encode(
         self, value: Any, write: Write, *, what: str, finished: bool = False
     ) -> tuple[str, Difference | None]:
         """Returns the JSON text of a value, and the first way in which it would differ in the handler.
+
+        Args:
+            finished: Whether the value is the result of finished work. Minor differences are then left out, except
+                that it does not fit the type.
 
         Raises:
             PayloadError: The value cannot be stored at all.
@@ -76,8 +81,11 @@ class PayloadType:
         if difference is not None and self._annotation is not Any:
             # The usual dump of a pydantic model has computed fields and aliases that its class may not read.
             other = write(value, what=what, as_input=True)
-            if other != text and self._difference(value, other, finished=finished) is None:
-                return other, None
+            if other != text:
+                left = self._difference(value, other, finished=finished)
+                is_readable = finished and not self._fits(text) and self._fits(other)
+                if left is None or is_readable or (left.is_base64 and not difference.is_base64):
+                    return other, left
         return text, difference
 
     def for_batch(self, text: str) -> str:
@@ -144,7 +152,7 @@ def encode_for_unknown_handler(value: Any) -> str:
     if difference is not None and difference.of_type:
         difference = _first(find_losses(value))
     if difference is not None:
-        raise _refusal("payload", difference)
+        raise refusal("payload", difference)
     return text
 
 
@@ -152,14 +160,16 @@ def encode_output(value: Any, write: Write = encode, *, what: str = "result", wh
     """Returns the JSON text of a job's result, a signal or an event, whose reader chooses the type.
 
     Raises:
-        PayloadError: The value has no JSON form, its keys collide, or with `whole_models`, a model leaves out data.
+        PayloadError: The value has no JSON form, its keys collide, or with `whole_models`, a model has a secret.
     """
     text = write(value, what=what)
     if type(value) in SCALARS or (type(value) is dict and _is_flat(value)):
         return text
     may_lose = not is_plain(value, text) if whole_models else _may_repeat_keys(text)
-    if may_lose and (loss := _first(find_losses(value, in_models=whole_models))) is not None:
-        raise _refusal(what, loss)
+    for loss in find_losses(value, in_models=whole_models) if may_lose else ():
+        if loss.is_collision or loss.reason == MASKED:
+            raise refusal(what, loss)
+        warn_once(describe(what, loss))
     return text
 
 
@@ -172,7 +182,10 @@ def _may_repeat_keys(text: str) -> bool:
 
 
 def _first(differences: Iterable[Difference], *, finished: bool = False) -> Difference | None:
-    return next((each for each in differences if not (finished and each.minor)), None)
+    if finished:
+        # Only a secret is refused then, so no other difference may hide it.
+        return max((one for one in differences if not one.minor), key=lambda one: one.reason == MASKED, default=None)
+    return next(iter(differences), None)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -191,11 +204,14 @@ def _is_flat(value: dict[Any, Any]) -> bool:
     return True
 
 
-def _refusal(what: str, difference: Difference) -> PayloadError:
-    return PayloadError(
-        f"The {what} would not arrive unchanged: {short_path(difference.path)} {difference.reason}.",
-        path=difference.path,
-    )
+def describe(what: str, difference: Difference) -> str:
+    """Returns the message about a value that changes."""
+    return f"The {what} would not arrive unchanged: {short_path(difference.path)} {difference.reason}."
+
+
+def refusal(what: str, difference: Difference) -> PayloadError:
+    """Returns the error for a value that must not be stored."""
+    return PayloadError(describe(what, difference), path=difference.path)
 
 
 def _with_counts(text: str) -> str:

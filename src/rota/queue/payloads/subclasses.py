@@ -8,11 +8,12 @@ import msgspec
 
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations
-from rota.queue.payloads.codec import class_decoder, does_not_fit, encode, fields_of, key_step
+from rota.queue.payloads.changes import warn_once
+from rota.queue.payloads.codec import class_decoder, encode, fields_of, key_step
 
 
 def with_subclasses(decode: Callable[[str], Any], annotation: Any) -> Callable[[str], Any]:
-    """Extends the decoder of an annotation. It raises `PayloadError` if several subclasses have the stored fields."""
+    """Extends the decoder of an annotation. If several subclasses have the stored fields, it keeps the base class."""
     records = [cls for cls in annotations.classes_in(annotation) if annotations.is_record(cls)]
 
     def restoring(text: str) -> Any:
@@ -54,8 +55,11 @@ def _as_subclass(got: Any, stored: dict[str, Any], path: str) -> Any:
     found = [one for one in fitting.values() if sum(isinstance(one, type(other)) for other in fitting.values()) == 1]
     if len(found) > 1:
         names = " and ".join(type(one).__name__ for one in found)
-        raise does_not_fit(f"It fits {names} equally well, so declare only one or make their fields differ", below=path)
-    return found[0] if found else got
+        warn_once(
+            f"A stored {type(got).__name__} fits {names} equally well, so it may arrive without their fields: "
+            "declare only one, or make their fields differ."
+        )
+    return found[0] if len(found) == 1 else got
 
 
 def _stored_names(record: Any, *, as_input: bool = False) -> set[str]:

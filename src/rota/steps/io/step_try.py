@@ -14,6 +14,7 @@ from typing import Any, Final, TypeVar
 from msgspec import Struct, structs
 
 from rota.errors import RotaError, StepError
+from rota.io.logs.log import get_logger
 from rota.queue.client.io.adapters import is_async, is_sync
 from rota.queue.client.io.transactions import atomic, atomic_sync
 from rota.queue.failures import Failure
@@ -37,6 +38,8 @@ _Ended = tuple[Any, BaseException | None]
 _ROLLED_BACK: Final = "The step rolled its transaction back"
 """The error after psycopg's `Rollback`, which the transaction swallows."""
 _PLAIN_VALUES: Final = frozenset({type(None), str, int, float, bool, dict, list})
+
+log = get_logger("rota.worker")
 
 
 class CurrentStep:
@@ -213,7 +216,10 @@ class StepTry(Struct):
             raise value
         if self.services.was_interrupted(in_thread=in_thread):
             raise self.branches.must_stop(name)
-        result = encode_result(name, value, self.signature.type)
+        result, warning = encode_result(name, value, self.signature.type)
+        if warning is not None:
+            job = self.services.job
+            log.warning("step result changes", job_id=str(job.id), kind=job.kind, step=name, reason=warning)
         self.replay.count_result(name, result)
         ran_s = time.monotonic() - self.began
         lease, place = self.services.job.lease, self.place

@@ -141,7 +141,7 @@ def test_loading_one_statement_loads_all(monkeypatch: pytest.MonkeyPatch) -> Non
 )
 def test_a_driver_error_is_translated(error: Exception, expected: type[Exception], message: str) -> None:
     found = to_rota_error(error, TARGET)
-    assert type(found) is expected
+    assert isinstance(found, expected) and type(found).__name__ == expected.__name__
     assert message in str(found)
     assert "hunter2" not in str(found) and "app" not in str(found)
 

@@ -1,5 +1,6 @@
-"""Arguments, payloads, step results, signals and results arrive equal, converted as documented, or are refused."""
+"""Arguments, payloads, step results, signals and results arrive equal, converted as documented, or are reported."""
 
+import logging
 from collections import Counter
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -18,13 +19,31 @@ from django.utils.safestring import SafeString
 
 import rota
 from rota.queue.metadata import metadata_of, with_metadata
+from rota.queue.payloads.changes import warn_once
 from rota.queue.payloads.round_trip import encode_for_unknown_handler, encode_output
 from rota.queue.signals import encode_signal
 from rota.steps.results import decode_result, decoder_of, encode_result, signature_of
 from rota.worker.transitions import handler_outcome
 from tests.unit.queue.payloads.test_round_trip import Hidden, Loose, Private, Size, box, received, with_user
 
-REFUSALS = (rota.PayloadError, rota.StepError, rota.SignalRefused)
+
+class Warned(Exception):
+    pass
+
+
+@pytest.fixture(autouse=True)
+def raises_warnings():
+    def fail(record):
+        if "equally well" not in record.msg:
+            raise Warned(record.msg)
+
+    warn_once.cache_clear()
+    logging.getLogger("rota.payloads").addFilter(fail)
+    yield
+    logging.getLogger("rota.payloads").removeFilter(fail)
+
+
+REFUSALS = (rota.PayloadError, rota.StepError, rota.SignalRefused, Warned)
 NOON = datetime(2026, 1, 2, 12, tzinfo=UTC)
 
 
@@ -38,7 +57,10 @@ def argument(annotation, value):
 
 def step(annotation, value):
     signature = signature_of("it", lambda: None, annotation)
-    return decode_result("it", encode_result("it", value, signature.type), signature.decode)
+    text, warning = encode_result("it", value, signature.type)
+    if warning:
+        raise Warned(warning)
+    return decode_result("it", text, signature.decode)
 
 
 def signal(annotation, value):
@@ -95,7 +117,7 @@ def a_sample(random, depth):
     [(route, True) for route in (argument, received, step, signal, result)]
     + [(route, False) for route in (argument, received, step, metadata)],
 )
-def test_a_value_is_refused_exactly_if_it_cannot_arrive(route, is_typed):
+def test_a_value_is_reported_exactly_if_it_cannot_arrive(route, is_typed):
     outcomes = Counter()
     for seed in range(150):
         annotation, value, typed, plain = a_sample(Random(seed), seed % 4)
@@ -135,7 +157,7 @@ class Uncompared:
         (Uncompared, Uncompared(b"a"), r"\.data"),
     ],
 )
-def test_bytes_never_arrive_as_text(route, annotation, value, path):
+def test_bytes_never_arrive_as_text_silently(route, annotation, value, path):
     with pytest.raises(REFUSALS, match=rf"{path} is (binary|of type bytes)"):
         route(annotation, value)
 
@@ -166,17 +188,17 @@ def test_a_subclass_keeps_its_fields(route, event, declined):
     assert route(event, {"id": 1, "removed": 2}) == event(id=1)
 
 
-def test_a_subclass_that_cannot_be_restored_is_refused():
+def test_a_subclass_that_cannot_be_restored_is_reported():
     event, declined = family(lambda cls: cls, (pydantic.BaseModel,))
     outer = pydantic.create_model("Outer", event=(event, ...))
     for route in (step, signal):
-        with pytest.raises(REFUSALS, match=r"\$\.event\.why is lost"):
+        with pytest.raises(Warned, match=r"\$\.event\.why is lost"):
             route(outer, outer(event=declined(id=1, why="funds")))
 
     class Refunded(event):
         why: str
 
-    with pytest.raises(rota.StepError, match=r"\$\[0\]: It fits Declined and Refunded equally well"):
+    with pytest.raises(Warned, match=r"\$\[0\]\.why is lost"):
         step(list[event], [Refunded(id=1, why="late")])
 
 

@@ -13,7 +13,7 @@ from rota.queue.payloads.round_trip import encode_output
 from rota.queue.streams import ITEM_BYTES_MAX, Emitted, why_full
 from rota.steps.io.run import StepRun
 
-_write: Final = partial(encode, bytes_max=ITEM_BYTES_MAX, as_text=True)
+_write: Final = partial(encode, bytes_max=ITEM_BYTES_MAX, stored_max=ITEM_BYTES_MAX, as_text=True)
 
 
 class Emitter:

@@ -11,7 +11,7 @@ from rota.queue.periodic import PassRun
 from rota.worker.decorated_arguments import DecoratedArguments
 from rota.worker.handler import IS_TASK, PAYLOAD_TYPE
 from rota.worker.io.execution.wrappers import shape_of
-from rota.worker.task_arguments import Arguments
+from rota.worker.task_arguments import Arguments, signature_of
 
 HANDLER: Final = "__rota_handler__"
 """The attribute of a task and of its function that holds the generated handler."""
@@ -22,9 +22,10 @@ _HANDLER_OR_NEW: Final = f"any{HANDLER}"
 def task_handler(function: Callable[..., Any], *, name: str) -> Callable[..., Any]:
     """Returns a handler that calls the function with the payload's fields. Its payload type is an `Arguments`."""
     shape, whole = shape_of(function), (JobFailure, PassRun)
+    is_reshaped = list(shape.signature.parameters) != list(signature_of(function).parameters)
     arguments = (
         DecoratedArguments(function, shape, kind=name, whole=whole)
-        if shape.converted or shape.aliases or shape.keywords
+        if shape.optional or shape.converted or shape.aliases or shape.keywords or is_reshaped
         else Arguments(function, shape.signature, kind=name, whole=whole)
     )
 

@@ -31,16 +31,20 @@ def shape_of(function: Callable[..., Any]) -> CallShape:
         shape = shape_of(function.__func__)
         return replace(shape, signature=inspect.Signature(list(shape.signature.parameters.values())[1:]))
     inner = shape_of(wrapped)
-    call: Any = function if inspect.isfunction(function) else getattr(function, "__call__", None)  # noqa: B004
-    if not inspect.isfunction(getattr(call, "__func__", call)):
+    if hasattr(type(function), "cache_info"):
         return inner
+    call: Any = function if type(function) is FunctionType else type(function).__call__
+    names = {*inner.signature.parameters}
     try:
-        wrapper = _Wrapper(call, wrapped)
-        # An object that calls the function elsewhere, as a cache does, is taken to pass everything on.
-        return wrapper.around(inner) if call is function or wrapper.calls else inner
+        if type(call) is FunctionType:
+            wrapper = _Wrapper(call if call is function else call.__get__(function), wrapped)
+            if call is function or wrapper.calls:
+                return wrapper.around(inner)
     except ValueError:
         # The parameters of the two do not combine into one signature.
-        return replace(inner, optional={*inner.signature.parameters}, converted={*inner.signature.parameters})
+        return replace(inner, optional=names, converted=names, raw=names)
+    # An object that calls the function elsewhere may supply any argument there.
+    return replace(inner, optional=names)
 
 
 class _Wrapper:
@@ -63,6 +67,18 @@ class _Wrapper:
         self.indexes_args = any(isinstance(n, ast.Subscript) and ast.unparse(n.value) == self.args for n in nodes)
         self.keys = [use for node in nodes if (use := _key_use(node, self.kwargs))]
         self.calls = _calls(nodes, _names_of(wrapped, function), rest=f"*{self.args}")
+        self.shares_kwargs = any(self.kwargs in _shared_names(node) for node in nodes)
+        unpacked = {text for args, keywords in self.calls for text in (*args, *keywords) if text.startswith("*")}
+        # `signature.bind` only sorts the arguments, unless the wrapper stores into its result.
+        if not any(isinstance(n, ast.Subscript) and isinstance(n.ctx, ast.Store) for n in nodes):
+            unpacked |= {f"*{self.args}" for text in unpacked if text.endswith((".args", ".arguments"))}
+            unpacked |= {f"**{self.kwargs}" for text in unpacked if text.endswith((".kwargs", ".arguments"))}
+        own_rest = {stars + name for stars, name in (("*", self.args), ("**", self.kwargs)) if name}
+        self.rebuilds = (
+            bool(self.assigned & {self.args, self.kwargs})
+            or (bool(self.calls) and not own_rest <= unpacked)
+            or any(key is None and use != "read" for key, use in self.keys)
+        )
 
     def around(self, inner: CallShape) -> CallShape:
         """Returns the shape of the wrapper, given that of the function in it."""
@@ -70,7 +86,7 @@ class _Wrapper:
         passed, is_clear = self._passed(inner)
         changed = {key for key, use in self.keys if key and use != "read"}
         optional, converted, aliases = inner.optional | changed, inner.converted | changed, dict(inner.aliases)
-        parameters = []
+        parameters, raw = [], inner.raw | changed
         for own in self.named:
             uses = [name for name, text in passed.items() if text == own.name]
             uses += [name for name, text in passed.items() if own.name in re.findall(r"\w+", text)]
@@ -83,7 +99,9 @@ class _Wrapper:
             else:
                 parameters.append(own.replace(annotation=target.annotation) if own.annotation is own.empty else own)
                 converted.add(own.name)
+                raw.add(own.name)
             aliases |= dict.fromkeys({name, own.name} - {parameters[-1].name}, parameters[-1].name)
+        optional |= left.keys() if self.shares_kwargs else set()
         by_keyword = {keyword for _, keywords in self.calls for keyword in keywords}
         for name, parameter in left.items():
             if name in passed and name not in by_keyword:
@@ -91,6 +109,7 @@ class _Wrapper:
             if name in by_keyword or not is_clear:
                 optional.add(name)
                 converted.add(name)
+                raw |= {name} if name in by_keyword or self.rebuilds else set()
             if self.args and parameter.kind <= Parameter.VAR_POSITIONAL:
                 parameters.append(parameter)
             elif self.kwargs and parameter.kind not in (Parameter.POSITIONAL_ONLY, Parameter.VAR_POSITIONAL):
@@ -104,7 +123,7 @@ class _Wrapper:
         by_position = is_renamed or not self.kwargs or (self.indexes_args and not self.keys)
         return CallShape(
             inspect.Signature(sorted(parameters, key=lambda p: p.kind)), optional, converted, aliases,
-            inner.keywords | keywords, inner.by_position or by_position,
+            inner.keywords | keywords, inner.by_position or by_position, raw,
         )  # fmt: skip
 
     def _passed(self, inner: CallShape) -> tuple[dict[str, str], bool]:
@@ -158,6 +177,14 @@ def _calls(nodes: list[ast.AST], names: set[str], *, rest: str) -> list[_Call]:
             elif any(args[-2:] == [name, rest] for name in names):
                 found.append(([rest], keywords))
     return found
+
+
+def _shared_names(node: ast.AST) -> list[str]:
+    """Returns the variables that a call or an assignment passes on as they are, so that other code can change them."""
+    values = node.args if isinstance(node, ast.Call) else []
+    if isinstance(node, ast.Assign) or (isinstance(node, ast.keyword) and node.arg):
+        values = [node.value]
+    return [value.id for value in values if isinstance(value, ast.Name)]
 
 
 def _key_use(node: ast.AST, kwargs: str | None) -> tuple[str | None, str] | None:
