@@ -24,7 +24,7 @@ class Deployment(ExitStack):
     def __init__(self, folder, dsn):
         super().__init__()
         folder.mkdir(exist_ok=True)
-        for name in ("0.1.0/shop.py", "0.1.0/exec.toml", "0.2.0/studio.py"):
+        for name in ("0.1.0/shop.py", "0.1.0/exec.toml", "0.2.0/studio.py", "0.3.0/bank.py"):
             shutil.copy(HERE / name, folder)
         self.folder, self.dsn = folder, dsn
         self.environ = {
@@ -53,9 +53,9 @@ class Deployment(ExitStack):
         assert done.out, done
         return json.loads(done.out)
 
-    def shop(self, function):
-        """Calls a function of the program in a new process, and returns what it printed."""
-        done = run([ROTA[0], "shop.py", function], folder=self.folder, environ=self.environ)
+    def call(self, program, function):
+        """Calls a function of a program in a new process, and returns what it printed."""
+        done = run([ROTA[0], program, function], folder=self.folder, environ=self.environ)
         assert done.status == 0, done.err
         return done.out.strip()
 

@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 
 import rota
-from tests.compat import interface, scenario, studio_scenario
+from tests.compat import bank_scenario, interface, scenario, studio_scenario
 from tests.compat.deployment import Deployment
 from tests.postgres_servers import ALL_SERVERS, PostgresServers
 
@@ -29,6 +29,8 @@ def record(target):
                 facts, credential = scenario.play(site)
                 more, secrets = studio_scenario.play(site, credential)
                 studio_scenario.write_journal(site)
+                more |= bank_scenario.play(site)
+                bank_scenario.write_journal(site)
                 dump = _dump(server.binaries, dsn).replace(place, "/srv")
                 dump = dump.replace(str(Path(rota.__file__).parents[1]), "/srv/lib")
         finally:

@@ -51,7 +51,7 @@ def play(site):
     runner = site.start_pool_runner(credential)
 
     command("pause", "--tenant", "late", "--note", "asked to wait")
-    site.shop("add_finished_work")
+    site.call("shop.py", "add_finished_work")
     metrics_port = free_port()
     worker = site.start(
         "worker", "worker", "shop:app", "--alone", SHOP_RECORDING="1", ROTA_METRICS_PORT=str(metrics_port)
@@ -83,7 +83,7 @@ def play(site):
         program.signal(signal.SIGTERM)
         assert program.status() == 0, program.err
 
-    site.shop("add_open_work")
+    site.call("shop.py", "add_open_work")
     spare = str(site.sql("SELECT id FROM rota.enqueue('page', '4')")[0][0])
     command("jobs move", spare, "--priority", "7")
     command("jobs cancel", spare)

@@ -55,9 +55,9 @@ def play(site, credential):
     port = free_port()
     worker = site.start("studio", "worker", "studio:app", ROTA_HEALTH_PORT=str(port), **RECORDING)
     site.wait_until(f"count(*) >= 4 FROM rota.ended_jobs WHERE {KINDS}")
-    _wait_until_suspended(site)
+    wait_until_suspended(site)
     facts |= http_facts("health", f"http://127.0.0.1:{port}", ["/healthz", "/readyz"])
-    _stop(worker)
+    stop(worker)
 
     command("webhooks emit", "film.cut", '{"minutes": 90}', "--tenant", "studio")
     for name in ("show", "deliveries", "log"):
@@ -94,14 +94,14 @@ def write_journal(site):
     """Leaves a job that has written to its workspace and waits for a signal."""
     site.sql("SELECT rota.enqueue('draft', 'null')")
     worker = start_workspace_worker(site, **RECORDING)
-    _wait_until_suspended(site, "kind = 'draft'")
-    _stop(worker)
+    wait_until_suspended(site, "kind = 'draft'")
+    stop(worker)
 
 
-def _wait_until_suspended(site, kinds=KINDS):
+def wait_until_suspended(site, kinds=KINDS):
     site.wait_until(f"bool_and(state = 'queued' AND run_after > now() + '5 s') FROM rota.open_jobs WHERE {kinds}")
 
 
-def _stop(worker):
+def stop(worker):
     worker.signal(signal.SIGTERM)
     assert worker.status() == 0, worker.err

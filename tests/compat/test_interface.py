@@ -7,7 +7,7 @@ import tomllib
 import pytest
 
 import rota
-from tests.compat import interface, scenario, studio_scenario
+from tests.compat import bank_scenario, interface, scenario, studio_scenario
 from tests.compat.deployment import HERE, VERSIONS, Deployment
 
 RECORDED = {version: set((HERE / version / "interface.txt").read_text().splitlines()) for version in VERSIONS}
@@ -47,6 +47,7 @@ def test_sql_objects_routes_json_keys_and_metrics_are_kept(tmp_path, dsn):
     with Deployment(tmp_path / "shop", dsn) as site:
         current, credential = scenario.play(site)
         current |= studio_scenario.play(site, credential)[0]
+        current |= bank_scenario.play(site)
     for version, facts in RECORDED.items():
         assert interface.broken_promises(facts - recorded(version, "python", "command"), current) == []
 

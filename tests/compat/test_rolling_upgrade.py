@@ -11,8 +11,9 @@ from tests.compat.deployment import source_of
 pytestmark = pytest.mark.slow
 
 
-def test_the_previous_release_runs_on_the_new_schema_and_starts_on_it_after_a_rollback(dsn, tmp_path):
-    with Deployment(dsn, tmp_path, source_of("0.2.0", tmp_path)) as site:
+@pytest.mark.parametrize(("version", "migrations"), [("0.2.0", 26), ("0.3.0", 50)])
+def test_a_release_runs_on_the_new_schema_and_starts_on_it_after_a_rollback(dsn, tmp_path, version, migrations):
+    with Deployment(dsn, tmp_path, source_of(version, tmp_path)) as site:
         site.install(ended=500, queued=50)
         site.start_traffic()
         holders = "SELECT array_agg(holder ORDER BY holder) FROM rota.servers"
@@ -24,7 +25,8 @@ def test_the_previous_release_runs_on_the_new_schema_and_starts_on_it_after_a_ro
         site.replace_workers(old=True)
         site.finish()
         assert site.losses() == []
-        assert site.value(f"SELECT count(*) FROM rota.migrations WHERE applied_by <> '{rota.__version__}'") == 26
+        installed = site.value(f"SELECT count(*) FROM rota.migrations WHERE applied_by <> '{rota.__version__}'")
+        assert installed == migrations
 
 
 def test_no_job_is_lost_and_the_traffic_goes_on_while_the_upgrade_waits(dsn, tmp_path):

@@ -5,6 +5,7 @@ import signal
 import pytest
 
 from rota.demo.balancers import free_port
+from tests.compat import bank_scenario
 from tests.compat.deployment import VERSIONS, restore
 from tests.compat.scenario import UPLOAD
 from tests.compat.studio_scenario import KINDS
@@ -54,7 +55,7 @@ def test_jobs_history_passes_pauses_and_devices_are_shown_after_an_upgrade(site)
 
 def test_open_work_is_finished_with_the_stored_keys_credentials_and_objects(site):
     site.json("migrate", "up")
-    assert site.shop("add_duplicates") == "0"
+    assert site.call("shop.py", "add_duplicates") == "0"
     secret = (site.folder / "objects" / "secret").read_bytes()
     exec_server = site.start_exec_server()
     assert site.json("slots")[0]["services"]["wait"]["runs"] == 1
@@ -66,7 +67,8 @@ def test_open_work_is_finished_with_the_stored_keys_credentials_and_objects(site
     site.json("jobs", "retry", "--failed", "--kind", "charge", "--yes")
     site.start("worker", "worker", "shop:app")
 
-    others = f"(kind IN ('cleanup', 'report') OR tenant IS NOT DISTINCT FROM 'studio' OR {KINDS})"
+    later = f"{KINDS} OR {bank_scenario.KINDS}"
+    others = f"(kind IN ('cleanup', 'report') OR tenant IS NOT DISTINCT FROM 'studio' OR {later})"
     site.wait_until(f"count(*) = 1 FROM rota.jobs WHERE finished_at IS NULL AND NOT {others}")
     site.wait_until("count(*) >= 2 FROM rota.jobs WHERE kind = 'cleanup' AND state = 'done'")
     done = f"SELECT kind, result FROM rota.jobs WHERE state = 'done' AND place = 'worker' AND NOT {others} ORDER BY id"
