@@ -46,11 +46,14 @@ def duration_option(name: str, *, help: str, low: float = 0, high: float = inf, 
     return typer.Option(name, parser=parse, help=help, metavar="TIME")
 
 
-def filter_option(name: str, *, help: str, metavar: str) -> Any:
-    """Declares an option that selects by an exact name. It refuses a blank one, such as an unset shell variable."""
+def filter_option(name: str, *, help: str, metavar: str, changes: bool = False) -> Any:
+    """Declares an option that selects by an exact name.
+
+    If the command `changes` what it selects, it refuses a blank name, such as an unset shell variable.
+    """
 
     def parse(text: str) -> str:
-        if not text.strip():
+        if changes and not text.strip():
             raise typer.BadParameter("it is empty. Give a name, or leave the option out.")
         check_text(name, text)
         return text

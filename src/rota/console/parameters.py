@@ -35,8 +35,6 @@ Verbatim = Annotated[str, Meta(max_length=1024, extra={"verbatim": True})]
 Clearable = Annotated[str, Meta(max_length=4000, extra={"keep_empty": True})]
 """A text that a form can set to empty. Any other empty field counts as absent."""
 
-_CURSORS: Final = ("cursor", "after", "before")
-"""The API accepts an empty one for the first page."""
 _EMPTY: Final = "it is empty. Give a value, or leave the field out"
 _NUL_ESCAPE: Final = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000")
 _SEQUENCES: Final = (inspect.ListType, inspect.VarTupleType, inspect.SetType, inspect.FrozenSetType)
@@ -79,12 +77,12 @@ def split_fields(data: bytes) -> list[tuple[str, str]]:
 
 
 def from_text(params: type[P], fields: Iterable[tuple[str, str]], *, strict: bool = False) -> P:
-    """Converts the fields of a query string or form.
+    """Converts the fields of a query string or form. An empty field counts as absent, unless `params.selects`.
 
     Args:
         params: The type of the result.
         fields: The names and values. If a field that takes one value is repeated, the last one counts.
-        strict: Refuses unknown and empty fields, which otherwise count as absent.
+        strict: Refuses unknown fields.
     """
     return _build(params, _text_values(params, fields, strict=strict))
 
@@ -142,10 +140,10 @@ def _text_values(params: type[Params], fields: Iterable[tuple[str, str]], *, str
     if strict or params.selects:
         checked = {name: given for name, given in texts.items() if strict or name not in (csrf.FIELD, "next")}
         _refuse_unknown(checked, known)
-        for name, given in checked.items():
-            if _given(known[name], given) != given and name not in (*_CURSORS, *params.form_may_omit):
+        for name, given in checked.items() if params.selects else ():
+            if _given(known[name], given) != given and name not in params.form_may_omit:
                 raise invalid(name, _EMPTY)
-            if params.selects and len(set(given)) > 1 and not _shape(known[name].type)[2]:
+            if len(set(given)) > 1 and not _shape(known[name].type)[2]:
                 raise invalid(name, "give it only once")
     return {
         name: _convert(known[name], given)

@@ -90,10 +90,10 @@ async def test_the_command_retries_by_filter(jobs, rota):
     assert (report["outcomes"], await run_all(jobs)) == ({"retried": 501}, 501)
 
 
-async def test_commands_refuse_an_empty_filter(jobs, rota):
+async def test_commands_that_change_jobs_refuse_an_empty_filter(jobs, rota):
     for option in ("--kind", "--tenant", "--state", "--older", "--newer", "--payload"):
         rota("jobs", "delete", option, "", "--yes", status=2)
-    for command in ("errors", "pause", "admin jobs", "jobs retry --failed"):
+    for command in ("pause", "resume", "jobs cancel", "jobs retry --failed"):
         assert "it is empty" in rota(*command.split(), "--tenant", " ", status=2)
 
 

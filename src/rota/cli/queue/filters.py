@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -16,9 +17,18 @@ from rota.queue.monitor.io.listing import search_filter
 from rota.queue.monitor.search import PayloadMatch, SearchFilter
 from rota.queue.monitor.substates import Substate, split_states
 
-Kinds = Annotated[
-    list[str] | None, filter_option("--kind", help="Only jobs of this kind. May be repeated.", metavar="KIND")
-]
+_kinds = partial(filter_option, "--kind", help="Only jobs of this kind. May be repeated.", metavar="KIND")
+_tenant = partial(filter_option, "--tenant", help="Only jobs of this tenant.", metavar="T")
+_worker = partial(
+    filter_option, "--worker", help="Only jobs that this worker is running, or was the last to run.", metavar="NAME"
+)
+
+ListedKinds = Annotated[list[str] | None, _kinds()]
+ListedTenant = Annotated[str | None, _tenant()]
+ListedWorker = Annotated[str | None, _worker()]
+Kinds = Annotated[list[str] | None, _kinds(changes=True)]
+Tenant = Annotated[str | None, _tenant(changes=True)]
+Worker = Annotated[str | None, _worker(changes=True)]
 States = Annotated[
     list[str] | None,
     typer.Option(
@@ -27,11 +37,6 @@ States = Annotated[
         "A queued job that is not due is also retrying, suspended or scheduled.",
         metavar="STATE",
     ),
-]
-Tenant = Annotated[str | None, filter_option("--tenant", help="Only jobs of this tenant.", metavar="T")]
-Worker = Annotated[
-    str | None,
-    filter_option("--worker", help="Only jobs that this worker is running, or was the last to run.", metavar="NAME"),
 ]
 Older = Annotated[
     str | None, typer.Option("--older", help="Only jobs older than this: 90s, 15m, 2h, 3d.", metavar="AGE")

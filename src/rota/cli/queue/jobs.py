@@ -44,13 +44,13 @@ Ids = Annotated[list[str], typer.Argument(help="Job ids, or their first digits (
 
 @app.command("list")
 def list_jobs(  # noqa: PLR0917 - the options of a command
-    kind: filters.Kinds = None,
+    kind: filters.ListedKinds = None,
     state: filters.States = None,
-    tenant: filters.Tenant = None,
+    tenant: filters.ListedTenant = None,
     older: filters.Older = None,
     newer: filters.Newer = None,
     payload: filters.Payload = None,
-    worker: filters.Worker = None,
+    worker: filters.ListedWorker = None,
     scan: Annotated[
         int, typer.Option("--scan", min=1, help="With --payload or --worker: stop after this many jobs.", metavar="N")
     ] = 50_000,

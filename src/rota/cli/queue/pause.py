@@ -15,7 +15,9 @@ from rota.io import terminal
 from rota.queue.pause import Pause, PauseScope
 
 Kind = Annotated[str | None, typer.Argument(help="A kind (job type), or the name of a pass.", metavar="KIND")]
-Tenant = Annotated[str | None, filter_option("--tenant", help="This tenant's jobs, of all kinds.", metavar="T")]
+Tenant = Annotated[
+    str | None, filter_option("--tenant", help="This tenant's jobs, of all kinds.", metavar="T", changes=True)
+]
 All = Annotated[bool, typer.Option("--all", help="All jobs.")]
 Note = Annotated[str | None, typer.Option("--note", help="The reason, which is shown with the pause.", metavar="TEXT")]
 For = Annotated[

@@ -8,6 +8,7 @@ from rota.console import csrf
 from rota.console.accounts.errors import AccountError
 from rota.console.accounts.io.audit import AuditLog
 from rota.console.audit_details import details_of
+from rota.console.io import padded_kinds
 from rota.console.io.call import Call
 from rota.console.io.section import Operation
 from rota.console.parameters import Params, from_json, from_text, split_fields
@@ -60,7 +61,7 @@ async def _run(operation: Operation, call: Call, parse: Callable[[], Params]) ->
         raise Problem(503, READ_ONLY)
     params = parse()
     if signature.method == "GET":
-        return params, await operation.handler(call, params)
+        return params, await operation.handler(call, await padded_kinds.resolved(call, params))
     outcome = "failed"
     try:
         result = await operation.handler(call, params)

@@ -119,7 +119,7 @@ class SearchFilter:
         worker: This worker is running it, or was the last to run it.
 
     Raises:
-        SettingsError: There are too many payload fields, or a text is blank.
+        SettingsError: There are too many payload fields.
         PayloadError: A text contains a character that PostgreSQL cannot store.
     """
 
@@ -145,8 +145,6 @@ class SearchFilter:
         texts = [("tenant", self.tenant), ("fingerprint", self.fingerprint), ("worker", self.worker)]
         for name, text in (*texts, *(("kind", kind) for kind in self.kinds)):
             check_text(name, text)
-            if text is not None and not text.strip():
-                raise SettingsError(f"The {name} of a filter is empty. Give a value, or leave it out.")
 
     def plain(self) -> dict[str, Any]:
         """Returns the filter as JSON values."""
