@@ -9,12 +9,15 @@ On every platform, joining the result of `session_path` to a folder gives a path
 
 import re
 import unicodedata
+from collections.abc import Callable
 
 from rota.errors import PathNotAllowed
 
 PATH_CHARACTERS_MAX = 1024
 COMPONENT_BYTES_MAX = 255
 """The longest file name on Linux, macOS and Windows."""
+SPELLINGS_MAX = 4
+"""How many spellings of one folder are searched. Where all of them exist, their number would double at each level."""
 
 _ENCODED = re.compile(r"%(?:2e|2f|5c|00)", re.IGNORECASE)
 _ENVIRONMENT = re.compile(r"\$\{?[A-Z_]{2,}\}?/|%[A-Z_]{2,}%")
@@ -57,6 +60,25 @@ def session_path(text: str) -> str:
     for component in components:
         _check_component(component)
     return "/".join(components)
+
+
+def spellings(name: str) -> list[str]:
+    """Returns a name, and its composed and decomposed Unicode forms if they differ from it."""
+    return list(dict.fromkeys([name, unicodedata.normalize("NFC", name), unicodedata.normalize("NFD", name)]))
+
+
+def existing_spelling(name: str, exists: Callable[[str], bool]) -> str:
+    """Returns a canonical path, or its composed or decomposed Unicode spelling if only that exists.
+
+    The forms look the same, and programs mix them: the names of files from macOS are often decomposed.
+    """
+    if name.isascii() or exists(name):
+        return name
+    found = [""]
+    for part in name.split("/"):
+        paths = (f"{folder}/{form}" if folder else form for folder in found for form in spellings(part))
+        found = [path for path in paths if exists(path)][:SPELLINGS_MAX]
+    return found[0] if found else name
 
 
 def _check_character(character: str) -> None:

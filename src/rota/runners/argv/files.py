@@ -15,7 +15,7 @@ from typing import Literal, Protocol
 
 from rota.errors import ArgvNotAllowed, PathNotAllowed
 from rota.runners.argv.advice import for_path
-from rota.runners.paths import session_path
+from rota.runners.paths import existing_spelling, session_path
 
 STANDARD_OUTPUT = frozenset({"-", "pipe:", "pipe:1"})
 """The spellings of standard output, which an op returns to its caller."""
@@ -214,13 +214,22 @@ class FileAccess:
             path = self._follow(argument, path, link_path=link_path, target=target)
         raise ArgvNotAllowed(argument, f"too many links in {_short(text)}")
 
+    def find(self, argument: str, text: str) -> tuple[str, Entry | None]:
+        """Resolves an input like `resolve`. If it does not exist, another Unicode spelling of its name may."""
+        path, entry = self.resolve(argument, text)
+        if entry is not None:
+            return path, entry
+        other = existing_spelling(path, lambda name: self.files.entry(name) is not None)
+        # Through a link, `check_no_overwrite` would miss a write to the spelling that a list contains.
+        return (path, None) if self._first_link(other) else self._checked_entry(argument, other)
+
     def read(self, argument: str, text: str, *, exists: bool = True) -> tuple[str, Entry | None]:
-        """Resolves a file like `resolve`, and records it as read.
+        """Resolves a file like `find`, and records it as read.
 
         Raises:
             ArgvNotAllowed: The path is not allowed or names a folder, or the file is missing and `exists` is true.
         """
-        path, entry = self.resolve(argument, text)
+        path, entry = self.find(argument, text)
         if entry is None and exists:
             raise ArgvNotAllowed(argument, f"there is no {_short(path)} in the session")
         if entry is not None and entry.kind == "folder":
@@ -235,7 +244,7 @@ class FileAccess:
                 if "/" not in name:
                     self._record_read(argument, self.resolve(argument, "./" + name)[0])
             return "."
-        path, entry = self.resolve(argument, text)
+        path, entry = self.find(argument, text)
         if entry is None or entry.kind != "folder":
             raise ArgvNotAllowed(argument, f"there is no folder {_short(path)} in the session")
         for name in self.names(argument):

@@ -353,7 +353,7 @@ def _pin_movie(options: list[Option], where: str, access: FileAccess, *, short_w
     if not filename:
         raise ArgvNotAllowed(where, "it names no file")
     requested_format = values.get("format_name")
-    path, entry = access.resolve(where, filename)
+    path, entry = access.find(where, filename)
     pins = demuxer_options(where, path, entry)
     if short_whitelist:
         pins["format_whitelist"] = shortened_whitelist(pins["format_whitelist"], demuxer_of(where, path, entry))

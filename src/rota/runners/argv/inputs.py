@@ -13,6 +13,7 @@ from rota.runners.argv.filters import compile_graph
 from rota.runners.argv.hls import joined_segments
 from rota.runners.argv.sniff import demuxer_of, demuxer_options, is_playlist
 from rota.runners.argv.tables.formats import DEMUXER_NAMES, DEMUXERS, PROBED, STILL_EXTENSIONS, extension
+from rota.runners.paths import spellings
 
 PROTOCOLS = ("-protocol_whitelist", "file,pipe")
 
@@ -50,7 +51,7 @@ def pinned_input(
     if name == "-":
         raise ArgvNotAllowed(argument, "there is no standard input: stage the data as a file")
     if requested_format in {"concat", "ffconcat"} or (
-        requested_format is None and is_list(*access.resolve(argument, name))
+        requested_format is None and is_list(*access.find(argument, name))
     ):
         path, _ = access.read(argument, name)
         check_list(argument, path, access)
@@ -122,7 +123,11 @@ def _images(
     if not glob and not len(_NUMBERED.findall(last)) == last.count("%") == 1:
         raise ArgvNotAllowed(argument, "a numbered name must contain exactly one number, such as %03d")
     path, _ = access.resolve(argument, name)
-    for found in matches(path, glob=glob, names=access.names(argument)):
+    names = access.names(argument)
+    if not path.isascii():
+        used = next((form for form in spellings(path) if matches(form, glob=glob, names=names)), path)
+        path, _ = access.resolve(argument, "./" + used)
+    for found in matches(path, glob=glob, names=names):
         real, entry = access.read(argument, "./" + found)
         demuxer_of(argument, real, entry)
     kind = "glob" if glob else "sequence"

@@ -19,7 +19,7 @@ from rota.errors import PathNotAllowed
 from rota.io.tree import grant_owner, open_folder
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
-from rota.runners.paths import session_path
+from rota.runners.paths import existing_spelling, session_path
 
 PART_PREFIX: Final = ".part-"
 """The start of an incomplete file's name. The dot hides it from the glob patterns of a running command."""
@@ -35,6 +35,18 @@ def canonical_path(path: str) -> str:
         raise _invalid(path, str(error)) from None
 
 
+def spelling_in(root: Path, name: str) -> str:
+    """Returns the name under which to read a canonical path. See `existing_spelling`."""
+
+    def exists(candidate: str) -> bool:
+        with contextlib.suppress(OSError), parent_of(root, candidate) as (folder, last):
+            os.stat(last, dir_fd=folder, follow_symlinks=False)
+            return True
+        return False
+
+    return existing_spelling(name, exists)
+
+
 def open_to_read(root: Path, path: str) -> BinaryIO:
     """Opens a regular file of the session for reading.
 
@@ -45,7 +57,7 @@ def open_to_read(root: Path, path: str) -> BinaryIO:
     Raises:
         OpFailure: The file is missing, is not a regular file, or might be outside the session (`invalid_path`).
     """
-    name = canonical_path(path)
+    name = spelling_in(root, canonical_path(path))
     try:
         with parent_of(root, name) as (folder, last):
             try:
@@ -74,7 +86,7 @@ def size_of(root: Path, path: str) -> int | None:
     Raises:
         OpFailure: The path is invalid or does not name a regular file (`invalid_path`).
     """
-    name = canonical_path(path)
+    name = spelling_in(root, canonical_path(path))
     try:
         with parent_of(root, name) as (folder, last):
             status = os.stat(last, dir_fd=folder, follow_symlinks=False)

@@ -15,7 +15,7 @@ from rota.io.tree import Entry, opened_folder, walk
 from rota.runners import ops
 from rota.runners.agent.io.sessions.disk import NAME_BYTES, usage_of
 from rota.runners.agent.io.sessions.dispatch import Checkpoint
-from rota.runners.agent.io.sessions.files import NewFile, failure_for, parent_of
+from rota.runners.agent.io.sessions.files import NewFile, failure_for, parent_of, spelling_in
 from rota.runners.agent.io.sessions.workspace_quota import WorkspaceQuota
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
@@ -103,7 +103,8 @@ class WorkspaceFiles:
     def list(self, name: str | None, depth: int | None, checkpoint: Checkpoint) -> ops.ListFilesResult:
         """Lists the folder `name`, or the whole workspace. Raises `OpFailure` (`output_too_large`) if that is long."""
         entries, room = [], CONTENT_BYTES_MAX
-        with _reported(name or "."), parent_of(self.folder, f"{self.resolve(name)}/." if name else ".") as (folder, _):
+        inside = f"{spelling_in(self.folder, self.resolve(name))}/." if name else "."
+        with _reported(name or "."), parent_of(self.folder, inside) as (folder, _):
             for entry in walk(folder, depth=depth):
                 checkpoint()
                 path = os.fsencode(f"{name}/{entry.path}" if name else entry.path).decode(errors="replace")
