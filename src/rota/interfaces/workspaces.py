@@ -22,6 +22,8 @@ class WorkspaceOptions(TypedDict, total=False):
 
     Attributes:
         on_progress: A plain function that receives a `CommandProgress` about once a second during `exec` and `render`.
+        journal_commands: With `False`, a rebuild restores only writes, stages and deletes, and not what `exec` and
+            `render` changed. It then works on every runner, and whatever the size of those changes.
     """
 
     on_progress: Callable[[CommandProgress], object] | None
@@ -34,6 +36,7 @@ class WorkspaceOptions(TypedDict, total=False):
     deadline: datetime | None
     prefix: str | None
     spot_checks: int
+    journal_commands: bool
 
 
 @dataclass(frozen=True, slots=True)

@@ -35,9 +35,23 @@ async def test_a_main_output_that_differs_from_the_spec_is_not_stored(app):
     for argv, reason in [(clip(1), "lasts 1 s, not 4 s"), (clip(4, "64x64"), "64x64, not 128x72"), (TONE, "no video")]:
         async with app.session(COMPILE, spec=SPEC) as session:
             await convert(session, clip(1), "preview.mp4", expect=rota.Media())
+            await convert(session, argv, "film.mp4", to="film")
             with pytest.raises(rota.VerificationFailed, match=reason):
-                await convert(session, argv, "film.mp4", to="film")
+                await session.close()
     assert [found.key for found in await app.objects.list()] == ["preview.mp4"]
+
+
+async def test_a_block_that_fails_withdraws_its_short_films_but_not_what_was_stored_over_them(app):
+    async def publish():
+        async with app.session(COMPILE, spec=SPEC) as session:
+            await convert(session, clip(1), "a.mp4")
+            await session.publish("a.mp4", to="b.mp4")
+            await app.objects.put("b.mp4", b"newer")
+            raise LookupError
+
+    with pytest.raises(LookupError):
+        await publish()
+    assert [found.key for found in await app.objects.list()] == ["b.mp4"]
 
 
 async def test_side_files_are_published_but_do_not_replace_the_main_output(app):
@@ -119,8 +133,10 @@ async def test_a_workspace_follows_its_keys_spec_and_prefix(tmp_path, bubblewrap
                 await workspace.stage("x", source="projects/ab/x")
             with pytest.raises(rota.ObjectError, match="formats differ"):
                 await workspace.render("Tiny", to="projects/a/a.gif", output="a.mp4")
-            with pytest.raises(rota.VerificationFailed, match="64x36"):
-                await workspace.render("Tiny", to="projects/a/a.mp4")
+            await workspace.render("Tiny", to="projects/a/a.mp4")
             await workspace.render("Tiny", to="projects/a/a.gif")
+            with pytest.raises(rota.VerificationFailed, match="64x36"):
+                await workspace.close()
+        assert not await app.objects.list("projects/a/a.mp4")
         assert (await app.objects.read("projects/a/a.gif")).startswith(b"GIF89a")
         assert (await app.objects.stat("projects/a/a.gif")).content_type == "image/gif"

@@ -5,12 +5,12 @@ See "Verifying outputs" in docs/guide/object-stores.md.
 
 import posixpath
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import Final
 
-from rota.errors import ObjectError
+from rota.errors import ObjectError, VerificationFailed
 from rota.interfaces.sessions import SessionRequest
 from rota.objects.keys import check_final_key
 from rota.runners.client.boundary import check_inside
@@ -23,6 +23,10 @@ _SEGMENTS: Final = re.compile(r"(^-f |\bf=)(dash|hls|s?segment|stream_segment)\b
 _TYPESCRIPT: Final = frozenset({".ts", ".mts"})
 
 
+async def _refuse(difference: str) -> None:
+    raise spec_error(difference)
+
+
 @dataclass(frozen=True, slots=True)
 class MediaRules:
     """What one media output must satisfy, besides the caller's expectation.
@@ -32,12 +36,15 @@ class MediaRules:
         requested: What the spec requests, if this may be the main output.
         on_match: Called if the output matches `requested`.
         spot_checks: At how many places to decode it.
+        on_mismatch: Called with the difference from `requested`, if the caller expects nothing. Unless it raises, the
+            output is stored.
     """
 
     extension: str
     requested: Requested | None
     on_match: Callable[[], None]
     spot_checks: int
+    on_mismatch: Callable[[str], Awaitable[None]] = _refuse
 
 
 class OutputRules:
@@ -46,6 +53,8 @@ class OutputRules:
     def __init__(self, request: SessionRequest) -> None:
         self._request = request
         self._main: dict[str, str] = {}
+        self._mismatches: dict[str, tuple[str, str]] = {}
+        self._step = request.step_key()
         self._has_segments = False
         self._whole_files: set[str] = set()
 
@@ -77,6 +86,23 @@ class OutputRules:
         spots = 0 if kind == "image" else self._request.spot_checks
         return MediaRules(extension, self._requested(kind, name), lambda: self._main.update({kind: name}), spots)
 
+    def note_mismatch(self, rules: MediaRules, name: str, difference: str) -> None:
+        """Records an output that differs from the spec. It is a side file if the main output follows.
+
+        Raises:
+            VerificationFailed: It would replace the main output. Or a step inside the block would record it as
+                delivered, and a retry would then skip both the step and the verdict.
+        """
+        kind = FILE_TYPES[rules.extension].kind
+        if self._main.get(kind) == name or self._request.step_key() != self._step:
+            raise spec_error(difference)
+        self._mismatches[name] = (kind, difference)
+
+    def unmatched(self, name: str) -> str | None:
+        """Returns the difference that was noted for an output, or None if a main output makes it a side file."""
+        kind, difference = self._mismatches[name]
+        return None if kind in self._main or "video" in self._main else difference
+
     def _requested(self, kind: str, name: str) -> Requested | None:
         request = self._request
         requested = requested_of(request.spec, request.mode)
@@ -102,6 +128,14 @@ def render_path(output: str, to: str | None) -> str:
     if to is not None and formats_differ(output, to):
         raise wrong_extension(output, to)
     return output
+
+
+def spec_error(difference: str) -> VerificationFailed:
+    """Returns the error for a main output that is not what the spec requests."""
+    return VerificationFailed(
+        f"The output does not match the spec: {difference}. If it is a side file, such as a preview, publish it with "
+        "expect=rota.Media()."
+    )
 
 
 def wrong_extension(path: str, to: str) -> ObjectError:

@@ -224,10 +224,10 @@ class SessionChannel:
         except VerificationFailed as error:
             if formats_differ(upload.name, final):
                 raise wrong_extension(upload.name, final) from error  # the caller's mistake, not the runner's
-            await self._report_rejection(str(error))
+            await self.report_rejection(str(error))
             raise
 
-    async def _report_rejection(self, reason: str) -> None:
+    async def report_rejection(self, reason: str) -> None:
         """Fails the runner job after a verification failure. This ends the session and records the failure."""
         try:
             await self.client.verdict(self.job_id, reason)

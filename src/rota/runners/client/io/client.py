@@ -84,7 +84,12 @@ class Engine:
         session = None
         try:
             session = await self._opener.open(opening)
-            yield session
+            try:
+                yield session
+            except BaseException as error:
+                await session.delivery.finish(session.channel, error)
+                raise
+            await session.delivery.finish(session.channel)
         except BaseException as error:
             if session is not None and is_suspension(error):
                 await self._close(opening, session, interrupted=True)
@@ -121,7 +126,7 @@ class Engine:
         """
         self._locks.mark_closing(opening.request.execution_id)
         try:
-            await session.close()
+            await session.channel.close()
         except RotaError as error:
             if not interrupted:
                 log.warning("session was not closed in order", session_id=session.id, error=str(error))

@@ -31,10 +31,7 @@ async def check_content(tools: ToolRunner | None, path: Path, expect: Media | No
         if (difference := rules.requested.mismatch(probed)) is None:
             rules.on_match()
         elif expect is None:
-            raise VerificationFailed(
-                f"The output does not match the spec: {difference}. If it is a side file, such as a preview, publish "
-                "it after the main output or with expect=rota.Media()."
-            )
+            await rules.on_mismatch(difference)
 
 
 def _reject_if(difference: str | None) -> None:

@@ -21,10 +21,11 @@ from rota.interfaces.sessions import (
 from rota.objects.store import ObjectStore
 from rota.runners import ops
 from rota.runners.client.io.channel import SessionChannel, content_type_of
+from rota.runners.client.io.delivery import Delivery
 from rota.runners.client.io.ffmpeg_task import FfmpegTask
 from rota.runners.client.io.http import GatewayClient
 from rota.runners.client.io.promotion import Promotion
-from rota.runners.client.output_rules import OutputRules, typed_name
+from rota.runners.client.output_rules import typed_name
 from rota.runners.client.results import content_of
 from rota.runners.codes import OpCode
 from rota.runners.media.tool_faults import is_crash, signal_of
@@ -54,7 +55,7 @@ class RunnerSession:
     ) -> None:
         self._poll_s = services.poll_s
         self._request = request
-        self._rules = OutputRules(request)
+        self.delivery = Delivery(request)
         self.channel = SessionChannel(
             services.client, services.objects, services.outputs, request, session_id, job_id, output_bytes_max,
             from_runner=services.from_runner,
@@ -103,7 +104,7 @@ class RunnerSession:
                 argv=tuple(argv), timeout_sec=limit_s, stdout_path=stdout_path, stderr_path=stderr_path
             )
             reply = await self.channel.op("ffmpeg", args, ops.FfmpegResult, limit_s, op_id=op_id, renew_lease=False)
-            self._rules.note_command(args.argv)
+            self.delivery.rules.note_command(args.argv)
             _check_saved(args, reply)
             if check:
                 _check_exit_code("ffmpeg", reply)
@@ -155,10 +156,10 @@ class RunnerSession:
         bytes_max: int | None = None,
     ) -> Published:
         """See `Session.publish`."""
-        rules = self._rules.of(path, to)
+        rules = self.delivery.rules.of(path, to)
         content_type = content_type or content_type_of(typed_name(path, to))
         upload = await self.channel.upload(path, content_type=content_type, bytes_max=bytes_max)
-        return await self.channel.promote(upload, to=to, expect=expect, rules=rules)
+        return await self.delivery.promote(self.channel, upload, to=to, expect=expect, rules=rules)
 
     async def stat(self, path: str) -> Stat:
         """See `Session.stat`."""
@@ -167,6 +168,7 @@ class RunnerSession:
 
     async def close(self) -> None:
         """See `Session.close`."""
+        await self.delivery.finish(self.channel)
         await self.channel.close()
 
 

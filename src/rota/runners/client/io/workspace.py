@@ -34,12 +34,13 @@ from rota.runners.client import workspace_ops
 from rota.runners.client.boundary import check_inside
 from rota.runners.client.io import workspace_files
 from rota.runners.client.io.channel import SessionChannel, Upload, content_type_of
+from rota.runners.client.io.delivery import Delivery
 from rota.runners.client.io.keepalive import keepalive
 from rota.runners.client.io.source_folder import files_to_copy
 from rota.runners.client.io.workspace_changes import JournalledCommand
 from rota.runners.client.io.workspace_queue import OpQueue, closed_error
 from rota.runners.client.io.workspace_sessions import OpenSession, WorkspaceSessions
-from rota.runners.client.output_rules import OutputRules, render_path, typed_name
+from rota.runners.client.output_rules import render_path, typed_name
 from rota.runners.client.results import content_of, kind_of
 from rota.runners.client.workspace_ops import INLINE_BYTES_MAX, canonical, checked
 from rota.runners.codes import OpCode
@@ -75,7 +76,14 @@ async def open_workspace(
         template["version"] = request.template_version
     spec = {**session.spec, "executionId": session.execution_id, "template": template, "projectId": request.project}
     queue = None if request.queue is None else await request.queue()
-    journal = Journal(objects, keys, iteration=session.iteration, queue=queue, starts_over=request.starts_over)
+    journal = Journal(
+        objects,
+        keys,
+        iteration=session.iteration,
+        queue=queue,
+        starts_over=request.starts_over,
+        has_commands=session.journal_commands,
+    )
     sessions = WorkspaceSessions(replace(session, job_type=WORKSPACE_JOB_TYPE, spec=spec), open_session, journal)
     await sessions.open()
     workspace = RunnerWorkspace(request, sessions, journal, objects)
@@ -94,7 +102,7 @@ class RunnerWorkspace:
         self, request: WorkspaceRequest, sessions: WorkspaceSessions, journal: Journal, objects: ObjectStore
     ) -> None:
         self._request = request
-        self._rules = OutputRules(request.session)
+        self._delivery = Delivery(request.session)
         self._sessions = sessions
         self._journal = journal
         self._cleanup = Cleanup(objects)
@@ -302,10 +310,10 @@ class RunnerWorkspace:
         expect: object,
     ) -> Published:
         async with self._op_queue.take():
-            rules = self._rules.of(name, to)
+            rules = self._delivery.rules.of(name, to)
             staged = await self._start(op, upload)
             # Unlike the op, this stops with its caller, so a cancelled call delivers nothing.
-            return await self._sessions.channel.promote(staged, to=to, expect=expect, rules=rules)
+            return await self._delivery.promote(self._sessions.channel, staged, to=to, expect=expect, rules=rules)
 
     # Running one op at a time
 
@@ -345,12 +353,14 @@ class RunnerWorkspace:
         # A job's handler that has been stopped must not wait for anything, and its journal stays as it is.
         was_stopped = not (isinstance(error, Exception | None) or is_suspension(error))
         must_hurry = self._request.keep_journal and was_stopped
+        cause = error
         try:
             if self._op_queue.close():
                 error = error or closed_error()
             if not must_hurry:
                 await self._op_queue.finished()
                 await self._close_journal()
+                await self._delivery.finish(self._sessions.channel, cause)
         except BaseException as interruption:
             error = interruption
             raise

@@ -25,7 +25,7 @@ NOT_STARTED: Final = (OpCode.EXEC_NOT_ALLOWED, OpCode.INVALID_ARGS, OpCode.UNSUP
 """The errors of a command that has not run."""
 CANNOT_SAVE: Final = (OpCode.UNSUPPORTED_OP, OpCode.OUTPUT_TOO_LARGE, OpCode.INVALID_PATH, OpCode.DISK_FULL)
 """The errors of `saveChanges` that running the command again would not avoid."""
-UNSUPPORTED: Final = "The runner cannot report changes. Upgrade it."
+UNSUPPORTED: Final = "The runner cannot report changes. Upgrade it, or pass journal_commands=False to do without them."
 
 T = TypeVar("T", ops.ExecResult, Upload)
 log = get_logger("rota.engine")
@@ -42,6 +42,8 @@ class JournalledCommand:
 
     async def run(self, send: Callable[[], Awaitable[T]]) -> T:
         """Calls `send`, which runs the command, and journals the changes whether it succeeds or fails."""
+        if not self.journal.has_commands:
+            return await send()
         self.journal.is_behind = True
         try:
             result = await send()

@@ -38,6 +38,7 @@ class Journal:
         iteration: See `Marker`.
         queue: See `Marker`.
         starts_over: See `WorkspaceRequest`.
+        has_commands: Whether a rebuild needs the changes of commands.
 
     Attributes:
         is_behind: Whether a command may have made changes that the journal does not account for.
@@ -51,7 +52,9 @@ class Journal:
         iteration: str = "0",
         queue: str | None = None,
         starts_over: Callable[[], Awaitable[bool]] | None = None,
+        has_commands: bool = True,
     ) -> None:
+        self.has_commands = has_commands
         self.is_behind = False
         self._store = store
         self._keys = keys
@@ -109,7 +112,7 @@ class Journal:
             await self._require((key, None) for key in known if key not in sizes)
         else:
             self._entries, self._is_read = await self._read(count, sizes), True
-        if self.unknown:
+        if self.unknown and self.has_commands:
             await self._start_over(is_new_try=marker is not None and marker.iteration != self._iteration)
         self.is_behind = False
         folded = stages(self._entries)
@@ -135,7 +138,7 @@ class Journal:
 
     def check_complete(self) -> None:
         """Raises `JournalCorrupt` if a command whose changes were left out has not run again."""
-        if self._to_repeat:
+        if self._to_repeat and self.has_commands:
             raise not_repeated(min(self._to_repeat))
 
     async def _read(self, count: int, listed: Collection[str]) -> list[Entry]:

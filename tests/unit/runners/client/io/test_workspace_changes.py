@@ -205,6 +205,20 @@ async def test_unknown_changes_fail_only_a_rebuild(rig, reason):
         await rig.process().workspace().__aenter__()
 
 
+async def test_a_workspace_that_does_without_the_changes_of_commands_is_rebuilt_on_any_runner(rig):
+    process, rig.command = rig.process(), shell("mkdir out")
+    process.objects.at = basic_runner
+    async with process.workspace() as ws:
+        await ws.write("colour", "red")
+        await ws.exec("npm run build")
+    async with process.workspace(journal_commands=False) as ws:
+        await ws.exec("npm run build")
+        rig.kill_runner()
+        await ws.publish("colour", to="colour")
+    async with rig.process().workspace(journal_commands=False):
+        assert rig.files() == TEMPLATE | {"colour": b"red"}
+
+
 def reporting(rig, archive):
     def answer():
         rig.data[rig.sent("saveChanges")[-1]["putUrl"].removeprefix(URL)] = archive
