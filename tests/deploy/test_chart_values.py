@@ -68,6 +68,24 @@ def test_the_smallest_values_give_workers_for_all_roles_a_console_and_a_migratio
     assert not manifests.of("Secret", "ScaledObject", "PodMonitor", "PrometheusRule", "Ingress")
 
 
+def test_workers_get_the_webhook_proxy_without_metrics():
+    values = {"metrics": {"enabled": False}, "secrets": {"webhook_proxy": {"secretName": "proxy"}}}
+    assert "ROTA_WEBHOOK_PROXY" in render(values=SMALLEST | values).env("worker-all")
+
+
+@pytest.mark.parametrize(
+    ("scaling", "call", "target"),
+    [
+        ({}, "workers_needed(role => 'all', cap => 10)", "1"),
+        ({"jobsPerReplica": 10}, "demand(role => 'all', cap => 100)", "10"),
+    ],
+)
+def test_workers_are_scaled_by_their_reported_limits_or_by_a_number_of_jobs(scaling, call, target):
+    manifests = render(values=SMALLEST | {"worker": {"autoscaling": {"enabled": True, **scaling}}})
+    (trigger,) = manifests.one("ScaledObject")["spec"]["triggers"]
+    assert trigger["metadata"] == {"query": f'SELECT "rota".{call}', "targetQueryValue": target}
+
+
 def test_the_examples_in_the_manual_render():
     page = (ROOT / "docs" / "operations" / "kubernetes.md").read_text()
     examples = [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", page, flags=re.DOTALL)]

@@ -25,8 +25,9 @@
 {{- if $.Values.metrics.enabled }}
 {{- $_ = set $c "ports" (dict "metrics" 8780) }}
 {{- include "rota.addSettings" (list $c (dict "metrics_host" $.Values.listenAddress "metrics_port" 8780)) }}
-{{- include "rota.addSecrets" (list $c "metrics_token" "webhook_proxy") }}
+{{- include "rota.addSecrets" (list $c "metrics_token") }}
 {{- end }}
+{{- include "rota.addSecrets" (list $c "webhook_proxy") }}
 {{- $_ = set $c "args" (list "worker" "--processes" (include "rota.text" $c.values.processes)) }}
 {{- /* The supervisor kills a worker process 20 seconds after stop_grace_s. */}}
 {{- $_ = set $c "stopSeconds" (add (include "rota.seconds" $grace) 20) }}
