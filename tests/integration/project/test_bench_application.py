@@ -7,6 +7,7 @@ import pytest
 
 from bench.application import measures, plan
 from bench.report import NotMeasured
+from rota.worker.budget import DEFAULT_RESERVE
 from tests.integration.project.test_bench import run
 
 
@@ -17,7 +18,7 @@ def test_no_healthy_job_fails_under_a_backlog_or_beside_a_crash(tmp_path):
     assert process.returncode == 0, process.stdout + process.stderr
     results = json.loads(json_file.read_text())["medians"]
     assert results["failed.rota"] == results["repeated.rota"] == results["crash_failed.rota"] == 0
-    assert 1 < results["at_once.rota"] <= plan.CONCURRENCY
+    assert 1 < results["at_once.rota"] <= plan.CONCURRENCY + DEFAULT_RESERVE
     assert 0 < results["connections.rota"] <= 2 * plan.CONCURRENCY
     assert "| Healthy jobs that fail | 0 |" in process.stdout
 

@@ -59,7 +59,7 @@ async def all_done(bench, count):
 
 
 async def test_two_hundred_busy_kinds_share_twenty_places_and_an_urgent_job_gets_the_next(migrated_dsn):
-    async with made_bench(migrated_dsn, poll_s=NEVER_S) as bench:
+    async with made_bench(migrated_dsn, poll_s=NEVER_S, concurrency=20) as bench:
         gate, kinds = Gate(bench), [f"kind{number}" for number in range(200)]
         gate.declare(*kinds, "urgent")
         await gate.add(kinds, 5)
