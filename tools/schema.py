@@ -26,7 +26,7 @@ SUBJECTS: Final = {
     "compensation": "steps", "step_order": "steps", "step_progress": "steps", "substates": "statistics",
     "lease_generations": "limits", "limited_claims": "limits", "limit_overrides": "limits",
     "error_totals": "failures", "untotalled_errors": "failures", "webhook_backoff": "webhooks",
-    "key_admission": "start_conditions",
+    "key_admission": "start_conditions", "inherited_tenants": "jobs",
 }  # fmt: skip
 """An object's file is named after the migration that first created it, unless that name is mapped here."""
 

@@ -184,6 +184,7 @@ DECLARE
     workers        jsonb := '[]';
     declared       jsonb;
     paused_tenants jsonb;
+    hides_jobs     boolean;
     new_role       boolean;
     this           record;
     limits         jsonb;
@@ -226,6 +227,7 @@ BEGIN
     END IF;
     SELECT coalesce(jsonb_object_agg(p.name, 0), '{}') INTO paused_tenants FROM rota.pauses AS p
     WHERE p.scope = 'tenant' AND (p.until IS NULL OR p.until > clock);
+    hides_jobs := EXISTS (SELECT FROM rota.pauses AS p WHERE p.job_ids IS NOT NULL);
 
     FOR this IN
         WITH RECURSIVE queued(kind) AS (
@@ -297,6 +299,21 @@ BEGIN
             IF counts_own AND room > 0 THEN
                 jobs := jobs + rota.count_startable(
                     this.kind, room, allowed, (limits ->> 'tenant')::bigint, coalesce(limits ?| '{tenant,fair}', false));
+            END IF;
+            -- Those functions miss the jobs that are set aside, and the jobs that pass their tenant's pause.
+            IF hides_jobs OR EXISTS (SELECT FROM rota.key_holds AS h
+                                     WHERE h.key = this.kind AND h.type = 'kind' AND h.reason = 'set_aside') THEN
+                SELECT jobs + count(*) - count(hidden.queue), total + count(hidden.queue) INTO jobs, total
+                FROM (SELECT one.queue
+                      FROM (SELECT a.queue FROM rota.jobs_set_aside(this.kind) AS a
+                            WHERE (paused_tenants ? a.tenant) IS NOT TRUE
+                            UNION ALL
+                            SELECT o.queue FROM rota.pauses AS p JOIN rota.open_jobs AS o ON o.tenant COLLATE "C" = p.name
+                            WHERE p.job_ids IS NOT NULL AND p.until IS NULL AND o.state = 'queued' AND o.place = 'worker'
+                              AND o.kind = this.kind AND o.run_after <= clock
+                              AND o.tenant_from IS NOT NULL AND ARRAY[o.id, o.tenant_from] && p.job_ids) AS one
+                      WHERE CASE WHEN one.queue IS NULL THEN counts_own ELSE wanted IS NULL OR one.queue = ANY (wanted) END
+                      LIMIT greatest(room - jobs, 0)) AS hidden;
             END IF;
         END IF;
 

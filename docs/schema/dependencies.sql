@@ -532,11 +532,11 @@ BEGIN
         INSERT INTO rota.ended_jobs
             (id, run_after, created_at, finished_at, lease_epoch, priority, tries, max_tries, kind, state, place,
              tenant, dedupe_key, dedupe_scope, last_error, trace, payload, parent_id, batch_id, timeout_s,
-             queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s)
+             queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, needs, tenant_from)
         SELECT id, own_run_after, created_at, coalesce(at, greatest(now(), created_at)), lease_epoch, priority, tries,
                max_tries, kind, 'cancelled', place, tenant, dedupe_key, dedupe_scope, reason, trace, payload, parent_id,
                batch_id, timeout_s,
-               queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s
+               queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, needs, tenant_from
         FROM ended
     ), started AS (
         UPDATE rota.open_jobs AS o SET run_after = greatest(o.own_run_after, clock), own_run_after = NULL

@@ -256,6 +256,7 @@ DECLARE
     failure jsonb;
     handler text;
     omitted boolean;
+    added   uuid;
 BEGIN
     SELECT t.error_class, t.fingerprint INTO cause FROM rota.tries AS t
     WHERE t.job_id = NEW.id AND t.epoch = NEW.lease_epoch AND t.fingerprint IS NOT NULL;
@@ -274,13 +275,14 @@ BEGIN
     -- The limits are CHAIN_MAX and PAYLOAD_BYTES_MAX of rota.queue.failures.
     IF handler IS NOT NULL AND NEW.payload #> '{payload,payload,failed_at}' IS NULL THEN
         omitted := octet_length(NEW.payload::text) > 1048576;
-        PERFORM rota.enqueue(
+        SELECT e.id INTO added FROM rota.enqueue(
             handler,
             failure || jsonb_build_object('payload', CASE WHEN NOT omitted THEN NEW.payload END,
                                           'payload_omitted', omitted),
             priority => NEW.priority, tenant => NEW.tenant, trace => NEW.trace, parent_id => NEW.id,
             -- A time that a test has set is passed on. Otherwise, ids follow the clock and not the transaction's start.
-            at => nullif(NEW.finished_at, now()));
+            at => nullif(NEW.finished_at, now())) AS e;
+        UPDATE rota.open_jobs AS o SET tenant_from = NEW.tenant_from WHERE o.id = added AND NEW.tenant_from IS NOT NULL;
     END IF;
     RETURN NULL;
 END

@@ -58,6 +58,11 @@ CREATE TABLE rota.open_jobs (
     has_turn boolean,  -- it holds its order key until it ends; null: no
     released_as text,  -- retrying, suspended or scheduled: why a run ended with the job queued again
     released_epoch bigint,  -- the lease of that run. Sweeps, gateways and Rota 0.2.0 set neither column.
+    needs text,  -- a feature of its task that the producer knew and no other column shows
+    set_aside_for integer,  -- the program that it needs, while it is kept out of an older worker's way
+    set_aside_due timestamptz,  -- its run_after before that
+    tenant_from uuid,  -- the job whose tenant it inherited, or the ancestor that has paused the tenant
+    awaited_results uuid[],  -- with a tenant_limit: the jobs for which its handler has called app.result
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id),
     CONSTRAINT open_jobs_state CHECK (state = ANY (ARRAY['queued'::text, 'leased'::text]))
 ) WITH (fillfactor=80, autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=2000,
@@ -136,6 +141,8 @@ CREATE TABLE rota.ended_jobs (
     key_concurrency integer,
     key_rate_count integer,
     key_rate_s double precision,
+    needs text,
+    tenant_from uuid,
     CONSTRAINT ended_jobs_pkey PRIMARY KEY (id),
     CONSTRAINT ended_jobs_state CHECK (state = ANY ('{done,failed,cancelled,expired}'::text[])) NOT VALID
 ) WITH (fillfactor=100, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=50000,
@@ -449,6 +456,8 @@ BEGIN
                 ON CONFLICT (dedupe_key) WHERE dedupe_scope = 'queued' AND state = 'queued' DO UPDATE
                 SET payload = CASE job.scope WHEN 'merge' THEN rota.merged(o.payload, EXCLUDED.payload)
                                              ELSE EXCLUDED.payload END,
+                    -- The users of a tenant can read and cancel its jobs, so a job with another's data has none.
+                    tenant = CASE WHEN o.tenant = EXCLUDED.tenant THEN o.tenant END,
                     priority = greatest(o.priority, EXCLUDED.priority),
                     -- least() ignores a null: a debounce without a bound.
                     run_after = CASE job.scope
@@ -490,6 +499,9 @@ BEGIN
                 END IF;
                 holder := rota.key_holder(job.key, job.scope);
                 IF holder IS NOT NULL THEN
+                    IF job.tenant IS NOT NULL THEN
+                        PERFORM rota.share_job(holder, job.tenant);
+                    END IF;
                     holders[job.n] := holder;
                     EXIT;
                 END IF;
@@ -555,5 +567,27 @@ BEGIN
     IF due <= clock AND EXISTS (SELECT FROM rota.waiting AS w WHERE w.until > clock AND kind = ANY (w.kinds)) THEN
         PERFORM rota.wake(ARRAY[kind], clock);
     END IF;
+END
+$function$;
+
+-- A queued job that also stands in for another tenant's duplicate loses a tenant that it has only inherited.
+CREATE OR REPLACE FUNCTION rota.share_job(job_id uuid, with_tenant text)
+    RETURNS void LANGUAGE plpgsql SET enable_seqscan TO 'off'
+AS $function$
+BEGIN
+    IF (SELECT o.tenant <> with_tenant AND o.tenant_from IS NOT NULL FROM rota.open_jobs AS o WHERE o.id = job_id) THEN
+        UPDATE rota.open_jobs AS j SET tenant = NULL
+        WHERE j.id = (SELECT o.id FROM rota.open_jobs AS o WHERE o.id = job_id AND o.state || '' = 'queued'
+                      FOR NO KEY UPDATE SKIP LOCKED);
+    END IF;
+END
+$function$;
+
+-- The job that this one descends from, if it has paused their tenant. Claims return it, for the next generation.
+CREATE OR REPLACE FUNCTION rota.pausing_job(tenant_from uuid)
+    RETURNS uuid LANGUAGE plpgsql STABLE STRICT
+AS $function$
+BEGIN
+    RETURN (SELECT tenant_from FROM rota.pauses AS p WHERE tenant_from = ANY (p.job_ids) LIMIT 1);
 END
 $function$;

@@ -104,7 +104,10 @@ DECLARE
     found_more text[];
     ids        uuid[] := '{}';      -- locked, and not yet leased
     taken      bigint := 0;
+    leased     bigint := 0;         -- fewer than `taken` if check_claim refuses some
     started    bigint;
+    pausers    uuid[];              -- the jobs that have paused their tenants
+    awaited    uuid[];              -- one job of each tenant whose running jobs all wait for results
     paused     text[];              -- tenants whose jobs are passed over
 BEGIN
     IF counts OR rate_jobs IS NOT NULL THEN
@@ -113,6 +116,9 @@ BEGIN
     clock := coalesce(at, clock_timestamp());
     paused := ARRAY(SELECT p.name FROM rota.pauses AS p
                     WHERE p.scope = 'tenant' AND (p.until IS NULL OR p.until > clock));
+    IF paused <> '{}' THEN
+        pausers := ARRAY(SELECT unnest(p.job_ids) FROM rota.pauses AS p WHERE p.until IS NULL);
+    END IF;
 
     IF counts THEN
         SELECT g.generation, g.earlier || g.generation INTO generation, lows FROM rota.lease_generations AS g
@@ -139,7 +145,8 @@ BEGIN
         SELECT coalesce(array_agg(written.id), '{}') INTO freed FROM written;
         WITH held AS MATERIALIZED (
             SELECT one.* FROM unnest(lows) AS g(low) CROSS JOIN LATERAL (
-                SELECT o.id <> ALL (freed) AS live, o.tenant, o.lease_generation FROM rota.open_jobs AS o
+                SELECT o.id <> ALL (freed) AS live, o.tenant, o.lease_generation, o.awaited_results
+                FROM rota.open_jobs AS o
                 WHERE o.state = 'leased' AND o.counted AND o.kind = claim_within_limits.kind
                   AND coalesce(o.lease_generation, 0) BETWEEN g.low AND g.low + span
                 ORDER BY coalesce(o.lease_generation, 0) OFFSET 0
@@ -149,8 +156,22 @@ BEGIN
                (SELECT jsonb_object_agg(one.tenant, one.jobs)
                 FROM (SELECT held.tenant, count(*) AS jobs FROM held
                       WHERE tenant_limit IS NOT NULL AND held.live AND held.tenant <> '' GROUP BY held.tenant) AS one),
-               ARRAY(SELECT DISTINCT held.lease_generation FROM held WHERE held.lease_generation > 0)
-        INTO room, running, lows;
+               ARRAY(SELECT DISTINCT held.lease_generation FROM held WHERE held.lease_generation > 0),
+               ARRAY(SELECT unnest(held.awaited_results) FROM held WHERE held.awaited_results IS NOT NULL)
+        INTO room, running, lows, awaited;
+        -- Jobs that fill their tenant's limit and all wait for jobs that have inherited it would wait for ever.
+        IF awaited <> '{}' THEN
+            awaited := ARRAY(
+                SELECT (array_agg(child.id ORDER BY child.state DESC, child.run_after))[1]
+                FROM rota.open_jobs AS o LEFT JOIN LATERAL (
+                    SELECT c.id, c.state, c.run_after FROM rota.open_jobs AS c
+                    WHERE c.id = ANY (o.awaited_results) AND c.tenant_from IS NOT NULL
+                      AND (c.kind = o.kind AND c.tenant = o.tenant) IS TRUE
+                    ORDER BY c.state DESC, c.run_after LIMIT 1
+                ) AS child ON true
+                WHERE o.state = 'leased' AND o.counted AND o.kind = claim_within_limits.kind AND o.tenant <> ALL (paused)
+                GROUP BY o.tenant HAVING count(child.id) = count(*) AND count(*) >= tenant_limit);
+        END IF;
     END IF;
     IF rate_jobs IS NOT NULL THEN
         -- No window touches more than 61 slices, so none ever holds more than these may.
@@ -219,7 +240,7 @@ BEGIN
         found_ids := NULL;
         IF tenants = '{""}' THEN
             -- Without turns, all jobs. With turns, those without a tenant, which have no index of their own: they are
-            -- looked for among the first thousand.
+            -- looked for among the first thousand. So are the jobs that their inherited tenant must not hold back.
             WITH RECURSIVE mark AS MATERIALIZED (
                 SELECT * FROM unnest(cursor_tenants, cursor_priorities, cursor_times, cursor_ids)
                               AS m(tenant, priority, run_after, id)
@@ -245,7 +266,10 @@ BEGIN
                                    coalesce((array_agg(mark.id))[1], '00000000-0000-0000-0000-000000000000') AS id
                             FROM mark WHERE mark.priority = level.priority
                         ) AS start CROSS JOIN LATERAL (
-                            SELECT o.id, o.tenant FROM rota.open_jobs AS o
+                            SELECT o.id, CASE WHEN o.tenant_from IS NULL THEN o.tenant
+                                              WHEN ARRAY[o.id, o.tenant_from] && pausers OR o.id = ANY (awaited) THEN NULL
+                                              ELSE o.tenant END AS tenant
+                            FROM rota.open_jobs AS o
                             WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = claim_within_limits.kind
                               AND o.priority = level.priority AND o.run_after <= clock
                               AND (o.run_after, o.id) > (start.run_after, start.id)
@@ -330,22 +354,24 @@ BEGIN
                 lease_generation = generation
             WHERE j.id = ANY (ids)
             RETURNING j.*;
+            GET DIAGNOSTICS started = ROW_COUNT;
+            leased := leased + started;
             ids := '{}';
         END IF;
         EXIT WHEN NOT by_turns;
     END LOOP;
 
     -- At random, because a counter would leave a dead row version for each claim.
-    IF counts AND taken > 0 AND (generation IS NULL OR random() * 100 < taken) THEN
+    IF counts AND leased > 0 AND (generation IS NULL OR random() * 100 < leased) THEN
         lows := ARRAY(SELECT DISTINCT g FROM unnest(lows || generation) AS g WHERE g > 0 ORDER BY g);
         INSERT INTO rota.lease_generations VALUES (kind, coalesce(lows[cardinality(lows)], 0) + 1, lows);
         DELETE FROM rota.lease_generations AS g WHERE (g.kind, g.generation) = (kind, generation);
     END IF;
-    IF rate_jobs IS NOT NULL AND taken > 0 THEN
-        INSERT INTO rota.starts AS s (kind, slice_at, jobs) VALUES (kind, slice, taken)
+    IF rate_jobs IS NOT NULL AND leased > 0 THEN
+        INSERT INTO rota.starts AS s (kind, slice_at, jobs) VALUES (kind, slice, leased)
         ON CONFLICT ON CONSTRAINT starts_pkey DO UPDATE SET jobs = s.jobs + EXCLUDED.jobs
         RETURNING s.jobs INTO started;
-        IF started = taken THEN
+        IF started = leased THEN
             -- The first of its slice takes away what no window touches any more.
             DELETE FROM rota.starts AS s
             WHERE s.kind = claim_within_limits.kind AND s.slice_at < slice - make_interval(secs => rate_s * 2);

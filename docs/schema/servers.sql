@@ -23,7 +23,8 @@ CREATE UNLOGGED TABLE rota.servers (
     declared jsonb,
     housekeeping_failures jsonb,  -- the tasks that keep failing: see rota.io.health.housekeeping
     settings jsonb,  -- the shared ones that are not at their default: see rota.settings.shared
-    pass_expiries jsonb,
+    pass_expiries jsonb,  -- expires_s by pass; Rota 0.2.0 cannot read a further key in `passes`
+    program integer,  -- null up to release 0.3.0: see live_programs
     CONSTRAINT servers_pkey PRIMARY KEY (holder)
 ) WITH (fillfactor=50, autovacuum_vacuum_threshold=200, autovacuum_vacuum_scale_factor=0);
 
@@ -49,6 +50,7 @@ CREATE TABLE rota.pauses (
     paused_by text NOT NULL,
     paused_at timestamptz NOT NULL,
     until timestamptz,
+    job_ids uuid[],  -- the tenant's jobs that have paused it: see passes_pause in fragments.sql
     CONSTRAINT pauses_pkey PRIMARY KEY (scope, name),
     CONSTRAINT pauses_scope CHECK ((scope = ANY (ARRAY['kind'::text, 'tenant'::text, 'all'::text])) AND (scope =
         'all'::text) = (name = ''::text))

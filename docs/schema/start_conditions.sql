@@ -45,7 +45,8 @@ END
 $function$;
 
 -- Validates the conditions of a job that this transaction has just enqueued, and stores them. They have the fields of
--- the class Conditions. A duplicate only extends the deadline of the job that stands in for it.
+-- the class Conditions, needs and tenant_from.
+-- A duplicate only extends the deadline of the job that stands in for it.
 CREATE OR REPLACE FUNCTION rota.set_conditions(job_id uuid, created boolean, conditions jsonb, at timestamptz DEFAULT
     NULL)
     RETURNS void LANGUAGE plpgsql SET enable_seqscan TO 'off'
@@ -55,6 +56,21 @@ DECLARE
     problem text;
     of_kind text;
 BEGIN
+    IF conditions ?| '{needs,tenant_from}' THEN
+        IF created THEN
+            UPDATE rota.open_jobs AS o
+            SET needs = conditions ->> 'needs', tenant_from = (conditions ->> 'tenant_from')::uuid WHERE o.id = job_id;
+        ELSIF conditions ? 'needs' THEN
+            -- The duplicate may have replaced the payload.
+            UPDATE rota.open_jobs AS j SET needs = conditions ->> 'needs'
+            WHERE j.id = (SELECT o.id FROM rota.open_jobs AS o
+                          WHERE o.id = job_id AND o.needs IS NULL AND o.state || '' = 'queued'
+                          FOR NO KEY UPDATE SKIP LOCKED);
+        END IF;
+        IF conditions - 'needs' - 'tenant_from' = '{}' THEN
+            RETURN;
+        END IF;
+    END IF;
     SELECT * INTO c FROM jsonb_to_record(conditions) AS given(
         queue text, expires_at timestamptz, expires_s double precision, order_key text, limit_key text,
         key_concurrency integer, key_rate_count integer, key_rate_s double precision);
@@ -292,6 +308,7 @@ DECLARE
     most CONSTANT integer := 1000;  -- the jobs that one call admits
     paused text[] := ARRAY(SELECT p.scope || ':' || p.name FROM rota.pauses AS p
                            WHERE p.scope <> 'all' AND (p.until IS NULL OR p.until > clock));
+    pausers uuid[] := ARRAY(SELECT unnest(p.job_ids) FROM rota.pauses AS p WHERE p.until IS NULL);
     kinds  text[];
 BEGIN
     keys := ARRAY(SELECT DISTINCT unnest(keys));
@@ -300,12 +317,14 @@ BEGIN
         WHERE j.id = ANY (ARRAY(
             SELECT o.id FROM rota.open_jobs AS o
             WHERE o.limit_key = ANY (keys) AND o.limit_key IS NOT NULL AND o.key_stage = 'admitted'
-              AND o.state || '' = 'queued' AND ARRAY['kind:' || o.kind, 'tenant:' || o.tenant] && paused
+              AND o.state || '' = 'queued' AND ARRAY['kind:' || o.kind, CASE
+                WHEN NOT (o.tenant_from IS NOT NULL AND ARRAY[o.id, o.tenant_from] && pausers) THEN 'tenant:' || o.tenant END] && paused
             FOR NO KEY UPDATE SKIP LOCKED));
     END IF;
     WITH parked AS NOT MATERIALIZED (
         SELECT * FROM rota.open_jobs AS o
-        WHERE o.key_stage = 'limit' AND NOT ARRAY['kind:' || o.kind, 'tenant:' || o.tenant] && paused
+        WHERE o.key_stage = 'limit' AND NOT ARRAY['kind:' || o.kind, CASE
+                WHEN NOT (o.tenant_from IS NOT NULL AND ARRAY[o.id, o.tenant_from] && pausers) THEN 'tenant:' || o.tenant END] && paused
     ), fitting AS MATERIALIZED (
         SELECT k.key, (SELECT o.id FROM rota.open_jobs AS o WHERE o.id = next.id AND o.key_stage = 'limit'
                        FOR NO KEY UPDATE SKIP LOCKED) AS id

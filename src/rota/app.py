@@ -5,7 +5,7 @@ decorators, `compute_clients.py` those for exec servers and runners, and `databa
 """
 
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from contextvars import copy_context
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -16,7 +16,7 @@ from uuid import UUID
 from rota.database_clients import DatabaseClients
 from rota.declarations import KindOrHandler
 from rota.durations import Duration, to_seconds
-from rota.errors import EnqueueError, SettingsError
+from rota.errors import DatabaseError, EnqueueError, SettingsError
 from rota.ids import BatchId, JobId
 from rota.interfaces.commands import QueuePosition
 from rota.io import waiting
@@ -33,7 +33,7 @@ from rota.queue.client.io.results import not_found
 from rota.queue.client.io.streams import read_stream, read_stream_sync
 from rota.queue.conditions import KeyLimit
 from rota.queue.io.batch_results import read_results
-from rota.queue.job import ENDED, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
+from rota.queue.job import ENDED, BatchStatus, ClaimedJob, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
 from rota.queue.monitor.overview import Viewer
 from rota.queue.monitor.waits import is_deferred
 from rota.queue.new_job import (
@@ -42,9 +42,10 @@ from rota.queue.new_job import (
     check_priority,
     checked,
     checked_start,
+    following,
+    inheriting,
     job_id_of,
     key_of,
-    with_tenant,
 )
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.pause import check as check_pause
@@ -194,12 +195,12 @@ class App(DatabaseClients, HookDecorators):
 
     def _prepare(self, jobs: list[NewJob]) -> tuple[Backend | MiddlewareBackend, list[NewJob]]:
         """Returns the backend, behind the enqueue middleware if there is any, and the jobs with their tenants."""
-        backend, running = self._backend, CURRENT.get()
-        tenant = None if running is None else running.job.tenant
+        backend, running = self._backend, _tenant_job()
+        tenant = None if running is None else running.tenant
         inherits = tenant is not None and any(job.tenant is None for job in jobs)
         if inherits and backend is self._router and self.settings.databases:
             backend = self._router.inheriting(tenant)
-        jobs = [with_tenant(job, tenant) if inherits or job.tenant is NO_TENANT else job for job in jobs]
+        jobs = [inheriting(job, running) if inherits or job.tenant is NO_TENANT else job for job in jobs]
         middleware = self._hooks.enqueue_middleware
         return MiddlewareBackend(backend, middleware, self._registry) if middleware else backend, jobs
 
@@ -207,7 +208,7 @@ class App(DatabaseClients, HookDecorators):
         self, jobs: Sequence[NewJob], then: Then | None
     ) -> tuple[Backend | MiddlewareBackend, list[NewJob], NewJob | None]:
         backend, jobs = self._prepare(checked(jobs if then is None else [*jobs, self._follow_up(then)]))
-        return (backend, jobs, None) if then is None else (backend, jobs[:-1], jobs[-1])
+        return (backend, jobs, None) if then is None else (backend, jobs[:-1], following(jobs[-1], jobs))
 
     async def enqueue(
         self,
@@ -538,7 +539,14 @@ class App(DatabaseClients, HookDecorators):
             JobNotFound: No job has this ID.
             DatabaseError: The database cannot be used.
         """
+        if timeout_s != 0 and (running := _tenant_job()):
+            await self._record_wait(running.id, job_id_of(job))
         return await self._backend.result(job_id_of(job), timeout_s=to_seconds(timeout_s))
+
+    async def _record_wait(self, running: JobId, awaited: JobId) -> None:
+        # The wait itself outlasts an outage, and needs no privilege to write.
+        with suppress(DatabaseError):
+            await (await self._backend.asked()).await_result(running, awaited)
 
     def stream(self, job: UUID | str | Enqueued, *, offset: int = 0) -> AsyncIterator[StreamItem]:
         """Reads the values that a job emits with `ctx.emit`: `async for item in app.stream(job)`.
@@ -649,7 +657,8 @@ class App(DatabaseClients, HookDecorators):
 
         Args:
             kind: A handler, or the name of a kind or of a pass (periodic task).
-            tenant: A tenant, whose jobs of all kinds are paused.
+            tenant: A tenant, whose jobs of all kinds are paused. If one of them pauses it without `for_s`, the jobs
+                that inherit the tenant from that job still run, so that they can resume it.
             everything: Pauses all jobs.
             note: The reason, which is shown to operators.
             paused_by: Who paused it. The default is `user@host` of this process.
@@ -662,7 +671,8 @@ class App(DatabaseClients, HookDecorators):
         for_s = to_seconds(for_s)
         check_pause(note=note, paused_by=paused_by, for_s=for_s)
         queue = await self._at_home(tenant)._backend.asked()
-        await queue.pause(scope, name, note=note, paused_by=paused_by or current_actor(), for_s=for_s)
+        by_job = running.id if (running := _tenant_job()) and running.tenant == tenant else None
+        await queue.pause(scope, name, note=note, paused_by=paused_by or current_actor(), for_s=for_s, by_job=by_job)
 
     async def resume(
         self, kind: KindOrHandler | None = None, *, tenant: str | None = None, everything: bool = False
@@ -790,6 +800,12 @@ class _OnDatabase(App):
         await self._client.stop()
 
 
+def _tenant_job() -> ClaimedJob | None:
+    """Returns the running job, if there is one and it has a tenant."""
+    running = CURRENT.get()
+    return None if running is None or running.job.tenant is None else running.job
+
+
 def _blocking(
     method: Callable[Concatenate[App, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate["SyncApp", P], T]:
@@ -903,6 +919,8 @@ class SyncApp:
             RotaError: An event loop is running in this thread, and the call would block it. The errors of
                 `App.result` apply too.
         """
+        if timeout_s != 0 and (running := _tenant_job()):
+            self._app._backend.wait_for(lambda: self._app._record_wait(running.id, job_id_of(job)))
         return self._app._backend.result_sync(job_id_of(job), timeout_s=to_seconds(timeout_s))
 
     def stream(self, job: UUID | str | Enqueued, *, offset: int = 0) -> Iterator[StreamItem]:

@@ -50,6 +50,7 @@ from rota.worker.handler import PAYLOAD_TYPE, Handler, make_handler, payload_typ
 from rota.worker.handler_types import KindFor, PayloadFor, PayloadT
 from rota.worker.io.execution.task_handler import HANDLER
 from rota.worker.job_options import RETRY_OPTIONS, KindOptions, with_defaults
+from rota.worker.needs import needs_of
 from rota.worker.signatures import signature_warning
 from rota.worker.time_limit import default_quiet_s
 
@@ -231,7 +232,8 @@ class Declarations:
             self._passes.pop(kind, None)
             payload_type = cache(partial(_payload_type, function, kind, _given_type(options)))
             no_timeout = why_no_timeout(function, isolation=isolation)
-            rules = KindRules(kind, payload_type, options["max_tries"], bool(at_most_once), no_timeout)
+            needs = needs_of(payload, at_most_once=at_most_once, compensate=compensate)
+            rules = KindRules(kind, payload_type, options["max_tries"], bool(at_most_once), no_timeout, needs)
             self._registry.add(function, rules)
             if payload is not Any:
                 with suppress(AttributeError, TypeError):

@@ -55,7 +55,11 @@ def new_worker(app: DatabaseClients, hooks: Hooks, *, ends_process: bool, meteri
             fork=settings.fork,
             process_pool=settings.pool == "process",
             prefetch=settings.prefetch,
-            declared=declared_kinds([handler.kind for handler in app.handlers.values()], table=settings.roles),
+            declared=declared_kinds(
+                [handler.kind for handler in app.handlers.values()],
+                table=settings.roles,
+                has_proxy=bool(settings.webhook_proxy),
+            ),
         ),
         commands=lambda: app.exec_servers,
         sessions=lambda: app.sessions,

@@ -236,6 +236,9 @@ class NewJob(Struct, frozen=True, gc=False):
     after: tuple[JobId, ...] = ()
     runs_after_failure: bool = False
     conditions: Conditions | None = None
+    # The columns needs and tenant_from, which docs/schema/jobs.sql describes.
+    _needs: str | None = None
+    _tenant_from: JobId | None = None
 
 
 if TYPE_CHECKING:
@@ -313,7 +316,8 @@ class ClaimedJob(Struct, frozen=True, gc=False):
     columns together. `timeout_s` is the job's own timeout, which overrides that of its kind. `crashes` and
     `solo_crashes` count the leases that it has lost, if any; see `rota.queue.crashes`. The fields between `trace` and
     `crashes` are filled by position, in the order of `STORED_OPTIONS`. `_has_steps` is true if an earlier run has
-    stored a step, and `_key_stage` is set if the job has an order key or a key limit.
+    stored a step, and `_key_stage` is set if the job has an order key or a key limit. `_pausing_job` is the ancestor
+    that has paused the tenant which this job has inherited.
     """
 
     lease: Lease
@@ -334,6 +338,7 @@ class ClaimedJob(Struct, frozen=True, gc=False):
     _has_steps: bool | None = None
     _key_stage: str | None = None
     _has_deadline: bool = False
+    _pausing_job: JobId | None = None
 
     @property
     def id(self) -> JobId:

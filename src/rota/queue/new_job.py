@@ -17,7 +17,7 @@ from rota.errors import BatchNotFound, EnqueueError, JobNotFound
 from rota.ids import BatchId, JobId
 from rota.queue.after import After, IfFailed, checked_after, runs_after_failure
 from rota.queue.conditions import KeyLimit, checked_conditions
-from rota.queue.job import Dedupe, Enqueued, NewJob, OnDuplicate, Scope
+from rota.queue.job import ClaimedJob, Dedupe, Enqueued, NewJob, OnDuplicate, Scope
 from rota.queue.kind import TIMEOUT_RANGE
 from rota.queue.metadata import with_metadata
 from rota.queue.payloads.codec import check_text
@@ -67,6 +67,8 @@ class KindRules(Struct, frozen=True):
     max_tries: int | None = None
     at_most_once: bool = False
     why_no_timeout: str | None = None
+    needs: Callable[[str], str | None] | None = None
+    """Returns the feature that a worker must support for a payload, if older workers lack one."""
 
 
 def build_job(
@@ -135,6 +137,7 @@ def build_job(
     return NewJob(
         kind, text, priority, tenant, dedupe, start, seconds, max_tries, trace, parent_id, None, limit_s, awaited,
         runs_anyway, None if is_plain else checked_conditions(queue, expires, order_key, key_limit),
+        target.needs(text) if target.needs else None,
     )  # fmt: skip
 
 
@@ -149,10 +152,24 @@ def _unchanged(job: NewJob, *others: object) -> NewJob:
 
 
 def with_tenant(job: NewJob, inherited: str | None) -> NewJob:
-    """Returns the job as it is enqueued: with the tenant of the running job, unless it names one or `NO_TENANT`."""
+    """Returns the job as it is enqueued: with this tenant, unless it names one or `NO_TENANT`."""
     if job.tenant is NO_TENANT:
         return structs.replace(job, tenant=None)
     return job if inherited is None or job.tenant is not None else structs.replace(job, tenant=inherited)
+
+
+def inheriting(job: NewJob, running: ClaimedJob | None) -> NewJob:
+    """Like `with_tenant`, for the tenant of the running job. The new job records where its tenant is from."""
+    if running is None or running.tenant is None or job.tenant is not None:
+        return with_tenant(job, None)
+    return structs.replace(job, tenant=running.tenant, _tenant_from=running._pausing_job or running.id)
+
+
+def following(follow_up: NewJob, jobs: Iterable[NewJob]) -> NewJob:
+    """Returns a batch's follow-up without its inherited tenant, if it can read the results of another tenant's jobs."""
+    if follow_up._tenant_from is None or all(job.tenant in (None, follow_up.tenant) for job in jobs):
+        return follow_up
+    return structs.replace(follow_up, tenant=None, _tenant_from=None)
 
 
 def checked_follow_up(job: NewJob) -> NewJob:

@@ -35,7 +35,7 @@ class LimitOverride:
         """A sentence about the workers that ignore the limits, if there are any."""
         if not self.ignored_by:
             return None
-        return f"Workers of Rota 0.2.0 or older keep the code's limits for {self.kind}: {', '.join(self.ignored_by)}."
+        return f"Workers of Rota 0.2.0 or older start no job of {self.kind}: {', '.join(self.ignored_by)}."
 
 
 def limits_of(worker: int | None, fleet: int | None, rate_count: int | None, rate_s: float | None) -> Override:

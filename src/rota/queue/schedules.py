@@ -197,7 +197,7 @@ def define(
         raise EnqueueError(f"The kind {job.kind!r} is Rota's own, and cannot be scheduled.")
     conditions = job.conditions or Conditions()
     for field, value in (structs.asdict(job) | structs.asdict(conditions)).items():
-        if value and field not in _KEPT:
+        if value and field not in _KEPT and not field.startswith("_"):
             raise EnqueueError(
                 f"The schedule {name!r} cannot keep the option {_OPTION_NAMES.get(field, field)}. Its job may have "
                 "tenant, priority, queue, expires as a duration, max_tries, timeout_s and metadata."

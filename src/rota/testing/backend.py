@@ -243,10 +243,21 @@ class MemoryBackend:
         return self._store.batch(batch_id)
 
     async def pause(
-        self, scope: PauseScope, name: str = "", *, note: str | None, paused_by: str, for_s: float | None
+        self,
+        scope: PauseScope,
+        name: str,
+        *,
+        note: str | None,
+        paused_by: str,
+        for_s: float | None,
+        by_job: JobId | None,
     ) -> None:
         """Pauses a kind, a tenant or everything."""
-        self._store.pause(scope, name, note=note, paused_by=paused_by, for_s=for_s)
+        self._store.pause(scope, name, note=note, paused_by=paused_by, for_s=for_s, by_job=by_job)
+
+    async def await_result(self, running: JobId, awaited: JobId) -> None:
+        """Records that a running job waits for the result of another."""
+        self._store.await_result(running, awaited)
 
     async def resume(self, scope: PauseScope, name: str = "") -> Pause | None:
         """Removes a pause."""

@@ -167,7 +167,7 @@ async def test_the_page_sets_and_resets_limits_and_names_an_old_worker(site):
     await page.get_by_label("In any period of").fill("2m")
     await page.get_by_role("button", name="Set limits").click()
     await expect(page.locator("#current")).to_contain_text("5 at once, 100 per 120 s")
-    await expect(page.get_by_text("keep the code's limits for narrow: old:1:a")).to_be_visible()
+    await expect(page.get_by_text("start no job of narrow: old:1:a")).to_be_visible()
     await check_page(page, "limits")
     (check,) = (one for one in examine_fleet(await read_fleet(database)) if "is limited" in one.words)
     assert check.level == "warning" and "old:1:a" in check.advice

@@ -23,6 +23,7 @@ ONLY_OPEN = {
     "lease_until", "cancel_asked_at", "counted", "awaited", "own_run_after", "crashes", "solo_crashes", "solo_epoch",
     "lease_generation", "released_as", "released_epoch", "expires_at", "key_stage", "parked_at", "has_turn",
     "once_epoch", "again_epoch", "compensation_asked_at", "compensation_epoch", "compensation_reason",
+    "set_aside_for", "set_aside_due", "awaited_results",
 }  # fmt: skip
 ONLY_ENDED = {"finished_at", "result", "runs_until"}
 SET_BY_RETRIES = {"state", "run_after", "tries"}
@@ -109,7 +110,7 @@ async def _prepare(store: Store, job_id: JobId, ending: str) -> None:
                compensates = true,
                started_at = now() - interval '2 s', heartbeat_at = now() - interval '1 s', progress = '{"done": 1}',
                lease_until = CASE $2 WHEN 'leased' THEN now() + $5 END, last_error = 'Earlier', execution_id = 'run'
-           WHERE id = $1""",
+           WHERE id = $1 AND set_config('rota.program', '9999', true) <> ''""",
         job_id,
         "queued" if ending == "cancel" else "leased",
         "CloudPool" if ending == "success on a runner" else "worker",

@@ -7,7 +7,7 @@
 :carried_columns =
     id, created_at, started_at, heartbeat_at, lease_epoch, priority, max_tries, kind, place, tenant, dedupe_key,
     dedupe_scope, leased_by, execution_id, trace, payload, parent_id, batch_id, compensates, :each_option({name}),
-    queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s
+    queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, needs, tenant_from
 
 -- The job j as a ClaimedJob, with Unix timestamps.
 :claimed_columns =
@@ -15,7 +15,20 @@
     date_part('epoch', :clamped(j.run_after)), date_part('epoch', :clamped(j.created_at)),
     j.dedupe_scope, j.progress, j.trace, :each_option(j.{name}), j.crashes, j.solo_crashes,
     CASE WHEN j.lease_epoch > 1 THEN nullif(:"schema".has_steps(j.id), false) END, j.key_stage,
-    j.expires_at IS NOT NULL
+    j.expires_at IS NOT NULL, :"schema".pausing_job(j.tenant_from)
+
+-- The last migration that has added something which jobs need from a worker, in four digits. See older_workers.sql in
+-- docs/schema.
+:program =
+    '0051'
+
+-- The program of the worker s, a row of servers, as in the function live_programs.
+:program_of(s) =
+    coalesce({s}.program, CASE WHEN {s}.settings IS NULL THEN 26 ELSE 50 END)
+
+-- Tells the trigger check_claim which program claims. Every claim evaluates it before it updates a row.
+:state_program =
+    set_config('rota.program', :program, true)
 
 -- The columns of a JobRow that are small and that every reader of the job j may see.
 :listed_columns =
@@ -32,10 +45,17 @@
 :payload_bytes =
     pg_column_size(CASE WHEN pg_column_compression(o.payload) IS NULL THEN o.payload ELSE o.payload #> '{}' END)
 
--- Whether the job o has no tenant, or one that is not paused.
+-- Whether the job o may run although its tenant is paused: it has only inherited the tenant, the pause has no end time,
+-- and the job that paused it is this one or an ancestor. One of these jobs may be meant to resume the tenant.
+:passes_pause =
+    (o.tenant_from IS NOT NULL AND ARRAY[o.id, o.tenant_from] && ARRAY(
+        SELECT unnest(own.job_ids) FROM :"schema".pauses AS own WHERE own.until IS NULL))
+
+-- Whether no pause of its tenant holds the job o.
 :tenant_not_paused(now) =
     (o.tenant IS NULL OR o.tenant <> ALL (ARRAY(
-        SELECT p.name FROM :"schema".pauses AS p WHERE p.scope = 'tenant' AND (p.until IS NULL OR p.until > {now}))))
+        SELECT p.name FROM :"schema".pauses AS p WHERE p.scope = 'tenant' AND (p.until IS NULL OR p.until > {now})))
+     OR :passes_pause)
 
 -- The row v of limit_overrides in the format of servers.limits, with the limit of each worker.
 :override_limits =

@@ -56,12 +56,16 @@ def many_jobs(jobs: Sequence[NewJob], *extra: Any, now: datetime | None = None) 
 
 
 def _conditions(job: NewJob) -> str | None:
-    return None if job.conditions is None else msgspec.json.encode(job.conditions).decode()
+    """Returns the argument of the SQL function `set_conditions`, if the job needs that call."""
+    if job._needs is None and job._tenant_from is None:
+        return None if job.conditions is None else msgspec.json.encode(job.conditions).decode()
+    fields = {"needs": job._needs, "tenant_from": job._tenant_from, **msgspec.to_builtins(job.conditions or {})}
+    return json.dumps({name: value for name, value in fields.items() if value is not None}, default=str)
 
 
 def enqueue_statement(job: NewJob, *, now: datetime | None = None) -> tuple[str, tuple[Any, ...]]:
     """Returns the name of the .sql file that adds this job, and its parameters."""
-    if job.after or job.conditions is not None:
+    if job.after or job.conditions is not None or job._needs or job._tenant_from:
         return enqueue_many_statement([job], now=now)
     return "enqueue.sql", one_job(job, now=now)
 

@@ -825,10 +825,15 @@ class Store:
         note: str | None = None,
         paused_by: str,
         for_s: float | None = None,
+        by_job: JobId | None = None,
         now: datetime | None = None,
     ) -> None:
         """Pauses a kind, a tenant or the whole queue. An existing pause is replaced, but keeps its start time."""
-        await self._sql.fetch("pause.sql", scope.value, name, note, paused_by, for_s, now)
+        await self._sql.fetch("pause.sql", scope.value, name, note, paused_by, for_s, now, by_job)
+
+    async def await_result(self, running: JobId, awaited: JobId) -> None:
+        """Records that a running job waits for the result of another, so that their tenant's limit cannot deadlock."""
+        await self._sql.fetch("await_result.sql", running, awaited)
 
     async def resume(self, scope: PauseScope, name: str = "", *, now: datetime | None = None) -> Pause | None:
         """Removes a pause and returns it. Returns None if there was none."""

@@ -72,7 +72,9 @@ class MemoryConditions:
         paused = {(pause.scope.value, pause.name) for pause in self._fleet.pauses(now=at)}
         parked: defaultdict[str, list[JobRow]] = defaultdict(list)
         for row in self._rows.queued():
-            is_paused = ("kind", row.kind) in paused or ("tenant", row.tenant) in paused
+            is_paused = ("kind", row.kind) in paused or (
+                ("tenant", row.tenant) in paused and not self._fleet.passes_pause(row)
+            )
             if row.limit_key and row.key_stage == "admitted" and is_paused:
                 self._park(row, "limit")
             elif row.limit_key and row.key_stage == "limit" and not is_paused:

@@ -39,10 +39,16 @@ class MemoryEnqueue:
         ids = self._rows.new_ids(len(jobs), at)
         added = [self._add(job, job_id, at) for job, job_id in zip(jobs, ids, strict=True)]
         for job, result in zip(jobs, added, strict=True):
+            if job._tenant_from is not None and result.created:
+                self._rows.tenant_from[result.id] = job._tenant_from
             if job.conditions is not None and result.id in self._rows.open:
                 self._set_conditions(self._rows.open[result.id], job.conditions, at, created=result.created)
         self._rows.wake([job.kind for job in jobs if _due_at(job, at) <= at and not job.after], at)
         return added
+
+    def enqueue_on_failure(self, job: NewJob, failed: JobRow, at: datetime) -> None:
+        """Adds the `on_failure` job of a job, whose tenant has the same origin."""
+        self.enqueue(structs.replace(job, _tenant_from=self._rows.tenant_from.get(failed.id)), now=at)
 
     def validate(self, jobs: Sequence[NewJob]) -> None:
         """Raises `EnqueueError` if the database would reject one of the jobs."""
@@ -61,6 +67,8 @@ class MemoryEnqueue:
             if holder is not None:
                 if job.dedupe.twin is not OnDuplicate.KEEP:
                     self._update_duplicate(self._rows.open[holder], job, job.dedupe, at)
+                elif holder in self._rows.open and holder in self._rows.tenant_from:
+                    self._share(self._rows.open[holder], job.tenant)
                 return Enqueued(holder, created=False)
             if job.dedupe.scope is Scope.FOREVER:
                 self._rows.forever[job.dedupe.key] = job_id
@@ -99,6 +107,11 @@ class MemoryEnqueue:
             self._dependencies.hold_new(job_id, job, at)
         return Enqueued(job_id, created=True)
 
+    def _share(self, row: JobRow, tenant: str | None) -> None:
+        """Takes its inherited tenant from a queued job that also stands in for another tenant's duplicate."""
+        if row.state is State.QUEUED and tenant not in (None, row.tenant):
+            self._rows.write(row, tenant=None)
+
     def _set_conditions(self, row: JobRow, conditions: Conditions, at: datetime, *, created: bool) -> None:
         columns = structs.asdict(conditions)
         if (expires_s := columns.pop("expires_s")) is not None:
@@ -121,8 +134,7 @@ class MemoryEnqueue:
             payload = _merged(duplicate.payload or "{}", payload)
         self._rows.write(
             duplicate, payload=payload, run_after=run_after, priority=max(duplicate.priority, job.priority or 0),
-            tries=0,
-            last_error=None,
+            tries=0, last_error=None, tenant=job.tenant if job.tenant == duplicate.tenant else None,
         )  # fmt: skip
 
     def find(self, key: Dedupe, *, now: datetime | None = None) -> JobId | None:

@@ -38,9 +38,8 @@ class MemoryFailures:
             fingerprint(row.kind, failure), row.tries, at, omitted,
         )  # fmt: skip
         text = msgspec.json.encode(described).decode()
-        self._enqueuer.enqueue(
-            NewJob(handler, text, row.priority, row.tenant, trace=row.trace, parent_id=row.id), now=at
-        )
+        job = NewJob(handler, text, row.priority, row.tenant, trace=row.trace, parent_id=row.id)
+        self._enqueuer.enqueue_on_failure(job, row, at)
 
 
 def _ends_chain(payload: Any) -> bool:

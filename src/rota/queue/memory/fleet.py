@@ -28,6 +28,7 @@ class MemoryFleet:
         self._servers: dict[Holder, ServerRow] = {}
         self._passes: dict[str, PassRow] = {}
         self._pauses: dict[tuple[PauseScope, str], Pause] = {}
+        self._pausing_jobs: dict[tuple[PauseScope, str | None], set[JobId | None]] = {}
 
     # Servers
 
@@ -196,12 +197,14 @@ class MemoryFleet:
         note: str | None = None,
         paused_by: str,
         for_s: float | None = None,
+        by_job: JobId | None = None,
         now: datetime | None = None,
     ) -> None:
         """Pauses a kind, a tenant or the whole queue. An existing pause is replaced, but keeps its start time."""
         at = self._rows.time(now)
         self._pauses = {key: pause for key, pause in self._pauses.items() if pause.until is None or pause.until > at}
         existing = self._pauses.get((scope, name))
+        self._pausing_jobs[scope, name] = {by_job, *(self._pausing_jobs[scope, name] if existing else ())} - {None}
         until = None if for_s is None else at + timedelta(seconds=for_s)
         self._pauses[scope, name] = Pause(scope, name, note, paused_by, existing.paused_at if existing else at, until)
 
@@ -215,6 +218,23 @@ class MemoryFleet:
         at = self._rows.time(now)
         paused = [pause for pause in self._pauses.values() if pause.until is None or pause.until > at]
         return sorted(paused, key=lambda pause: (pause.scope.value, pause.name))
+
+    def pausing_job(self, row: JobRow) -> JobId | None:
+        """Returns the job that this one descends from, if it has paused their tenant."""
+        origin, key = self._rows.tenant_from.get(row.id), (PauseScope.TENANT, row.tenant)
+        return origin if key in self._pauses and origin in self._pausing_jobs[key] else None
+
+    def passes_pause(self, row: JobRow) -> bool:
+        """Returns whether a job may run although its tenant is paused, like `passes_pause` in fragments.sql."""
+        key = (PauseScope.TENANT, row.tenant or "")
+        if row.id not in self._rows.tenant_from or key not in self._pauses or self._pauses[key].until is not None:
+            return False
+        return row.id in self._pausing_jobs[key] or self.pausing_job(row) is not None
+
+    def unpaused(self, at: datetime) -> list[JobRow]:
+        """Returns the queued jobs that no pause of their tenant holds."""
+        paused = self.paused_tenants(at)
+        return [row for row in self._rows.queued() if row.tenant not in paused or self.passes_pause(row)]
 
     def paused_tenants(self, at: datetime) -> set[str]:
         """Returns the tenants that are paused at this time."""

@@ -122,7 +122,10 @@ class MemoryLeases:
             due = [row for row in self._due(request, at) if not is_before(row, marks, at, by_turns=limits.by_turns)]
             if limits.by_turns:
                 tenants = Counter(row.tenant or "" for row in live)
-                due = by_turns(due, capacity=capacity, after=request.after, tenant_limit=limits.tenant, live=tenants)
+                exempt = self._awaited(live, limits.tenant) | {row.id for row in due if self._fleet.passes_pause(row)}
+                due = by_turns(
+                    due, capacity=capacity, after=request.after, tenant_limit=limits.tenant, live=tenants, exempt=exempt
+                )
             jobs = [self._lease(row, request, holder, at) for row in due[:capacity]]
             if limits.limits_concurrency:
                 self._rows.counted.update(job.id for job in jobs)
@@ -353,8 +356,7 @@ class MemoryLeases:
     ) -> Poll:
         """Reports due jobs, expired leases, cancellations and pauses to a worker, without changing anything."""
         at = self._rows.time(now)
-        paused = self._fleet.paused_tenants(at)
-        waiting = [row for row in self._rows.queued() if row.tenant not in paused and not is_before(row, marks, at)]
+        waiting = [row for row in self._fleet.unpaused(at) if not is_before(row, marks, at)]
         waiting = [row for row in waiting if may_start(row, at)]
         urgent = {}
         for one in full:
@@ -388,13 +390,30 @@ class MemoryLeases:
             paused=tuple(f"{pause.scope}:{pause.name}" for pause in self._fleet.pauses(now=at)),
         )
 
+    def await_result(self, running: JobId, awaited: JobId) -> None:
+        """Records that a running job waits for the result of another, so that their tenant's limit cannot deadlock."""
+        if awaited in self._rows.tenant_from:
+            self._rows.awaited_results[running].add(awaited)
+
+    def _awaited(self, live: Sequence[JobRow], tenant_limit: int | None) -> set[JobId]:
+        """Returns one awaited job of each tenant whose running jobs fill its limit and all wait for results."""
+        waits: dict[str | None, list[list[JobRow]]] = {}
+        for row in live:
+            jobs = map(self._rows.open.get, self._rows.awaited_results.get(row.id, ()))
+            alike = [job for job in jobs if job and (job.kind, job.tenant) == (row.kind, row.tenant)]
+            waits.setdefault(row.tenant, []).append(alike)
+        return {
+            min((job for jobs in each for job in jobs), key=lambda job: (job.state is State.LEASED, job.run_after)).id
+            for each in waits.values()
+            if tenant_limit is not None and len(each) >= tenant_limit and all(each)
+        }
+
     def _due(self, request: ClaimRequest, at: datetime) -> list[JobRow]:
         lowest = float("-inf") if request.lowest is None else request.lowest
-        paused = self._fleet.paused_tenants(at)
         due = [
             row
-            for row in self._rows.queued()
-            if row.kind == request.kind and row.run_after <= at and row.priority >= lowest and row.tenant not in paused
+            for row in self._fleet.unpaused(at)
+            if row.kind == request.kind and row.run_after <= at and row.priority >= lowest
             if may_start(row, at)
         ]
         return sorted(due, key=_queue_order)
@@ -413,7 +432,9 @@ class MemoryLeases:
             tries=row.tries + 1,
             max_tries=request.max_tries if row.max_tries is None else row.max_tries,
         )
-        return _claimed(leased, self._rows.crashes[row.id], has_steps=self._steps.has_steps(row.id))
+        return _claimed(
+            leased, self._rows.crashes[row.id], self._fleet.pausing_job(row), has_steps=self._steps.has_steps(row.id)
+        )
 
     def _after_progress(self, finish: Finish, row: JobRow) -> tuple[Finish, JobRow]:
         """Turns an interrupted try that has finished a step into the job's first."""
@@ -504,7 +525,7 @@ def _may_sweep(row: JobRow, takes: Collection[str] | None) -> bool:
     return takes is None or row.kind in takes or row.tries < (row.max_tries or 1) or row.cancel_asked_at is not None
 
 
-def _claimed(row: JobRow, record: CrashRecord, *, has_steps: bool) -> ClaimedJob:
+def _claimed(row: JobRow, record: CrashRecord, pausing_job: JobId | None, *, has_steps: bool) -> ClaimedJob:
     assert row.payload is not None and row.max_tries is not None, f"{row.id} is claimed incomplete"
     return ClaimedJob(
         lease=Lease(row.id, row.lease_epoch),
@@ -524,6 +545,7 @@ def _claimed(row: JobRow, record: CrashRecord, *, has_steps: bool) -> ClaimedJob
         solo_crashes=record.solo_crashes or None,
         _has_steps=has_steps or None,
         _key_stage=row.key_stage,
+        _pausing_job=pausing_job,
         _has_deadline=row.expires_at is not None,
     )
 

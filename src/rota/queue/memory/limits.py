@@ -4,17 +4,24 @@ This code is written for clarity, not speed. The SQL function `claim_turns` is t
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from math import floor
 
+from rota.ids import JobId
 from rota.queue.job import JobRow
 from rota.queue.limits import SLICES, Rate
 
 
 def by_turns(
-    due: Sequence[JobRow], *, capacity: int, after: str | None, tenant_limit: int | None, live: Mapping[str, int]
+    due: Sequence[JobRow],
+    *,
+    capacity: int,
+    after: str | None,
+    tenant_limit: int | None,
+    live: Mapping[str, int],
+    exempt: Collection[JobId] = (),
 ) -> list[JobRow]:
     """Chooses jobs round-robin among their tenants.
 
@@ -24,10 +31,11 @@ def by_turns(
         after: The tenant that was served last. None stands for the jobs without a tenant.
         tenant_limit: How many jobs of one tenant may run at once.
         live: How many jobs of each tenant are running.
+        exempt: The jobs that take their turn with those that have no tenant.
     """
     queues: dict[str | None, list[JobRow]] = {}
     for row in due:
-        queues.setdefault(row.tenant or None, []).append(row)
+        queues.setdefault(None if row.id in exempt else row.tenant or None, []).append(row)
     for tenant, queue in queues.items():
         if tenant is not None and tenant_limit is not None:
             del queue[max(0, tenant_limit - live.get(tenant, 0)) :]

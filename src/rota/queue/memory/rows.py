@@ -33,6 +33,8 @@ class MemoryRows:
         turns: The jobs that hold their order key.
         parked_at: The due times that parked jobs had before.
         key_starts: Each start that counts against the rate of a key, with the end of its window.
+        tenant_from: The job from which each job has inherited its tenant.
+        awaited_results: The jobs whose results each job has waited for.
         notices: See `MemoryStore.notices`.
     """
 
@@ -47,6 +49,8 @@ class MemoryRows:
         self.turns: set[JobId] = set()
         self.parked_at: dict[JobId, datetime] = {}
         self.key_starts: list[tuple[str, datetime]] = []
+        self.tenant_from: dict[JobId, JobId] = {}
+        self.awaited_results: defaultdict[JobId, set[JobId]] = defaultdict(set)
         self.notices: list[str] = []
         self._waiting: dict[Holder, tuple[frozenset[str], datetime]] = {}
         self._muted: dict[Holder, tuple[frozenset[str], datetime]] = {}

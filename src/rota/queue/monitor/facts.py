@@ -213,6 +213,18 @@ class KeyUse:
 
 
 @dataclass(frozen=True, slots=True)
+class UnmetNeed:
+    """A feature of a queued job that some workers of its kind lack: a row of the SQL function `unmet_needs`."""
+
+    kind: str
+    feature: str
+    program: int
+    too_old: Sequence[str]
+    is_served: bool
+    set_aside_due: datetime | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class Facts:
     """A snapshot of a job and of everything that affects when it runs.
 
@@ -235,6 +247,7 @@ class Facts:
         rivals: The kinds that share a worker's concurrency with its kind, and have jobs of a higher priority.
         target: For a webhook delivery: its target.
         key_uses: For a job that is parked: the first jobs that hold its key.
+        unmet_need: What it needs that some workers are too old for. Those are not among the `takers`.
     """
 
     job: JobRow
@@ -255,6 +268,7 @@ class Facts:
     rivals: Sequence[RivalKind] = ()
     target: TargetFacts | None = None
     key_uses: Sequence[KeyUse] = ()
+    unmet_need: UnmetNeed | None = None
 
 
 def seconds_ago(job: JobRow, when: datetime | None) -> float:

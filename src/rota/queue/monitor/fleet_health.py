@@ -204,7 +204,7 @@ def _limits(fleet: FleetHealth) -> Iterator[Check]:
         if one.warning is None:
             yield Check("limits", Level.NOTE, finding)
         else:
-            yield Check("limits", Level.WARNING, finding, f"{one.warning} Upgrade them, or pause the kind.")
+            yield Check("limits", Level.WARNING, finding, f"{one.warning} Upgrade them, or reset the limits.")
 
 
 def _pauses(fleet: FleetHealth) -> Iterator[Check]:

@@ -66,9 +66,20 @@ class JobControl(Protocol):
         ...
 
     def pause(
-        self, scope: PauseScope, name: str = "", *, note: str | None, paused_by: str, for_s: float | None
+        self,
+        scope: PauseScope,
+        name: str,
+        *,
+        note: str | None,
+        paused_by: str,
+        for_s: float | None,
+        by_job: JobId | None,
     ) -> Awaitable[None]:
         """Pauses a kind, a tenant or the whole queue."""
+        ...
+
+    def await_result(self, running: JobId, awaited: JobId) -> Awaitable[None]:
+        """Records that a running job waits for the result of another."""
         ...
 
     def resume(self, scope: PauseScope, name: str = "") -> Awaitable[Pause | None]:

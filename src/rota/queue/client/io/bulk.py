@@ -98,7 +98,7 @@ async def copy_on(conn: Any, jobs: Sequence[NewJob], *, schema: str) -> list[Enq
             await conn.copy_to_table(
                 "open_jobs",
                 schema_name=schema,
-                columns=["id", "kind", "payload", *plan.columns],
+                columns=["id", "kind", "payload", *(name.lstrip("_") for name in plan.columns)],
                 source=_stream(jobs, ids(), plan.columns),
                 format="binary",
             )
@@ -145,6 +145,7 @@ def _plan(jobs: Sequence[NewJob]) -> _Plan | None:
             columns.add("parent_id")
         if job.batch_id is not None:
             columns.add("batch_id")
+    columns.update(name for name in ("_needs", "_tenant_from") if any(map(attrgetter(name), jobs)))
     options = {option.name: set(map(attrgetter(option.name), jobs)) - {None} for option in STORED_OPTIONS}
     if not (
         all(1 <= len(kind) <= 200 for kind in kinds)
@@ -237,6 +238,8 @@ _FIELDS: Final[Mapping[str, Callable[[Any], bytes]]] = {
     "trace": _text,
     "parent_id": _id,
     "batch_id": _id,
+    "_needs": _text,
+    "_tenant_from": _id,
     **{option.name: _TYPES[option.type] for option in STORED_OPTIONS},
 }
-"""The encoder of each optional column. The columns have the same names as the fields of `NewJob`."""
+"""The encoder of each optional column. The keys are fields of `NewJob`, and name the columns without a leading `_`."""

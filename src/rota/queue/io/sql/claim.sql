@@ -13,7 +13,7 @@
 -- Index: open_jobs_next to find the jobs, open_jobs_pkey to update them (by an id array, regardless of statistics).
 WITH asked AS MATERIALIZED (
     SELECT a.kind, a.free, a.lease_s, a.max_tries, coalesce(a.lowest, -2147483648) AS lowest,
-           coalesce($12::timestamptz, now()) AS now
+           coalesce($12::timestamptz, now()) AS now, :state_program
     FROM unnest($1::text[], $2::integer[], $3::double precision[], $4::integer[], $5::integer[])
          AS a(kind, free, lease_s, max_tries, lowest)
     WHERE :is_served(a.kind, $13, $14, coalesce($12::timestamptz, now()))

@@ -24,7 +24,7 @@ FROM unnest($1::text[], $2::integer[], $3::double precision[], $4::integer[], $5
      AS a(kind, free, lease_s, max_tries, lowest, fleet_limit, tenant_limit, by_turns, turn_after, rate_jobs, rate_s)
 CROSS JOIN LATERAL (
     SELECT coalesce(array_agg(($19::text[])[mark.number]), '{}') AS tenants, array_agg(mark.priority) AS priorities,
-           array_agg(mark.run_after) AS times, array_agg(mark.id) AS ids
+           array_agg(mark.run_after) AS times, array_agg(mark.id) AS ids, :state_program
     FROM mark WHERE mark.kind = a.kind
 ) AS c
 CROSS JOIN LATERAL :"schema".claim_within_limits(

@@ -12,7 +12,7 @@
 -- Index: as in claim.sql.
 WITH asked AS MATERIALIZED (
     SELECT a.kind, a.free, a.lease_s, a.max_tries, coalesce(a.lowest, -2147483648) AS lowest,
-           a.free + a.prefetch AS wanted, coalesce($12::timestamptz, now()) AS now
+           a.free + a.prefetch AS wanted, coalesce($12::timestamptz, now()) AS now, :state_program
     FROM unnest($1::text[], $2::integer[], $3::double precision[], $4::integer[], $5::integer[], $13::integer[])
          AS a(kind, free, lease_s, max_tries, lowest, prefetch)
     WHERE :is_served(a.kind, $14, $15, coalesce($12::timestamptz, now()))

@@ -23,9 +23,9 @@ WITH clock AS MATERIALIZED (
 )
 INSERT INTO :"schema".servers AS s
     (holder, host, pid, version, role, settings_digest, kinds, running, passes, draining, limits, facts, declared,
-     settings, pass_expiries, started_at, seen_at)
+     settings, pass_expiries, program, started_at, seen_at)
 SELECT $1, $2, $3, $4, $5, $6, $7::jsonb, $8::jsonb, passes.plain, $10, $11::jsonb, $13::jsonb, $14::jsonb,
-       $16::jsonb, passes.expiries, clock.now, clock.now
+       $16::jsonb, passes.expiries, :program, clock.now, clock.now
 FROM clock CROSS JOIN passes
 ON CONFLICT (holder) DO UPDATE
     SET kinds = EXCLUDED.kinds, running = EXCLUDED.running, draining = EXCLUDED.draining, facts = EXCLUDED.facts,

@@ -15,10 +15,10 @@
 WITH clock AS MATERIALIZED (
     SELECT coalesce($6::timestamptz, now()) AS now
 ), job AS MATERIALIZED (
-    SELECT o.id, o.kind, o.tenant, o.priority, o.run_after, o.state, o.leased_by, o.queue
+    SELECT o.id, o.kind, o.tenant, o.priority, o.run_after, o.state, o.leased_by, o.queue, :passes_pause AS passes
     FROM :"schema".open_jobs AS o WHERE o.id = $1
     UNION ALL
-    SELECT e.id, e.kind, e.tenant, e.priority, e.run_after, e.state, e.leased_by, e.queue
+    SELECT e.id, e.kind, e.tenant, e.priority, e.run_after, e.state, e.leased_by, e.queue, false
     FROM :"schema".ended_jobs AS e WHERE e.id = $1
 ), live AS MATERIALIZED (
     SELECT s.holder, s.role, s.kinds, s.limits, s.draining, s.seen_at, s.facts
@@ -126,7 +126,7 @@ SELECT coalesce((
                   ORDER BY p.scope, p.name)
            FROM paused AS p
            WHERE p.scope = 'all' OR p.scope = 'kind' AND p.name = job.kind
-              OR p.scope = 'tenant' AND p.name = job.tenant), '[]') AS pauses,
+              OR p.scope = 'tenant' AND p.name = job.tenant AND NOT job.passes), '[]') AS pauses,
        (SELECT limited.limits FROM limited) AS limits,
        (SELECT overridden.limits FROM overridden) AS override,
        (SELECT count(*) FROM leased) AS running,

@@ -6,6 +6,7 @@ Every method raises `DatabaseAway` if the database is unavailable, and `SchemaEr
 
 import json
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -28,7 +29,7 @@ from rota.queue.monitor.facts import (
     RunningJob,
     WorkerFacts,
 )
-from rota.queue.monitor.io.conditions import key_uses
+from rota.queue.monitor.io.conditions import key_uses, unmet_need
 from rota.queue.monitor.io.statistics import Spawn, Statistics, scopes_of
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.io.webhooks import target_facts
@@ -126,9 +127,14 @@ class MonitorQueries:
         if limits.get("rate_count") is not None:
             rate = (await self._fetch("why_rate.sql", job.kind, limits["rate_s"], now))[0]
         round_robin = limits.get("fair") or limits.get("tenant") is not None
+        takers = [_worker_facts(values) for values in json.loads(row["takers"])]
+        if (need := await unmet_need(self.database, job)) is not None:
+            job = replace(job, run_after=need.set_aside_due or job.run_after)
+            takers = [worker for worker in takers if worker.holder not in need.too_old]
         return Facts(
             job,
-            takers=[_worker_facts(values) for values in json.loads(row["takers"])],
+            takers=takers,
+            unmet_need=need,
             place=place,
             calls=calls,
             waiting=await WaitQueries(self.database).facts(job, now=now),

@@ -19,7 +19,7 @@ WITH asked AS MATERIALIZED (
                 ELSE least(a.jobs, ceil(paced.rate_per_second / 20)::integer) END AS jobs,
            ARRAY(SELECT s.key FROM :"schema".webhook_secrets AS s
                  WHERE s.target_id = a.id AND s.expires_at > now() ORDER BY s.expires_at DESC) AS keys,
-           t.header_names,
+           :state_program, t.header_names,
            (SELECT h.header_values FROM :"schema".webhook_headers AS h WHERE h.target_id = a.id) AS header_values
     FROM unnest($1::text[], $2::uuid[], $3::integer[], $8::integer[]) AS a(target, id, jobs, lanes)
     LEFT JOIN :"schema".webhook_targets AS t ON t.id BETWEEN a.id AND a.id

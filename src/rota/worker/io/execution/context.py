@@ -24,7 +24,7 @@ from rota.queue.metadata import metadata_of
 from rota.queue.new_job import (
     JobOptions,
     build_job,
-    with_tenant,
+    inheriting,
 )
 from rota.queue.outcomes import Yielded
 from rota.queue.payloads.codec import cut_text, encode
@@ -208,7 +208,7 @@ class Context(StepCalls):
         if child and options.get("parent") is not None:
             raise EnqueueError("A child of this job cannot have another parent: leave out parent.")
         target = self._host.handler.registry.resolve(kind, any_app=True)
-        job = with_tenant(build_job(target, payload, trace=tracing.current(), **options), self.job.tenant)
+        job = inheriting(build_job(target, payload, trace=tracing.current(), **options), self.job)
         return msgspec.structs.replace(job, parent_id=self.job.id) if child else job
 
     @contextmanager

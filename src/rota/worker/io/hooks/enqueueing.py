@@ -144,4 +144,8 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
         error.add_note(f"An enqueue middleware made this change to a job of kind {job.kind!r}.")
         raise
     payload = job.payload if same_payload else changed.payload
-    return structs.replace(with_tenant(changed, None), payload=payload, batch_id=job.batch_id)
+    needs = registry.rules_of(changed.kind).needs
+    return structs.replace(
+        with_tenant(changed, None), payload=payload, batch_id=job.batch_id, _needs=needs(payload) if needs else None,
+        _tenant_from=job._tenant_from if changed.tenant == job.tenant else None,
+    )  # fmt: skip

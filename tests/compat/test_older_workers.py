@@ -1,0 +1,166 @@
+"""Real workers of earlier releases on this schema start no job that they are too old for, and run all others."""
+
+import json
+import re
+import socket
+
+from rota.io.postgres.fragments import expand
+from rota.queue.monitor.older_workers import RELEASES
+
+TASKS = """
+    import functools
+
+    def release():
+        return os.environ["RELEASE"]
+
+    def with_session(function):
+        @functools.wraps(function)
+        def wrapper(*args, **kwargs):
+            kwargs.setdefault("session", "new")
+            return function(*args, **kwargs)
+        return wrapper
+
+    def since_0_3(**options):
+        return options if hasattr(rota, "KeyLimit") else {}
+
+    @app.task
+    def plain(): return release()
+
+    @app.task(fair=True, fleet_limit=20, rate=rota.Rate(100, 3600))
+    def limited(): return release()
+
+    @app.task(**since_0_3(at_most_once=True))
+    def pay(): return release()
+
+    @app.task(**since_0_3(compensate=True))
+    async def saga(): return release()
+
+    @app.task
+    @with_session
+    def decorated(session: str): return release()
+
+    @app.task
+    @with_session
+    def by_keyword(*, session: str): return release()
+
+    @app.task(limit=1)
+    def busy(blocks: bool = False):
+        while blocks and not os.path.exists("go"):
+            time.sleep(0.05)
+        return release()
+"""
+
+
+def start(site, environ_of, version, *args):
+    return site.worker(*args, RELEASE=version, ROTA_POLL_S="0.2", **environ_of(version))
+
+
+def why(site, where):
+    ((job_id,),) = site.sql(f"SELECT id FROM rota.jobs WHERE {where} ORDER BY id DESC LIMIT 1")
+    return site.rota("jobs", "why", str(job_id)).out
+
+
+def doctor(site):
+    return " ".join(site.rota("doctor").out.split())
+
+
+def test_each_release_runs_what_it_understands(site, environ_of):
+    site.write(TASKS)
+    site.run("""
+        for task in (plain, limited):
+            for options in [{"queue": "fast"}, {"expires": 3600}, {"order_key": task.name},
+                            {"key_limit": rota.KeyLimit(task.name, concurrency=5)}]:
+                app.sync.enqueue_many([task.using(priority=1, **options).new() for _ in range(12)])
+        app.sync.send(plain.using(priority=1).enqueue(), "news", 1)
+    """, **environ_of("0.3.0"))  # fmt: skip
+    site.run("""
+        for task in (pay, saga, decorated):
+            task.using(priority=1).enqueue()
+        app.sync.enqueue_many([saga.using(priority=1).new() for _ in range(50)])
+        app.sync.enqueue_many([task.new() for task in (plain, limited) for _ in range(50)])
+        decorated.using(priority=1).enqueue(session="given")
+        by_keyword.enqueue(session="given")
+        plain.using(max_tries=1).enqueue()
+        busy.using(priority=1).enqueue()
+        app.sync.schedules.set("yearly", plain, every_s=3e7)
+    """)
+    site.sql("SELECT rota.enqueue_with('plain', priority => 1, queue => 'fast') FROM generate_series(1, 1100)")
+    site.sql("SELECT rota.admit_jobs(NULL)")
+    site.sql("INSERT INTO rota.limit_overrides (kind, fleet_limit, set_by) VALUES ('busy', 1, 'test')")
+    due = "SELECT id, run_after FROM rota.jobs WHERE queue IS NOT NULL ORDER BY id"
+    places = site.sql(due)
+
+    start(site, environ_of, "0.2.0")
+    assert set(site.outcomes("priority = 0")) == {("done", "0.2.0")}
+    assert site.sql("SELECT count(*) FROM rota.jobs WHERE priority = 1 AND lease_epoch > 0") == [(0,)]
+    assert site.sql("SELECT sum(jobs) FROM rota.starts") == [(50,)]
+    assert site.sql("SELECT rota.demand('{plain}', 'fast') >= 1112") == [(True,)]
+    for feature in ("queue", "order_key"):
+        explanation = why(site, f"{feature} IS NOT NULL")
+        assert f"needs a worker of Rota 0.3.0 or later for {feature}" in explanation
+        assert "no start time" not in explanation
+    findings = doctor(site)
+    for feature in ("order_key", "at_most_once", "compensate", "decorated arguments", "rota limit"):
+        assert f"for {feature}; the live workers are too old" in findings
+    assert "'yearly' gets no runs" in findings
+
+    start(site, environ_of, "0.3.0")
+    assert set(site.outcomes("priority = 1")) == {("done", "0.3.0")}
+    assert site.sql(due) == places
+    ordered = site.sql("SELECT id FROM rota.jobs WHERE order_key = 'plain' ORDER BY started_at")
+    assert ordered == sorted(ordered)
+    assert "too old" not in doctor(site)
+
+
+def test_an_old_worker_passes_the_backlog_of_a_busy_new_one(site, environ_of):
+    site.write(TASKS)
+    start(site, environ_of, "current", "--concurrency", "1")
+    site.sql("SELECT rota.enqueue('busy', %s, priority => 1)", json.dumps({"blocks": True}))
+    site.wait_until("EXISTS (SELECT FROM rota.servers, rota.open_jobs WHERE state = 'leased')")
+    site.sql("SELECT rota.enqueue_with('busy', priority => 1, expires_s => 3600) FROM generate_series(1, 20)")
+    site.sql("SELECT rota.enqueue('pay', priority => 1), rota.enqueue('busy') FROM generate_series(1, 5)")
+    start(site, environ_of, "0.2.0")
+    assert set(site.outcomes("priority = 0")) == {("done", "0.2.0")}
+    assert "some workers are too old" in doctor(site)
+    (site.folder / "go").touch()
+    assert set(site.outcomes("priority = 1")) == {("done", "current")}
+
+
+def test_an_old_worker_sends_nothing_to_a_target_with_headers_or_a_rate(site, environ_of):
+    site.write(TASKS)
+    with socket.create_server(("127.0.0.1", 0)) as receiver:
+        site.environ["ROTA_WEBHOOK_ALLOW_PRIVATE"] = "true"
+        site.run(f"""
+            for name, options in dict(a=dict(headers={{"X-Key": "k"}}), b=dict(rate_per_second=5), c={{}}).items():
+                url = "http://127.0.0.1:{receiver.getsockname()[1]}/"
+                app.sync.webhooks.add(url, event_types=["paid"], tenant=name, **options)
+                app.sync.webhooks.emit("paid", {{}}, tenant=name)
+        """)
+        started = "ARRAY(SELECT tenant FROM rota.jobs WHERE lease_epoch > 0 ORDER BY 1)"
+        start(site, environ_of, "0.2.0")
+        site.wait_until(f"{started} = '{{c}}' AND EXISTS (SELECT FROM rota.servers WHERE kinds ? 'rota.webhook')")
+        assert "for webhook headers" in why(site, "tenant = 'a'")
+        start(site, environ_of, "0.3.0")
+        site.wait_until(f"{started} = '{{a,b,c}}'")
+
+
+def test_a_job_that_is_moved_while_it_is_set_aside_keeps_its_new_time(site):
+    site.sql("SELECT rota.enqueue_with('work', queue => 'q', run_after => '2020-01-01')")
+    claim = "UPDATE rota.open_jobs SET state = 'leased', lease_epoch = 1 WHERE queue = 'q' RETURNING id"
+    year = "SELECT extract(year FROM run_after + '1 day') FROM rota.open_jobs WHERE queue = 'q'"
+    assert (site.sql(claim), site.sql(year)) == ([], [(2020,)]), "it is in no job's way"
+    site.sql("SELECT rota.enqueue('work')")
+    assert (site.sql(claim), site.sql(year)) == ([], [(9999,)])
+    site.sql("UPDATE rota.open_jobs SET run_after = '2100-01-01'")
+    site.sql("SELECT rota.admit_jobs(now() + '1 hour')")
+    assert site.sql(year) == [(2100,)]
+
+
+def test_the_numbers_of_the_newest_need_agree(site):
+    ((trigger, function, programs),) = site.sql("""
+        SELECT pg_get_triggerdef(oid), pg_get_functiondef(tgfoid), pg_get_functiondef('rota.program_for'::regproc)
+        FROM pg_trigger WHERE tgname = 'check_claim'""")
+    newest = max(RELEASES)
+    assert set(map(int, re.findall(r"\d+", programs))) == {0, *RELEASES}
+    assert f"< '{newest:04}'" in trigger and f"program >= {newest} " in function
+    assert expand(":program") >= f"'{newest:04}'"
