@@ -15,7 +15,8 @@ import os, threading, rota
 
 with open("imports", "a") as file:
     file.write("x")
-PID = [os.getpid()]  # A plain variable would prevent forking.
+FORKS = []
+os.register_at_fork(after_in_child=lambda: FORKS.append(True))
 ROLE = os.environ.get("ROTA_ROLE")
 thread = threading.Thread(target=threading.Event().wait, daemon=True)
 if os.environ["THREAD"]:
@@ -28,7 +29,7 @@ def look(ctx):
 
 @app.job(isolation="process")
 def imported_here(ctx):
-    return PID == [os.getpid()]
+    return not FORKS
 """
 SETTINGS = """
 INSTALLED_APPS = ["rota.contrib.django", "shop"]

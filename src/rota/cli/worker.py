@@ -10,7 +10,7 @@ import sys
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import Annotated, NoReturn
+from typing import Annotated
 
 import typer
 
@@ -27,7 +27,7 @@ from rota.cli.worker_restart import restart
 from rota.errors import SettingsError
 from rota.io import terminal
 from rota.io.logs import log
-from rota.io.process import flush, signals
+from rota.io.process import exit_guard, exit_hooks, flush, import_watch, signals
 from rota.io.process.fork_safety import why_unsafe
 from rota.io.process.supervisor import READY_OPTION, START_FAILED, Command, ProcessTree, with_forks
 from rota.queue.monitor.io.recorder import StatsRecorder
@@ -161,6 +161,7 @@ def worker(  # noqa: PLR0917 - the options of a command
     started_in = Path.cwd()
     limits = (max_jobs_per_worker, max_memory_per_worker, max_jobs_per_child, max_memory_per_child)
     with contextlib.nullcontext() if supervised else service.opening(inherited=health_socket):
+        observed = import_watch.watch()
         program = require_program(program)
         if supervised or recycled:
             # Use the settings of the supervisor or of the previous process, even if the application names another
@@ -181,6 +182,9 @@ def worker(  # noqa: PLR0917 - the options of a command
             **flags,
         )
         _ = app.settings  # They are loaded on first use.
+    observed.end()
+    if supervised:
+        exit_guard.protect_parent()
     setup_logging(app, program)
     if not supervised:
         service.configure(app.settings, metrics_port=app.settings.metrics_port)
@@ -205,7 +209,7 @@ def worker(  # noqa: PLR0917 - the options of a command
         unsafe = "the workers use different databases" if covered(app.settings) else why_unsafe(app.settings.fork)
         commands = with_forks(commands, in_fork, unsafe=unsafe)
         status = run(supervise(app, commands, meters=folder, health=service))
-    _exit(status)
+    exit_hooks.exit_with(status, ran_jobs=False)
 
 
 def _export_flags(**flags: str | None) -> None:
@@ -258,17 +262,11 @@ async def _exit_after(working: Awaitable[int]) -> int:
     Closing the loop would wait indefinitely for threads that handlers started with `asyncio.to_thread`.
     """
     try:
-        return _exit(await working)
+        exit_hooks.exit_with(await working)
     except LifespanError as error:
         with contextlib.suppress(SystemExit):
             terminal.fail(str(error), status=START_FAILED)
-        return _exit(START_FAILED)
-
-
-def _exit(status: int) -> NoReturn:
-    """Exits without waiting for threads, because their jobs may soon start on another worker."""
-    flush.flush(wait_s=flush.AT_EXIT_S)
-    os._exit(status)
+        exit_hooks.exit_with(START_FAILED)
 
 
 def worker_commands(program: str, *, count: int, settings: Settings, meters: Path | None = None) -> list[Command]:

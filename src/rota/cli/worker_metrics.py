@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import os
+import shutil
 import tempfile
 import time
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
@@ -31,10 +32,14 @@ def stats_folder(settings: Settings) -> Iterator[Path | None]:
     if settings.metrics_port is None:
         yield None
     else:
-        with tempfile.TemporaryDirectory(prefix="rota-meters-") as folder:
+        # Not a `TemporaryDirectory`, whose exit hook the forks would inherit.
+        folder = tempfile.mkdtemp(prefix="rota-meters-")
+        try:
             for name in covered(settings):
                 Path(folder, name).mkdir()
             yield Path(folder)
+        finally:
+            shutil.rmtree(folder, ignore_errors=True)
 
 
 def stats_recorder(settings: Settings, *, folder: Path | None, alone: bool) -> StatsRecorder | None:

@@ -23,8 +23,13 @@ lists the Django settings. All other settings come from `rota.toml` and the envi
 
 from typing import Any
 
-from rota.contrib.django.backend.options import job_options
-from rota.contrib.django.project import make_app, project_app
+from rota.contrib.django import observing as _observing
+
+# Before the other imports, so that the probe has less to repeat and more time.
+_observing.begin_if_worker()
+
+from rota.contrib.django.backend.options import job_options  # noqa: E402
+from rota.contrib.django.project import make_app, project_app  # noqa: E402
 
 # RotaBackend is left out, because `import *` must work without Django's task interface.
 __all__ = ["job_options", "make_app", "project_app"]

@@ -6,8 +6,8 @@ A fork has none of its parent's threads, though it has their locks, and it share
 import contextlib
 import fcntl
 import os
+import re
 import signal
-import socket
 import stat
 import sys
 import threading
@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Final
 
 from rota.io import gevent_support
-from rota.io.process.forking import open_descriptors, plain_fork
-from rota.io.process.own_values import per_process_value
+from rota.io.process.forking import connections, open_descriptors, plain_fork
+from rota.io.process.import_watch import watch
 from rota.io.process.tree import children_of
 from rota.settings.fields import ForkMode
 
@@ -29,22 +29,37 @@ THREAD_EXIT_S: Final = 0.1
 """How long the kernel may still list a thread that has been joined."""
 
 
+def why_never(mode: ForkMode) -> str | None:
+    """Returns why no program is forked with this value of the setting `fork`, or None."""
+    if mode is True and sys.platform != "linux":
+        return "the system libraries of this platform do not support forking"
+    return None if mode else TURNED_OFF
+
+
 def why_unsafe(mode: ForkMode = True) -> str | None:
     """Returns why a fork of this process could not run the program correctly, or None if it can.
 
-    Call it in the main thread, before an event loop is created. `mode` is the setting `fork`.
+    Call it in the main thread, after the import and before an event loop is created. It ends the `import_watch`.
+    `mode` is the setting `fork`.
     """
-    if mode is not True:
-        return None if mode else TURNED_OFF
-    if sys.platform != "linux":
-        return "the system libraries of this platform do not support forking"
+    observed = watch().end()
+    if (reason := why_never(mode)) or mode == "always":
+        return reason
     if gevent_support.is_patched() or "eventlet.green.thread" in sys.modules:
         return "the program uses gevent or eventlet"
     try:
-        done = _python_thread() or _shared_descriptor() or per_process_value() or _native_thread()
+        done = _python_thread() or _shared_descriptor() or observed or _shared_memory() or _native_thread()
     except OSError as error:
         return f"the process cannot be inspected ({error})"
     return done and f"importing the program {done}"
+
+
+def has_threads() -> bool:
+    """Returns whether a fork may lack a thread that the program needs."""
+    try:
+        return gevent_support.is_patched() or bool(_python_thread() or _native_thread())
+    except OSError:
+        return True
 
 
 def _python_thread() -> str | None:
@@ -97,21 +112,15 @@ def _shared_descriptor() -> str | None:
             # Such as a SQLite database. Log files are only written, and `forking.fork` reopens what is only read.
             if stat.S_ISREG(os.fstat(fd).st_mode) and fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_RDWR:
                 return f"opened {target} for reading and writing"
-    return _connection([fd for fd, target in descriptors.items() if target.startswith("socket:")])
+    pipes = [target for target in descriptors.values() if target.startswith("pipe:")]
+    if len(set(pipes)) < len(pipes):
+        return "opened both ends of a pipe"
+    return next((f"opened a connection to {peer}" for peer in connections().values()), None)
 
 
-def _connection(sockets: list[int]) -> str | None:
-    """Describes an outgoing connection. Datagrams, as to syslog or StatsD, and health probes do not count."""
-    listening, peers = set(), []
-    for fd in sockets:
-        with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
-            # With a default timeout, the socket object would make the descriptor non-blocking.
-            stack.callback(os.set_blocking, fd, os.get_blocking(fd))
-            sock = socket.socket(fileno=fd)
-            stack.callback(sock.detach)
-            local = name[1] if isinstance(name := sock.getsockname(), tuple) else name
-            if sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
-                listening.add(local)
-            elif sock.type == socket.SOCK_STREAM and (peer := sock.getpeername()):
-                peers.append((local, f"{peer[0]}:{peer[1]}" if isinstance(peer, tuple) else peer))
-    return next((f"opened a connection to {peer}" for local, peer in peers if local not in listening), None)
+def _shared_memory() -> str | None:
+    """Finds an anonymous `mmap`, or a lock, value or queue of `multiprocessing`. Any process could map a named file."""
+    for line in Path("/proc/self/maps").read_text(encoding="utf-8", errors="replace").splitlines():
+        if re.match(r"\S+ .w.s ", line) and not os.path.isfile(line.split(maxsplit=5)[-1]):
+            return "created shared memory"
+    return None

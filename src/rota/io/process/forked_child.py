@@ -12,7 +12,7 @@ import traceback
 from collections.abc import Callable, Iterable
 from typing import NoReturn
 
-from rota.io.process import flush, forking
+from rota.io.process import exit_hooks, forking
 from rota.io.process.prctl import set_parent_death_signal
 from rota.io.process.readiness import Readiness
 
@@ -99,7 +99,4 @@ class ForkedChild:
             traceback.print_exc()
         finally:
             # The callers' cleanup belongs to the supervisor.
-            try:
-                flush.flush()
-            finally:
-                os._exit(status)
+            exit_hooks.exit_with(status)

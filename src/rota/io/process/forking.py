@@ -5,16 +5,17 @@ import fcntl
 import gc
 import logging
 import os
-import random
+import socket
 import stat
 import sys
 import warnings
 from collections.abc import Callable
 from functools import cache, partial
-from typing import Any, Final
+from typing import Any
 
-CHOSEN_SEED_BITS: Final = 96
-"""NumPy takes 128 bits from the system. A seed of at most this many was chosen by the program."""
+from rota.io.process import buffered_files, exit_guard
+from rota.io.process.import_watch import watch
+from rota.io.process.tree import children_of
 
 
 def fork() -> int:
@@ -23,10 +24,14 @@ def fork() -> int:
     for stream in (sys.stdout, sys.stderr):
         with contextlib.suppress(AttributeError, OSError, ValueError):
             stream.flush()
-    positions = _read_positions()
+    buffered_files.flush()
+    buffered_files.flush_native()
+    positions, connected = _read_positions(), {fd: os.fstat(fd).st_ino for fd in connections()}
+    processes = children_of(os.getpid())
     gc.freeze()  # A collection would otherwise copy the shared pages.
     if pid := plain_fork():
         return pid
+    exit_guard.protect_parent(processes=processes, connections=connected)
     repairs = [*repairs, *(partial(_reopen, *position) for position in positions)]
     for repair in repairs:
         # An exception must not return into the parent's code.
@@ -51,6 +56,23 @@ def open_descriptors() -> dict[int, str]:
     return {fd: target for fd, target in found.items() if target not in standard}
 
 
+def connections() -> dict[int, str]:
+    """Returns the peer of each outgoing connection. Datagrams, as to syslog, and health probes do not count."""
+    listening, peers = set(), []
+    for fd in [fd for fd, target in open_descriptors().items() if target.startswith("socket:")]:
+        with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
+            # With a default timeout, the socket object would make the descriptor non-blocking.
+            stack.callback(os.set_blocking, fd, os.get_blocking(fd))
+            sock = socket.socket(fileno=fd)
+            stack.callback(sock.detach)
+            local = name[1] if isinstance(name := sock.getsockname(), tuple) else name
+            if sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
+                listening.add(local)
+            elif sock.type == socket.SOCK_STREAM and (peer := sock.getpeername()):
+                peers.append((fd, local, f"{peer[0]}:{peer[1]}" if isinstance(peer, tuple) else peer))
+    return {fd: peer for fd, local, peer in peers if local not in listening}
+
+
 def _read_positions() -> list[tuple[int, int]]:
     positions = []
     for fd in open_descriptors():
@@ -69,28 +91,17 @@ def _reopen(fd: int, position: int) -> None:
 
 @cache
 def _repairs() -> list[Callable[[], object]]:
-    """Finds the objects that a fork must reset. Forks reuse the result, because the search writes to every object."""
-    by_class: dict[type, Callable[[Any], object]] = {random.Random: random.Random.seed}
-    if numpy := sys.modules.get("numpy.random"):
-        by_class[numpy.BitGenerator] = _seed_numpy
+    """Returns what a fork must reset. Forks reuse the result for their own forks."""
+    observed = watch()
+    observed.end()
+    repairs = observed.generators.repairs(observed.objects)
     if handlers := sys.modules.get("logging.handlers"):
-        by_class[handlers.BaseRotatingHandler] = _close_log_file
-        by_class[handlers.BufferingHandler] = lambda handler: handler.buffer.clear()
-    gc.unfreeze()
-    objects = gc.get_objects()
-    # Not `isinstance`, which would evaluate lazy proxies.
-    classes = tuple(by_class)
-    found = [one for one in objects if issubclass(type(one), classes) and type(one) is not random.SystemRandom]
-    return [partial(repair, one) for one in found for base, repair in by_class.items() if isinstance(one, base)]
-
-
-def _seed_numpy(generator: Any) -> None:
-    # Before NumPy 1.25, a generator does not reveal its seed.
-    if hasattr(generator, "seed_seq"):
-        seed = getattr(generator.seed_seq, "entropy", None)
-        if not isinstance(seed, int) or seed.bit_length() <= CHOSEN_SEED_BITS:
-            return
-    generator.state = type(generator)().state
+        for one in observed.objects:
+            if isinstance(one, handlers.BaseRotatingHandler):
+                repairs.append(partial(_close_log_file, one))
+            elif isinstance(one, handlers.BufferingHandler):
+                repairs.append(partial(lambda handler: handler.buffer.clear(), one))
+    return repairs
 
 
 def _close_log_file(handler: logging.StreamHandler[Any]) -> None:

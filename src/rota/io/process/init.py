@@ -6,6 +6,7 @@ asyncio, so process 1 does nothing else and the program runs in a child.
 
 import contextlib
 import os
+import random
 import signal
 import sys
 from typing import NoReturn
@@ -20,8 +21,10 @@ def fork_if_init() -> None:
     if sys.platform != "linux" or os.getpid() != 1:
         return
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+    state = random.getstate()
     if child := os.fork():
         _act_as_init(child)
+    random.setstate(state)  # The child continues the program, which may have set a seed.
     # Move to a new foreground process group, so that a Ctrl-C arrives once and is not also forwarded by the parent.
     group = os.getpgrp()
     os.setpgid(0, 0)

@@ -9,12 +9,13 @@ from collections.abc import Sequence
 from django.core.management.base import CommandError
 from django.db import connections
 
+from rota.contrib.django import observing
 from rota.contrib.django.isolation import DATABASES
 from rota.contrib.django.project import STARTUP_MODULE
 from rota.errors import RotaError
 from rota.io import preload
-from rota.io.process.fork_safety import why_unsafe
-from rota.io.process.own_values import is_library
+from rota.io.process.fork_safety import has_threads
+from rota.io.process.import_watch import is_library
 
 
 def rota_command(args: Sequence[str]) -> tuple[list[str], dict[str, str]]:
@@ -40,6 +41,7 @@ def exec_rota(args: Sequence[str]) -> None:
         os.execve(sys.executable, argv, environ)  # noqa: S606 - no shell is wanted
     connections.close_all()
     os.environ.update(environ)
+    observing.begin(STARTUP_MODULE)
     sys.argv[:] = ["rota", *args]
     runpy.run_module("rota", run_name="__main__")
 
@@ -52,5 +54,5 @@ def _keeps_imports(args: Sequence[str]) -> bool:
         and not any(arg.startswith(("--env-file", "--dsn", "--schema", "--database")) for arg in args)
         and threading.current_thread() is threading.main_thread()
         # Process 1 forks, which would lose the project's threads.
-        and (os.getpid() != 1 or why_unsafe() is None)
+        and (os.getpid() != 1 or not has_threads())
     )

@@ -18,7 +18,7 @@ from msgspec import structs
 from rota.errors import PayloadError
 from rota.io import tracing, waiting
 from rota.io.logs.records import enter_job
-from rota.io.process import flush, signals
+from rota.io.process import buffered_files, exit_hooks, flush, own_files, signals
 from rota.io.process.prctl import set_name
 from rota.queue.failures import from_message
 from rota.queue.outcomes import Fail, HandlerOutcome, Yield, Yielded
@@ -51,6 +51,7 @@ def main(jobs_fd: int, updates_fd: int, times_fd: int) -> None:
     signals.ignore_stop_signals()
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     set_name(NAME)
+    own_files.track()
     flush.use_line_buffering()
     times = ChildTimes(times_fd)
     os.close(times_fd)
@@ -68,10 +69,11 @@ def main(jobs_fd: int, updates_fd: int, times_fd: int) -> None:
             os._exit(FORKED_EXIT)
         # Flush first: once the worker has the final message, this process may be killed at any time.
         flush.flush()
+        buffered_files.flush()
         host.end()
         host.send_last(report)
     host.child_hooks.stop()
-    flush.flush(wait_s=flush.AT_EXIT_S)
+    exit_hooks.exit_with(0, frozen=False)
 
 
 def _socket(fd: int) -> socket.socket:

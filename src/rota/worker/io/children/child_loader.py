@@ -19,7 +19,7 @@ from rota.errors import SettingsError
 from rota.io import preload
 from rota.io.logs.log import get_logger
 from rota.io.postgres import served
-from rota.io.process import flush
+from rota.io.process import buffered_files, exit_guard, flush
 from rota.queue.kind import Kind
 from rota.queue.outcomes import GiveBack
 from rota.queue.registry import registry_of
@@ -71,13 +71,16 @@ def get_handler(request: Run, host: ChildHost) -> Handler:
     """Returns the job's handler with its middleware. The first call also starts the hooks."""
     key = request.target, request.job.kind, request.app
     if key not in _handlers:
-        began = time.monotonic()
+        began, modules = time.monotonic(), len(sys.modules)
         with _reporting_progress(host, for_s=START_S_MAX + host.child_hooks.setup.lifespan_s_max):
             try:
                 handler = _import_handler(*key)
                 if host.child_hooks.pending:
                     _import_hooks(host)
             finally:
+                if len(sys.modules) != modules:
+                    exit_guard.protect_parent()
+                    buffered_files.find(frozen=False)
                 host.logs.program_imported()
             if host.child_hooks.pending:
                 _start_hooks(host)

@@ -25,6 +25,8 @@ from rota.worker.io.hooks.registry import module_path
 
 NO_CHILD_WAIT_S: Final = 2.0
 """How long a job that got no child process stays in the queue, so that a machine out of memory can recover."""
+STOPPED_EXIT_S: Final = 1.0
+"""How long the completion of a stopped job waits for the exit hooks of its child process."""
 
 log = get_logger("rota.worker")
 
@@ -85,8 +87,17 @@ async def run_in_child(run: JobRun, pool: ProcessPool, *, replays_steps: bool = 
         run.drop_calls()
         if run.stop_handled_at is not None:
             # A kill may already be scheduled, and it must not hit the child's next job.
-            child.kill()
+            await _end(child, run)
         await pool.give_back(child)
+
+
+async def _end(child: ChildProcess, run: JobRun) -> None:
+    """Ends the child of a stopped job. If the lease allows, it first runs its exit hooks."""
+    try:
+        if not child.ended and run.loss is None:
+            await child.tear_down(min(STOPPED_EXIT_S, (run.held.deadline - lease_clock()) / 4))
+    finally:
+        child.kill()
 
 
 def _in_span(job: ClaimedJob, span: RunSpan) -> ClaimedJob:

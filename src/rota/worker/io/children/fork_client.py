@@ -19,6 +19,7 @@ from msgspec import structs
 
 from rota.io import timeouts
 from rota.io.logs.log import get_logger
+from rota.io.process import exit_hooks
 from rota.io.process.fork_safety import TURNED_OFF
 from rota.io.process.marks import kill_marked, new_mark
 from rota.io.process.tree import KILL_RETRY_S, kill_tree, signal_group
@@ -86,7 +87,7 @@ class _Server:
         self._socket = ChildSocket(process.control)
         self._forks: dict[int, Fork] = {}
         self._replies: asyncio.Queue[Serving | Fork | OSError] = asyncio.Queue()
-        self._closing = False
+        self._closing = self._loaded = False
         self.alive = True
         self.task = asyncio.create_task(self._follow())
 
@@ -94,6 +95,7 @@ class _Server:
         """Lets a new server import the program. Returns the reason if it cannot serve."""
         self._socket.send(program)
         reply = await self._reply()
+        self._loaded = bool(program.fork)
         return reply.unsafe if isinstance(reply, Serving) else str(reply)
 
     async def fork(self, sockets: Sequence[int]) -> Fork:
@@ -110,13 +112,21 @@ class _Server:
         self._signal(signal.SIGCONT)
 
     async def close(self) -> None:
-        """Kills the server with all its descendants, and waits for that."""
+        """Ends the server with all its descendants, and waits for that."""
         self._closing = True
         for fork in self._forks.values():
             fork.kill()
-        if self.alive:
-            kill_tree(self._process.pid)
-        await self._socket.close()
+        try:
+            if self.alive and self._loaded:
+                # It deletes the temporary files of its import.
+                self.resume()
+                with contextlib.suppress(OSError):
+                    self._process.control.shutdown(socket.SHUT_WR)
+                await asyncio.wait([self.task], timeout=exit_hooks.LONGEST_S)
+        finally:
+            if self.alive:
+                kill_tree(self._process.pid)
+            await self._socket.close()
         await asyncio.wait([self.task])
 
     def _signal(self, number: signal.Signals) -> None:

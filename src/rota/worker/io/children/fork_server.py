@@ -12,8 +12,8 @@ from collections.abc import Iterable
 from functools import partial
 
 from rota.framing import encode_frame
-from rota.io.process import flush, forking, signals
-from rota.io.process.fork_safety import why_unsafe
+from rota.io.process import exit_hooks, flush, forking, import_watch, signals
+from rota.io.process.fork_safety import why_never, why_unsafe
 from rota.io.process.prctl import become_subreaper, set_parent_death_signal
 from rota.settings.fields import ForkMode
 from rota.worker import transitions
@@ -71,13 +71,15 @@ def main(control_fd: int, worker: int) -> None:
         received = frames.feed(data)
     (program,) = received
     assert isinstance(program, Program), "the worker first names the program"
-    unsafe = (why_unsafe(program.fork) or _import(program) or why_unsafe(program.fork)) if program.fork else None
+    unsafe = (why_never(program.fork) or _import(program) or why_unsafe(program.fork)) if program.fork else None
     with then_exit(), contextlib.suppress(ConnectionError):
         control.sendall(encode_frame(Serving(unsafe)))
         ForkLoop(control, worker=worker, fresh=not program.fork).run()
+        exit_hooks.exit_after_import()
 
 
 def _import(program: Program) -> str | None:
+    import_watch.watch()
     try:
         child_loader.import_program(program)
     except BaseException as error:

@@ -2,7 +2,7 @@
 
 A child runs one job at a time and is reused. It comes from the fork server (`fork_client`). To stop a job by force, the
 child is killed with all its descendants and later replaced. A child that has been idle for a while, or is due for
-recycling, first gets time to tear down its lifespan hooks.
+recycling, first gets time to tear down its lifespan hooks and to run its exit hooks.
 """
 
 import asyncio
@@ -19,6 +19,7 @@ from rota.io import timeouts
 from rota.io.clock import lease_clock
 from rota.io.host import cpu_count
 from rota.io.logs.log import get_logger
+from rota.io.process import exit_hooks
 from rota.io.process.tree import signal_group
 from rota.settings.fields import ForkMode
 from rota.worker.child_forks import Program
@@ -176,7 +177,7 @@ class ChildProcess:
         self._process.kill()
 
     async def tear_down(self, timeout_s: float) -> None:
-        """Asks an idle child to tear down its lifespan hooks, and waits until it has exited or the time is up."""
+        """Asks an idle child to run its teardown and exit hooks, and waits until it has exited or the time is up."""
         self._socket.send(Exit())
         with contextlib.suppress(ChildDied, TimeoutError):
             async with timeouts.timeout(timeout_s):
@@ -295,9 +296,9 @@ class ProcessPool:
         task.add_done_callback(self._retiring.discard)
 
     async def _tear_down(self, child: ChildProcess) -> None:
-        if lifespan_s := self._options.hooks.lifespan_s_max:
-            # The child enforces the timeout itself, and logs where the hook is.
-            await child.tear_down(lifespan_s + START_S_MAX)
+        # The child enforces the timeouts itself, and logs where the hook is.
+        lifespan_s = self._options.hooks.lifespan_s_max
+        await child.tear_down(exit_hooks.LONGEST_S + (lifespan_s and lifespan_s + START_S_MAX))
         await self._discard(child)
 
     async def _discard(self, child: ChildProcess) -> None:

@@ -1,0 +1,120 @@
+"""What a program's import creates belongs to one process, and what a process has collected survives its end."""
+
+import signal
+import sys
+
+import pytest
+
+from tests.compat.releases import as_on
+from tests.integration.programs import running, until
+
+REPORT = """
+@app.task(timeout_s=600)
+def report(tenant):
+    path = pathlib.Path(Scratch.folder, "report")
+    path.write_text(tenant)
+    pathlib.Path(f"{tenant}.written").touch()
+    while len(list(pathlib.Path().glob("*.written"))) < 2:
+        time.sleep(0.02)
+    return path.read_text()
+"""
+SCRATCH = """
+import tempfile
+class Scratch:
+    folder = tempfile.mkdtemp(dir=".")
+"""
+
+
+def stop(worker):
+    worker.signal(signal.SIGTERM)
+    assert worker.status() == 0, worker.err
+
+
+@as_on("0.2.0")
+def test_each_child_has_its_own_temporary_folder(site):
+    site.write(SCRATCH + REPORT)
+    site.run("report.enqueue('a'); report.enqueue('b')")
+    site.worker()
+    assert site.outcomes() == [("done", "a"), ("done", "b")]
+
+
+def test_django_settings_are_observed_although_they_precede_the_command(site):
+    site.write(SCRATCH + "INSTALLED_APPS = ['rota.contrib.django']; ROTA_APP = 'shop:app'", name="conf.py", header="")
+    site.write("from conf import Scratch" + REPORT)
+    site.run("report.enqueue('a'); report.enqueue('b')")
+    argv = [sys.executable, "-m", "django", "rota", "worker", "--alone", "--settings", "conf"]
+    with running(argv, folder=site.folder, environ=site.environ) as worker:
+        assert site.outcomes() == [("done", "a"), ("done", "b")]
+        assert "conf.py:4" in worker.says("made a temporary path")
+
+
+COLLECTOR = """
+import atexit, shutil, tempfile, weakref
+
+lines, collected = open("lines", "a"), []
+lines.write("import\\n")
+os.makedirs("spool", exist_ok=True)
+atexit.register(shutil.rmtree, "spool")
+if os.environ["ROTA_FORK"] != "true":
+    scratch = tempfile.TemporaryDirectory(dir=".", prefix="scratch")
+weakref.finalize(app, lambda: lines.writelines(f"finalized-{name}\\n" for name in collected))
+
+@atexit.register
+def save():
+    asyncio.run(asyncio.sleep(0))
+    lines.writelines(f"saved-{name}\\n" for name in collected)
+    pathlib.Path("last").write_text(str(collected))
+
+def collect(name):
+    assert os.path.isdir("spool") and (os.environ["ROTA_FORK"] == "true" or os.path.isdir(scratch.name))
+    collected.append(name)
+    lines.write(f"ran-{name}\\n")
+
+@app.job(max_tries=1)
+def thread(ctx, name):
+    collect(name)
+
+@app.job(isolation="process", max_tries=1)
+def child(ctx, name):
+    collect(name)
+"""
+
+
+def add(site, kind, name):
+    site.sql("SELECT rota.enqueue(%s, to_jsonb(%s::text))", kind, name)
+
+
+@pytest.mark.parametrize(("fork", "imports"), [("true", 1), ("always", 1), ("false", 4)])
+def test_every_process_saves_its_data_once_and_deletes_only_its_own_files(site, fork, imports):
+    site.write(COLLECTOR)
+    worker = site.worker("--max-jobs-per-child", "2", ROTA_FORK=fork)
+    for kind, name in (("child", "a"), ("child", "b"), ("child", "c"), ("thread", "d")):
+        add(site, kind, name)
+        assert site.outcomes()[-1][0] == "done"
+        if name == "b":
+            until(lambda: "saved-b" in (site.folder / "lines").read_text(), "the recycled child has run its hooks")
+    stop(worker)
+    expected = ["import"] * imports + [f"{what}-{name}" for what in ("ran", "saved", "finalized") for name in "abcd"]
+    assert sorted((site.folder / "lines").read_text().split()) == sorted(expected)
+    assert (site.folder / "last").read_text() == "['d']", "the supervisor has not overwritten it"
+    assert [*site.folder.glob("scratch*"), *site.folder.glob("spool")] == []
+    assert "Traceback" not in worker.err
+
+
+def test_a_hook_that_hangs_prevents_neither_the_flush_nor_recycling(site):
+    site.write("""
+        import atexit
+        from rota.io.process import exit_hooks
+
+        exit_hooks.HOOKS_S, exit_hooks.GIVE_UP_S, exit_hooks.LATE_HOOK_S, exit_hooks.LONGEST_S = 1, 600, 3, 600
+
+        @app.job
+        def thread(ctx, name):
+            app.lines = open("lines", "a")
+            atexit.register(app.lines.write, name)
+            atexit.register(time.sleep, 600)
+    """)
+    add(site, "thread", "a")
+    worker = site.worker("--alone", "--max-jobs-per-worker", "1")
+    assert "The exit hooks took more than 1 s" in worker.says("worker started", count=2)
+    assert (site.folder / "lines").read_text() == "a"
