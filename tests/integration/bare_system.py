@@ -1,7 +1,9 @@
 """Runs a command without the features of Linux that macOS lacks: `python bare_system.py COMMAND…`.
 
 The kernel refuses prctl, Landlock, seccomp, namespaces and memory limits to the command and all its descendants, and
-/proc is empty. The script exits with `UNSUPPORTED` if it cannot arrange that.
+/proc is empty. In Python, `sys.platform` is "darwin" and psutil works, as on a Mac.
+
+The script exits with `UNSUPPORTED` if it cannot arrange that.
 """
 
 import ctypes
@@ -15,6 +17,14 @@ from pathlib import Path
 UNSUPPORTED = 77
 NEW_MOUNTS, NEW_USER = 0x20000, 0x10000000
 RECURSIVE_PRIVATE = 0x4000 | 0x40000
+RECURSIVE_BIND = 0x4000 | 0x1000
+# The modules that it imports choose their implementation by the platform, and only that of Linux is installed.
+LIKE_A_MAC = """
+import ctypes.util, os, psutil, sys, sysconfig, urllib.request
+sysconfig.get_config_vars()
+psutil.PROCFS_PATH = os.path.join(os.path.dirname(__file__), "proc")
+sys.platform = "darwin"
+"""
 # prctl, seccomp, unshare and landlock_create_ruleset; prlimit64; clone.
 CALLS = {"x86_64": ((157, 317, 272, 444), 302, 56), "aarch64": ((167, 277, 97, 444), 261, 220)}
 LOAD, EQUAL, HAS_BITS, RETURN = 0x20, 0x15, 0x45, 0x06
@@ -28,13 +38,16 @@ def check(result):
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
-def hide_proc():
+def hide_proc(moved_to):
     uid, gid = os.getuid(), os.getgid()
     check(libc.unshare(NEW_MOUNTS if uid == 0 else NEW_MOUNTS | NEW_USER))
     if uid != 0:
         for name, text in (("setgroups", "deny"), ("uid_map", f"{uid} {uid} 1"), ("gid_map", f"{gid} {gid} 1")):
             Path("/proc/self", name).write_text(text)
     check(libc.mount(None, b"/", None, RECURSIVE_PRIVATE, None))
+    check(libc.mount(b"none", bytes(moved_to.parent), b"tmpfs", 0, None))
+    moved_to.mkdir()
+    check(libc.mount(b"/proc", bytes(moved_to), None, RECURSIVE_BIND, None))
     check(libc.mount(b"none", b"/proc", b"tmpfs", 0, None))
 
 
@@ -55,10 +68,13 @@ def refuse_calls():
 
 
 if __name__ == "__main__":
+    (folder := Path(".bare").absolute()).mkdir(exist_ok=True)
     try:
-        hide_proc()
+        hide_proc(folder / "proc")
         refuse_calls()
     except (OSError, KeyError) as error:
         print(repr(error), file=sys.stderr)
         sys.exit(UNSUPPORTED)
+    (folder / "sitecustomize.py").write_text(LIKE_A_MAC)
+    os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [str(folder), os.environ.get("PYTHONPATH")]))
     os.execv(sys.argv[1], sys.argv[1:])

@@ -13,7 +13,7 @@ from rota.cli.health import ServiceHealth
 from rota.io.health.database import DatabaseHealth
 from rota.io.health.state import DRAINING, READY, STARTING, Unready
 from rota.io.postgres import migrate
-from rota.io.process.supervisor import READY_OPTION, RESTARTING, RETIRING, Command, ProcessTree
+from rota.io.process.supervisor import READY_OPTION, RECYCLING, RESTARTING, RETIRING, Command, ProcessTree
 from rota.settings.databases import EMBEDDED
 from rota.worker.io.worker import Worker
 
@@ -52,7 +52,7 @@ class WorkerHealth:
         self.service.unready = self._unless_restarting(lambda: worker.unready)
         worker.on_readiness_change = lambda: self._report(worker.unready or READY)
         if self._pipe is not None:
-            worker._ask_for_replacement = lambda: self._report(RETIRING)
+            worker._ask_for_replacement = lambda recycled: self._report(RECYCLING if recycled else RETIRING)
 
     def hand_over(self) -> list[str]:
         """Prepares for a restart of this process, and returns the options that the new one needs."""

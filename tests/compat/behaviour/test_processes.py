@@ -118,3 +118,43 @@ def test_a_hook_that_hangs_prevents_neither_the_flush_nor_recycling(site):
     worker = site.worker("--alone", "--max-jobs-per-worker", "1")
     assert "The exit hooks took more than 1 s" in worker.says("worker started", count=2)
     assert (site.folder / "lines").read_text() == "a"
+
+
+@pytest.mark.parametrize(("mode", "processes"), [("--processes=1", 2), ("--alone", 1)])
+def test_new_jobs_run_while_a_recycled_worker_has_a_long_one(site, mode, processes):
+    site.write("""
+        @app.job
+        def thread(ctx, name):
+            while name == "long" and not os.path.exists("go"):
+                time.sleep(0.02)
+            return os.getpid()
+    """)
+    for name in ("long", "a", "b"):
+        add(site, "thread", name)
+    worker = site.worker(mode, "--max-jobs-per-worker", "2")
+    worker.says("worker is recycled")
+    add(site, "thread", "c")
+    site.wait_until("count(*) = 3 FROM rota.jobs WHERE state = 'done'")
+    (site.folder / "go").touch()
+    assert len(set(site.outcomes())) == processes
+    worker.says("worker stopped")
+    worker.says("worker started", count=2)
+    assert site.sql("SELECT DISTINCT state, lease_epoch FROM rota.jobs") == [("done", 1)]
+    stop(worker)
+
+
+def test_a_recycled_worker_that_must_take_no_job_is_draining(site):
+    site.write("""
+        @app.job(limit=1)
+        def exclusive(ctx, name):
+            time.sleep(600)
+
+        @app.job
+        def thread(ctx, name): ...
+    """)
+    add(site, "exclusive", "long")
+    worker = site.worker("--max-memory-per-worker", "1")
+    site.wait_until("state = 'leased' FROM rota.jobs")
+    add(site, "thread", "a")
+    site.wait_until("bool_and(draining) FROM rota.servers")
+    assert "replacement" not in worker.err

@@ -88,8 +88,8 @@ def test_an_exec_server_runs_commands_and_kills_their_process_groups(folder):
         assert run([*ROTA, "exec", "hangs"], folder=folder, environ=environ).status != 0
         pids = [int(left.out), int((folder / "pid").read_text())]
         until(lambda: not any(map(lives, pids)), "the commands' children are killed")
-        log = server.says("this system lacks a feature", count=2)
-        assert "prctl" in log and "/proc" in log
+        log = server.says("this system lacks a feature")
+        assert "prctl" in log and "/proc" not in log
 
 
 APP = """
@@ -119,3 +119,28 @@ def test_a_worker_runs_jobs_and_kills_what_a_crashed_one_leaves(folder, migrated
         assert "this system lacks a feature" in log and "exit status 3" in log
         until(lambda: Path(folder, "sum").exists() and Path(folder, "sum").read_text() == "3", "the other job runs")
         until(lambda: not lives(int((folder / "pid").read_text())), "the crashed job's child is killed")
+
+
+CRASH = """
+import os, pathlib, subprocess, rota
+
+app = rota.App()
+
+@app.job(lease_s=3600)
+def crash(ctx):
+    if not (path := pathlib.Path("pids")).exists():
+        started = [subprocess.Popen(["sleep", "600"], **how) for how in ({"env": {}}, {"start_new_session": True})]
+        path.write_text(" ".join(str(one.pid) for one in started))
+        os.kill(os.getpid(), 9)
+"""
+
+
+@pytest.mark.parametrize("mode", ["--processes=1", "--alone"])
+def test_the_job_and_the_subprocesses_of_a_crashed_worker_are_cleaned_up(folder, migrated_dsn, psql, mode):
+    (folder / "tasks.py").write_text(CRASH)
+    psql(migrated_dsn, "SELECT rota.enqueue('crash', '{}')")
+    with running(
+        [*BARE, *ROTA, "worker", mode, "tasks:app"], folder=folder, environ={"ROTA_DSN": migrated_dsn}
+    ) as worker:
+        until(lambda: "the jobs of a dead worker were released" in worker.err, "the job is released")
+        assert not any(lives(int(pid)) for pid in (folder / "pids").read_text().split())

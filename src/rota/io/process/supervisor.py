@@ -29,13 +29,15 @@ from rota.io.process.forked_child import ForkedChild
 from rota.io.process.prctl import become_subreaper, set_parent_death_signal
 from rota.io.process.readiness import Readiness
 from rota.io.process.reaping import reap_adopted
-from rota.io.process.tree import child_processes, kill_orphans, kill_tree
+from rota.io.process.tree import child_processes, kill_orphans, kill_tree, signal_group
 
 READY_OPTION: Final = "--ready-to"
 RESTARTING: Final = "restarting"
 """The report of a child that is about to execute itself again. It has `ready_s` for its next report."""
 RETIRING: Final = "retiring"
 """The report of a child that takes no new work and will exit by itself. Its replacement starts at once."""
+RECYCLING: Final = "recycling"
+"""Like `RETIRING`, but the child is healthy, so its status stays while the replacement starts."""
 RETIRED_MAX: Final = 3
 """The most replaced children of one command. A further replacement waits until one of them has exited."""
 STEADY_S: Final = 10.0
@@ -139,6 +141,7 @@ class ProcessTree:
         self._statuses: dict[str, str] = {}
         self.before_start: Callable[[Command, asyncio.Event], Awaitable[bool]] | None = None
         self._was_ready = False
+        self._adopts = False
         self._failed_to_start: set[str] = set()
         self._stopping = asyncio.Event()
         self._spawn_lock = asyncio.Lock()
@@ -183,7 +186,7 @@ class ProcessTree:
         Raises:
             OSError: A child could not be started. The others have been killed.
         """
-        become_subreaper()
+        self._adopts = become_subreaper()
         self._others = {child.pid for child in child_processes()} - {fork.pid for fork in self._unstarted.values()}
         supervising = [asyncio.create_task(self._supervise(command)) for command in self._commands]
         reaping = asyncio.create_task(reap_adopted(started=self._started))
@@ -218,17 +221,19 @@ class ProcessTree:
                 return 0
             started = lease_clock()
             child, readiness = await self._start(command)
-            retiring: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+            retiring: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
             run = asyncio.create_task(self._follow(command, child, readiness, retiring))
             runs.add(run)
             run.add_done_callback(runs.discard)
-            await asyncio.wait({run, retiring}, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait((run, retiring), return_when=asyncio.FIRST_COMPLETED)
             # A child that was working has crashed whatever its status, as when a job calls `os._exit(0)`.
             was_working = self._statuses.pop(command.name, None) == READY
             if retiring.done() and self._restart:
                 if len(runs) > RETIRED_MAX:
                     log.warning("too many processes are draining; the replacement waits", name=command.name)
                     await asyncio.wait(runs, return_when=asyncio.FIRST_COMPLETED)
+                elif was_working and retiring.result():
+                    self._statuses[command.name] = READY
                 if self._stopping.is_set():
                     return 0
                 log.warning("a process is draining; its replacement starts", name=command.name, pid=child.pid)
@@ -250,7 +255,7 @@ class ProcessTree:
                 return 0
 
     async def _follow(
-        self, command: Command, child: Child, readiness: Readiness | None, retiring: asyncio.Future[int]
+        self, command: Command, child: Child, readiness: Readiness | None, retiring: asyncio.Future[bool]
     ) -> int:
         """Waits until a child and its descendants are gone, and returns its status."""
         watching = asyncio.create_task(self._watch(command, child, readiness, retiring))
@@ -263,6 +268,8 @@ class ProcessTree:
                 readiness.close()
         self._running.discard(child)
         await self._kill_orphans(command.name)
+        if not self._adopts:
+            signal_group(child.pid, signal.SIGKILL)
         return status
 
     def _started(self) -> set[int]:
@@ -300,7 +307,7 @@ class ProcessTree:
         del self._outliving[pid]
 
     async def _watch(
-        self, command: Command, child: Child, readiness: Readiness | None, retiring: asyncio.Future[int]
+        self, command: Command, child: Child, readiness: Readiness | None, retiring: asyncio.Future[bool]
     ) -> None:
         """Records a child's reports, and kills it if it hangs during startup, when it would otherwise look healthy."""
         if readiness is None:
@@ -319,10 +326,10 @@ class ProcessTree:
             if not reports:
                 return
             self._was_ready = True
-            if DRAINING in reports or RETIRING in reports:
+            if {DRAINING, RETIRING, RECYCLING}.intersection(reports):
                 self._draining.add(child)
-            if RETIRING in reports:
-                retiring.set_result(child.pid)
+            if RETIRING in reports or RECYCLING in reports:
+                retiring.set_result(RECYCLING in reports)
                 return
             self._statuses.update((command.name, report) for report in reports if report != RESTARTING)
             timeout_s = command.ready_s if reports[-1] == RESTARTING else None

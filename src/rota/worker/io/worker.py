@@ -38,7 +38,7 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres import migrate, served
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.listener import Listener
-from rota.io.process import flush, gc_tuning
+from rota.io.process import buffered_files, flush, gc_tuning
 from rota.io.process.system_check import log_missing_features
 from rota.lease import Lease, Renewal
 from rota.queue.capacity_report import FEWER_CONNECTIONS, ServerFacts, kinds_of
@@ -83,10 +83,10 @@ from rota.worker.io.overrides import LimitOverrides
 from rota.worker.io.pending_completions import PendingCompletions
 from rota.worker.io.poll_loop import PollLoop
 from rota.worker.io.pruner import Pruner
-from rota.worker.io.recycler import counting_runs
+from rota.worker.io.recycler import counting_runs, resident_bytes
 from rota.worker.io.registration import Registration
 from rota.worker.io.tasks import BackgroundTasks, supervised
-from rota.worker.recycling import RecycleLimits
+from rota.worker.recycling import LONG_JOB_S, RecycleLimits
 
 BUSY_CONNECTIONS: Final = 2
 """Pool connections that a busy worker uses continuously: one claims while the other writes completions."""
@@ -254,8 +254,8 @@ class Worker:
             self._leases, begin=lambda: self._call_on_loop(lambda: self._background.start(self._retire()))
         )
         self._retiring = False
-        self._ask_for_replacement: Callable[[], None] | None = None
-        """Set if the process has a supervisor."""
+        self._ask_for_replacement: Callable[[bool], None] | None = None
+        """Set if the process has a supervisor. The argument is whether the worker is recycled."""
         self._stopped_at: float | None = None
         self._claim_loop = ClaimLoop(
             handlers,
@@ -361,6 +361,33 @@ class Worker:
             self.recycled = True
             self._slots.open = False
             self._background.start(self._stop_when_idle())
+            self._background.start(self._outlast_long_jobs())
+
+    async def _outlast_long_jobs(self) -> None:
+        """Keeps the queue moving while a recycled worker waits for its jobs, or else makes the worker unready."""
+        await asyncio.sleep(LONG_JOB_S)
+        long_jobs = self._held_leases()
+        while self.recycled and not self._stopping.is_set():
+            plan = self._options.recycle.with_long_jobs(
+                supervised=self._ask_for_replacement is not None,
+                exclusive=any(count and self._slots.kinds[name].limit == 1 for name, count in self.running.items()),
+                memory_bytes=partial(resident_bytes, os.getpid()),
+            )
+            if plan == "replace":
+                self._set_retiring(True)
+            # Later jobs do not postpone it, or a busy worker would never be recycled.
+            elif plan == "postpone" and not self._retiring and long_jobs & self._held_leases():
+                self._slots.open = True
+                self._claim_loop.notify_all_due()
+            elif self._slots.open:
+                self._slots.open = False
+            elif not self._retiring:
+                self._set_draining(True)
+            await asyncio.sleep(LONG_JOB_S)
+
+    def _held_leases(self) -> set[Lease]:
+        with self._leases.lock:
+            return set(self._leases.table)
 
     async def _stop_when_idle(self) -> None:
         # A claim that was in flight may start more jobs.
@@ -381,8 +408,11 @@ class Worker:
 
     def _set_retiring(self, retiring: bool) -> None:
         if retiring and self._ask_for_replacement is not None:
+            self._ask_for_replacement(self.recycled)
             self.recycled = False
-            self._ask_for_replacement()
+        self._set_draining(retiring)
+
+    def _set_draining(self, retiring: bool) -> None:
         self._retiring = retiring
         self._registration.set_draining(retiring)
         self._slots.open = not (retiring or self.recycled or self._stopping.is_set())
@@ -392,6 +422,8 @@ class Worker:
     async def _before_exit(self) -> None:
         await self._write_last_records()
         flush.flush()
+        buffered_files.find(frozen=True)
+        buffered_files.flush()
 
     async def run(self, *, wait_for_database: bool = False) -> None:
         """Runs jobs until `stop` is called, and returns when the shutdown is complete.
@@ -473,6 +505,7 @@ class Worker:
             must_exit=self._retirement.must_exit,
             final_writes=self._final_writes,
             on_final_writes=self._on_final_writes,
+            owns_process=self._options.ends_process,
             random=self._random,
         )
 

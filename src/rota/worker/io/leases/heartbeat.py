@@ -115,6 +115,7 @@ class HeartbeatThread:
         final_writes: Callable[[Lease], FinalWrites],
         on_final_writes: Callable[[Mapping[JobId, State]], None],
         random: Random,
+        owns_process: bool = False,
     ) -> None:
         self._leases = leases
         self._connection = RenewalConnection(
@@ -135,7 +136,10 @@ class HeartbeatThread:
         self._on_final_writes = on_final_writes
         self._thread: threading.Thread | None = None
         self._watchdog = Watchdog(
-            leases.watchdog_state, target=replace(target, application="rota warden"), holder=holder
+            leases.watchdog_state,
+            target=replace(target, application="rota warden"),
+            holder=holder,
+            owns_process=owns_process,
         )
         self._timer = KillTimer()
         self._stopping = threading.Event()

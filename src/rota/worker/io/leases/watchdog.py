@@ -23,8 +23,8 @@ from typing import Any, Final
 from rota.ids import Holder
 from rota.io.logs.log import get_logger, log_settings
 from rota.io.postgres.database import Target
-from rota.io.process.tree import children_of
 from rota.worker.io.leases import watchdog_process
+from rota.worker.io.leases.orphans import Family
 from rota.worker.io.leases.watchdog_state import WatchdogState
 
 PROGRAM: Final = Path(watchdog_process.__file__)
@@ -39,9 +39,11 @@ class Watchdog:
         state: The shared memory in which the worker records the executing jobs.
         target: The database, for giving back jobs after a kill.
         holder: The holder of those jobs.
+        owns_process: Whether the process exists only for the worker.
     """
 
-    def __init__(self, state: WatchdogState, *, target: Target, holder: Holder) -> None:
+    def __init__(self, state: WatchdogState, *, target: Target, holder: Holder, owns_process: bool = False) -> None:
+        self._owns_process = owns_process
         self._state = state
         self._config = {"target": asdict(target), "holder": holder}
         self._process: subprocess.Popen[bytes] | None = None
@@ -66,7 +68,6 @@ class Watchdog:
             self._log_failure(error)
             return
         os.set_blocking(self._pipe, False)
-        os.environ.update({watchdog_process.MARK: str(os.getpid())})
         state = self._state.descriptor
         argv = [sys.executable, "-I", "-S", str(PROGRAM), str(read_end), str(state), str(os.getpid()), _format()]
         try:
@@ -96,9 +97,7 @@ class Watchdog:
         log_format, log_level = log_settings()
         config: dict[str, Any] = {
             **self._config,
-            "session": os.getsid(0),
-            "children": children_of(os.getpid()),
-            "started": None if (own := watchdog_process.stat_of(os.getpid())) is None else own.started,
+            "family": asdict(Family.of_this_process(owns_process=self._owns_process)),
             "path": list(map(str, sys.path)),
             "log_format": log_format,
             "log_level": log_level,

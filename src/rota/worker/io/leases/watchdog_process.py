@@ -5,8 +5,8 @@ passes without an update. It then reads the shared state to find the jobs that m
 `watchdog_release`, gives back the other jobs without counting a try. The configuration for that program arrives on the
 watchdog's standard input.
 
-A worker that shuts down ends its watchdog. If it dies instead, the watchdog waits until the processes that it left
-behind are gone, and then has the second program expire its leases.
+A worker that shuts down ends its watchdog. If it dies instead, the second program waits until the processes that it
+left behind are gone, and then expires its leases.
 
 This file avoids dataclasses, whose import would be a third of its startup time.
 """
@@ -46,8 +46,6 @@ PROGRAM_S: Final = 15.0
 """How long giving back the jobs may take, including the start of that program."""
 ORPHANS_WAIT_S: Final = 300.0
 """How long to wait for the processes that a dead worker left behind. After that, its leases expire by themselves."""
-MARK: Final = "_ROTA_WORKER_PID"
-"""The environment variable that identifies the programs that a worker has started."""
 PREPARE_SHARE: Final = 0.2
 PREPARE_MIN_S: Final = 1.0
 PREPARE_MAX_S: Final = 8.0
@@ -84,14 +82,6 @@ class Process(NamedTuple):
 
     suspended: bool
     cpu_s: float
-
-
-class Stat(NamedTuple):
-    """A running process. `started` is in clock ticks since the boot."""
-
-    parent: int
-    session: int
-    started: int
 
 
 class Watch:
@@ -155,7 +145,7 @@ def main(pipe: int, state: int, worker: int, log_format: str) -> None:
     given = json.loads(config)
     with contextlib.closing(GiveBack(given)) as give_back:
         watch_worker(pipe, state, worker, log_format, give_back)
-        if given["started"] is not None and wait_for_exit(worker) and wait_for_orphans(worker, given):
+        if wait_for_exit(worker):
             give_back.expire()
 
 
@@ -265,46 +255,6 @@ def wait_for_exit(worker: int) -> bool:
     return True
 
 
-def wait_for_orphans(worker: int, config: dict[str, Any]) -> bool:
-    """Waits until no process is left that could still work on a dead worker's jobs. Returns False on a timeout."""
-    gives_up_at, pause_s, was_clear = time.clock_gettime(CLOCK) + ORPHANS_WAIT_S, SHORT_STEP_S, False
-    while time.clock_gettime(CLOCK) < gives_up_at:
-        clear = not any(is_orphan(int(name), worker, config) for name in os.listdir("/proc") if name.isdigit())
-        # One scan can miss a process whose parent exits meanwhile.
-        if clear and was_clear:
-            return True
-        was_clear, pause_s = clear, SHORT_STEP_S if clear else min(STEP_S, 2 * pause_s)
-        time.sleep(pause_s)
-    return False
-
-
-def is_orphan(pid: int, worker: int, config: dict[str, Any]) -> bool:
-    """Returns whether the dead worker may have started a process. Its orphans have the same new parent as this one."""
-    stat = stat_of(pid)
-    if stat is not None and pid == worker:
-        return True  # If the interpreter is a wrapper that forks, a living worker is not this process's parent.
-    if stat is None or pid == os.getpid() or stat.parent != os.getppid() or stat.started < config["started"]:
-        return False
-    try:
-        # A process that runs several workers has a watchdog for each.
-        if os.fsencode(__file__) in Path(f"/proc/{pid}/cmdline").read_bytes():
-            return False
-        if stat.session == config["session"] or pid in config["children"]:
-            return True
-        return f"{MARK}={worker}".encode() in Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
-    except OSError:
-        return False
-
-
-def stat_of(pid: int) -> Stat | None:
-    """Describes a process. Returns None if it has exited, or if the system has no /proc."""
-    try:
-        stat = Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()
-    except OSError:
-        return None
-    return None if not stat or stat[0] in "ZX" else Stat(int(stat[1]), int(stat[3]), int(stat[19]))
-
-
 class GiveBack:
     """Runs the program that gives back jobs.
 
@@ -333,14 +283,14 @@ class GiveBack:
         self._send({**self._config, "suspects": sorted(suspects), "apart": apart})
 
     def expire(self) -> None:
-        """Makes the worker's remaining leases expire."""
-        self._send(self._config)
+        """Makes the worker's remaining leases expire, once its orphans are gone. They have this process's parent."""
+        self._send({**self._config, "adopter": os.getppid()}, timeout_s=ORPHANS_WAIT_S + PROGRAM_S)
 
-    def _send(self, request: dict[str, Any]) -> None:
+    def _send(self, request: dict[str, Any], *, timeout_s: float = PROGRAM_S) -> None:
         self.prepare()
         if self._process is not None:
             with contextlib.suppress(OSError, subprocess.TimeoutExpired):
-                self._process.communicate(json.dumps(request).encode(), timeout=PROGRAM_S)
+                self._process.communicate(json.dumps(request).encode(), timeout=timeout_s)
         self.close()
 
     def close(self) -> None:

@@ -16,6 +16,7 @@ from rota.io.logs.log import get_logger, setup_as
 from rota.io.postgres.database import Database, Target
 from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
+from rota.worker.io.leases.orphans import Family
 
 STATEMENTS_S: Final = 10.0
 LOCKED_RETRY_S: Final = 0.2
@@ -66,6 +67,8 @@ def main(config: dict[str, Any]) -> None:
 
 
 def _expire_all(config: dict[str, Any]) -> None:
+    if not Family(**config["family"]).wait_until_gone(adopter=config["adopter"]):
+        return
     holder = Holder(config["holder"])
     try:
         count = asyncio.run(expire(Target(**config["target"]), holder))
