@@ -29,6 +29,7 @@ from rota.io import terminal
 from rota.io.logs import log
 from rota.io.process import exit_guard, exit_hooks, flush, import_watch, signals
 from rota.io.process.fork_safety import why_unsafe
+from rota.io.process.prctl import has_prctl
 from rota.io.process.supervisor import READY_OPTION, START_FAILED, Command, ProcessTree, with_forks
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.role import WEBHOOK_ROLE, roles_of
@@ -46,6 +47,8 @@ terminal does not reach them.
 """
 KILL_AFTER_S = 20.0
 """How long after `stop_grace_s` a worker process may take to give back its jobs before it is killed."""
+PARENT_POLL_S = 1.0
+"""How often a worker checks that its supervisor is alive, on a system that sends no signal at its death."""
 RECYCLE_OPTIONS = {
     "max_jobs_per_worker": "--max-jobs-per-worker",
     "max_memory_per_worker_mib": "--max-memory-per-worker",
@@ -390,6 +393,14 @@ def on_signals_of_parent(stop: Callable[..., None]) -> None:
             received.set()
             stop()
 
+    def watch_parent(parent: int) -> None:
+        if os.getppid() == parent:
+            loop.call_later(PARENT_POLL_S, watch_parent, parent)
+        else:
+            on_sigterm()
+
+    if not has_prctl():
+        watch_parent(os.getppid())
     loop.add_signal_handler(signal.SIGTERM, on_sigterm)
     loop.add_signal_handler(FORCE_SIGNAL, lambda: stop(now=True))
     loop.add_signal_handler(signal.SIGHUP, lambda: None)

@@ -1,6 +1,8 @@
 """On a system without prctl, /proc, sandboxes and memory limits, Rota's processes work and log what they lack."""
 
 import json
+import os
+import signal
 import sys
 from pathlib import Path
 
@@ -119,6 +121,8 @@ def test_a_worker_runs_jobs_and_kills_what_a_crashed_one_leaves(folder, migrated
         assert "this system lacks a feature" in log and "exit status 3" in log
         until(lambda: Path(folder, "sum").exists() and Path(folder, "sum").read_text() == "3", "the other job runs")
         until(lambda: not lives(int((folder / "pid").read_text())), "the crashed job's child is killed")
+        os.kill(worker.pid, signal.SIGKILL)
+        until(lambda: "worker stopped" in worker.err, "the worker follows its supervisor")
 
 
 CRASH = """

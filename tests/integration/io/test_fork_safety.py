@@ -72,6 +72,8 @@ CASES = {
     "np.random.seed()": "may differ",
     "kept = mmap.mmap(-1, 100)": "shared memory",
     "import multiprocessing; kept = multiprocessing.Value('i')": "importing the program",
+    "kept = socket.socketpair()": "pair of sockets",
+    "from django.core.management.utils import get_random_secret_key as new; kept = new()": None,
     "kept = os.pipe()": "both ends of a pipe",
     "kept = gzip.open('events.gz', 'at')": "compressed file",
     "module('class Run: out = pathlib.Path(str(time.time()))')": "from the time, in own.Run",

@@ -61,11 +61,12 @@ def run_before(end: Callable[[], NoReturn], *, ran_jobs: bool = True, frozen: bo
         # A hook may call `asyncio.run` or Django's ORM, and the event loop never runs again.
         asyncio._set_running_loop(None)
         buffered_files.find(frozen=frozen)
-        if not ran_jobs:
-            exit_guard.protect_output(buffered_files.descriptors())
-        buffered_files.flush()
+        if ran_jobs:
+            buffered_files.flush()
         with contextlib.suppress(HookTimeout):
             flush.flush(wait_s=flush.AT_EXIT_S)
+        if not ran_jobs:
+            exit_guard.protect_output(buffered_files.descriptors())
         with contextlib.suppress(HookTimeout):
             atexit._run_exitfuncs()
         signal.setitimer(signal.ITIMER_REAL, 0)

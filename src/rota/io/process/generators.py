@@ -35,8 +35,8 @@ class Generators:
         self.seeded: dict[random.Random, object] = {}
         self._unseeded = {GLOBAL: _state(GLOBAL)}
         self._drew = False
-        if (numpy := sys.modules.get("numpy.random")) and hasattr(numpy, "get_bit_generator"):
-            self.entropy[getattr(_sequence_of(numpy.get_bit_generator()), "entropy", -1)] = None
+        if isinstance(entropy := getattr(_sequence_of(_numpy_global()), "entropy", None), int):
+            self.entropy[entropy] = None
 
     def seed(self, generator: random.Random, seed: object, apply: Callable[[], None]) -> None:
         """Records a call of `Random.seed`, which `apply` carries out."""
@@ -69,9 +69,11 @@ class Generators:
             if (sequence := _sequence_of(generator)) is None:
                 seeds.append(_legacy_seed(generator))
                 # `RandomState(42)` first seeds itself from the system.
-                discarded += generator is not getattr(sys.modules["numpy.random"], "get_bit_generator", object)()
-            elif self._is_unseeded(sequence) and _dump(generator) != _dump(type(generator)(sequence)):
-                return DREW
+                discarded += generator is not _numpy_global()
+            elif self._is_unseeded(sequence):
+                matters = self.entropy[sequence.entropy] or generator is _numpy_global()
+                if matters and _dump(generator) != _dump(type(generator)(sequence)):
+                    return DREW
         if not all(_is_constant(seed, constants) for seed in seeds):
             return COMPUTED
         unused = [doubt for value, doubt in self.entropy.items() if doubt and value not in used]
@@ -119,6 +121,10 @@ def _of_numpy(objects: Iterable[Any]) -> tuple[list[Any], list[Any]]:
         return [], []
     sequences = [one for one in objects if isinstance(one, numpy.SeedSequence)]
     return sequences, [one for one in objects if isinstance(one, numpy.BitGenerator)]
+
+
+def _numpy_global() -> Any:
+    return getattr(sys.modules.get("numpy.random"), "get_bit_generator", lambda: None)()
 
 
 def _sequence_of(generator: Any) -> Any:

@@ -10,6 +10,7 @@ import logging
 import os
 import random
 import re
+import socket
 import ssl
 import sys
 import tempfile
@@ -26,6 +27,7 @@ from rota.io.process.live_objects import instances_of
 PID: Final = "read the process ID"
 RANDOM: Final = "made a random value"
 TEMPORARY: Final = "made a temporary path"
+SOCKETS: Final = "opened a pair of sockets"
 HARMLESS: Final = {
     PID: (
         "logging", "tempfile", "threading", "asyncio", "redis", "sentry_sdk", "opentelemetry", "prometheus_client",
@@ -33,8 +35,9 @@ HARMLESS: Final = {
     ),
     RANDOM: (
         "tempfile", "rich", "sentry_sdk", "opentelemetry", "redis.connection", "redis.asyncio.connection", "bson",
-        "billiard", "openai.lib",
+        "billiard", "openai.lib", "scipy.stats._distribution_infrastructure",
     ),
+    SOCKETS: ("asyncio", "uvloop"),
     TEMPORARY: ("ctypes",),
 }  # fmt: skip
 """The modules that do not keep such a value, or that notice a fork, or whose value may be shared."""
@@ -76,6 +79,7 @@ class ImportWatch:
             self._undo.append(audit.listen(event, self._on_foreign_call))
         self._undo += [audit.listen("open", self._on_open), audit.listen("exec", self._on_exec)]
         self._wrap(os, "getpid", lambda _: self._note(PID))
+        self._wrap(socket, "socketpair", lambda _: self._note(SOCKETS))
         self._wrap(tempfile, "mktemp", lambda _: self._note(TEMPORARY))
         for module, name in ((os, "urandom"), (os, "getrandom"), (uuid, "uuid1"), (ssl, "RAND_bytes")):
             self._wrap(module, name, lambda _: self._note(RANDOM))
@@ -186,6 +190,9 @@ def watch() -> ImportWatch:
 def _doubt(action: str) -> str | None:
     """Describes the current call with its place in the program, or returns None if it is harmless."""
     harmless = tuple(f"{name}." for name in ("rota", *HARMLESS.get(action, ())))
+    # Many Django settings compute this as a default, and all processes are meant to have the same key.
+    if any(frame.f_code.co_name == "get_random_secret_key" for frame in _frames()):
+        return None
     for frame in _frames():
         if f"{frame.f_globals.get('__name__')}.".startswith(harmless):
             return None

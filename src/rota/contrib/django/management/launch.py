@@ -15,7 +15,7 @@ from rota.contrib.django.project import STARTUP_MODULE
 from rota.errors import RotaError
 from rota.io import preload
 from rota.io.process.fork_safety import has_threads
-from rota.io.process.import_watch import is_library
+from rota.io.process.import_watch import is_library, watch
 
 
 def rota_command(args: Sequence[str]) -> tuple[list[str], dict[str, str]]:
@@ -38,6 +38,8 @@ def exec_rota(args: Sequence[str]) -> None:
     """Turns this process into `rota`, so that signals reach the command itself."""
     argv, environ = rota_command(args)
     if not _keeps_imports(args):
+        if watch.cache_info().currsize:
+            watch().end()  # Its probe must not be left behind.
         os.execve(sys.executable, argv, environ)  # noqa: S606 - no shell is wanted
     connections.close_all()
     os.environ.update(environ)
