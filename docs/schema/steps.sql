@@ -28,6 +28,7 @@ CREATE TABLE rota.steps (
     timeout_at timestamptz,  -- when a receive times out. A message makes its due_at earlier.
     message_number bigint,  -- the message that a receive has taken
     xact_id xid8,  -- the handler's transaction in which the step wrote, until it is known to have ended
+    result_notes text,  -- a JSON object: for each path in the result, what its text cannot show
     CONSTRAINT steps_pkey PRIMARY KEY (job_id, name)
 ) WITH (fillfactor=90, autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=20000);
 -- The receives that a message can wake.
@@ -417,7 +418,8 @@ BEGIN
 END
 $function$;
 
--- Keeps the names of the sleeps that are in progress, and skips a wake-up that has none.
+-- Keeps the names of the sleeps that are in progress, and skips a wake-up that has none. The sleep for an asyncio
+-- timeout ends only if it is named.
 CREATE OR REPLACE FUNCTION rota.check_wake()
     RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
         'off' SET jit TO 'off'
@@ -431,7 +433,7 @@ BEGIN
     NEW.names := ARRAY(SELECT s.name FROM rota.steps AS s
                        WHERE s.job_id = NEW.job_id AND s.type = 'sleep' AND s.state = 'waiting' AND NOT s.abandoned
                          AND s.due_at > coalesce(NEW.at, clock_timestamp())
-                         AND (NEW.names IS NULL OR s.name = ANY (NEW.names)));
+                         AND coalesce(s.name = ANY (NEW.names), s.name !~ ' [(]asyncio timeout( [0-9]+)?[)]$'));
     RETURN CASE WHEN job_state IN ('queued', 'leased') AND cardinality(NEW.names) > 0 THEN NEW END;
 END
 $function$;

@@ -4,6 +4,7 @@ A step is identified by its job and its name. Every write is fenced by the lease
 the step as it is stored. `rota.steps` runs the steps of a handler.
 """
 
+import re
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Final
@@ -28,6 +29,8 @@ LOST_WRITE: Final = "LostWrite"
 """The error class of a step that is done, although its changes were rolled back. A replay fails there."""
 ROLLED_BACK: Final = "Its changes were rolled back with a transaction of the handler"
 """The error of such a step."""
+TIMEOUT_NAME: Final = re.compile(r" \(asyncio timeout( \d+)?\)$")
+"""Ends the name of a sleep that stands for an `asyncio` timeout. Waking all sleeps leaves it out."""
 NEVER: Final = datetime(9999, 1, 1, tzinfo=UTC)
 """The `run_after` of a job that waits without a timeout."""
 
@@ -73,6 +76,7 @@ class Step(Struct, frozen=True, gc=False):
         turn: The place of its outcome, or of its abandonment, in the order in which the handler receives them.
         after_turn: The last turn that the handler had received when it made the call. None if release 0.2.0 stored it.
         abandoned: Whether the handler has cancelled the call, and so never receives its outcome.
+        notes: What JSON has changed in the result; see `rota.steps.result_notes`.
     """
 
     name: str
@@ -92,6 +96,7 @@ class Step(Struct, frozen=True, gc=False):
     turn: int | None = None
     after_turn: int | None = None
     abandoned: bool = False
+    notes: str | None = None
 
 
 class StoredSteps(Struct, frozen=True):
@@ -137,6 +142,7 @@ class Succeeded(_Write, frozen=True, gc=False, tag=True):
     tries: int = 1
     ran_s: float = 0.0
     xact: str | None = None
+    notes: str | None = None
 
 
 class Failed(_Write, frozen=True, gc=False, tag=True):

@@ -74,6 +74,18 @@ def test_steps(site):
     }  # fmt: skip
 
 
+def test_bytes_that_are_read_as_text_fail_the_job(site):
+    site.write("""
+        @app.job(isolation="process")
+        def count(ctx):
+            output = ctx.step("list", lambda: b"a b c")
+            ctx.sleep("replay", 0.05)
+            return len(output.split())
+    """)
+    site.run("app.sync.enqueue(count)")
+    assert "type=bytes" in results(site)["count"]
+
+
 def test_a_timeout_fires_in_another_worker(site):
     site.write("""
         @app.job
@@ -88,6 +100,7 @@ def test_a_timeout_fires_in_another_worker(site):
         from rota.testing import drain
         job = app.sync.enqueue(approve)
         asyncio.run(drain(app))
+        assert not app.sync.wake(job)
         assert app.sync.wake(job, "approval (asyncio timeout)")
     """)
     assert results(site) == {"approve": "late"}

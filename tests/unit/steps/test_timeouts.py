@@ -103,6 +103,7 @@ async def test_the_earlier_event_wins_if_no_worker_was_running(app, form, signal
     with in_memory(app, replay_steps=replay_steps) as queue:
         job = await app.enqueue(flow)
         await queue.drain()
+        assert not await app.wake(job)
         queue.clock.advance(signal_s)
         await app.signal(job, "x" * 200)
         queue.clock.advance(1000)

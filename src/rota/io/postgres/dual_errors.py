@@ -13,7 +13,7 @@ def also_as(error: RotaError, original: Exception) -> RotaError:
     return dual
 
 
-def _new(own: type[RotaError], of_driver: type[Exception], args: tuple[Any, ...]) -> RotaError:
+def _new(own: type, of_driver: type, args: tuple[Any, ...]) -> RotaError:
     return _dual_class(own, of_driver)(*args)
 
 

@@ -302,6 +302,7 @@ def record_parameters(
     failures: tuple[Any, ...] = (None, None, None)
     results = [write.result if isinstance(write, Succeeded) else None for write in writes]
     xacts = [write.xact if isinstance(write, Succeeded) else None for write in writes]
+    notes = [write.notes if isinstance(write, Succeeded) else None for write in writes]
     if None in results:
         failures = (
             [write.error_class if isinstance(write, Failed) else None for write in writes],
@@ -321,6 +322,7 @@ def record_parameters(
         now,
         *turn_columns(writes),
         xacts if any(xacts) else None,
+        notes if any(notes) else None,
     )
 
 

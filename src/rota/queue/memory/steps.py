@@ -24,6 +24,7 @@ from rota.queue.steps import (
     POSTPONED,
     RESULT_BYTES_MAX,
     ROLLED_BACK,
+    TIMEOUT_NAME,
     Dependency,
     Discard,
     Failed,
@@ -301,7 +302,8 @@ class MemorySteps:
             step
             for step in steps.values()
             if step.type is StepType.SLEEP and step.state is StepState.WAITING and not step.abandoned
-            if name in (None, step.name) and step.due_at is not None and step.due_at > at
+            if name == step.name or (name is None and not TIMEOUT_NAME.search(step.name))
+            if step.due_at is not None and step.due_at > at
         ]
         for step in sleeps:
             steps[step.name] = structs.replace(step, due_at=at)
@@ -440,7 +442,7 @@ def _after_try(step: Step, write: Succeeded | Failed, at: datetime) -> Step:
     started_at = step.started_at or after(at, -write.ran_s)
     step = structs.replace(step, tries=write.tries, epoch=write.lease.epoch, started_at=started_at, due_at=None)
     if isinstance(write, Succeeded):
-        return structs.replace(step, state=StepState.DONE, result=write.result, ended_at=at)
+        return structs.replace(step, state=StepState.DONE, result=write.result, notes=write.notes, ended_at=at)
     step = structs.replace(step, error_class=write.error_class, error=write.error)
     if write.retry_in_s is None:
         return structs.replace(step, state=StepState.FAILED, ended_at=at)

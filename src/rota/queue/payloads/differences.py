@@ -91,7 +91,7 @@ def find_differences(sent: Any, got: Any, annotation: Any, *, path: str = "$") -
 def find_losses(root: Any, *, path: str = "$", in_models: bool = True) -> Iterator[Difference]:
     """Finds data in a value that would be missing from its JSON text. `in_models` includes what pydantic omits."""
     done: set[int] = set()
-    for at, value, _ in _parts(root, path, done=done):
+    for at, value, _ in parts(root, path, done=done):
         if isinstance(value, Mapping):
             if _keys_collide(value) and _json_of(value) != _json_of(dict(reversed(list(value.items())))):
                 yield Difference(at, _COLLIDING)
@@ -105,7 +105,7 @@ def find_losses(root: Any, *, path: str = "$", in_models: bool = True) -> Iterat
 
 def find_base64(sent: Any, got: Any) -> Iterator[Difference]:
     """Finds the bytes in a value that were not decoded from Base64, in which they are stored."""
-    if binary := [part for part in _parts(sent, "$") if isinstance(part[1], _BINARY)]:
+    if binary := [part for part in parts(sent, "$") if isinstance(part[1], _BINARY)]:
         before, after = _texts(sent), _texts(got)
         for path, value, in_record in binary:
             raw, text = bytes(value), b64encode(value)
@@ -115,7 +115,7 @@ def find_base64(sent: Any, got: Any) -> Iterator[Difference]:
 
 def find_non_json(root: Any) -> str | None:
     """Returns the path of a part of a value that JSON does not preserve, if any. A tuple may become a list."""
-    for path, value, _ in _parts(root, "$", skip=_ATOMS):
+    for path, value, _ in parts(root, "$", skip=_ATOMS):
         has_text_keys = isinstance(value, dict) and all(isinstance(to_builtin(key), str) for key in value)
         if not (has_text_keys or isinstance(value, list | tuple) or type(value) in _ATOMS):
             return path
@@ -123,11 +123,11 @@ def find_non_json(root: Any) -> str | None:
 
 
 def _texts(root: Any) -> Counter[str | bytes]:
-    values = [value for _, value, _ in _parts(root, "$", skip=()) if isinstance(value, (str, *_BINARY))]
+    values = [value for _, value, _ in parts(root, "$", skip=()) if isinstance(value, (str, *_BINARY))]
     return Counter(value if isinstance(value, str) else bytes(value) for value in values)
 
 
-def _parts(
+def parts(
     root: Any, path: str, *, skip: Collection[object] = SCALARS, done: set[int] | None = None
 ) -> Iterator[tuple[str, Any, bool]]:
     """Yields a value and its keys, items and fields at all levels, each with its path and whether a record holds it.

@@ -18,35 +18,46 @@ def with_subclasses(decode: Callable[[str], Any], annotation: Any) -> Callable[[
 
     def restoring(text: str) -> Any:
         got = decode(text)
-        return _restored(got, msgspec.json.decode(text), "") if any(map(type.__subclasses__, records)) else got
+        if not any(map(type.__subclasses__, records)):
+            return got
+        return rebuilt(got, msgspec.json.decode(text), _as_subclass, skips_json=True)
 
     return restoring if records else decode
 
 
-def _restored(got: Any, stored: Any, path: str) -> Any:
-    if type(got) is type(stored) and got == stored:
+def rebuilt(root: Any, json: Any, change: Callable[[Any, Any, str], Any], *, skips_json: bool = False) -> Any:
+    """Replaces each part of a decoded value by `change(part, its JSON value, its path)`, the outermost first.
+
+    With `skips_json`, it leaves out the parts that consist only of JSON values.
+    """
+
+    def visit(got: Any, stored: Any, path: str) -> Any:
+        if skips_json and type(got) is type(stored) and got == stored:
+            return got
+        got = change(got, stored, path)
+        if type(got) in (list, tuple) and isinstance(stored, list) and len(got) == len(stored):
+            return type(got)(visit(item, stored[index], f"{path}[{index}]") for index, item in enumerate(got))
+        if not isinstance(stored, dict):
+            return got
+        if type(got) is dict:
+            return {key: visit(item, stored.get(str(key)), path + key_step(key)) for key, item in got.items()}
+        assign: Any = msgspec.structs.force_setattr if isinstance(got, msgspec.Struct) else object.__setattr__
+        for name, value in (fields_of(got) or {}).items():
+            if (restored := visit(value, stored.get(name), f"{path}.{name}")) is not value:
+                assign(got, name, restored)
         return got
-    if type(got) in (list, tuple) and isinstance(stored, list) and len(got) == len(stored):
-        return type(got)(_restored(item, stored[index], f"{path}[{index}]") for index, item in enumerate(got))
-    if not isinstance(stored, dict):
-        return got
-    if type(got) is dict:
-        return {key: _restored(item, stored.get(str(key)), path + key_step(key)) for key, item in got.items()}
-    if (fields := fields_of(got)) is not None and stored.keys() - fields.keys():
-        got = _as_subclass(got, stored, path)
-    assign: Any = msgspec.structs.force_setattr if isinstance(got, msgspec.Struct) else object.__setattr__
-    for name, value in (fields_of(got) or {}).items():
-        if (restored := _restored(value, stored.get(name), f"{path}.{name}")) is not value:
-            assign(got, name, restored)
-    return got
+
+    return visit(root, json, "$")
 
 
-def _as_subclass(got: Any, stored: dict[str, Any], path: str) -> Any:
+def _as_subclass(got: Any, stored: Any, _path: str) -> Any:
+    if not isinstance(stored, dict) or (fields := fields_of(got)) is None or stored.keys() <= fields.keys():
+        return got
     if not type(got).__subclasses__() or stored.keys() <= _stored_names(got):
         return got
     # By name, because `slots=True` replaces a class, and the original remains a subclass until it is collected.
     fitting = {}
-    for cls in _descendants(type(got)):
+    for cls in descendants(type(got)):
         with suppress(PayloadError, TypeError, NameError):
             value = class_decoder(cls)(encode(stored))
             if stored.keys() in (_stored_names(value), _stored_names(value, as_input=True)):
@@ -67,7 +78,8 @@ def _stored_names(record: Any, *, as_input: bool = False) -> set[str]:
     return set(stored) if isinstance(stored, dict) else set()
 
 
-def _descendants(cls: type[object]) -> Iterator[type]:
+def descendants(cls: type[object]) -> Iterator[type]:
+    """Yields the imported subclasses of a class, at all levels."""
     for subclass in cls.__subclasses__():
         yield subclass
-        yield from _descendants(subclass)
+        yield from descendants(subclass)

@@ -46,6 +46,7 @@ from rota.steps.io.step_try import CURRENT_STEP, CurrentStep, StepCall, StepTry,
 from rota.steps.io.transactions import lost_write
 from rota.steps.joins import join_results, join_timed_out
 from rota.steps.replay import Action, Replay, action_for
+from rota.steps.result_notes import with_notes
 from rota.steps.results import Decode, decode_result, decoder_of, misfit, signature_of
 from rota.steps.tries import step_failed
 from rota.steps.turns import has_turn
@@ -166,7 +167,8 @@ class StepRun:
             raise step_failed(step) from error
         if step.error_class == LOST_WRITE:
             raise lost_write(name)
-        return decode_result(name, step.result, signature.decode)
+        result = decode_result(name, step.result, signature.decode)
+        return result if step.notes is None else with_notes(name, result, step.result or "null", step.notes)
 
     async def patched(self, name: str, *, blocking: bool) -> bool:
         """Implements `ctx.patched`."""

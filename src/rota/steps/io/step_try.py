@@ -13,7 +13,7 @@ from typing import Any, Final, TypeVar
 
 from msgspec import Struct, structs
 
-from rota.errors import RotaError, StepError
+from rota.errors import PayloadError, RotaError, StepError
 from rota.io.logs.log import get_logger
 from rota.queue.client.io.adapters import is_async, is_sync
 from rota.queue.client.io.transactions import atomic, atomic_sync
@@ -29,6 +29,7 @@ from rota.steps.io.connections import connections_of
 from rota.steps.io.except_clauses import is_caught_by_name
 from rota.steps.io.services import StepServices
 from rota.steps.replay import Replay, idempotency_key
+from rota.steps.result_notes import notes_on
 from rota.steps.results import Signature, encode_result
 from rota.steps.tries import CANCELLED, retry_in_s
 
@@ -217,13 +218,18 @@ class StepTry(Struct):
         if self.services.was_interrupted(in_thread=in_thread):
             raise self.branches.must_stop(name)
         result, warning = encode_result(name, value, self.signature.type)
+        notes = None
         if warning is not None:
+            with suppress(PayloadError):
+                notes = notes_on(value, self.signature.decode(result))
             job = self.services.job
             log.warning("step result changes", job_id=str(job.id), kind=job.kind, step=name, reason=warning)
         self.replay.count_result(name, result)
         ran_s = time.monotonic() - self.began
         lease, place = self.services.job.lease, self.place
-        return Succeeded(lease, name, place.number, result, self.current.tries, ran_s, after_turn=place.after_turn)
+        return Succeeded(
+            lease, name, place.number, result, self.current.tries, ran_s, notes=notes, after_turn=place.after_turn
+        )
 
     async def _in_thread(self, function: Callable[[], Any], *, records: bool) -> Any:
         """Calls a function in a thread. A cancellation cannot stop it, so with `records` its result is still stored."""

@@ -50,7 +50,7 @@ def shape_of(function: Callable[..., Any]) -> CallShape:
 class _Wrapper:
     """What a wrapper does with its arguments. Expressions are compared as source text."""
 
-    def __init__(self, function: FunctionType, wrapped: object) -> None:
+    def __init__(self, function: Any, wrapped: object) -> None:
         nodes = _nodes(function.__code__)
         own = signature_of(function, follow_wrapped=False).parameters.values()
         self.args = next((p.name for p in own if p.kind is p.VAR_POSITIONAL), None)

@@ -1,0 +1,100 @@
+"""Keeps a handler from computing a wrong answer with a step result that JSON has changed.
+
+Such a result is stored with notes: a JSON object that says, by path, what the text cannot. A subclass is restored from
+its note. Bytes stay Base64 text, which a program may decode, but fail the job if they are used as if they were bytes.
+"""
+
+from base64 import b64encode
+from typing import Any, Final, NoReturn
+
+import msgspec
+
+from rota.errors import PayloadError, StepError
+from rota.queue.payloads.codec import class_decoder, encode, fields_of
+from rota.queue.payloads.differences import find_losses, parts
+from rota.queue.payloads.subclasses import descendants, rebuilt
+from rota.steps.replay import RUN_AGAIN
+
+_BYTES: Final = "bytes"
+_COLLISION: Final = "colliding keys"
+
+
+def notes_on(value: Any, got: Any) -> str | None:
+    """Returns the notes for a result that is decoded as `got`, or None if it needs none."""
+    arrived = {path: part for path, part, _ in parts(got, "$", skip=())}
+    notes = {loss.path: _COLLISION for loss in find_losses(value, in_models=False)}
+    for path, part, in_record in parts(value, "$"):
+        other = arrived.get(path)
+        if isinstance(part, bytes | bytearray | memoryview):
+            if not in_record and type(other) is str and other == b64encode(part).decode():
+                notes[path] = _BYTES
+        elif type(other) not in (type(part), dict) and fields_of(part) is not None:
+            notes[path] = _name(type(part))
+    return msgspec.json.encode(notes).decode() if notes else None
+
+
+def with_notes(name: str, got: Any, text: str, notes: str) -> Any:
+    """Applies the notes of a step to its decoded result. One that does not fit the current code is ignored."""
+    by_path = msgspec.json.decode(notes)
+
+    def change(part: Any, stored: Any, path: str) -> Any:
+        if (note := by_path.get(path)) is None:
+            return part
+        where = f"{path} in the result of step {name!r}"
+        if note == _COLLISION:
+            return _Lost(f"{where} has lost entries whose keys are equal in JSON. Use string keys, and {RUN_AGAIN}")
+        if note == _BYTES and type(part) is str:
+            part = _Base64(part)
+            part.problem = f"{where} was binary, and is Base64 text. Declare its type, as with type=bytes, and retry."
+        elif fields_of(part) is not None:
+            # The last of that name, because `slots=True` replaces a class.
+            for cls in [cls for cls in descendants(type(part)) if _name(cls) == note][-1:]:
+                try:
+                    return class_decoder(cls)(encode(stored))
+                except (PayloadError, TypeError, NameError):
+                    return part
+        return part
+
+    return rebuilt(got, msgspec.json.decode(text), change)
+
+
+def _name(cls: type) -> str:
+    return f"{cls.__module__}.{cls.__qualname__}"
+
+
+def _refuse(value: Any, *_: Any, **__: Any) -> NoReturn:
+    raise StepError(value.problem)
+
+
+class _Base64(str):
+    """Base64 text. It refuses the operations that would silently give another answer than the bytes."""
+
+    __slots__ = ("problem",)
+    problem: str
+
+    __len__ = __iter__ = __getitem__ = __bytes__ = decode = split = rsplit = splitlines = lower = upper = _refuse
+    __hash__ = str.__hash__
+
+    def __bool__(self) -> bool:
+        return self != ""
+
+    def __eq__(self, other: object) -> bool:
+        return _refuse(self) if isinstance(other, bytes | bytearray) else str.__eq__(self, other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    def strip(self, chars: str | None = None, /) -> str:
+        return _refuse(self) if chars is None else str.strip(self, chars)
+
+    def rstrip(self, chars: str | None = None, /) -> str:
+        return _refuse(self) if chars is None else str.rstrip(self, chars)
+
+
+class _Lost:
+    """Stands for a mapping that has lost entries, and refuses every use."""
+
+    def __init__(self, problem: str) -> None:
+        self.problem = problem
+
+    __len__ = __iter__ = __getitem__ = __eq__ = __hash__ = __str__ = get = keys = values = items = _refuse
