@@ -65,6 +65,17 @@ def test_the_stored_password_and_api_token_keep_their_rights(site):
         assert [http.get(path).status_code for path in paths] == [200, 200, 200]
 
 
+def test_an_autoscaler_with_its_own_grant_may_run_the_query_of_the_new_chart(tmp_path, dsn, psql):
+    role = "pg_monitor"  # It exists on every server.
+    with restore("0.2.0", tmp_path / "studio", dsn) as site:
+        psql(dsn, "ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC")
+        psql(dsn, "REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA rota FROM PUBLIC")
+        psql(dsn, f"GRANT USAGE ON SCHEMA rota TO {role}; GRANT EXECUTE ON FUNCTION rota.demand TO {role}")
+        site.json("migrate", "up")
+        may_call = "has_function_privilege('{}', 'rota.workers_needed(text, integer)', 'EXECUTE')".format
+        assert site.sql(f"SELECT {may_call(role)}, {may_call('public')}") == [(True, False)]
+
+
 def test_charged_credits_stay_and_those_of_the_lost_session_are_refunded(site):
     totals = "SELECT sum(reserved), sum(settled) FROM rota.runner_credits WHERE org_id = 'studio'"
     price = Decimal("2.5")

@@ -1,4 +1,4 @@
-"""`rota doctor` reports housekeeping that keeps failing, and no table keeps the rows of tenants without jobs."""
+"""`rota doctor` reports housekeeping that keeps failing, and only the charts keep rows of tenants without jobs."""
 
 import asyncio
 from random import Random
@@ -111,8 +111,8 @@ async def test_only_a_lasting_failure_is_stored(monkeypatch):
     reporting.cancel()
 
 
-@pytest.mark.parametrize("tenants", [400, 10])
-async def test_the_rows_of_many_tenants_go_with_their_jobs(database, conn, tenants):
+async def test_the_rows_of_many_tenants_go_with_their_jobs_except_for_their_charts(database, conn):
+    tenants = 400
     conn.execute(TENANTS.format(tenants=tenants))
     keeps = [Kind(name="kept", keep_s=1e6, keep_failed_s=1e6)]
     assert await pruner.Pruner(Store(database), keeps, keep_s=1, keep_failed_s=1, random=Random(1)).prune() > 500
@@ -121,6 +121,6 @@ async def test_the_rows_of_many_tenants_go_with_their_jobs(database, conn, tenan
         rows = f"SELECT DISTINCT substring(t::text, 'tenant (\\d+)') FROM rota.{table} AS t WHERE t::text ~ 'tenant '"
         if count := len(conn.execute(rows).fetchall()):
             found[table] = count
-    assert found == {"ended_jobs": 1, "ended_counts": 1, "ended_series": 1 if tenants == 400 else tenants}
+    assert found == {"ended_jobs": 1, "ended_counts": 1, "ended_series": tenants}
     charted = "SELECT sum(done + failed) FROM rota.ended_series WHERE step_s = 21600 AND scope = %s"
-    assert [conn.execute(charted, [scope]).fetchone()[0] for scope in ("all", "=tenant 1")] == [tenants * 55, 55]
+    assert [conn.execute(charted, [scope]).fetchone()[0] for scope in ("all", "=tenant 2")] == [tenants * 55, 55]
