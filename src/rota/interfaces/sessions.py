@@ -455,7 +455,8 @@ class Session(Protocol):
             The key, size and digest of the stored object.
 
         Raises:
-            VerificationFailed: The output is not what it must be. It is deleted, and the session ends.
+            VerificationFailed: The output is not what it must be. It is deleted, and the session ends. If it only
+                differs from the spec, the end of the block raises this, unless another output matches.
             OpFailed: The file is missing (`invalid_path`) or too large (`output_too_large`), or the upload failed
                 (`publish_failed`).
             ObjectError: `to` or `content_type` is invalid, or the object store is unavailable.

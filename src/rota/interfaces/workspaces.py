@@ -271,7 +271,7 @@ class Workspace(Protocol):
         Raises:
             OpFailed: The composition does not render (`render_failed`), or the render exceeded a limit.
             ObjectError: `to` is outside the `prefix`, or names another format than `output`.
-            VerificationFailed: The output does not match the expectation or the spec.
+            VerificationFailed: The output does not match the expectation. See `Session.publish` for the spec.
         """
         ...
 

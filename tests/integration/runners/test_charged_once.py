@@ -3,9 +3,11 @@
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
+import pytest
+
 import rota
 from rota.runners.gateway.io.retention import Retention
-from tests.integration.runners.local_apps import COMPILE
+from tests.integration.runners.local_apps import COMPILE, TONE
 from tests.integration.runners.test_session_steps import deployment, ended_sessions, is_waiting, row_when, working
 from tests.integration.runners.test_workspace_recovery import WAIT_S
 
@@ -71,6 +73,22 @@ async def test_paid_work_is_rebuilt_without_credits(deployment):
 
     async with working(app):
         assert await charges(app, await app.enqueue(film, tenant="film"), "film") == [5, 0]
+
+
+async def test_a_block_without_the_ordered_output_fails_its_runner_job(deployment):
+    app, sessions = deployment.app, []
+
+    async def deliver():
+        async with app.session(COMPILE, spec={"requested": {"durationSec": 20}}) as session:
+            sessions.append(session)
+            await session.ffmpeg([*TONE, "short.wav"])
+            await session.publish("short.wav", to="song.wav")
+
+    await app.objects.put("song.wav", b"the last good one")
+    with pytest.raises(rota.VerificationFailed, match="not 20 s"):
+        await deliver()
+    assert (await app.sessions.client.job(sessions[0].job_id)).state == "Failed"
+    assert await app.objects.read("song.wav") == b"the last good one"
 
 
 async def charges(app, job, tenant):

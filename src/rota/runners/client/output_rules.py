@@ -8,7 +8,7 @@ import re
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import Final
+from typing import Final, NoReturn
 
 from rota.errors import ObjectError, VerificationFailed
 from rota.interfaces.sessions import SessionRequest
@@ -23,7 +23,7 @@ _SEGMENTS: Final = re.compile(r"(^-f |\bf=)(dash|hls|s?segment|stream_segment)\b
 _TYPESCRIPT: Final = frozenset({".ts", ".mts"})
 
 
-async def _refuse(difference: str) -> None:
+def _refuse(difference: str) -> NoReturn:
     raise spec_error(difference)
 
 
