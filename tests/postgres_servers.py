@@ -28,6 +28,7 @@ import pytest
 
 from rota.io.postgres.embedded.binaries import all_binaries, major_of
 from rota.io.postgres.embedded.server import EmbeddedPostgres, find_binaries
+from tests.polling import polled
 
 Psql = Callable[[str, str], str]
 Prepare = Callable[[str], None]
@@ -139,6 +140,8 @@ def run_psql(binaries: Path, dsn: str, *commands: str, script: str = "") -> str:
 
     Without commands, it runs `script`, which may be longer than an argument can be.
     """
+    if len(commands) == 1 and (rows := polled(dsn, commands[0])) is not None:
+        return rows
     options = [part for command in commands for part in ("-c", command)]
     command = [binaries / "psql", "-XqAt", "-v", "ON_ERROR_STOP=1", "-d", dsn, *options]
     done = subprocess.run(command, input=script, capture_output=True, text=True, check=False, env={}, timeout=60)

@@ -18,12 +18,14 @@ from urllib.parse import quote
 import psutil
 
 from tests.integration import loaded
+from tests.polling import polling
 
 WAIT_S = 120.0
 """Generous: only a failing test waits that long."""
 ROTA = (sys.executable, "-P", "-m", "rota.cli.main")
 
 
+@polling()
 def until(condition: Callable[[], Any], what: str, *, timeout_s: float = WAIT_S) -> Any:
     """Polls until `condition` returns a true value, and returns that. On a timeout it fails with `what`."""
     started_at = time.monotonic()
@@ -31,7 +33,7 @@ def until(condition: Callable[[], Any], what: str, *, timeout_s: float = WAIT_S)
         waited_s = time.monotonic() - started_at
         assert waited_s < timeout_s, f"not within {timeout_s:g} s: {what}"
         # A condition that starts a program would otherwise keep a core busy for the whole wait.
-        time.sleep(min(0.02 + waited_s / 20, 0.15))
+        time.sleep(min(0.02 + waited_s / 20, 0.1))
     return found
 
 
