@@ -46,11 +46,13 @@ class Play:
         first = secrets.randbelow(10**12)
         self.holds(range(first, first + count))
 
-    def catches_mutation(self, mutation: Mutation, monkeypatch: pytest.MonkeyPatch, *, within: int) -> None:
-        """Applies the mutation, and fails unless one of the first `within` histories catches it."""
+    def catches_mutation(
+        self, mutation: Mutation, monkeypatch: pytest.MonkeyPatch, *, within: int, first: int | None = None
+    ) -> None:
+        """Applies the mutation, and fails unless the seed `first` or one of the first `within` histories catches it."""
         mutation.patch(monkeypatch)
         with pytest.raises((InvariantViolation, *self.also_caught)):
-            for seed in range(within):
+            for seed in sorted(range(within), key=lambda seed: seed != first):
                 self.run(seed)
 
     def repeats(self) -> None:

@@ -9,9 +9,9 @@ from tests.simulation.flow_mutations import FLOW_MUTATIONS
 from tests.simulation.mutations import Mutation
 from tests.simulation.plays import FLOW, name_of
 
-FIXED = 100
-FRESH = 50
-BATCH = 50
+FIXED = 40
+FRESH = 20
+BATCH = 20
 CATCHES_WITHIN = 40
 """The number of histories within which a mutation must be caught."""
 

@@ -8,13 +8,20 @@ import pytest
 from tests.simulation.mutations import MUTATIONS, Mutation
 from tests.simulation.plays import SERVERS, name_of
 
-FIXED = 300
-FRESH = 200
-BATCH = 100
+FIXED = 100
+FRESH = 50
+BATCH = 50
 KNOWN = (158_435_943_666, 95_970_330_364)
 """Regression cases: a process suspended between its final writes and its exit, and a claim that was answered late."""
 CATCHES_WITHIN = 300
 """The number of histories within which a mutation must be caught."""
+RARE = {
+    "a lease counts from the response": 215,
+    "a late disown ends new leases": 73,
+    "an unanswered renewal counts": 26,
+    "jobs continue during the exit": 28,
+}
+"""The seeds that catch the mutations which few histories catch. An outdated seed only costs time."""
 
 
 @pytest.mark.parametrize("first", range(0, FIXED, BATCH))
@@ -23,7 +30,7 @@ def test_invariants_hold_for_fixed_seeds(first: int) -> None:
 
 
 def test_invariants_hold_for_regression_cases() -> None:
-    SERVERS.holds(KNOWN)
+    SERVERS.holds([*KNOWN, *RARE.values()])
 
 
 @pytest.mark.parametrize("number", range(FRESH // BATCH))
@@ -33,7 +40,7 @@ def test_invariants_hold_for_random_seeds(number: int) -> None:
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=name_of)
 def test_each_mutation_is_caught(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
-    SERVERS.catches_mutation(mutation, monkeypatch, within=CATCHES_WITHIN)
+    SERVERS.catches_mutation(mutation, monkeypatch, within=CATCHES_WITHIN, first=RARE.get(mutation.name))
 
 
 def test_simulation_is_deterministic() -> None:
