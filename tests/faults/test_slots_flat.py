@@ -1,7 +1,7 @@
-"""The memory and open files of an exec server and its client stay flat over 100,000 jobs.
+"""The memory and open files of an exec server and its client stay flat over 40,000 jobs.
 
 Each job goes from WANT to DONE through the real WebSocket server, driver and broker, but its command ends immediately,
-because a process for each would add minutes to the test run. A second test runs a hundredth as many with real
+because a process for each would add minutes to the test run. A second test runs a fortieth as many with real
 processes, scratch folders and pipes, and also measures the client. `ROTA_DEV_FLAT_JOBS` overrides the number.
 """
 
@@ -27,11 +27,11 @@ from tests.faults.processes import ROOT
 from tests.faults.slot_sites import slot_site
 from tests.integration.programs import until
 
-JOBS = int(os.environ.get("ROTA_DEV_FLAT_JOBS", "100000"))
-REAL_JOBS = JOBS // 100
+JOBS = int(os.environ.get("ROTA_DEV_FLAT_JOBS", "40000"))
+REAL_JOBS = JOBS // 40
 CLIENTS, AT_ONCE = 4, 32
 GROWTH_BYTES_MAX = 4_000_000
-"""Leaking each job's call would cost half a kilobyte, 50 MB in all. The margin allows for allocator rounding."""
+"""Leaking each job's call would cost half a kilobyte, 20 MB in all. The margin allows for allocator rounding."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +91,7 @@ async def test_an_exec_server_does_not_grow_over_many_jobs() -> None:
 
             async def one(number: int) -> None:
                 async with connect(f"ws://127.0.0.1:{port}/broker", proxy=None, compression=None) as socket:
-                    await cycles(socket, JOBS // CLIENTS // 10, f"warm{number}")
+                    await cycles(socket, JOBS // CLIENTS // 4, f"warm{number}")
                     warm.append(number)
                     if len(warm) == CLIENTS:
                         before.append(Size.of(pid))

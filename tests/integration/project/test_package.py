@@ -16,6 +16,7 @@ import zipfile
 from collections.abc import Iterator
 from dataclasses import dataclass
 from importlib import metadata
+from importlib.util import cache_from_source
 from pathlib import Path
 
 import pytest
@@ -182,6 +183,8 @@ def installed(built: Built, tmp_path_factory: pytest.TempPathFactory) -> Iterato
         for file in metadata.files(name) or ():
             if ".." not in file.parts and "__pycache__" not in file.parts:
                 link(Path(str(file.locate())), packages / file)
+                if file.suffix == ".py" and (compiled := Path(cache_from_source(file.locate()))).exists():
+                    link(compiled, Path(cache_from_source(packages / file)))
     pip = [sys.executable, "-m", "pip", "--python", folder / "venv/bin/python"]
     wheel = f"{built.wheel}[{','.join(sorted(extras))}]"
     done = run([*pip, "install", "--quiet", "--no-index", wheel], folder=folder, environ=QUIET)

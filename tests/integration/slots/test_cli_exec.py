@@ -24,6 +24,7 @@ from rota.queue.job import NewJob
 from rota.queue.servers import Server
 from rota.settings import Settings
 from rota.slots.messages import Receipt
+from tests.integration import loaded
 from tests.integration.programs import ROTA, clean_environment
 from tests.integration.slots.exec_stand_in import StandIn, Streams, cat, fail, hang, say
 from tests.integration.slots.real_exec_server import real_exec_server
@@ -73,10 +74,13 @@ async def start(server: StandIn | None, *args: str, stdin: int | None = subproce
 
 
 async def run(server: StandIn | None, *args: str, data: bytes | None = None) -> tuple[int, bytes, str]:
-    process = await start(server, *args, stdin=subprocess.DEVNULL if data is None else PIPE)
-    async with asyncio.timeout(WAIT_S):
-        out, err = await process.communicate(data)
-    assert process.returncode is not None
+    stdin = subprocess.DEVNULL if data is None else PIPE
+    starting = asyncio.to_thread(loaded.Process, [*ROTA, *args], cwd=Path.cwd(), env=environment(server), stdin=stdin)
+    with await starting as process:
+        try:
+            out, err = await asyncio.to_thread(process.communicate, data, WAIT_S)
+        finally:
+            process.kill()
     return process.returncode, out, err.decode()
 
 
