@@ -11,7 +11,7 @@ PATTERNS: Final = (
     "property/*",
     "protocol/*",
     "conformance/*",
-    "compat/*",
+    "compat/test_*.py",
     "tidy/*",
     # One end-to-end test file for each feature that every user depends on.
     "integration/queue/test_app.py",
