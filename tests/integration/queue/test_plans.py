@@ -39,7 +39,7 @@ ARGUMENTS = {
     "NULL, NULL, NULL, NULL, NULL, NULL, false",
     "cancel": "{ids}, 'reason', NULL, false",
     "disown": "'h', {ids}, now(), NULL",
-    "sweep": "{n}, 30.0, NULL, NULL, ARRAY['k'], false",
+    "sweep": "{n}, 30.0, NULL, NULL, ARRAY['k'], ARRAY['k'], false",
     "poll": "ARRAY['k', 'l'], 'h', 30.0, ARRAY['k'], ARRAY[-1], ARRAY[10], {marks}, NULL, NULL, ARRAY['k'], "
     "ARRAY['q'], ARRAY['l']",
     "set_back": "5.0, NULL",
