@@ -1,5 +1,6 @@
 """What a program's import creates belongs to one process, and what a process has collected survives its end."""
 
+import gzip
 import signal
 import sys
 
@@ -158,3 +159,35 @@ def test_a_recycled_worker_that_must_take_no_job_is_draining(site):
     add(site, "thread", "a")
     site.wait_until("bool_and(draining) FROM rota.servers")
     assert "replacement" not in worker.err
+
+
+def test_the_child_of_an_embedded_worker_completes_its_files_when_its_job_is_stopped(site):
+    site.write("""
+        import gzip, signal, tempfile
+        from rota.worker.io.children import child_run
+
+        child_run.STOPPED_EXIT_S = 60
+        scratch = tempfile.TemporaryDirectory(dir=".", prefix="scratch")
+
+        @app.job(isolation="process")
+        async def child(ctx, name):
+            app.events = gzip.open("events.gz", "wt")
+            app.events.write(name)
+            print("written")
+            await asyncio.sleep(600)
+
+        async def main():
+            worker = app.worker()
+            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, lambda: worker.stop(now=True))
+            await worker.run()
+
+        if __name__ == "__main__":
+            asyncio.run(main())
+    """)
+    add(site, "child", "a")
+    with running([sys.executable, "shop.py"], folder=site.folder, environ=site.environ) as worker:
+        assert "made a temporary path" in worker.says("written")
+        stop(worker)
+    assert gzip.decompress((site.folder / "events.gz").read_bytes()) == b"a"
+    assert list(site.folder.glob("scratch*")) == []
+    assert site.sql("SELECT state, tries FROM rota.jobs") == [("queued", 0)]
