@@ -34,12 +34,16 @@ class Recorder:
     """
 
     def __init__(self, folder: Path) -> None:
-        self._open(folder)
-        os.register_at_fork(after_in_child=lambda: self._open(folder))
+        self._folder = folder
+        self._files: dict[int, int] = {}
 
-    def _open(self, folder: Path) -> None:
-        path = folder / f"{os.getpid()}-{os.urandom(3).hex()}{SUFFIX}"
-        self._file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC)
+    @property
+    def _file(self) -> int:
+        """Opened on first use, because a file of its own at import would keep the process from being forked."""
+        if (pid := os.getpid()) not in self._files:
+            path = self._folder / f"{pid}-{os.urandom(3).hex()}{SUFFIX}"
+            self._files.setdefault(pid, os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC))
+        return self._files[pid]
 
     def record(self, what: str, job: ClaimedJob) -> None:
         """Writes one step. The clock is read first, so that a slow write does not affect the step's time."""

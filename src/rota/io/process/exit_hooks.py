@@ -12,6 +12,7 @@ import os
 import signal
 import sys
 import threading
+import time
 from collections.abc import Callable
 from typing import Final, NoReturn
 
@@ -25,9 +26,21 @@ GIVE_UP_S: Final = 1.0
 """How long after `HOOKS_S` the process ends, if a hook cannot be interrupted. It is twice that if it holds the GIL."""
 LONGEST_S: Final = HOOKS_S + 2 * GIVE_UP_S
 
+_deadlines: Final[list[float]] = []
+
 
 class HookTimeout(BaseException):
     """Interrupts an exit hook. Python prints it with the hook's traceback, and runs the next hook."""
+
+
+def finish_within(seconds: float) -> None:
+    """Shortens the time for hooks, in a process that would otherwise be ended by force."""
+    _deadlines.append(time.monotonic() + seconds)
+
+
+def allowed_s(wanted_s: float, *, share: float = 0.5) -> float:
+    """Returns how long a phase of the exit may take: at most a share of what `finish_within` has left."""
+    return min([wanted_s, *(max(0.001, share * (deadline - time.monotonic())) for deadline in _deadlines)])
 
 
 def exit_with(status: int, *, ran_jobs: bool = True, frozen: bool = True) -> NoReturn:
@@ -60,6 +73,8 @@ def run_before(end: Callable[[], NoReturn], *, ran_jobs: bool = True, frozen: bo
         _limit_time(leave)
         # A hook may call `asyncio.run` or Django's ORM, and the event loop never runs again.
         asyncio._set_running_loop(None)
+        if hook := getattr(sys.modules.get("multiprocessing.util"), "_exit_function", None):
+            atexit.unregister(hook)  # It would wait for the processes that jobs have left running.
         buffered_files.find(frozen=frozen)
         if ran_jobs:
             buffered_files.flush()
@@ -78,14 +93,16 @@ def run_before(end: Callable[[], NoReturn], *, ran_jobs: bool = True, frozen: bo
 
 
 def _limit_time(leave: Callable[[], object]) -> None:
+    hooks_s = allowed_s(HOOKS_S)
+
     def interrupt(*_: object) -> None:
-        raise HookTimeout(f"The exit hooks took more than {HOOKS_S:g} s. Move slow work into a lifespan hook.")
+        raise HookTimeout(f"The exit hooks took more than {hooks_s:.2g} s. Move slow work into a lifespan hook.")
 
     signal.signal(signal.SIGALRM, interrupt)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGALRM})
-    signal.setitimer(signal.ITIMER_REAL, HOOKS_S, LATE_HOOK_S)
+    signal.setitimer(signal.ITIMER_REAL, hooks_s, LATE_HOOK_S)
     with contextlib.suppress(RuntimeError):  # No thread can be started.
-        timer = threading.Timer(HOOKS_S + GIVE_UP_S, leave)
+        timer = threading.Timer(allowed_s(HOOKS_S + GIVE_UP_S, share=0.8), leave)
         timer.daemon = True
         timer.start()
         faulthandler.dump_traceback_later(LONGEST_S, exit=True, file=2)

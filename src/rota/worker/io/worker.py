@@ -38,7 +38,7 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres import migrate, served
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.listener import Listener
-from rota.io.process import buffered_files, flush, gc_tuning
+from rota.io.process import buffered_files, exit_hooks, flush, gc_tuning
 from rota.io.process.system_check import log_missing_features
 from rota.lease import Lease, Renewal
 from rota.queue.capacity_report import FEWER_CONNECTIONS, ServerFacts, kinds_of
@@ -751,6 +751,7 @@ class Worker:
             exit_timer = threading.Timer(FENCE_WAIT_S * FINAL_WRITES_SHARE, os._exit, (FENCE_EXIT,))
             exit_timer.daemon = True
             exit_timer.start()
+            exit_hooks.finish_within(exit_timer.interval)
             self._leases.exit_by(lease_clock() + FENCE_WAIT_S * FINAL_WRITES_SHARE + EXIT_MARGIN_S)
             self._completer.add(self._executor.exit_writes())
             await self._completer.flush(timeout_s=FENCE_WAIT_S)

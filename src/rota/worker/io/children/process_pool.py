@@ -298,7 +298,7 @@ class ProcessPool:
     async def _tear_down(self, child: ChildProcess) -> None:
         # The child enforces the timeouts itself, and logs where the hook is.
         lifespan_s = self._options.hooks.lifespan_s_max
-        await child.tear_down(exit_hooks.LONGEST_S + (lifespan_s and lifespan_s + START_S_MAX))
+        await child.tear_down(exit_hooks.allowed_s(exit_hooks.LONGEST_S) + (lifespan_s and lifespan_s + START_S_MAX))
         await self._discard(child)
 
     async def _discard(self, child: ChildProcess) -> None:

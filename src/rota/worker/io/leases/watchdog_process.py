@@ -167,6 +167,8 @@ def watch_worker(pipe: int, state: int, worker: int, log_format: str, give_back:
             prepare_at = prepare_time(watch.check_by, updated_at=now)
             give_back.close()
             sample = thread_ticks(worker) if watch.must_sample(now=now) else {}
+        elif os.getppid() != worker:
+            return
         elif watch.must_sample(now=now):
             sample = thread_ticks(worker)
         elif now >= watch.check_by and watch.must_kill(
