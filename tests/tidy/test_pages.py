@@ -110,7 +110,7 @@ def test_commands_exist():
             "Workers",
             [
                 "queue/[cim]*/**/*.py", "worker/**/*.py", "io/process/supervisor.py", "io/postgres/listener.py",
-                "io/postgres/parameters.py", "contrib/django/discovery.py", "steps/**/*.py",
+                "io/postgres/parameters.py", "contrib/django/discovery.py", "contrib/django/pool.py", "steps/**/*.py",
             ],
         ),
         ("Health probes", ["io/health/*.py", "cli/health.py"]),
