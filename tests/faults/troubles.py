@@ -282,14 +282,14 @@ def late_hog(ctx: rota.Context) -> None:
     threading.Event().wait()
 
 
-@app.job(limit=2, lease_s=CALM_S, heartbeat_s=CALM_S / 2.5, max_tries=2, retry=SOON)
+@app.job(limit=2, lease_s=CALM_S, heartbeat_s=CALM_S / 2.5, max_tries=2, retry=SOON, at_most_once=False)
 async def calm_hog(ctx: rota.Context) -> None:
     """Holds the GIL under a longer lease."""
     recorder.record(START, ctx.job)
     hold(ctx, asleep_s=CALM_ASLEEP_S)
 
 
-@app.job(limit=2, lease_s=CALM_S, heartbeat_s=CALM_S / 2.5, max_tries=2, retry=SOON)
+@app.job(limit=2, lease_s=CALM_S, heartbeat_s=CALM_S / 2.5, max_tries=2, retry=SOON, at_most_once=False)
 def plain_calm_hog(ctx: rota.Context) -> None:
     """Like `calm_hog`, but runs in a thread."""
     recorder.record(START, ctx.job)
