@@ -2,6 +2,7 @@
 
 import json
 from collections import defaultdict
+from dataclasses import replace
 from random import Random
 from uuid import uuid4
 
@@ -51,6 +52,16 @@ async def test_a_job_keeps_its_tenant_unless_it_is_shared(queue, seed):
             job.dedupe.twin is not OnDuplicate.KEEP or (job.tenant and first._tenant_from) for job in others
         )
         assert row.tenant == (None if is_shared else first.tenant), (first, later)
+
+
+async def test_a_job_with_an_inherited_tenant_is_stored_and_checked_like_any_other(queue):
+    job = NewJob("work", "[1]", 2, "a", delay_s=3, max_tries=4, trace="t", parent_id=uuid4(), timeout_s=5)
+    heir = structs.replace(job, _tenant_from=uuid4())
+    plain, inherited = [await queue.row((await queue.call("enqueue", one, now=queue.now)).id) for one in (job, heir)]
+    assert replace(inherited, id=plain.id, now=plain.now) == plain
+    for invalid in ({"max_tries": 0}, {"timeout_s": 0}):
+        with pytest.raises(rota.EnqueueError, match="job 2 of this enqueue"):
+            await queue.enqueue_many([heir, structs.replace(heir, **invalid)])
 
 
 async def claim(queue, limits):

@@ -48,8 +48,7 @@
 -- Whether the job o may run although its tenant is paused: it has only inherited the tenant, the pause has no end time,
 -- and the job that paused it is this one or an ancestor. One of these jobs may be meant to resume the tenant.
 :passes_pause =
-    (o.tenant_from IS NOT NULL AND ARRAY[o.id, o.tenant_from] && ARRAY(
-        SELECT unnest(own.job_ids) FROM :"schema".pauses AS own WHERE own.until IS NULL))
+    (o.tenant_from IS NOT NULL AND ARRAY[o.id, o.tenant_from] && (SELECT :"schema".pausing_jobs()))
 
 -- Whether no pause of its tenant holds the job o.
 :tenant_not_paused(now) =

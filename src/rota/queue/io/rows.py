@@ -20,7 +20,7 @@ from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, S
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.periodic import Declared
 from rota.queue.servers import ServerRow
-from rota.stored_options import STORED_OPTIONS
+from rota.stored_options import STORED_OPTIONS, options_of
 
 STATES: Final = {state.value: state for state in State}
 
@@ -73,10 +73,16 @@ def enqueue_statement(job: NewJob, *, now: datetime | None = None) -> tuple[str,
 def enqueue_many_statement(jobs: Sequence[NewJob], *, now: datetime | None = None) -> tuple[str, tuple[Any, ...]]:
     """Returns the name of the .sql file that adds these jobs, and its parameters."""
     if not any(map(attrgetter("after"), jobs)):
-        return "enqueue_many.sql", many_jobs(jobs, now=now)
+        inserts = any(job._needs or job._tenant_from for job in jobs) and all(map(_is_unkeyed, jobs))
+        return "enqueue_unkeyed.sql" if inserts else "enqueue_many.sql", many_jobs(jobs, now=now)
     numbers = [number for number, job in enumerate(jobs, 1) for _ in job.after]
     awaited = [str(job_id) for job in jobs for job_id in job.after]
     return "enqueue_after.sql", many_jobs(jobs, numbers, awaited, list(map(if_failed, jobs)), now=now)
+
+
+def _is_unkeyed(job: NewJob) -> bool:
+    has_valid_options = all(option.is_valid(value) for option, value in options_of(job).items())
+    return job.dedupe is None and job.conditions is None and has_valid_options
 
 
 def if_failed(job: NewJob) -> str:

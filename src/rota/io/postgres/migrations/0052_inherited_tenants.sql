@@ -29,7 +29,14 @@ BEGIN
     RETURN (SELECT tenant_from FROM :"schema".pauses AS p WHERE tenant_from = ANY (p.job_ids) LIMIT 1);
 END
 $function$;
-GRANT EXECUTE ON FUNCTION :"schema".pausing_job TO PUBLIC;
+
+-- The jobs whose pauses have no end time. As a function, it costs nothing in a claim that meets no paused tenant.
+CREATE FUNCTION :"schema".pausing_jobs() RETURNS uuid[] LANGUAGE plpgsql STABLE AS $function$
+BEGIN
+    RETURN ARRAY(SELECT unnest(p.job_ids) FROM :"schema".pauses AS p WHERE p.until IS NULL);
+END
+$function$;
+GRANT EXECUTE ON FUNCTION :"schema".pausing_job, :"schema".pausing_jobs TO PUBLIC;
 
 -- Adds jobs inside the caller's transaction: element n of each array is job n. A null array means the default for
 -- all of its jobs. Rows in the same order: number (from 1), id, created; created is false when another job holds
@@ -453,7 +460,7 @@ DECLARE
     most CONSTANT integer := 1000;  -- the jobs that one call admits
     paused text[] := ARRAY(SELECT p.scope || ':' || p.name FROM :"schema".pauses AS p
                            WHERE p.scope <> 'all' AND (p.until IS NULL OR p.until > clock));
-    pausers uuid[] := ARRAY(SELECT unnest(p.job_ids) FROM :"schema".pauses AS p WHERE p.until IS NULL);
+    pausers uuid[] := :"schema".pausing_jobs();
     kinds  text[];
 BEGIN
     keys := ARRAY(SELECT DISTINCT unnest(keys));
@@ -555,7 +562,7 @@ BEGIN
     paused := ARRAY(SELECT p.name FROM :"schema".pauses AS p
                     WHERE p.scope = 'tenant' AND (p.until IS NULL OR p.until > clock));
     IF paused <> '{}' THEN
-        pausers := ARRAY(SELECT unnest(p.job_ids) FROM :"schema".pauses AS p WHERE p.until IS NULL);
+        pausers := :"schema".pausing_jobs();
     END IF;
 
     IF counts THEN
