@@ -591,3 +591,12 @@ BEGIN
     RETURN (SELECT tenant_from FROM rota.pauses AS p WHERE tenant_from = ANY (p.job_ids) LIMIT 1);
 END
 $function$;
+
+-- The jobs whose pauses have no end time. As a function, it costs nothing in a claim that meets no paused tenant.
+CREATE OR REPLACE FUNCTION rota.pausing_jobs()
+    RETURNS uuid[] LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    RETURN ARRAY(SELECT unnest(p.job_ids) FROM rota.pauses AS p WHERE p.until IS NULL);
+END
+$function$;

@@ -117,7 +117,7 @@ BEGIN
     paused := ARRAY(SELECT p.name FROM rota.pauses AS p
                     WHERE p.scope = 'tenant' AND (p.until IS NULL OR p.until > clock));
     IF paused <> '{}' THEN
-        pausers := ARRAY(SELECT unnest(p.job_ids) FROM rota.pauses AS p WHERE p.until IS NULL);
+        pausers := rota.pausing_jobs();
     END IF;
 
     IF counts THEN

@@ -57,17 +57,22 @@ $function$;
 CREATE OR REPLACE FUNCTION rota.line_needs(job rota.open_jobs)
     RETURNS text LANGUAGE plpgsql STABLE
 AS $function$
+DECLARE
+    feature text;
 BEGIN
-    RETURN coalesce(
+    feature := coalesce(
         (SELECT 'rota limit' FROM rota.limit_overrides AS v WHERE v.kind = job.kind),
         (SELECT min(s.declared -> job.kind ->> 'needs') FROM rota.servers AS s
-         WHERE s.program IS NOT NULL AND s.seen_at >= now() - interval '60 seconds'),
-        CASE WHEN job.kind = 'rota.webhook' THEN (
+         WHERE s.program IS NOT NULL AND s.seen_at >= now() - interval '60 seconds'));
+    IF feature IS NULL AND job.kind = 'rota.webhook' THEN
+        RETURN (
             SELECT CASE WHEN t.header_names <> '{}' THEN 'webhook headers'
                         WHEN t.rate_per_second IS NOT NULL THEN 'a webhook rate'
                         WHEN t.backoff_until > now() THEN 'a webhook backoff' END
             FROM rota.webhook_event_deliveries AS d JOIN rota.webhook_targets AS t ON t.id = d.target_id
-            WHERE d.id = rota.webhook_delivery_of(job.payload) AND t.disabled_at IS NULL) END);
+            WHERE d.id = rota.webhook_delivery_of(job.payload) AND t.disabled_at IS NULL);
+    END IF;
+    RETURN feature;
 END
 $function$;
 
@@ -75,7 +80,7 @@ $function$;
 -- and the trigger skips the programs that support everything.
 CREATE OR REPLACE FUNCTION rota.check_claim()
     RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
-        'off' SET jit TO 'off'
+        'off' SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
 AS $function$
 DECLARE
     program integer := nullif(current_setting('rota.program', true), '');
@@ -107,7 +112,7 @@ CREATE TRIGGER check_claim BEFORE UPDATE OF lease_epoch ON rota.open_jobs FOR EA
 -- due in the year 9999. It runs at the commit, because a trigger must not change the other rows of its statement.
 CREATE OR REPLACE FUNCTION rota.set_aside()
     RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
-        'off' SET jit TO 'off'
+        'off' SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
 AS $function$
 DECLARE
     most CONSTANT integer := 1000;
@@ -170,7 +175,7 @@ $function$;
 -- worker is live, these are only the jobs that a newer one could claim, and they are offered for a second.
 CREATE OR REPLACE FUNCTION rota.put_back()
     RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
-        'off' SET jit TO 'off'
+        'off' SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
 AS $function$
 DECLARE
     oldest integer := (SELECT min(w.program) FROM rota.live_programs(OLD.key, 'all') AS w);
@@ -225,7 +230,7 @@ CREATE TRIGGER set_aside_job_moved BEFORE UPDATE OF run_after ON rota.open_jobs 
 CREATE OR REPLACE FUNCTION rota.unmet_needs(ids uuid[])
     RETURNS TABLE(kind text, feature text, program integer, too_old text[], is_served boolean, set_aside_due
         timestamptz) LANGUAGE sql STABLE SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan
-        TO 'off' SET jit TO 'off'
+        TO 'off' SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
 AS $function$
     SELECT o.kind, need.feature, need.program, older.holders,
            EXISTS (SELECT FROM rota.live_programs(o.kind, o.queue) AS w WHERE w.program >= need.program),

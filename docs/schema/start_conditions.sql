@@ -308,7 +308,7 @@ DECLARE
     most CONSTANT integer := 1000;  -- the jobs that one call admits
     paused text[] := ARRAY(SELECT p.scope || ':' || p.name FROM rota.pauses AS p
                            WHERE p.scope <> 'all' AND (p.until IS NULL OR p.until > clock));
-    pausers uuid[] := ARRAY(SELECT unnest(p.job_ids) FROM rota.pauses AS p WHERE p.until IS NULL);
+    pausers uuid[] := rota.pausing_jobs();
     kinds  text[];
 BEGIN
     keys := ARRAY(SELECT DISTINCT unnest(keys));

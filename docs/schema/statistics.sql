@@ -220,18 +220,6 @@ BEGIN
     DELETE FROM rota.ended_series AS s
     WHERE s.step_s = 60 AND s.at < hour_from OR s.step_s = 3600 AND s.at < day_from
        OR s.step_s = 21600 AND s.at < week_from;
-    -- A tenant's points go with its last job. A small table keeps them, for the charts of short-lived jobs.
-    IF emptied <> '{}' AND EXISTS (SELECT FROM rota.ended_series OFFSET 20000) THEN
-        DELETE FROM rota.ended_series AS s
-        USING unnest(emptied) AS gone (scope), (
-            SELECT 60, hour_from + n * interval '1 minute' FROM generate_series(0, 59) AS n
-            UNION ALL
-            SELECT 3600, day_from + n * interval '1 hour' FROM generate_series(0, 23) AS n
-            UNION ALL
-            SELECT 21600, week_from + n * interval '6 hours' FROM generate_series(0, 27) AS n) AS point (step_s, at)
-        WHERE s.step_s = point.step_s AND s.at = point.at AND s.scope = gone.scope AND gone.scope LIKE '=%'
-          AND NOT EXISTS (SELECT FROM rota.ended_counts AS n WHERE n.scope = gone.scope);
-    END IF;
     -- Nothing renews the count of a queue that has become short. The lock is that of count_queued.
     IF EXISTS (SELECT FROM rota.queued_counts AS q WHERE q.scope = 'all' AND q.counted_at < now() - interval '1 hour')
     THEN

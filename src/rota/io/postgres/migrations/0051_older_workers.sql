@@ -56,17 +56,22 @@ $function$;
 
 -- The same for all jobs in its line, which is its kind or its webhook target. Such a need can end at any time.
 CREATE FUNCTION :"schema".line_needs(job :"schema".open_jobs) RETURNS text LANGUAGE plpgsql STABLE AS $function$
+DECLARE
+    feature text;
 BEGIN
-    RETURN coalesce(
+    feature := coalesce(
         (SELECT 'rota limit' FROM :"schema".limit_overrides AS v WHERE v.kind = job.kind),
         (SELECT min(s.declared -> job.kind ->> 'needs') FROM :"schema".servers AS s
-         WHERE s.program IS NOT NULL AND s.seen_at >= now() - interval '60 seconds'),
-        CASE WHEN job.kind = 'rota.webhook' THEN (
+         WHERE s.program IS NOT NULL AND s.seen_at >= now() - interval '60 seconds'));
+    IF feature IS NULL AND job.kind = 'rota.webhook' THEN
+        RETURN (
             SELECT CASE WHEN t.header_names <> '{}' THEN 'webhook headers'
                         WHEN t.rate_per_second IS NOT NULL THEN 'a webhook rate'
                         WHEN t.backoff_until > now() THEN 'a webhook backoff' END
             FROM :"schema".webhook_event_deliveries AS d JOIN :"schema".webhook_targets AS t ON t.id = d.target_id
-            WHERE d.id = :"schema".webhook_delivery_of(job.payload) AND t.disabled_at IS NULL) END);
+            WHERE d.id = :"schema".webhook_delivery_of(job.payload) AND t.disabled_at IS NULL);
+    END IF;
+    RETURN feature;
 END
 $function$;
 
@@ -74,7 +79,8 @@ $function$;
 -- and the trigger skips the programs that support everything.
 CREATE FUNCTION :"schema".check_claim() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
-    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $function$
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off
+    SET plan_cache_mode = force_generic_plan AS $function$
 DECLARE
     program integer := nullif(current_setting('rota.program', true), '');
 BEGIN
@@ -105,7 +111,8 @@ CREATE TRIGGER check_claim BEFORE UPDATE OF lease_epoch ON :"schema".open_jobs F
 -- due in the year 9999. It runs at the commit, because a trigger must not change the other rows of its statement.
 CREATE FUNCTION :"schema".set_aside() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
-    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $function$
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off
+    SET plan_cache_mode = force_generic_plan AS $function$
 DECLARE
     most CONSTANT integer := 1000;
     refused uuid[];
@@ -166,7 +173,8 @@ $function$;
 -- worker is live, these are only the jobs that a newer one could claim, and they are offered for a second.
 CREATE FUNCTION :"schema".put_back() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
-    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $function$
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off
+    SET plan_cache_mode = force_generic_plan AS $function$
 DECLARE
     oldest integer := (SELECT min(w.program) FROM :"schema".live_programs(OLD.key, 'all') AS w);
 BEGIN
@@ -218,7 +226,8 @@ CREATE TRIGGER set_aside_job_moved BEFORE UPDATE OF run_after ON :"schema".open_
 CREATE FUNCTION :"schema".unmet_needs(ids uuid[])
     RETURNS TABLE (kind text, feature text, program integer, too_old text[], is_served boolean, set_aside_due timestamptz)
     LANGUAGE sql STABLE SECURITY DEFINER
-    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $function$
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off
+    SET plan_cache_mode = force_generic_plan AS $function$
     SELECT o.kind, need.feature, need.program, older.holders,
            EXISTS (SELECT FROM :"schema".live_programs(o.kind, o.queue) AS w WHERE w.program >= need.program),
            greatest(o.set_aside_due, CASE WHEN o.set_aside_for IS NOT NULL THEN timestamptz '0001-01-02 00:00+00' END)
