@@ -103,7 +103,8 @@ def _interpret(args: list[str]) -> None:
         sys.path.insert(0, {"-c": "", "-m": os.getcwd()}.get(args[0], os.path.dirname(os.path.realpath(args[0]))))
     match args:
         case ["-m", module, *rest] if module in ENTRIES:
-            sys.argv, main.__file__ = ["rota", *rest], sys.modules[module].__file__
+            sys.argv = [os.path.join(os.path.dirname(sys.executable), "rota"), *rest]
+            main.__file__ = sys.modules[module].__file__
             _run_command(getattr(sys.modules[module], ENTRIES[module]))
         case ["-m", module, *rest]:
             sys.argv = ["-m", *rest]
