@@ -21,7 +21,7 @@ FUTURE = 200_000
 ID = "'00000000-0000-7000-8000-%012d'"
 LEASE_ALL = (
     "UPDATE rota.open_jobs SET state = 'leased', lease_epoch = 1, leased_by = 'h', tries = 1, started_at = now(), "
-    "lease_until = now() + interval '1 hour'"
+    "lease_until = now() + interval '1 hour' WHERE (SELECT set_config('rota.program', '9999', true)) <> ''"
 )
 
 ARGUMENTS = {
