@@ -434,7 +434,7 @@ class Declarations:
         handlers, usual_limit = {}, default_limit(settings, cpu_count)
         for name, (function, options) in self._functions.items():
             overrides = {key: value for key, value in options.items() if value is not None}
-            lease_s = overrides.get("lease_s", float(settings.lease_s))
+            lease_s = overrides.get("lease_s", settings.lease_s)
             limit, fleet = (settings_module.limit_of(settings, name, table=table) for table in LIMIT_TABLES)
             if limit is not None:
                 overrides.pop("urgent_priority", None)

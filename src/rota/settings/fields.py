@@ -62,13 +62,14 @@ else:
     _Duration = float
 
 
-class _Default(float):
-    """A default that can be told from the same number in a program's settings."""
+# These defaults are recognized by identity, because a program may set the same numbers.
+_LEASE_S: Final = float("300")
+_TASK_STALL_S: Final = float("86400")
 
 
 def is_set(value: float) -> bool:
     """Returns whether the program has given a value for `lease_s` or `task_stall_s`."""
-    return not isinstance(value, _Default)
+    return value is not _LEASE_S and value is not _TASK_STALL_S
 
 
 def in_unit_of(name: str, value: Any) -> Any:
@@ -128,7 +129,7 @@ class Settings:
         "Connections that an application uses for its own enqueues and lookups, per event loop.",
     )
     lease_s: _Duration = _setting(
-        _Default(300),
+        _LEASE_S,
         checks.seconds(1, 86_400),
         WORKERS,
         "How long a job may run without reporting progress, unless its kind sets this.",
@@ -532,7 +533,7 @@ class Settings:
         "How long a job that has exceeded its `timeout_s` may take to clean up before it is stopped by force.",
     )
     task_stall_s: float = _setting(
-        _Default(86_400),
+        _TASK_STALL_S,
         checks.seconds(0, STALL_S_MAX),
         WORKERS,
         "How long the lease of an `@app.task` or a Django task is renewed although it reports no progress. The task "

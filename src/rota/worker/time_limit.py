@@ -50,7 +50,7 @@ def default_quiet_s(function: object, settings: Settings) -> float:
         return settings.task_stall_s
     if hasattr(function, CANNOT_REPORT):
         return STALL_S_MAX
-    return 0.0 if is_set(settings.lease_s) else float(settings.task_stall_s)
+    return 0.0 if is_set(settings.lease_s) else settings.task_stall_s
 
 
 def quiet_time_of(job: ClaimedJob, kind: Kind) -> float:
