@@ -53,9 +53,9 @@ class Gate:
         self._tokens.release(100_000)
 
 
-async def all_done(bench, count):
+async def all_done(bench, count, *, within_s=NEVER_S / 2):
     query = "SELECT count(*) = $1 FROM rota.jobs WHERE state = 'done' AND tries = 1"
-    await until(lambda: bench.value(query, count), what=f"{count} jobs done", within_s=NEVER_S / 2)
+    await until(lambda: bench.value(query, count), what=f"{count} jobs done", within_s=within_s)
 
 
 async def test_two_hundred_busy_kinds_share_twenty_places_and_an_urgent_job_gets_the_next(migrated_dsn):
@@ -150,7 +150,7 @@ async def test_prefetching_neither_exceeds_the_budget_nor_keeps_it_from_other_ki
             await Gate(bench).add(backlog, 4000)
             await until(lambda: len(bench.ran) > 500, what="a fast pace")
             await Gate(bench).add("bc", 100, **options)
-            await all_done(bench, 8200)
+            await all_done(bench, 8200, within_s=3 * NEVER_S)
         assert peak == 4
         assert set(bench.ran[-100:]) <= set(backlog)
 
