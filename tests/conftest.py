@@ -60,7 +60,7 @@ hypothesis.settings.load_profile("rota")
 pytest.register_assert_rewrite("tests.integration", "tests.faults")
 
 HERE = Path(__file__).parent
-PROCESSES_MIN = 5
+PROCESSES_MIN = 4
 """Tests mostly wait for programs and servers, so a machine with few cores can run more processes than it has cores."""
 
 

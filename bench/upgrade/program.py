@@ -4,6 +4,7 @@ Run as a script, it enqueues numbered jobs until SIGTERM, and prints the number 
 """
 
 import asyncio
+import os
 import signal
 import sys
 import time
@@ -15,7 +16,7 @@ import rota
 FAILS_EVERY: Final = 50
 SLOW_EVERY: Final = 101
 """These jobs outlast a heartbeat, so that leases are renewed during the upgrade."""
-INTERVAL_S: Final = 0.01
+INTERVAL_S: Final = float(os.environ.get("BENCH_ENQUEUE_INTERVAL_S", "0.01"))
 
 app = rota.App()
 

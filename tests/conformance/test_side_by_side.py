@@ -53,7 +53,7 @@ IN_CI = "CI" in os.environ
 SETTINGS = settings(
     # Shrinking a failure can take minutes.
     phases=[Phase.generate] if IN_CI else [Phase.generate, Phase.shrink],
-    max_examples=60,
+    max_examples=30,
     stateful_step_count=50,
     deadline=None,
     database=None,

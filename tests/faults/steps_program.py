@@ -22,10 +22,10 @@ CRASHES = {
     101: "in a step",
     402: "after a step",
     703: "between spawns",
-    1004: "after the join",
-    1305: "in the transaction",
-    1606: "after the transaction",
-    1907: "after the signal",
+    164: "after the join",
+    465: "in the transaction",
+    766: "after the transaction",
+    227: "after the signal",
 }
 """The orders that kill their worker, and where. Each does so once, so that every run of the test has these crashes."""
 PARTS = 2

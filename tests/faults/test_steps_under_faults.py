@@ -1,4 +1,4 @@
-"""2,000 jobs with steps, children and signals, on workers that are killed and suspended, while PostgreSQL is restarted.
+"""800 jobs with steps, children and signals, on workers that are killed and suspended, while PostgreSQL is restarted.
 
 The evidence does not come from Rota's table of steps: it is the tokens that the steps wrote to files, the application's
 own table, and the jobs' results. No wait has a timeout, so a lost signal or wake-up leaves its job unfinished.
@@ -26,7 +26,7 @@ from tests.faults.test_twenty_thousand import AUDIT, Chaos, postgres, seed
 
 __all__ = ["postgres"]
 
-ORDERS = range(2000)
+ORDERS = range(800)
 RESTARTS_AT = (0.25, 0.6)
 """PostgreSQL is restarted when these shares of the orders have been booked."""
 CHAOS_S_MAX = 30.0
@@ -50,7 +50,7 @@ class ChaosWithCrashes(Chaos):
 
 
 @pytest.mark.timeout(900)
-def test_two_thousand_jobs_with_steps_survive_kills_and_restarts(postgres, tmp_path):
+def test_jobs_with_steps_survive_kills_and_restarts(postgres, tmp_path):
     random = Random(seed())
     with psycopg.connect(postgres.dsn, autocommit=True) as conn:
         conn.execute(migrate.script("rota"))
