@@ -48,8 +48,8 @@ def test_a_preview_may_come_first_and_a_file_is_found_in_either_unicode_form(out
                 await session.ffmpeg(["-i", f"{used}.mp4", "-f", "null", "-"])
                 await session.publish(f"{used}.mp4")
                 found.append((await session.stat(f"{used}.mp4")).bytes == len(await session.read(f"{used}.mp4")))
-            await session.ffmpeg(["-i", f"{made}.mp4", f"{made}%d.png"])
-            await session.ffmpeg(["-i", f"{used}%d.png", "-f", "null", "-"])
+            await session.ffmpeg(["-i", f"{made}.mp4", f"{made}%d.jpg"])
+            await session.ffmpeg(["-i", f"{used}%d.jpg", "-f", "null", "-"])
         return found
     """
     assert outcomes(source, "preview", "names") == [("done", ["ftyp", "ftyp"]), ("done", [True, True])]
