@@ -26,6 +26,7 @@ LONG: Final = (
     "integration/demo/test_demo_workspace.py",
     "conformance/test_side_by_side.py",
     "faults/test_slots_flat.py",
+    "compat/test_guide_examples.py",
     "compat/test_rolling_upgrade.py",
     "deploy/test_chart_processes.py",
     "deploy/test_chart_cluster.py",
