@@ -265,11 +265,13 @@ async def _exit_after(working: Awaitable[int]) -> int:
     Closing the loop would wait indefinitely for threads that handlers started with `asyncio.to_thread`.
     """
     try:
-        exit_hooks.exit_with(await working)
+        status = await working
     except LifespanError as error:
         with contextlib.suppress(SystemExit):
             terminal.fail(str(error), status=START_FAILED)
-        exit_hooks.exit_with(START_FAILED)
+        status = START_FAILED
+    await exit_hooks.outside_task(lambda: exit_hooks.exit_with(status))
+    return status
 
 
 def worker_commands(program: str, *, count: int, settings: Settings, meters: Path | None = None) -> list[Command]:

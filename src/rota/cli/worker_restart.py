@@ -37,4 +37,4 @@ async def restart(argv: Callable[[], Sequence[str]], *, folder: Path, stop_reque
         os.chdir(folder)
         os.execv(sys.executable, command)  # noqa: S606 - no shell is wanted
 
-    exit_hooks.run_before(execute)
+    await exit_hooks.outside_task(lambda: exit_hooks.run_before(execute))

@@ -48,6 +48,25 @@ def exit_with(status: int, *, ran_jobs: bool = True, frozen: bool = True) -> NoR
     run_before(lambda: os._exit(status), ran_jobs=ran_jobs, frozen=frozen)
 
 
+async def outside_task(end: Callable[[], NoReturn]) -> None:
+    """Ends the process from a callback of the event loop.
+
+    Python 3.14 allows one current task per thread, so inside a task a hook's `asyncio.run` would hang.
+    """
+    loop = asyncio.get_running_loop()
+    failed = loop.create_future()
+
+    def call() -> None:
+        try:
+            end()
+        except Exception as error:  # An exec has failed.
+            asyncio._set_running_loop(loop)
+            failed.set_exception(error)
+
+    loop.call_soon(call)
+    await failed
+
+
 def exit_after_import() -> NoReturn:
     """Ends a process that has only imported the program. The hooks run if they may have files to delete."""
     if own_files.owns_any():
