@@ -303,7 +303,7 @@ $function$;
 -- Ends jobs that went well under their first lease and have nothing to say: no try, no result, no progress. These need
 -- no join with what is given, so the primary key is walked once, in the order of the ids. It is a function for the
 -- sake of its settings: by a bitmap, rows would be locked in the order of the heap, and meet a cancel in a deadlock.
--- Parameters: ids; holder (I3; null: whoever holds them); over_at: null for the database's clock.
+-- Parameters: ids; holder (null: any worker); over_at: null for the database's clock.
 -- Answers: refused: the ids that were not written; batches: those that the others belong to. Null stands for none.
 CREATE OR REPLACE FUNCTION :"schema".succeed(ids uuid[], holder text, over_at timestamptz, OUT refused uuid[], OUT batches
     uuid[])
