@@ -109,11 +109,15 @@ async def eventually(condition):
 
 
 async def reach(app, target, state, count=1):
-    """Waits until `count` of a target's deliveries are in this state, and returns them."""
+    """Waits until `count` of a target's deliveries are in this state and their jobs have stopped, and returns them.
+
+    A worker stores a delivery's state first, then its target's failures, and the job's outcome last.
+    """
+    running = "SELECT 1 FROM rota.open_jobs WHERE state = 'leased' AND id = ANY($1)"
 
     async def found():
         page = await app.webhooks.deliveries(target, state=state, limit=1000)
-        return len(page) >= count and page.items
+        return len(page) >= count and not await sql(app, running, [one.job_id for one in page]) and page.items
 
     return await eventually(found)
 
