@@ -7,6 +7,7 @@ recorded a higher number as its oldest program.
 
 import asyncio
 import contextlib
+import functools
 import importlib.resources
 import re
 import time
@@ -54,6 +55,12 @@ class Applied:
 
 def migrations(schema: str) -> list[Migration]:
     """Returns all migrations of this version of Rota, in order, for this schema."""
+    return list(_read_migrations(schema))
+
+
+@functools.lru_cache(maxsize=1)
+def _read_migrations(schema: str) -> Sequence[Migration]:
+    """Reads the files, which takes 20 ms. Django asks for them once for each of its own migrations."""
     found = []
     for entry in importlib.resources.files("rota.io.postgres.migrations").iterdir():
         match = re.fullmatch(r"(\d{4})_(\w+)\.sql", entry.name)
