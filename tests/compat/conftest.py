@@ -18,12 +18,11 @@ def release(request):
 
 
 @pytest.fixture(scope="session")
-def environ_of(tmp_path_factory):
+def environ_of():
     """Returns the variables with which a process runs a release: `site.worker(**environ_of("0.2.0"))`."""
 
-    @functools.cache
     def environ(version):
-        return {} if version == CURRENT else {"PYTHONPATH": str(source_of(version, tmp_path_factory.mktemp("source")))}
+        return {} if version == CURRENT else {"PYTHONPATH": str(source_of(version))}
 
     return environ
 

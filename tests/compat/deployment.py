@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -15,6 +16,8 @@ from tests.postgres_servers import unavailable
 HERE = Path(__file__).parent
 VERSIONS = tuple(RELEASES)
 RELEASE = HERE / VERSIONS[0]
+SOURCES = HERE.parents[1] / "build" / "releases"
+"""All tests share the extracted releases, because compiling one takes several seconds."""
 TOKEN = "token-of-the-compatibility-tests"
 
 
@@ -108,12 +111,22 @@ def restore(version, folder, dsn):
     return Deployment(folder, dsn)
 
 
-def source_of(version, folder):
-    """Extracts the source of a release, and returns the entry for PYTHONPATH. Skips the test without git's history."""
-    try:
-        return extract_release(folder / "release", RELEASES[version])
-    except NotMeasured as error:
-        unavailable("history", str(error))
+def source_of(version):
+    """Returns the entry for PYTHONPATH that selects a release. Skips the test without git's history."""
+    folder = SOURCES / RELEASES[version]
+    if not folder.exists():
+        SOURCES.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=SOURCES) as scratch:
+            try:
+                source = extract_release(Path(scratch, "release"), RELEASES[version])
+            except NotMeasured as error:
+                unavailable("history", str(error))
+            try:
+                source.rename(folder)
+            except OSError:
+                if not folder.exists():  # Otherwise another test process was faster.
+                    raise
+    return folder
 
 
 def _address(program, prefix):

@@ -4,6 +4,8 @@ Each line of the input is a JSON list of a program's path and a DSN. The answer 
 program's output goes to files beside it, followed by the tasks that it has declared.
 """
 
+import gc
+import importlib
 import json
 import os
 import runpy
@@ -11,9 +13,11 @@ import signal
 import sys
 from pathlib import Path
 
-from rota import App, testing  # noqa: F401 - most examples need it
+from rota import App
 
 TIMEOUT_S = 120
+PRELOADED = ("rota.testing", "aiohttp.web", "fastapi", "flask", "psycopg", "sqlalchemy.ext.asyncio", "sqlalchemy.orm")
+"""What several examples import, and what takes longer than running them."""
 
 
 def run(program, dsn):
@@ -35,6 +39,11 @@ def run(program, dsn):
 
 
 if __name__ == "__main__":
+    gc.disable()
+    for module in PRELOADED:
+        importlib.import_module(module)
+    gc.freeze()
+    gc.enable()
     for line in sys.stdin:
         path, dsn = json.loads(line)
         if os.fork() == 0:

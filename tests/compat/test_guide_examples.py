@@ -70,7 +70,8 @@ def runner_of(default_server, environ_of, template_of, tmp_path):
             return effects
 
         argv, environ = [sys.executable, "-P", HERE / "example_runner.py"], clean_environment(environ_of(version))
-        with subprocess.Popen(argv, env=environ, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        with subprocess.Popen(argv, env=environ, text=True, start_new_session=True, **pipes) as process:
             yield run
 
     return runner

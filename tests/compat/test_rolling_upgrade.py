@@ -18,7 +18,7 @@ def light_traffic(monkeypatch):
 
 @pytest.mark.parametrize(("version", "migrations"), [("0.2.0", 26), ("0.3.0", 50)])
 def test_a_release_runs_on_the_new_schema_and_starts_on_it_after_a_rollback(dsn, tmp_path, version, migrations):
-    with Deployment(dsn, tmp_path, source_of(version, tmp_path)) as site:
+    with Deployment(dsn, tmp_path, source_of(version)) as site:
         site.install(ended=500, queued=50)
         site.start_traffic()
         holders = "SELECT array_agg(holder ORDER BY holder) FROM rota.servers"
@@ -35,7 +35,7 @@ def test_a_release_runs_on_the_new_schema_and_starts_on_it_after_a_rollback(dsn,
 
 
 def test_no_job_is_lost_and_the_traffic_goes_on_while_the_upgrade_waits(dsn, tmp_path):
-    release = source_of("0.1.0", tmp_path)
+    release = source_of("0.1.0")
     with Deployment(dsn, tmp_path, release) as site, psycopg.connect(dsn) as writer, psycopg.connect(dsn) as reader:
         site.install(ended=5_000, queued=500)
         site.start_traffic()

@@ -7,7 +7,7 @@ import pytest
 from standardwebhooks import Webhook
 
 from rota.demo.balancers import free_port
-from tests.compat.deployment import restore, source_of
+from tests.compat.deployment import restore
 from tests.compat.scenario import UPLOAD
 from tests.compat.studio_scenario import KINDS, LOOPBACK, PASSWORD, receiver, start_workspace_worker
 
@@ -20,8 +20,8 @@ def site(tmp_path, dsn):
 
 
 @pytest.mark.parametrize("worker", ["current", pytest.param("0.2.0", marks=pytest.mark.slow)])
-def test_workflows_continue_after_their_stored_steps_and_webhooks_are_delivered(site, tmp_path, worker):
-    environ = {} if worker == "current" else {"PYTHONPATH": str(source_of(worker, tmp_path))}
+def test_workflows_continue_after_their_stored_steps_and_webhooks_are_delivered(site, environ_of, worker):
+    environ = environ_of(worker)
     site.environ |= LOOPBACK
     url, requests = site.enter_context(receiver(204))
     ((target,),) = site.sql("SELECT id::text FROM rota.webhook_targets")

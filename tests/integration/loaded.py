@@ -130,9 +130,7 @@ def _command_modules(command: str) -> list[str]:
 
 def _may_share(startup: Mapping[str, str]) -> bool:
     """Whether other tests could use the same preloaded process: not with one test's folder, or its `nohup`."""
-    paths = [path for value in startup.values() for path in value.split(os.pathsep)]
-    # The source of an earlier release is in a temporary folder too.
-    per_test = any("/pytest-of-" in path and not Path(path, "rota/version.py").exists() for path in paths)
+    per_test = any("/pytest-of-" in value for value in startup.values())
     relative = not all(map(os.path.isabs, startup.get("PYTHONPATH", "/").split(os.pathsep)))
     return sys.platform == "linux" and not (per_test or relative or signal.getsignal(signal.SIGHUP) is signal.SIG_IGN)
 
