@@ -13,6 +13,15 @@ FIXED = 50
 BATCH = 25
 CATCHES_WITHIN = 100
 """The number of histories within which a mutation must be caught."""
+RARE = {
+    "a suspension misses a signal": 4,
+    "the backoff is ignored": 6,
+    "a repeated spawn adds a job": 10,
+    "a retried child is ended": 13,
+    "failures are ignored": 5,
+    "a move starts a job": 3,
+}
+"""The seeds that catch the mutations which few histories catch. An outdated seed only costs time."""
 
 
 @pytest.mark.parametrize("first", range(0, FIXED, BATCH))
@@ -24,7 +33,7 @@ def test_step_invariants_hold_for_fixed_seeds(first):
 def test_each_step_mutation_is_caught_by_its_invariant(mutation, monkeypatch):
     mutation.patch(monkeypatch)
     others = []
-    for seed in range(CATCHES_WITHIN):
+    for seed in sorted(range(CATCHES_WITHIN), key=lambda seed: seed != RARE.get(mutation.name)):
         try:
             STEPS.run(seed)
         except InvariantViolation as error:

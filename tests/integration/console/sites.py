@@ -5,6 +5,7 @@ import contextlib
 import os
 import re
 import shutil
+import ssl
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -27,6 +28,8 @@ PASSWORD = "correct horse battery"
 MARKUP = '<img src=x onerror="window.injected=1">\'"&'
 """A text that would run a script if a page did not escape it."""
 WAIT_MS = 60_000
+CLIENT_OPTIONS = {"timeout": WAIT_MS / 1000, "trust_env": False, "verify": ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)}
+"""A client trusts no certificate, because loading the usual ones takes longer than most tests."""
 CHROMIUM_FLAGS = (
     "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
     "--disable-component-update", "--disable-sync", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
@@ -62,7 +65,7 @@ class Site:
         """Script errors, violations of the content security policy, foreign requests and 500s in any browser page."""
 
     async def anonymous(self) -> Client:
-        return await self._stack.enter_async_context(Client(base_url=self.url, timeout=WAIT_MS / 1000, trust_env=False))
+        return await self._stack.enter_async_context(Client(base_url=self.url, **CLIENT_OPTIONS))
 
     async def client(self, role="admin", *, tenant=None, payloads=True) -> Client:
         """Returns a client with the session cookie of such a user."""

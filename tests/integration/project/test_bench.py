@@ -14,9 +14,11 @@ TINY = ["--jobs", "200", "--singles", "10", "--wakeups", "5", "--finished", "300
 
 
 def run(*args: str) -> subprocess.CompletedProcess[str]:
+    # Linux may divide the CPU by session. In that of the test processes, a benchmark takes several times as long.
     return subprocess.run(
-        [sys.executable, "-m", "bench", *args], cwd=REPOSITORY, capture_output=True, text=True, check=False, timeout=180
-    )
+        [sys.executable, "-m", "bench", *args],
+        cwd=REPOSITORY, capture_output=True, text=True, check=False, timeout=280, start_new_session=True,
+    )  # fmt: skip
 
 
 def test_the_queue_benchmark_measures_drains_and_wake_ups(tmp_path: Path) -> None:

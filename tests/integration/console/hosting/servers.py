@@ -10,7 +10,7 @@ import httpx
 from playwright.async_api import expect
 
 from rota.demo.balancers import find
-from tests.integration.console.sites import WAIT_MS, record_faults, update_now
+from tests.integration.console.sites import CLIENT_OPTIONS, WAIT_MS, record_faults, update_now
 from tests.integration.programs import ROTA, running, until
 from tests.postgres_servers import unavailable
 
@@ -18,7 +18,7 @@ CONSOLE_FILE = re.compile(r"/static/[^/]+$")
 
 
 def client(url, **options):
-    return httpx.Client(base_url=url, timeout=WAIT_MS / 1000, trust_env=False, **options)
+    return httpx.Client(base_url=url, **CLIENT_OPTIONS | options)
 
 
 @contextlib.contextmanager
