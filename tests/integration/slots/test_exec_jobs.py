@@ -307,6 +307,13 @@ async def test_the_queue_position_counts_parked_calls_and_unclaimed_jobs(
             found = await bench.app.position(job)
             return None if found is None else (found.ahead, found.unclaimed)
 
+        async def wait_for_position(job: rota.Enqueued, position: tuple[int, int]) -> None:
+            """The worker reports its parked calls some time after the exec server has them."""
+            give_up_at = time.monotonic() + WAIT_S
+            while (found := await position_of(job)) != position:
+                assert time.monotonic() < give_up_at, found
+                await asyncio.sleep(0.05)
+
         async def wait_for_blockers(job: rota.Enqueued, *codes: str) -> Explanation:
             """Waits until exactly these blockers apply to the job."""
             give_up_at = time.monotonic() + WAIT_S
@@ -325,6 +332,7 @@ async def test_the_queue_position_counts_parked_calls_and_unclaimed_jobs(
             await server.until(lambda: len(server.wants) == share - 1 and server.running)
             left = [await bench.app.enqueue(film) for _ in range(2)]
             urgent = await bench.app.enqueue(film, priority=5)
+            await wait_for_position(left[1], (4, 2))
             held = await wait_for_blockers(left[1], "exec_share")
             assert held.gates[0].details[0].endswith(f"{share} of {share}")
             assert held.line is not None and "2 from jobs that no worker has claimed yet" in held.line
@@ -337,10 +345,7 @@ async def test_the_queue_position_counts_parked_calls_and_unclaimed_jobs(
             waits = await bench.wait_for(last.id, lambda row: row.leased_by is not None)
             own = await runs[waits.id].position()
             assert own is not None and (own.ahead, own.unclaimed) == (2, 1), "the exec server is asked at once"
-            give_up_at = time.monotonic() + WAIT_S
-            while await position_of(last) != (2, 1):
-                assert time.monotonic() < give_up_at, await position_of(last)
-                await asyncio.sleep(0.05)
+            await wait_for_position(last, (2, 1))
             (gate,) = (await wait_for_blockers(last, "running")).gates
             assert any("2 calls are ahead of it (1 from jobs" in detail for detail in gate.details)
             assert await position_of(claimed[0]) is None, "it has its slot"
