@@ -16,6 +16,7 @@ from typing import Any
 import psutil
 
 from rota.worker.io.leases.watchdog import PROGRAM
+from rota.worker.io.leases.watchdog_process import EVENT
 from tests.integration import loaded
 from tests.integration.programs import ROTA
 
@@ -107,6 +108,11 @@ def ready(worker: WorkerProcess) -> WorkerProcess:
     until(lambda: worker.logged("worker started") or not worker.is_running, what="a worker starts")
     assert worker.is_running, worker.tail()
     return worker
+
+
+def was_killed_by_its_watchdog(worker: WorkerProcess) -> bool:
+    """Returns whether the worker died of SIGKILL and its watchdog logged the kill."""
+    return worker.wait() == -signal.SIGKILL and worker.logged(EVENT)
 
 
 def alive(pid: int) -> bool:

@@ -29,7 +29,7 @@ from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.queue.job import NewJob
 from rota.worker.io.leases.heartbeat import FENCE_EXIT
 from tests.faults.conftest import assert_no_internal_errors
-from tests.faults.processes import WorkerProcess, Workers, until, workers
+from tests.faults.processes import WorkerProcess, Workers, until, was_killed_by_its_watchdog, workers
 from tests.faults.records import END, Faults, Pause, Run, backdate_interrupted_steps, faults_of, read_steps, runs_of
 
 JOBS = {"quick": 18_000, "steady": 600, "plain": 800, "shaky": 400, "doomed": 200}
@@ -131,6 +131,8 @@ class Chaos:
             return "fenced"  # It exited before the lease of a thread could expire.
         if worker.wait() == -signal.SIGKILL and any(pause.pid == worker.pid for pause in self.faults.pauses):
             return "killed while suspended"  # Its kill timer fired when the lease of a thread expired.
+        if was_killed_by_its_watchdog(worker):
+            return "killed by its watchdog"  # On a busy machine, it could not exit before that lease expired.
         met_restart = worker.wait() == 1 and "does not answer" in worker.tail()
         assert met_restart, f"a worker ended with {worker.wait()}\n{worker.tail()}"
         return "not started without a database"

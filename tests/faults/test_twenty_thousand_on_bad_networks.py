@@ -87,13 +87,17 @@ class NetworkChaos(Chaos):
     def repair(self, *, calm: bool = False) -> None:
         """Makes the database writable again after a while.
 
-        Also restarts workers that failed at startup because of a fault, as their supervisor would.
+        Also restarts workers that a fault has kept from starting or from renewing a lease, as their supervisor would.
         """
         for number, worker in enumerate(self.team):
-            if worker is not None and not worker.is_running and not worker.logged("worker started"):
+            if worker is None or worker.is_running:
+                continue
+            if worker.logged("worker started"):
+                self.counts[self._why_it_ended(worker)] += 1
+            else:
                 assert "The database at" in worker.tail(), worker.tail()
                 self.counts["not started on a bad network"] += 1
-                self.team[number] = self._start(number)
+            self.team[number] = self._start(number)
         if self._read_only and (calm or self.random.random() < 0.01):
             self._read_only = False
             self._execute("ALTER SYSTEM RESET default_transaction_read_only", "SELECT pg_reload_conf()")

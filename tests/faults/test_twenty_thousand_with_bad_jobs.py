@@ -25,10 +25,9 @@ from rota.io.postgres import migrate
 from rota.io.postgres.database import statement
 from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.worker.io.leases.heartbeat import FENCE_EXIT
-from rota.worker.io.leases.watchdog_process import EVENT
 from tests.faults import test_twenty_thousand as whole
 from tests.faults.conftest import assert_no_internal_errors
-from tests.faults.processes import WorkerProcess, until, workers
+from tests.faults.processes import WorkerProcess, until, was_killed_by_its_watchdog, workers
 from tests.faults.records import Run, faults_of, read_steps, runs_of
 from tests.faults.test_twenty_thousand import AUDIT, Chaos, check_table, new_jobs, postgres, run
 
@@ -52,10 +51,6 @@ class Bad(Chaos):
     def restart_database(self) -> None:
         """Leaves the database running."""
 
-    def _why_it_ended(self, worker: WorkerProcess) -> str:
-        # On a busy machine, a worker that cannot exit in time is killed by its watchdog.
-        return "killed by its watchdog" if was_killed_by_its_watchdog(worker) else super()._why_it_ended(worker)
-
     def end(self) -> None:
         """Stops the workers. One may be about to exit, if its last job is a bad one."""
         for worker in self.team:
@@ -65,11 +60,6 @@ class Bad(Chaos):
         for worker in self.team:
             assert worker is not None, "nobody was killed"
             assert worker.wait() in (0, FENCE_EXIT) or was_killed_by_its_watchdog(worker), worker.tail()
-
-
-def was_killed_by_its_watchdog(worker: WorkerProcess) -> bool:
-    """Returns whether the worker died of SIGKILL and its watchdog logged the kill."""
-    return worker.wait() == -signal.SIGKILL and worker.logged(EVENT)
 
 
 @pytest.mark.timeout(600)
