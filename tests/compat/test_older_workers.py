@@ -2,7 +2,10 @@
 
 import json
 import re
+import signal
 import socket
+
+import pytest
 
 from rota.io.postgres.fragments import expand
 from rota.queue.monitor.older_workers import RELEASES
@@ -142,6 +145,56 @@ def test_an_old_worker_sends_nothing_to_a_target_with_headers_or_a_rate(site, en
         assert "for webhook headers" in why(site, "tenant = 'a'")
         start(site, environ_of, "0.3.0")
         site.wait_until(f"{started} = '{{a,b,c}}'")
+
+
+@pytest.mark.parametrize("need", ["a webhook backoff", "webhook_proxy"])
+def test_an_old_worker_sends_nothing_during_a_backoff_or_past_a_proxy(site, environ_of, need):
+    site.write(TASKS)
+    with socket.create_server(("127.0.0.1", 0)) as receiver:
+        url = f"http://127.0.0.1:{receiver.getsockname()[1]}"
+        site.environ["ROTA_WEBHOOK_ALLOW_PRIVATE"] = "true"
+        site.sql("SELECT rota.add_webhook_target(%s)", url)
+        start(site, environ_of, "0.2.0")
+        if need == "webhook_proxy":
+            new = site.worker("--alone", ROTA_WEBHOOK_PROXY=url)
+            site.wait_until("count(*) = 2 FROM rota.servers")
+            new.signal(signal.SIGKILL)  # It stays registered, but cannot take the delivery.
+        else:
+            site.sql("UPDATE rota.webhook_targets SET backoff_until = now() + '1 hour'")
+        site.sql("SELECT rota.emit_event('paid', '{}')")
+        site.wait_until("EXISTS (SELECT FROM rota.servers WHERE kinds ? 'rota.webhook')")
+        site.sql("SELECT rota.enqueue('plain', run_after => now() + '1 second')")
+        assert site.outcomes("kind = 'plain'") == [("done", "0.2.0")]
+        assert site.sql("SELECT lease_epoch FROM rota.jobs WHERE kind = 'rota.webhook'") == [(0,)]
+        assert f"for {need}" in why(site, "kind = 'rota.webhook'")
+
+
+def test_an_old_worker_does_not_continue_a_job_with_a_stream_or_a_race(site, environ_of):
+    site.write("""
+        @app.task
+        async def flow(need: str):
+            ctx = rota.current()
+            if need == "streams":
+                ctx.emit("news")
+            elif need == "interrupted steps":
+                await ctx.first(long=ctx.sleep("long", 3600), short=ctx.sleep("short", 0.1))
+            await ctx.wait("go")
+            return os.environ["RELEASE"]
+    """)
+    needs = ("streams", "interrupted steps")
+    site.run(f"for need in {needs}: flow.using(priority=1).enqueue(need)\nflow.enqueue('nothing')")
+    first = start(site, environ_of, "current")
+    site.wait_until("count(*) = 3 FROM rota.steps WHERE name = 'go'")
+    first.signal(signal.SIGTERM)
+    assert first.status() == 0
+    site.sql("SELECT rota.signal(id, 'go', 'null') FROM rota.jobs")
+
+    start(site, environ_of, "0.2.0")
+    assert site.outcomes("priority = 0") == [("done", "0.2.0")]
+    for need in needs:
+        assert f"0.3.0 or later for {need}" in why(site, f"payload ->> 'need' = '{need}'")
+    start(site, environ_of, "current")
+    assert site.outcomes("priority = 1") == [("done", "current")] * 2
 
 
 def test_a_job_that_is_moved_while_it_is_set_aside_keeps_its_new_time(site):
