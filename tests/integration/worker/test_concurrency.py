@@ -34,8 +34,8 @@ class Gate:
     async def add(self, kinds, count, **options):
         await self.bench.store.enqueue_many([NewJob(kind, **options) for kind in kinds for _ in range(count)])
 
-    async def settles_at(self, count):
-        await until(lambda: len(self.started) >= count, what=f"{count} starts", within_s=SOON_S)
+    async def settles_at(self, count, *, within_s=SOON_S):
+        await until(lambda: len(self.started) >= count, what=f"{count} starts", within_s=within_s)
         await asyncio.sleep(0.3)
         assert len(self.started) == count
         assert await self.bench.value("SELECT count(*) FROM rota.jobs WHERE state = 'leased'") == count
@@ -223,4 +223,4 @@ async def test_large_payloads_still_reach_a_raised_limit(migrated_dsn):
         await add_large_jobs(bench, 30, size=2**22)
         async with working(bench.app):
             with gate:
-                await gate.settles_at(30)
+                await gate.settles_at(30, within_s=NEVER_S / 2)  # Reading 120 MiB takes seconds.
