@@ -14,6 +14,7 @@ import signal
 from collections.abc import Generator, Iterator
 from contextlib import suppress
 from pathlib import Path
+from random import Random
 
 import hypothesis
 import psutil
@@ -23,6 +24,7 @@ from rota.io.logs.log import configured_structlog
 from rota.io.postgres.database import Target
 from rota.io.postgres.migrate import up
 from rota.io.process import prctl
+from tests.delays import delay_statements
 from tests.order import rank
 from tests.postgres_servers import (
     ALL_SERVERS,
@@ -66,6 +68,7 @@ PROCESSES_MIN = 4
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--quick", action="store_true", help="only the tests for the edit loop; see tests/quick.py")
+    parser.addoption("--delays", metavar="SEED", help="delay SQL statements at random; see tests/delays.py")
     parser.addoption("--save-passed", type=Path, metavar="FILE", help="write the IDs of the tests that pass to a file")
     parser.addoption("--except-passed", type=Path, metavar="FILE", help="leave those tests out; see tests/stages.py")
 
@@ -153,6 +156,12 @@ def no_subreaper() -> Iterator[None]:
     yield
     if prctl._prctl is not None:
         prctl._prctl(prctl.PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
+
+
+@pytest.fixture(autouse=True)
+def random_delays(request: pytest.FixtureRequest) -> None:
+    if seed := request.config.option.delays:
+        delay_statements(request.getfixturevalue("monkeypatch"), Random(seed + request.node.nodeid))
 
 
 @pytest.fixture(scope="session")
