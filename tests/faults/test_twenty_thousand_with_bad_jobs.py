@@ -27,7 +27,7 @@ from rota.io.postgres.embedded.server import EmbeddedPostgres
 from rota.worker.io.leases.heartbeat import FENCE_EXIT
 from tests.faults import test_twenty_thousand as whole
 from tests.faults.conftest import assert_no_internal_errors
-from tests.faults.processes import WorkerProcess, until, was_killed_by_its_watchdog, workers
+from tests.faults.processes import until, was_killed_by_its_watchdog, workers
 from tests.faults.records import Run, faults_of, read_steps, runs_of
 from tests.faults.test_twenty_thousand import AUDIT, Chaos, check_table, new_jobs, postgres, run
 
