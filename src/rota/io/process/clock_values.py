@@ -16,17 +16,20 @@ DEPTH_MAX: Final = 5
 """Enough to reach the text of a path that is a class attribute, or in a closure."""
 OBJECTS_MAX: Final = 50_000
 TEXT_MAX: Final = 500
+IMPORT_S_MAX: Final = 600
+"""An import that seems longer has changed the clock, as freezegun does."""
 _MILLISECONDS_TO_NANOSECONDS: Final = range(10**12, 10**19)
 _SEPARATORS: Final = str.maketrans("", "", "-_T")
 
 
 def find(modules: Collection[ModuleType], *, since: float) -> str | None:
     """Returns the name of a variable that holds such a value from between `since` and now."""
-    seconds = range(int(since), int(time.time()) + 1)
+    began, now = int(since), int(time.time())
+    seconds = {began, *range(max(began, now - IMPORT_S_MAX), now), now}
     stamps = {str(second) for second in seconds} | {
         time.strftime("%m%d%H%M%S", zone(second)) for second in seconds for zone in (time.gmtime, time.localtime)
     }
-    pattern = re.compile("|".join(stamps) or "$^")
+    pattern = re.compile("|".join(stamps))
     pending = deque(
         (f"{module.__name__}.{name}", value, 0)
         for module in modules for name, value in list(vars(module).items()) if not name.startswith("__")
