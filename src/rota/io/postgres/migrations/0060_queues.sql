@@ -1,0 +1,4 @@
+-- Operators can see and pause queues.
+-- oldest program: 23
+
+SELECT;

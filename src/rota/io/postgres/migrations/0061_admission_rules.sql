@@ -1,0 +1,4 @@
+-- A key goes to a job that can start.
+-- oldest program: 23
+
+SELECT;

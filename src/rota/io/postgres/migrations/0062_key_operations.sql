@@ -1,0 +1,4 @@
+-- Operators can see and steer keys.
+-- oldest program: 23
+
+SELECT;
