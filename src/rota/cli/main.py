@@ -44,6 +44,7 @@ COMMANDS: Final = {
             "cancel": Entry("queue.removal", "cancel", "Cancel queued or running jobs."),
             "correct": Entry("queue.correct", "correct", "Retry a failed job with another payload."),
             "delete": Entry("queue.removal", "delete", "Delete jobs that are not running."),
+            "skip": Entry("queue.skip", "skip", "Free the order key that a failed job blocks."),
             "wake": Entry("queue.wake", "wake", "End a job's sleep early."),
             "why": Entry("queue.why", "why", "Explain why a job is not running, and how to unblock it."),
         },

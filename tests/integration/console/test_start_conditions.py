@@ -38,7 +38,8 @@ async def test_a_blocked_key_and_a_queue_without_a_worker_are_explained(site, tm
     assert "blocks the key" in page
     assert str(failed) not in page
 
-    await command("jobs", "delete", str(failed), "--yes")
+    assert f"rota jobs skip {failed}" in await command("jobs", "why", str(failed))
+    assert "was skipped" in await command("jobs", "skip", str(failed))
     other = rota.App(settings=rota.Settings(dsn=app.settings.dsn, queue=("elsewhere",)))
     other.job("post")(lambda: None)
     async with other, working(other):

@@ -88,7 +88,7 @@ class JobInFull(JobFields, frozen=True, kw_only=True):
 
     Unless `contents_shown` is set, `payload`, `metadata`, `result` and `progress` are null. A payload or result over
     64 KiB is also null, is named in `too_large`, and has its own URL. `children` has the newest ten. `actions` are
-    those that the user can apply in the job's state.
+    those that the user can apply in the job's state. `blocks_key` is set while a failed job blocks its order key.
     """
 
     heartbeat_at: datetime | None
@@ -98,6 +98,7 @@ class JobInFull(JobFields, frozen=True, kw_only=True):
     trace: str | None
     expires_at: datetime | None
     key_limit: str | None
+    blocks_key: bool
     contents_shown: bool
     payload: Raw
     metadata: Raw

@@ -115,6 +115,24 @@
           AND q.queue COLLATE "C" = ANY ({queues}::text[]) AND q.run_after <= {by}
         ORDER BY q.queue COLLATE "C", q.run_after LIMIT 1))
 
+-- Whether the ended job e blocks its order key: it has failed, and no operator has skipped it.
+:blocks_key =
+    (SELECT true FROM :"schema".key_holds AS b
+     WHERE b.key = e.order_key AND b.type = 'order' AND b.reason = 'failed' AND b.job_id = e.id LIMIT 1) IS TRUE
+
+-- The id and the tenant of the open job that has the unique key of the ended job e, and so prevents its retry.
+:unique_key_holder =
+    SELECT o.id, o.tenant FROM :"schema".open_jobs AS o
+    WHERE e.dedupe_scope = 'open' AND o.dedupe_scope = 'open' AND o.dedupe_key = e.dedupe_key
+    UNION ALL
+    SELECT o.id, o.tenant FROM :"schema".open_jobs AS o
+    WHERE e.dedupe_scope = 'queued' AND o.dedupe_scope = 'queued' AND o.state = 'queued' AND o.dedupe_key = e.dedupe_key
+
+-- Whether the ended job with this id has no such duplicate.
+:may_retry(id) =
+    NOT EXISTS (SELECT FROM :"schema".ended_jobs AS e CROSS JOIN LATERAL (:unique_key_holder) AS holder
+                WHERE e.id = {id} OFFSET 0)
+
 -- The seconds until a worker has to expire a job or examine a key, or null.
 :conditions_due_s(now) =
     date_part('epoch', :"schema".conditions_due_at()) - date_part('epoch', {now})

@@ -13,7 +13,7 @@ from rota.queue.monitor.explain import Explanation
 _ABOUT_THE_JOB: Final = frozenset(
     {
         "not_due", "retry", "place", "tenant_limit", "done", "failed", "cancelled", "expired", "signal", "sleep",
-        "step_retry", "not_woken", "more_waits", "message", "compensating", "deadline", "no_queue",
+        "step_retry", "not_woken", "more_waits", "message", "compensating", "deadline", "no_queue", "blocks_key",
     }
 )  # fmt: skip
 """The blockers whose words and details concern only the job and its tenant."""

@@ -55,7 +55,7 @@ class MemoryConditions:
         return {row.id: row.kind for row in late}
 
     def _admit_in_order(self, at: datetime) -> list[str]:
-        held = {row.order_key for row in self._rows.ended.values() if row.state is State.FAILED}
+        held = {row.order_key for row in self._rows.ended.values() if self._rows.blocks_key(row)}
         held |= {row.order_key for row in self._stopping(at)}
         kinds = []
         for row in sorted(self._rows.open.values(), key=lambda row: (row.id not in self._rows.turns, row.id)):

@@ -157,7 +157,7 @@ class MemoryJobs:
             if (row.state is State.FAILED) == rule.failed
             and (row.kind not in rule.others if rule.kind is None else row.kind == rule.kind)
             and not self._batches.keeps_jobs(row.batch_id)
-            and row.order_key not in blocked
+            and not (row.order_key in blocked and self._rows.blocks_key(row))
         ][:limit]
         for row in old:
             del self._rows.ended[row.id]
@@ -279,6 +279,12 @@ class MemoryJobs:
             self._rows.wake([row.kind], at)
             queued.append(job_id)
         return queued
+
+    def skip(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[JobId]:
+        """Frees the order keys that these failed jobs block, and returns the jobs that did. They stay failed."""
+        blocking = {row.id for row in map(self._rows.find, ids) if row and self._rows.blocks_key(row)}
+        self._rows.skipped |= blocking
+        return sorted(blocking)
 
     def _reopen(self, row: JobRow, run_after: datetime, at: datetime) -> None:
         row = self._rows.write(row, state=State.QUEUED, run_after=run_after, tries=0, finished_at=None, result=None)

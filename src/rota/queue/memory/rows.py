@@ -31,6 +31,7 @@ class MemoryRows:
         compensating: The jobs that compensate after a cancellation.
         compensation_requests: The cancellations of those that are open.
         turns: The jobs that hold their order key.
+        skipped: The failed jobs that do not block their order key.
         parked_at: The due times that parked jobs had before.
         key_starts: Each start that counts against the rate of a key, with the end of its window.
         tenant_from: The job from which each job has inherited its tenant.
@@ -47,6 +48,7 @@ class MemoryRows:
         self.compensating: set[JobId] = set()
         self.compensation_requests: dict[JobId, CompensationRequest] = {}
         self.turns: set[JobId] = set()
+        self.skipped: set[JobId] = set()
         self.parked_at: dict[JobId, datetime] = {}
         self.key_starts: list[tuple[str, datetime]] = []
         self.tenant_from: dict[JobId, JobId] = {}
@@ -143,6 +145,7 @@ class MemoryRows:
         if new.state in ENDED:
             self.ended[row.id] = new = replace(new, compensation_asked_at=None, expires_at=None, key_stage=None)
             self.turns.discard(row.id)
+            self.skipped.discard(row.id)
             self.parked_at.pop(row.id, None)
             self.compensation_requests.pop(row.id, None)
             self._again_epochs.pop(row.id, None)
@@ -175,6 +178,10 @@ class MemoryRows:
     def find(self, job_id: JobId) -> JobRow | None:
         """Returns the row of an open or ended job."""
         return self.open.get(job_id) or self.ended.get(job_id)
+
+    def blocks_key(self, row: JobRow) -> bool:
+        """Returns whether a job has failed and blocks its order key."""
+        return row.state is State.FAILED and row.order_key is not None and row.id not in self.skipped
 
     def leased(self, lease: Lease) -> JobRow | None:
         """Returns the job's row if `lease` is its current lease, and None otherwise."""

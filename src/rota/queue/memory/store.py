@@ -116,6 +116,7 @@ class MemoryStore:
         self.failed = jobs.failed
         self.retry = jobs.retry
         self.retry_many = jobs.retry_many
+        self.skip = jobs.skip
         self.page = jobs.page
         self.forever_holder = jobs.forever_holder
         self.show = jobs.show

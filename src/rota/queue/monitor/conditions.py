@@ -7,7 +7,7 @@ from typing import Final
 from rota.durations import duration
 from rota.ids import JobId
 from rota.queue.conditions import describe_limit
-from rota.queue.job import JobRow
+from rota.queue.job import ENDED, JobRow, State
 from rota.queue.monitor.blockers import KINDS_NAMED, Blocker, future_time
 from rota.queue.monitor.facts import Facts, KeyUse
 from rota.queue.monitor.health import Check, Level
@@ -24,6 +24,7 @@ class BlockedKey:
     job_id: JobId
     waiting: int
     total: int
+    may_retry: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +49,7 @@ def key_blockers(facts: Facts) -> Iterator[Blocker]:
     if job.key_stage == "order" and uses and uses[0].state == "failed":
         yield Blocker(
             "order_blocked", f"Its order key {job.order_key} is blocked, because job {uses[0].id} has failed.",
-            opens=_unblocking(uses[0].id),
+            opens=_unblocking(uses[0].id, may_retry=uses[0].may_retry),
         )  # fmt: skip
     elif job.key_stage == "order":
         yield Blocker(
@@ -75,7 +76,7 @@ def examine_conditions(keys: Sequence[BlockedKey], queues: Sequence[UnservedQueu
     for key in keys:
         jobs = "1 job" if key.waiting == 1 else f"{key.waiting:,}{' or more' * (key.waiting >= WAITING_MAX)} jobs"
         words = f"a failed job blocks {jobs} of the order key {key.key}"
-        yield Check("keys", Level.PROBLEM, words, _unblocking(key.job_id))
+        yield Check("keys", Level.PROBLEM, words, _unblocking(key.job_id, may_retry=key.may_retry))
     if keys and keys[0].total > len(keys):
         yield Check("keys", Level.PROBLEM, f"{keys[0].total:,} order keys are blocked in all")
     for one in queues:
@@ -86,8 +87,23 @@ def examine_conditions(keys: Sequence[BlockedKey], queues: Sequence[UnservedQueu
         yield Check("queues", Level.PROBLEM, f"{queues[0].total:,} queues lack a worker in all")
 
 
-def _unblocking(job_id: JobId) -> str:
-    return f"Run it again with rota jobs retry {job_id}, or skip it with rota jobs delete {job_id}"
+def describe_skip(job: JobRow, *, skipped: bool) -> str:
+    """Formats the outcome of a skip, to follow "The job"."""
+    if skipped:
+        return "was skipped: it stays failed, and the next job of its order key can start"
+    if job.order_key is None:
+        return "has no order key, so there is nothing to skip"
+    if job.state is State.FAILED:
+        return "has already been skipped"
+    if job.state in ENDED:
+        return f"is {job.state}, and does not block its order key"
+    return "has not failed; cancel it to let the next job of its order key start"
+
+
+def _unblocking(job_id: JobId, *, may_retry: bool) -> str:
+    if not may_retry:
+        return f"A later job has its unique key, so it cannot run again. Skip it with rota jobs skip {job_id}"
+    return f"Run it again with rota jobs retry {job_id}, or skip it with rota jobs skip {job_id}"
 
 
 def _describe_use(use: KeyUse, job: JobRow) -> str:

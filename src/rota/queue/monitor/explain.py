@@ -77,7 +77,11 @@ def _explain_state(facts: Facts) -> Explanation:
         position, starts_in_s = _position(facts, blockers) if has_position else (None, None)
         blockers = blockers or [no_blocker(facts)]
         return Explanation(headline(job), blockers, position, starts_in_s if can_estimate else None)
-    return Explanation(headline(job), [_running(facts) if job.state is State.LEASED else _ended(job)])
+    gates = [_running(facts) if job.state is State.LEASED else _ended(job, _retry_advice(facts))]
+    if facts.end.blocks_key:
+        skip = f"To let the next job start without it: rota jobs skip {job.id}"
+        gates.append(Blocker("blocks_key", "It blocks the later jobs of its order key.", opens=skip))
+    return Explanation(headline(job), gates)
 
 
 def headline(job: JobRow, *, waiting: bool = False) -> str:
@@ -200,12 +204,24 @@ def _after_stall(job: JobRow) -> str:
     return "it gets another try" if job.max_tries is None else f"it gets another try; {tries_left(job)}"
 
 
-def _ended(job: JobRow) -> Blocker:
+def _retry_advice(facts: Facts) -> str:
+    job, end = facts.job, facts.end
+    if job.place != "worker":
+        return "A runner job is not retried: create a new one."
+    if end.duplicate is not None:
+        return f"It cannot be retried while job {end.duplicate} has its unique key."
+    if end.cause_is_deleted:
+        return "It cannot be retried, because a job that it runs after has been deleted. Enqueue a new one."
+    if end.cause is not None:
+        return f"A job that it runs after must be retried first: rota jobs why {end.cause}"
+    return f"rota jobs retry {job.id}"
+
+
+def _ended(job: JobRow, again: str) -> Blocker:
     ran = ""
     if job.started_at is not None and job.finished_at is not None and job.leased_by is not None:
         ran = f" It ran for {duration((job.finished_at - job.started_at).total_seconds())} on {job.leased_by}."
     reason = () if job.last_error is None else (f"Reason: {quoted(job.last_error)}",)
-    again = f"rota jobs retry {job.id}" if job.place == "worker" else "A runner job is not retried: create a new one."
     match job.state:
         case State.DONE:
             superseded = job.last_error is not None and not ran

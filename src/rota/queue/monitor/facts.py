@@ -210,6 +210,24 @@ class KeyUse:
     id: JobId
     state: str
     until: datetime | None
+    may_retry: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class EndFacts:
+    """What decides the advice for a job that has ended without success.
+
+    Attributes:
+        blocks_key: Whether it blocks its order key.
+        duplicate: The open job that has its unique key, so that a retry would be refused.
+        cause: A job that it runs after and that did not succeed, so that a retry would be cancelled again.
+        cause_is_deleted: Whether that job has been deleted.
+    """
+
+    blocks_key: bool = False
+    duplicate: JobId | None = None
+    cause: JobId | None = None
+    cause_is_deleted: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,6 +266,7 @@ class Facts:
         target: For a webhook delivery: its target.
         key_uses: For a job that is parked: the first jobs that hold its key.
         unmet_need: What it needs that some workers are too old for. Those are not among the `takers`.
+        end: For a job that has ended: what decides the advice.
     """
 
     job: JobRow
@@ -269,6 +288,7 @@ class Facts:
     target: TargetFacts | None = None
     key_uses: Sequence[KeyUse] = ()
     unmet_need: UnmetNeed | None = None
+    end: EndFacts = field(default_factory=EndFacts)
 
 
 def seconds_ago(job: JobRow, when: datetime | None) -> float:

@@ -12,11 +12,12 @@ from rota.queue.io.store.enqueueing import Enqueueing
 from rota.queue.io.store.fleet import Fleet
 from rota.queue.io.store.history import History
 from rota.queue.io.store.jobs import Jobs
+from rota.queue.io.store.keys import Keys
 from rota.queue.io.store.leases import Leases
 from rota.queue.io.store.wake_ups import WakeUps
 
 
-class Store(Claims, Leases, Completions, WakeUps, Enqueueing, Jobs, History, Fleet):
+class Store(Claims, Leases, Completions, WakeUps, Enqueueing, Jobs, Keys, History, Fleet):
     """Low-level access to the queue's tables in one schema of one database.
 
     Every method raises `DatabaseAway` if the database is unavailable (the same call may succeed later), and

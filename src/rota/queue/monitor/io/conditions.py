@@ -3,11 +3,12 @@
 from typing import Final
 
 from rota.io.postgres.database import Database
-from rota.queue.job import JobRow
+from rota.queue.job import JobRow, State
 from rota.queue.monitor.conditions import WAITING_MAX, BlockedKey, UnservedQueue, examine_conditions
-from rota.queue.monitor.facts import KeyUse, UnmetNeed
+from rota.queue.monitor.facts import EndFacts, KeyUse, UnmetNeed
 from rota.queue.monitor.health import Check
 from rota.queue.monitor.io.statistics import monitor_statements
+from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.older_workers import RELEASES, examine_needs
 from rota.queue.monitor.waits import awaited_key
 from rota.queue.servers import LIVE_S
@@ -24,6 +25,15 @@ async def key_uses(database: Database, job: JobRow) -> list[KeyUse]:
         return []
     key = job.order_key if job.key_stage == "order" else job.limit_key
     return [KeyUse(**row) for row in await monitor_statements(database).fetch("why_key.sql", job.key_stage, key)]
+
+
+async def end_facts(database: Database, job: JobRow) -> EndFacts:
+    """Returns what decides the advice for a job that has ended without success."""
+    sql = monitor_statements(database)
+    if job.finished_at is None or job.state is State.DONE or not (rows := await sql.fetch("why_ended.sql", job.id)):
+        return EndFacts()
+    causes = await sql.fetch("why_cancelled.sql", job.id) if await WaitQueries(database).allowed() else []
+    return EndFacts(*rows[0], *(causes[0] if causes else ()))
 
 
 async def unmet_need(database: Database, job: JobRow) -> UnmetNeed | None:

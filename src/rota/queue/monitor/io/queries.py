@@ -29,7 +29,7 @@ from rota.queue.monitor.facts import (
     RunningJob,
     WorkerFacts,
 )
-from rota.queue.monitor.io.conditions import key_uses, unmet_need
+from rota.queue.monitor.io.conditions import end_facts, key_uses, unmet_need
 from rota.queue.monitor.io.statistics import Spawn, Statistics, scopes_of
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.io.webhooks import target_facts
@@ -162,6 +162,7 @@ class MonitorQueries:
             ended_s=row["ended_s"] or 0.0,
             rivals=[RivalKind(**values) for values in json.loads(row["rivals"])],
             target=await target_facts(self.database, job),
+            end=await end_facts(self.database, job),
             key_uses=await key_uses(self.database, job),
         )
 

@@ -39,6 +39,7 @@ from rota.queue.metadata import trace_context_of
 from rota.queue.monitor.conditions import limit_of
 from rota.queue.monitor.explain import Explanation, explain
 from rota.queue.monitor.facts import Facts
+from rota.queue.monitor.io.conditions import end_facts
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.search import JobSearch
 from rota.queue.monitor.search import SearchFilter
@@ -131,6 +132,7 @@ async def job_page(call: Call, params: JobPageParams) -> Page:
         "may_copy": details.contents_shown and is_ordinary(details.job),
         "may_signal": _may_signal(call, details.job),
         "may_retry": may_clear_steps(call, details.job),
+        "may_skip": job.blocks_key and may_change(call, details.job),
         "timeline": timeline,
         "chart": step_chart(details.job, timeline.steps),
         "graphs": (in_columns(*nodes), in_rows(*nodes)) if related else None,
@@ -182,6 +184,7 @@ async def _in_full(call: Call, details: JobDetails) -> JobInFull:
         **{name: getattr(job, name) for name in LABELLED},
         expires_at=None if job.started_at else job.expires_at,
         key_limit=limit_of(job),
+        blocks_key=job.order_key is not None and (await end_facts(call.database, job)).blocks_key,
         contents_shown=details.contents_shown,
         payload=raw_json(details.payload),
         metadata=raw_json(details.metadata),
@@ -205,7 +208,10 @@ async def _explanation(call: Call, job: JobRow) -> Explanation:
         with contextlib.suppress(JobNotFound):
             explanation = explain_runner(job, *await _runner_status(call).facts(job.id))
     if explanation is None:
-        explanation = explain(Facts(job) if job.state in ENDED else await MonitorQueries(call.database).facts(job))
+        if job.state in ENDED:
+            explanation = explain(Facts(job, end=await end_facts(call.database, job)))
+        else:
+            explanation = explain(await MonitorQueries(call.database).facts(job))
         explanation = with_workspaces(explanation, job, await _runner_jobs(call, job))
     return explanation if call.user.tenant is None else for_tenant(explanation, owned=call.user.owns(job.tenant))
 

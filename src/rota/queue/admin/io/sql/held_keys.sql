@@ -6,12 +6,5 @@
 SELECT e.id, holder.id AS holder
 FROM unnest($1::uuid[]) AS given(id)
      JOIN :"schema".ended_jobs AS e ON e.id BETWEEN given.id AND given.id
-     CROSS JOIN LATERAL (
-         SELECT o.id, o.tenant FROM :"schema".open_jobs AS o
-         WHERE e.dedupe_scope = 'open' AND o.dedupe_scope = 'open' AND o.dedupe_key = e.dedupe_key
-         UNION ALL
-         SELECT o.id, o.tenant FROM :"schema".open_jobs AS o
-         WHERE e.dedupe_scope = 'queued' AND o.dedupe_scope = 'queued' AND o.state = 'queued'
-           AND o.dedupe_key = e.dedupe_key
-     ) AS holder
+     CROSS JOIN LATERAL (:unique_key_holder) AS holder
 WHERE $2::text IS NULL OR holder.tenant IS NULL OR holder.tenant = $2

@@ -27,7 +27,7 @@ WITH clock AS MATERIALIZED (
       AND (e.batch_id IS NULL OR (
           SELECT b.ended_at IS NULL OR (SELECT true FROM :"schema".open_jobs AS o WHERE o.id = b.then_id)
           FROM :"schema".batches AS b WHERE b.id = e.batch_id) IS NOT TRUE)
-      AND (e.order_key IS NULL OR NOT $3
+      AND (e.order_key IS NULL OR NOT $3 OR NOT :blocks_key
            OR (SELECT o.id FROM :"schema".open_jobs AS o WHERE o.order_key = e.order_key
                ORDER BY o.has_turn, o.id LIMIT 1) IS NULL)
     ORDER BY e.finished_at LIMIT $6
