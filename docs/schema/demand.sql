@@ -55,7 +55,7 @@ AS $function$
     FROM rota.queued_priorities(of_kind) AS level(priority) CROSS JOIN LATERAL (
         SELECT o.id, o.tenant FROM rota.open_jobs AS o
         WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
-          AND o.run_after <= statement_timestamp() AND rota.may_start(o, statement_timestamp(), '{}', '{}')
+          AND o.run_after <= statement_timestamp() AND rota.may_claim(o, statement_timestamp(), '{}', '{}', '{}')
         ORDER BY o.run_after, o.id LIMIT most
     ) AS due
     LIMIT most
@@ -83,7 +83,7 @@ BEGIN
         FROM (SELECT o.priority, o.run_after FROM rota.open_jobs AS o
               WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind
                 AND o.tenant COLLATE "C" BETWEEN of_tenant AND of_tenant AND o.priority <= level
-                AND rota.may_start(o, statement_timestamp(), '{}', '{}')
+                AND rota.may_claim(o, statement_timestamp(), '{}', '{}', '{}')
               ORDER BY o.tenant COLLATE "C", o.priority DESC, o.run_after LIMIT most - jobs) AS next
         WHERE next.priority = level AND next.run_after <= statement_timestamp();
     END LOOP;
@@ -126,7 +126,7 @@ BEGIN
     END IF;
 
     -- It is filled by tenants that are paused or at their limit. Jobs without a tenant have no index of their own, so
-    -- they are taken from the head and from the end of each priority. A claim by turns finds them only in the head.
+    -- they are taken from the head and from the end of each priority. A claim by turns looks past only paused jobs.
     SELECT count(DISTINCT ends.id) INTO jobs
     FROM (SELECT due.id, due.tenant FROM rota.first_due(of_kind, room + misses_max) AS due
           UNION ALL
@@ -137,7 +137,7 @@ BEGIN
                  AND o.run_after <= statement_timestamp()
                ORDER BY o.run_after DESC, o.id DESC LIMIT misses_max
            ) AS last
-           WHERE NOT by_turns
+           WHERE NOT by_turns OR rota.paused_tenants(statement_timestamp()) <> '{}'
            LIMIT 10 * misses_max)) AS ends
     WHERE ends.tenant IS NULL;
 
@@ -176,6 +176,7 @@ DECLARE
     workers        jsonb := '[]';
     declared       jsonb;
     paused_tenants jsonb;
+    paused_queues  text[] := rota.paused_queues(clock);
     hides_jobs     boolean;
     new_role       boolean;
     this           record;
@@ -281,7 +282,7 @@ BEGIN
             routed := rota.count_in_queues(this.kind, wanted, room, allowed, (limits ->> 'tenant')::bigint);
             total := total + routed;
             room := least(room - routed, CASE WHEN in_doubt THEN 1 - jobs END);
-            IF counts_own AND room > 0 THEN
+            IF counts_own AND room > 0 AND NOT rota.in_paused_queue(this.kind, NULL, paused_queues) THEN
                 jobs := jobs + rota.count_startable(
                     this.kind, room, allowed, (limits ->> 'tenant')::bigint, coalesce(limits ?| '{tenant,fair}', false));
             END IF;
@@ -298,6 +299,7 @@ BEGIN
                               AND o.kind = this.kind AND o.run_after <= clock
                               AND rota.passes_pause(o.id, o.tenant_from, p.job_ids)) AS one
                       WHERE CASE WHEN one.queue IS NULL THEN counts_own ELSE wanted IS NULL OR one.queue = ANY (wanted) END
+                        AND NOT rota.in_paused_queue(this.kind, one.queue, paused_queues)
                       LIMIT greatest(room - jobs, 0)) AS hidden;
             END IF;
         END IF;

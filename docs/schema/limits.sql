@@ -65,7 +65,7 @@ AS $function$
       AND (s.error IS NULL OR s.retry_at <= statement_timestamp() - interval '1 hour')
       AND (SELECT true FROM rota.open_jobs AS o
            WHERE o.dedupe_scope = 'open' AND o.dedupe_key = rota.schedule_key(s)) IS NULL
-      AND NOT EXISTS (SELECT FROM rota.pauses_of(s.kind, s.tenant, statement_timestamp()))
+      AND NOT EXISTS (SELECT FROM rota.pauses_of_job(s.kind, s.tenant, s.queue, statement_timestamp()))
 $function$;
 
 -- Takes the next due jobs of one kind that has limits; claim_turns.sql calls it and describes the parameters. The claim

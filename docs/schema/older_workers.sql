@@ -95,7 +95,7 @@ BEGIN
     ELSIF rota.program_for(rota.line_needs(OLD)) > program THEN
         RETURN NULL;
     ELSIF rota.program_for(rota.job_needs(OLD)) <= program THEN
-        RETURN NEW;
+        RETURN CASE WHEN NOT rota.is_queue_paused(OLD.kind, OLD.queue, now()) THEN NEW END;
     END IF;
     -- Newer workers get a second to claim it before it is set aside.
     IF OLD.run_after < now() - interval '1 second' THEN

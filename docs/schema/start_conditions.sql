@@ -15,16 +15,12 @@ CREATE TABLE rota.key_holds (
 ) WITH (autovacuum_vacuum_threshold=2000, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_cost_delay=0);
 CREATE INDEX key_holds_key ON rota.key_holds (key, type, reason, until) WHERE reason IS NOT NULL;
 
--- Whether a due job's conditions let a worker claim it. The worker serves `queues` (null: all), and runs the kinds
--- `guests` only for the jobs that name one of these. It is inlined, and CASE keeps the planner from expecting few rows.
+-- may_claim for the statements of release 0.3.0. It reads the pauses again for each job.
 CREATE OR REPLACE FUNCTION rota.may_start(job rota.open_jobs, at timestamptz, queues text[], guests text[])
-    RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE
+    RETURNS boolean LANGUAGE sql STABLE
 AS $function$
-    SELECT CASE WHEN job.expires_at <= at AND job.started_at IS NULL THEN false
-                WHEN job.key_stage IS NULL AND coalesce(job.order_key, job.limit_key) IS NOT NULL THEN false
-                WHEN queues IS NULL THEN true
-                WHEN job.queue IS NULL THEN job.kind <> ALL (guests)
-                ELSE job.queue = ANY (queues) END
+    SELECT CASE WHEN rota.may_claim(job, at, queues, guests, '{}')
+                THEN NOT rota.is_queue_paused(job.kind, job.queue, at) ELSE false END
 $function$;
 
 -- When a worker next has to expire a job or examine a key, or null.
@@ -122,15 +118,19 @@ CREATE OR REPLACE FUNCTION rota.count_in_queues(of_kind text, queues text[], roo
     RETURNS bigint LANGUAGE plpgsql STABLE
 AS $function$
 BEGIN
+    queues := ARRAY(SELECT name
+                    FROM unnest(coalesce(queues, ARRAY(SELECT q.queue FROM rota.named_queues(of_kind) AS q))) AS name
+                    WHERE NOT rota.is_queue_paused(of_kind, name, statement_timestamp()));
     RETURN least(room, (
         SELECT coalesce(sum(head.jobs), 0) FROM (
             SELECT least(count(*), CASE WHEN due.tenant <> ''
                                         THEN coalesce((allowed ->> due.tenant)::bigint, tenant_limit) END) AS jobs
-            FROM (SELECT o.tenant FROM unnest(coalesce(queues, '{NULL}')) AS q(name) CROSS JOIN LATERAL (
+            FROM (SELECT o.tenant FROM unnest(queues) AS q(name) CROSS JOIN LATERAL (
                       SELECT o.tenant FROM rota.open_jobs AS o
                       WHERE o.state = 'queued' AND o.kind = of_kind AND o.queue IS NOT NULL
-                        AND o.queue COLLATE "C" BETWEEN coalesce(q.name, '') AND coalesce(q.name, '~')
-                        AND o.run_after <= statement_timestamp() AND rota.may_start(o, statement_timestamp(), NULL, NULL)
+                        AND o.queue COLLATE "C" BETWEEN q.name AND q.name
+                        AND o.run_after <= statement_timestamp()
+                        AND rota.may_claim(o, statement_timestamp(), NULL, NULL, '{}')
                         AND (allowed ->> o.tenant) IS DISTINCT FROM '0' OFFSET 0) AS o
                   LIMIT room + CASE WHEN tenant_limit IS NULL THEN 0 ELSE 1000 END) AS due
             GROUP BY due.tenant) AS head));
@@ -219,6 +219,8 @@ BEGIN
 END
 $function$;
 CREATE TRIGGER pause_changed AFTER INSERT OR DELETE OR UPDATE ON rota.pauses FOR EACH ROW EXECUTE FUNCTION
+    rota.pause_changed();
+CREATE TRIGGER pause_changed AFTER INSERT OR DELETE OR UPDATE ON rota.queue_pauses FOR EACH ROW EXECUTE FUNCTION
     rota.pause_changed();
 
 -- Gives each of these order keys to its first job, if that is parked and nothing holds the key. A job that has a limit

@@ -8,6 +8,9 @@ CREATE OR REPLACE FUNCTION rota.active_pauses(at timestamptz)
     RETURNS SETOF rota.pauses LANGUAGE sql STABLE
 AS $function$
     SELECT * FROM rota.pauses AS p WHERE p.until IS NULL OR p.until > at
+    UNION ALL
+    SELECT 'queue', q.name, q.note, q.paused_by, q.paused_at, q.until, NULL::uuid[] FROM rota.queue_pauses AS q
+    WHERE q.until IS NULL OR q.until > at
 $function$;
 
 -- Those that apply to the jobs of a kind and a tenant.
@@ -221,6 +224,7 @@ AS $function$
 #variable_conflict use_variable
 DECLARE
     pausers uuid[] := CASE WHEN paused <> '{}' THEN rota.pausing_jobs() END;
+    paused_queues text[] := rota.paused_queues(clock);
 BEGIN
     RETURN nullif(ARRAY(
         SELECT locked.id
@@ -232,7 +236,9 @@ BEGIN
                                     ELSE o.tenant END AS tenant
                   FROM rota.open_jobs AS o
                   WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
-                    AND o.run_after <= clock AND rota.may_start(o, clock, queues, guests)
+                    AND o.run_after <= clock AND rota.may_claim(o, clock, queues, guests, paused_queues)
+                    AND CASE WHEN o.tenant = ANY (paused) THEN rota.passes_pause(o.id, o.tenant_from, pausers)
+                             ELSE true END
                     AND (o.run_after, o.id) > (coalesce(cursor_times[level.mark], '-infinity'),
                                                coalesce(cursor_ids[level.mark], '00000000-0000-0000-0000-000000000000'))
                   ORDER BY o.run_after, o.id
@@ -242,11 +248,10 @@ BEGIN
         CROSS JOIN LATERAL (
             SELECT o.id FROM rota.open_jobs AS o
             WHERE o.id = due.id AND o.state || o.place = 'queuedworker' AND o.run_after <= clock
-              AND rota.may_start(o, clock, queues, guests)
+              AND rota.may_claim(o, clock, queues, guests, paused_queues)
             FOR UPDATE SKIP LOCKED
         ) AS locked
-        WHERE CASE WHEN by_turns THEN coalesce(due.tenant, '') = ''
-                   ELSE due.tenant IS NULL OR due.tenant <> ALL (paused) END
+        WHERE CASE WHEN by_turns THEN coalesce(due.tenant, '') = '' ELSE true END
         LIMIT most), '{}');
 END
 $function$;
@@ -259,6 +264,8 @@ CREATE OR REPLACE FUNCTION rota.lock_of_tenants(of_kind text, most bigint, tenan
     RETURNS record LANGUAGE plpgsql
 AS $function$
 #variable_conflict use_variable
+DECLARE
+    paused_queues text[] := rota.paused_queues(clock);
 BEGIN
     SELECT array_agg(next.id), array_agg(next.tenant) FILTER (WHERE next.number = share) INTO ids, more
     FROM (SELECT t.tenant, job.id, job.number
@@ -273,7 +280,7 @@ BEGIN
                   SELECT o.id FROM rota.open_jobs AS o
                   WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
                     AND o.tenant COLLATE "C" = t.tenant
-                    AND o.run_after <= clock AND rota.may_start(o, clock, queues, guests)
+                    AND o.run_after <= clock AND rota.may_claim(o, clock, queues, guests, paused_queues)
                     AND (o.run_after, o.id) > (coalesce(cursor_times[level.mark], '-infinity'),
                                                coalesce(cursor_ids[level.mark], '00000000-0000-0000-0000-000000000000'))
                   ORDER BY o.run_after, o.id

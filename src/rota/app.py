@@ -527,8 +527,9 @@ class App(DatabaseClients, HookDecorators):
         priority: int | None = None,
         run_after: datetime | timedelta | None = None,
         delay_s: Duration | None = None,
+        queue: str | None = None,
     ) -> State | None:
-        """Changes the priority or the start time of a queued job, or both.
+        """Changes the priority, the start time or the queue of a queued job.
 
         A job that was enqueued with `after` still waits for those jobs.
 
@@ -537,20 +538,23 @@ class App(DatabaseClients, HookDecorators):
             priority: The new priority. None keeps the current one.
             run_after: The new earliest start time: a `datetime` with a time zone, or a `timedelta`.
             delay_s: The same in seconds from now. 0 makes the job due at once.
+            queue: The new queue. None keeps the current one.
 
         Returns:
             `State.QUEUED` if the job was changed, `State.LEASED` if it is running and was left unchanged, or None
             if it has ended.
 
         Raises:
-            EnqueueError: The priority or the time is invalid.
+            EnqueueError: The priority, the time or the queue is invalid.
         """
         if priority is not None:
             checked_option("priority", priority)
         run_after, delay_s = checked_start(run_after, delay_s)
         job_id = job_id_of(job_id)
-        queue = await self._queue_with(job=job_id)
-        return (await queue.move([job_id], priority=priority, run_after=run_after, delay_s=delay_s)).get(job_id)
+        queue = None if queue is None else checked_option("queue", queue)
+        store = await self._queue_with(job=job_id)
+        states = await store.move([job_id], priority=priority, run_after=run_after, delay_s=delay_s, queue=queue)
+        return states.get(job_id)
 
     @overload
     async def result(self, job: Enqueued[T], *, timeout_s: Duration | None = None) -> T: ...
@@ -688,19 +692,21 @@ class App(DatabaseClients, HookDecorators):
         self,
         kind: KindOrHandler | None = None,
         *,
+        queue: str | None = None,
         tenant: str | None = None,
         everything: bool = False,
         note: str | None = None,
         paused_by: str | None = None,
         for_s: Duration | None = None,
     ) -> None:
-        """Pauses one kind, one tenant, or all jobs. All workers stop claiming these jobs within about a second.
+        """Pauses a kind, a queue, a tenant, or all jobs. All workers stop claiming these jobs within about a second.
 
         Running jobs continue. Pausing the same thing again replaces the note and the end time. Give exactly one of
-        `kind`, `tenant` and `everything`.
+        `kind`, `queue`, `tenant` and `everything`.
 
         Args:
             kind: A handler, or the name of a kind or of a pass (periodic task).
+            queue: A queue: the jobs that name it, and those that name none and whose task has it as its role.
             tenant: A tenant, whose jobs of all kinds are paused. If one of them pauses it without `for_s`, the jobs
                 that inherit the tenant from that job still run, so that they can resume it.
             everything: Pauses all jobs.
@@ -709,40 +715,49 @@ class App(DatabaseClients, HookDecorators):
             for_s: How long the pause lasts, in seconds. By default it lasts until `resume`.
 
         Raises:
-            EnqueueError: Not exactly one of the three is given, or a value is invalid.
+            EnqueueError: Not exactly one of the four is given, or a value is invalid.
         """
         from rota.io.actor import current_actor
         from rota.queue.pause import check as check_pause
 
-        scope, name = self._scope(kind, tenant, everything)
+        scope, name = self._scope(kind, queue, tenant, everything)
         for_s = to_seconds(for_s)
         check_pause(note=note, paused_by=paused_by, for_s=for_s)
-        queue = await self._at_home(tenant)._backend.asked()
+        store = await self._at_home(tenant)._backend.asked()
         by_job = running.id if (running := _tenant_job()) and running.tenant == tenant else None
-        await queue.pause(scope, name, note=note, paused_by=paused_by or current_actor(), for_s=for_s, by_job=by_job)
+        await store.pause(scope, name, note=note, paused_by=paused_by or current_actor(), for_s=for_s, by_job=by_job)
 
     async def resume(
-        self, kind: KindOrHandler | None = None, *, tenant: str | None = None, everything: bool = False
+        self,
+        kind: KindOrHandler | None = None,
+        *,
+        queue: str | None = None,
+        tenant: str | None = None,
+        everything: bool = False,
     ) -> "Pause | None":
-        """Ends the pause of one kind, one tenant, or all jobs. The arguments are those of `pause`.
+        """Ends the pause of a kind, a queue, a tenant, or all jobs. The arguments are those of `pause`.
 
         Returns:
             The pause that was ended, or None if there was no such pause.
         """
-        scope, name = self._scope(kind, tenant, everything)
+        scope, name = self._scope(kind, queue, tenant, everything)
         return await (await self._at_home(tenant)._backend.asked()).resume(scope, name)
 
     async def pauses(self) -> "list[Pause]":
         """Returns the pauses in effect, each with its note, its author and its end time."""
         return await (await self._backend.asked()).pauses()
 
-    def _scope(self, kind: KindOrHandler | None, tenant: str | None, everything: bool) -> "tuple[PauseScope, str]":
+    def _scope(
+        self, kind: KindOrHandler | None, queue: str | None, tenant: str | None, everything: bool
+    ) -> "tuple[PauseScope, str]":
         from rota.queue.pause import PauseScope
 
-        if (kind is not None) + (tenant is not None) + everything != 1:
-            raise EnqueueError("Give exactly one of kind, tenant=… and everything=True.")
+        if (kind is not None) + (queue is not None) + (tenant is not None) + everything != 1:
+            raise EnqueueError("Give exactly one of kind, queue=…, tenant=… and everything=True.")
         if everything:
             return PauseScope.ALL, ""
+        if queue is not None:
+            return PauseScope.QUEUE, checked_option("queue", queue)
         scope, name = (
             (PauseScope.TENANT, tenant) if kind is None else (PauseScope.KIND, self._registry.rules_of(kind).name)
         )

@@ -305,7 +305,7 @@ def plain(text: str | None) -> str | None:
 async def empty(database: Database) -> None:
     """Deletes everything that tests have written."""
     tables = (
-        "schedules",
+        "schedules", "queue_pauses", "declared_kinds",
         "open_jobs", "ended_jobs", "forever_keys", "throttle_keys", "batches", "waiting", "starts", "servers", "passes",
         "pauses", "tries", "job_logs", "retention", "job_errors", "error_counts", "failure_handlers",
         "error_totals", "steps", "step_generations", "dependencies", "dependency_changes", "messages", "mailboxes",

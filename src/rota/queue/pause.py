@@ -1,4 +1,4 @@
-"""Pauses of a kind, a tenant or the whole queue.
+"""Pauses of a kind, a queue, a tenant or all jobs.
 
 A pause changes no job: claims skip the paused jobs, and running jobs continue. It lasts until it is resumed, or until
 its end time by the database's clock.
@@ -24,6 +24,7 @@ class PauseScope(StrEnum):
     KIND = "kind"
     TENANT = "tenant"
     ALL = "all"
+    QUEUE = "queue"
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,8 +32,8 @@ class Pause:
     """A pause. While it is in effect, workers claim none of the jobs that it applies to.
 
     Attributes:
-        scope: What is paused: `kind`, `tenant` or `all`.
-        name: The name of the kind or tenant. Empty for `all`.
+        scope: What is paused: `kind`, `queue`, `tenant` or `all`.
+        name: The name of the kind, queue or tenant. Empty for `all`.
         note: The reason given for the pause, if any.
         paused_by: Who paused it.
         paused_at: When the pause began.
@@ -49,11 +50,12 @@ class Pause:
 
 @dataclass(frozen=True, slots=True)
 class Paused:
-    """A worker's view of the pauses. The claim statement enforces tenant pauses; the worker only notices changes."""
+    """A worker's view of the pauses. Claims enforce those of tenants and queues; the worker only notices changes."""
 
     all: bool = False
     kinds: frozenset[str] = frozenset()
     tenants: frozenset[str] = frozenset()
+    queues: frozenset[str] = frozenset()
 
     def holds(self, kind: str) -> bool:
         """Returns whether this kind is paused."""
@@ -89,4 +91,5 @@ def paused_of(entries: Iterable[str]) -> Paused:
         all=bool(named[PauseScope.ALL]),
         kinds=frozenset(named[PauseScope.KIND]),
         tenants=frozenset(named[PauseScope.TENANT]),
+        queues=frozenset(named[PauseScope.QUEUE]),
     )

@@ -227,12 +227,18 @@ class MemoryBackend:
         return self._store.cancel(ids, children=children, reason=reason, force=force)
 
     async def move(
-        self, ids: Iterable[JobId], *, priority: int | None, run_after: datetime | None, delay_s: float | None
+        self,
+        ids: Iterable[JobId],
+        *,
+        priority: int | None,
+        run_after: datetime | None,
+        delay_s: float | None,
+        queue: str | None,
     ) -> dict[JobId, State]:
-        """Changes the priority or due time of queued jobs."""
+        """Changes the priority, due time or queue of queued jobs."""
         if run_after is not None:
             self._store.rows.on_run_after(run_after)
-        return self._store.move(ids, priority=priority, run_after=run_after, delay_s=delay_s)
+        return self._store.move(ids, priority=priority, run_after=run_after, delay_s=delay_s, queue=queue)
 
     async def show(self, job_id: JobId, /) -> list[JobRow]:
         """Returns the job with this ID, if it exists."""
@@ -252,7 +258,7 @@ class MemoryBackend:
         for_s: float | None,
         by_job: JobId | None,
     ) -> None:
-        """Pauses a kind, a tenant or everything."""
+        """Pauses a kind, a queue, a tenant or everything."""
         self._store.pause(scope, name, note=note, paused_by=paused_by, for_s=for_s, by_job=by_job)
 
     async def await_result(self, running: JobId, awaited: JobId) -> None:

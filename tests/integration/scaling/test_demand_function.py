@@ -120,7 +120,7 @@ async def test_it_finds_the_jobs_behind_the_backlog_of_a_paused_tenant(queue, ki
     queue.add(kind, 1, priority=5)
     counted = queue.demand("cap => 50")
     async with queue.program() as bench:
-        assert counted == await claim(bench, kind, 100) == {"mail": 16, "sync": 5, "report": 13}[kind]
+        assert counted == await claim(bench, kind, 100) == {"mail": 16, "sync": 8, "report": 16}[kind]
 
 
 async def test_paused_jobs_count_only_while_they_run(queue):

@@ -119,13 +119,7 @@ def with_app(work: Callable[[App], Awaitable[None]], *, dsn: str | None, schema:
 
 def describe_scope(pause: Pause) -> str:
     """Names the jobs that a pause applies to."""
-    match pause.scope:
-        case PauseScope.ALL:
-            return "all work"
-        case PauseScope.KIND:
-            return f"kind {pause.name}"
-        case PauseScope.TENANT:
-            return f"tenant {pause.name}"
+    return "all work" if pause.scope is PauseScope.ALL else f"{pause.scope} {pause.name}"
 
 
 def plain(pause: Pause) -> dict[str, Any]:

@@ -13,12 +13,12 @@
     SELECT a.kind, a.number, :of_kind($2::integer[], a.number) AS free,
            coalesce(($5::integer[])[a.number], -2147483648) AS lowest, :state_program
     FROM unnest($1::text[]) WITH ORDINALITY AS a(kind, number)
-    WHERE :is_served(a.kind, $13, $14, :claim_time)
+    WHERE :is_served(a.kind, $13, $14, true, :claim_time)
 
 -- The priority of the first job that a claim of the kind k would take, or null. Usually the first index entry is that
 -- job, or there is none, and one probe is enough. For a kind with cursors, that probe would be slow.
 :first_priority(range, priorities, run_afters, ids, ages, queues, guests, now) =
-    CASE WHEN :is_served(k.kind, {queues}, {guests}, {now}) THEN (coalesce(
+    CASE WHEN :is_served(k.kind, {queues}, {guests}, true, {now}) THEN (coalesce(
         CASE WHEN {range} IS NULL THEN nullif(ARRAY(
             SELECT CASE WHEN o.run_after <= {now} AND :may_claim({queues}, {guests}, {now}) THEN o.priority END
             FROM :"schema".open_jobs AS o WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind

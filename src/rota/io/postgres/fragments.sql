@@ -51,6 +51,10 @@
 :tenant_not_paused(now) =
     (o.tenant IS NULL OR o.tenant <> ALL ((SELECT :"schema".paused_tenants({now}))::text[]) OR :passes_pause)
 
+-- The last argument of may_claim and in_paused_queue. As a subquery, it is evaluated once.
+:paused_queues(now) =
+    (SELECT :"schema".paused_queues({now}))
+
 -- The row v of limit_overrides in the format of servers.limits, with the limit of each worker.
 :override_limits =
     jsonb_strip_nulls(jsonb_build_object(
@@ -96,7 +100,8 @@
 
 -- Whether the queued job o may be claimed once it is due.
 :may_claim(queues, guests, now) =
-    :tenant_not_paused({now}) AND :"schema".may_start(o, {now}, {queues}::text[], {guests}::text[])
+    :tenant_not_paused({now})
+    AND :"schema".may_claim(o, {now}, {queues}::text[], {guests}::text[], :paused_queues({now}))
 
 -- Whether o is such a job of the kind k, at this level and after its cursor.
 :queued_at_level(run_afters, ids, ages, queues, guests, now) =
@@ -107,12 +112,16 @@
     AND :may_claim({queues}, {guests}, {now})
 
 -- Whether a worker has to scan a kind at all. It skips a guest kind, and so the backlog that belongs to other workers,
--- unless a job that is due by this time names one of its queues.
-:is_served(kind, queues, guests, by) =
-    ({guests}::text[] IS NULL OR {kind} <> ALL ({guests}::text[]) OR (
+-- unless a job names one of its queues and, with `due`, is due. Likewise, it skips a kind whose role is paused.
+:is_served(kind, queues, guests, due, now) =
+    CASE WHEN :"schema".in_paused_queue({kind}, NULL, :paused_queues({now}))
+         THEN :"schema".names_unpaused_queue({kind}, CASE WHEN {due} THEN {now} ELSE 'infinity' END, {now})
+         ELSE true END
+    AND ({guests}::text[] IS NULL OR {kind} <> ALL ({guests}::text[]) OR (
         SELECT true FROM :"schema".open_jobs AS q
         WHERE q.state = 'queued' AND q.queue IS NOT NULL AND q.kind = {kind}
-          AND q.queue COLLATE "C" = ANY ({queues}::text[]) AND q.run_after <= {by}
+          AND q.queue COLLATE "C" = ANY ({queues}::text[])
+          AND q.run_after <= CASE WHEN {due} THEN {now} ELSE 'infinity' END
         ORDER BY q.queue COLLATE "C", q.run_after LIMIT 1))
 
 -- Whether the ended job e blocks its order key: it has failed, and no operator has skipped it.

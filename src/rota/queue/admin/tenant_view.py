@@ -27,7 +27,7 @@ _WITHOUT_DETAILS: Final = frozenset(
 """The blockers whose words concern only the job and its tenant."""
 _WAITING: Final = Blocker("waiting", "It is due, and starts when its turn comes and a slot is free.")
 _REWORDED: Final = {
-    "paused": Blocker("paused", "It does not start until a pause of its kind, its tenant or the whole queue ends."),
+    "paused": Blocker("paused", "It does not start until a pause of its kind, its queue, its tenant or all jobs ends."),
     "organisation_disabled": Blocker("organisation_disabled", "Its organisation is disabled for runners."),
     "no_taker": Blocker("no_taker", "No live worker runs this kind."),
     "no_exec_server": Blocker("no_exec_server", "Its kind needs an exec server, and none is connected."),

@@ -9,13 +9,16 @@ from typing import Any
 from rota.ids import Holder, JobId
 from rota.queue.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.conditions import Conditions
+from rota.queue.declared_kinds import DeclaredKind
 from rota.queue.job import JobRow, NewJob, State, open_key
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.periodic import MarkPass, PassRow, PutPass, deadline, key_of, next_runs
+from rota.queue.role import DEFAULT_ROLE
 from rota.queue.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
+from rota.settings import WEBHOOK_KIND
 
 
 class MemoryFleet:
@@ -26,6 +29,7 @@ class MemoryFleet:
         self._enqueuer = enqueuer
         self._steps = steps
         self._servers: dict[Holder, ServerRow] = {}
+        self._default_queues: dict[str, set[str]] = {}
         self._passes: dict[str, PassRow] = {}
         self._pauses: dict[tuple[PauseScope, str], Pause] = {}
         self._pausing_jobs: dict[tuple[PauseScope, str | None], set[JobId | None]] = {}
@@ -39,6 +43,7 @@ class MemoryFleet:
         running: Mapping[str, int],
         draining: bool = False,
         facts: ServerFacts = NO_FACTS,
+        declared: Mapping[str, DeclaredKind] | None = None,
         stale_s: float = STALE_S,
         now: datetime | None = None,
     ) -> datetime:
@@ -46,11 +51,17 @@ class MemoryFleet:
         at = self._rows.time(now)
         known = self._servers.get(server.holder)
         if known is None:
+            self.declare(declared or {})
             known = ServerRow(**_fields(server), running={}, draining=False, started_at=at, seen_at=at, live=True)
         kept = [row for row in self._servers.values() if row.seen_at >= at - timedelta(seconds=stale_s)]
         self._servers = {row.holder: row for row in kept}
         self._servers[server.holder] = replace(known, running=dict(running), draining=draining, facts=facts, seen_at=at)
         return at
+
+    def declare(self, declared: Mapping[str, DeclaredKind]) -> None:
+        """Stores the queues of each kind's jobs that name none, like the SQL function `default_queues`."""
+        for kind, one in declared.items():
+            self._default_queues[kind] = {role for role in one.roles if (kind, role) != (WEBHOOK_KIND, DEFAULT_ROLE)}
 
     def reset_seen_times(self, at: datetime, ahead: datetime) -> None:
         """Resets to `at` the `seen_at` times that are later than `ahead`, after the clock was set back."""
@@ -93,10 +104,6 @@ class MemoryFleet:
             if name is not None and row.name != name:
                 continue
             run = self._open_run(row.name)
-            paused = any(
-                pause.scope is PauseScope.ALL or (pause.scope, pause.name) == (PauseScope.KIND, row.name)
-                for pause in self.pauses(now=at)
-            )
             found.append(
                 replace(
                     row,
@@ -104,7 +111,7 @@ class MemoryFleet:
                     open_state=run.state.value if run else None,
                     open_run_after=run.run_after if run else None,
                     open_tries=run.tries if run else None,
-                    paused=paused,
+                    paused=self.is_paused(row.name, None, None, at),
                     now=at,
                 )
             )
@@ -200,7 +207,7 @@ class MemoryFleet:
         by_job: JobId | None = None,
         now: datetime | None = None,
     ) -> None:
-        """Pauses a kind, a tenant or the whole queue. An existing pause is replaced, but keeps its start time."""
+        """Pauses a kind, a queue, a tenant or all jobs. An existing pause is replaced, but keeps its start time."""
         at = self._rows.time(now)
         self._pauses = {key: pause for key, pause in self._pauses.items() if pause.until is None or pause.until > at}
         existing = self._pauses.get((scope, name))
@@ -231,14 +238,26 @@ class MemoryFleet:
             return False
         return row.id in self._pausing_jobs[key] or self.pausing_job(row) is not None
 
-    def unpaused(self, at: datetime) -> list[JobRow]:
-        """Returns the queued jobs that no pause of their tenant holds."""
-        paused = self.paused_tenants(at)
-        return [row for row in self._rows.queued() if row.tenant not in paused or self.passes_pause(row)]
+    def is_paused(self, kind: str, tenant: str | None, queue: str | None, at: datetime) -> bool:
+        """Returns whether a pause of any scope applies to a job with this kind, tenant and queue option."""
+        return any(self._applies(pause, kind, tenant, queue) for pause in self.pauses(now=at))
 
-    def paused_tenants(self, at: datetime) -> set[str]:
-        """Returns the tenants that are paused at this time."""
-        return {pause.name for pause in self.pauses(now=at) if pause.scope is PauseScope.TENANT}
+    def unpaused(self, at: datetime) -> list[JobRow]:
+        """Returns the queued jobs that no pause of their tenant or their queue holds."""
+        rows = self._rows.queued()
+        for pause in self.pauses(now=at):
+            if pause.scope in (PauseScope.TENANT, PauseScope.QUEUE):
+                rows = [
+                    row
+                    for row in rows
+                    if not self._applies(pause, row.kind, None if self.passes_pause(row) else row.tenant, row.queue)
+                ]
+        return rows
+
+    def _applies(self, pause: Pause, kind: str, tenant: str | None, queue: str | None) -> bool:
+        if pause.scope is PauseScope.QUEUE:
+            return pause.name in (self._default_queues.get(kind, ()) if queue is None else (queue,))
+        return pause.name == {PauseScope.ALL: "", PauseScope.KIND: kind, PauseScope.TENANT: tenant}[pause.scope]
 
 
 def _fields(server: Server) -> dict[str, Any]:

@@ -109,9 +109,10 @@ class MemoryJobs:
         priority: int | None = None,
         run_after: datetime | None = None,
         delay_s: float | None = None,
+        queue: str | None = None,
         now: datetime | None = None,
     ) -> dict[JobId, State]:
-        """Changes the priority or due time of queued jobs. Returns the state of each open job; leased ones are
+        """Changes the priority, due time or queue of queued jobs. Returns the state of each open job; leased ones are
         unchanged.
         """
         at = self._rows.time(now)
@@ -124,7 +125,10 @@ class MemoryJobs:
             if row.state is State.QUEUED:
                 when = after(at, delay_s) if delay_s is not None else run_after or self._dependencies.run_after(row)
                 when = self._dependencies.reschedule(job_id, when)
-                moved = self._rows.write(row, run_after=when, priority=row.priority if priority is None else priority)
+                moved = self._rows.write(
+                    row, run_after=when, priority=row.priority if priority is None else priority,
+                    queue=queue or row.queue,
+                )  # fmt: skip
                 due += [moved.kind] if moved.run_after <= at else []
         self._rows.wake(due, at)
         return states

@@ -126,11 +126,11 @@ def future_time(job: JobRow, when: datetime) -> str:
 
 def paused(pause: PauseFacts) -> Blocker:
     """Returns the blocker for a pause."""
-    subject = {"all": "Everything was", "tenant": f"Tenant {pause.name} was"}.get(pause.scope, f"Kind {pause.name} was")
+    subject = "Everything was" if pause.scope == "all" else f"{pause.scope.capitalize()} {pause.name} was"
     note = "" if pause.note is None else f": {pause.note}"
     until = "" if pause.opens_in_s is None else f", for another {duration(pause.opens_in_s)}"
     name = shlex.quote(pause.name)
-    option = {"all": "--all", "tenant": f"--tenant {name}"}.get(pause.scope, name)
+    option = {"all": "--all", "kind": name}.get(pause.scope, f"--{pause.scope} {name}")
     return Blocker(
         "paused", f"{subject} paused by {pause.paused_by} {duration(pause.paused_ago_s)} ago{until}{note}.",
         opens=f"rota resume {option}",

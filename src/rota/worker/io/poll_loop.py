@@ -126,7 +126,10 @@ class PollLoop:
         self._ready.set()
         self._executor.request_yields(self._yielding(poll.urgent, needing_places={one.kind for one in no_place}))
         if (paused := paused_of(poll.paused)) != self._slots.paused:
-            # The jobs of a resumed tenant are behind the claim cursors.
+            if paused.queues and self._slots.paused is None:
+                # Claims learn the roles of this worker's kinds from its registration.
+                await self._registration.refresh(self._slots.running, facts=self._facts())
+            # The jobs of a resumed tenant or queue are behind the claim cursors.
             self._claimer.returned(self._kinds)
         self._claim_loop.handle(Polled(paused, poll.cancels))
         for job_id in poll.cancels:

@@ -213,7 +213,7 @@ class JobActions:
                 cancelled = await cancelled_again(self._database, retried, conn)
                 return outcomes | dict.fromkeys(cancelled, ActionOutcome.CANCELLED_AGAIN)
             case Action.RUN_NOW:
-                rows = await self._queue_sql.fetch("move.sql", ids, None, None, 0.0, None, conn=conn)
+                rows = await self._queue_sql.fetch("move.sql", ids, None, None, 0.0, None, None, conn=conn)
                 return {row["id"]: ActionOutcome.MADE_DUE for row in rows}
             case Action.CANCEL:
                 rows = await self._cancel(ids, reason, conn, force=force)

@@ -52,9 +52,15 @@ class JobControl(Protocol):
         ...
 
     def move(
-        self, ids: Iterable[JobId], *, priority: int | None, run_after: datetime | None, delay_s: float | None
+        self,
+        ids: Iterable[JobId],
+        *,
+        priority: int | None,
+        run_after: datetime | None,
+        delay_s: float | None,
+        queue: str | None,
     ) -> Awaitable[dict[JobId, State]]:
-        """Changes the priority or due time of queued jobs."""
+        """Changes the priority, due time or queue of queued jobs."""
         ...
 
     def show(self, job_id: JobId, /) -> Awaitable[list[JobRow]]:
@@ -75,7 +81,7 @@ class JobControl(Protocol):
         for_s: float | None,
         by_job: JobId | None,
     ) -> Awaitable[None]:
-        """Pauses a kind, a tenant or the whole queue."""
+        """Pauses a kind, a queue, a tenant or all jobs."""
         ...
 
     def await_result(self, running: JobId, awaited: JobId) -> Awaitable[None]:

@@ -448,14 +448,15 @@ class Completions(Enqueueing, Fleet):
         priority: int | None = None,
         run_after: datetime | None = None,
         delay_s: float | None = None,
+        queue: str | None = None,
         now: datetime | None = None,
     ) -> dict[JobId, State]:
-        """Changes the priority of queued jobs, their due time, or both.
+        """Changes the priority, the due time or the queue of queued jobs.
 
         Returns:
             For each open job, `QUEUED` if it was changed, or `LEASED` if it is running and was left unchanged.
         """
-        rows = await self._change_rows("move.sql", sorted(ids), priority, run_after, delay_s, now)
+        rows = await self._change_rows("move.sql", sorted(ids), priority, run_after, delay_s, queue, now)
         return {row["id"]: STATES[row["state"]] for row in rows}
 
     async def _change_rows(self, name: str, ids: Sequence[JobId], *args: Any) -> list[Any]:

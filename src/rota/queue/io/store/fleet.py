@@ -116,8 +116,11 @@ class Fleet(StorePart):
         by_job: JobId | None = None,
         now: datetime | None = None,
     ) -> None:
-        """Pauses a kind, a tenant or the whole queue. An existing pause is replaced, but keeps its start time."""
-        await self._sql.fetch("pause.sql", scope.value, name, note, paused_by, for_s, now, by_job)
+        """Pauses a kind, a queue, a tenant or all jobs. An existing pause is replaced, but keeps its start time."""
+        if scope is PauseScope.QUEUE:
+            await self._sql.fetch("pause_queue.sql", name, note, paused_by, for_s, now)
+        else:
+            await self._sql.fetch("pause.sql", scope.value, name, note, paused_by, for_s, now, by_job)
 
     async def resume(self, scope: PauseScope, name: str = "", *, now: datetime | None = None) -> Pause | None:
         """Removes a pause and returns it. Returns None if there was none."""

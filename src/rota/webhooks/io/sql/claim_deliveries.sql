@@ -31,7 +31,7 @@ WITH asked AS MATERIALIZED (
         WHERE pace.needed AND p.id = a.id AND greatest(p.backoff_until, p.rate_opens_at, '-infinity') <= now()
         FOR NO KEY UPDATE SKIP LOCKED
     ) AS paced ON true
-    WHERE NOT pace.needed OR paced.id IS NOT NULL
+    WHERE (NOT pace.needed OR paced.id IS NOT NULL) AND NOT :"schema".is_queue_paused('rota.webhook', NULL, now())
 ), next AS MATERIALIZED (
     SELECT due.id AS job_id, asked.*
     FROM asked CROSS JOIN LATERAL (

@@ -8,7 +8,7 @@
 --   positions of each kind's first and last cursor. Per cursor, ascending within a kind: $7 priorities integer[], and
 --   either $8 run_afters timestamptz[] and $9 ids uuid[] of the last job claimed, or $10 ages float8[] (seconds since
 --   no job was due). Then $11 holder text, $12 now timestamptz or null for the database's clock.
---   Last, as in may_start: $13 the worker's queues text[] and $14 its guest kinds text[] (both null: any job).
+--   Last, as in may_claim: $13 the worker's queues text[] and $14 its guest kinds text[] (both null: any job).
 -- Rows: the claimed jobs, unordered.
 -- Locks: the claimed rows, FOR UPDATE SKIP LOCKED, so rows locked by another claim are skipped.
 -- Index: open_jobs_next to find the jobs, open_jobs_pkey to update them (by an id array, regardless of statistics).

@@ -1,7 +1,7 @@
 -- Finds the priority of the job that claim.sql would take next, for each kind.
 -- Parameters: $1 kinds text[]. The claim cursors, as in claim.sql: $2 positions jsonb, $3 priorities integer[],
 --   $4 run_afters timestamptz[], $5 ids uuid[], $6 ages float8[]. Then $7 now timestamptz or null.
---   Last, as in may_start: $8 the worker's queues text[] and $9 its guest kinds text[] (both null: any job).
+--   Last, as in may_claim: $8 the worker's queues text[] and $9 its guest kinds text[] (both null: any job).
 -- Rows: kind and priority, for the kinds with a due job. Jobs of paused tenants do not count.
 -- Locks: none.
 -- Index: open_jobs_next.

@@ -45,11 +45,12 @@ WITH clock AS MATERIALIZED (
             AND live.facts -> 'concurrency_kinds' ?& ARRAY[job.kind, shared.kind]
           EXCEPT SELECT paused.name FROM paused WHERE paused.scope = 'kind') AS other
          CROSS JOIN LATERAL (
-             SELECT o.priority, o.tenant FROM :"schema".open_jobs AS o
+             SELECT o.priority, o.tenant, o.queue FROM :"schema".open_jobs AS o
              WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = other.kind
                AND o.priority > (SELECT job.priority FROM job) AND o.run_after <= (SELECT clock.now FROM clock)
              ORDER BY o.priority DESC LIMIT $5) AS due
     WHERE NOT EXISTS (SELECT FROM paused WHERE paused.scope = 'tenant' AND paused.name = due.tenant)
+      AND NOT :"schema".in_paused_queue(other.kind, due.queue, :paused_queues(coalesce($6::timestamptz, now())))
     GROUP BY other.kind
 ), held AS MATERIALIZED (
     SELECT o.id, o.kind, o.leased_by, o.started_at, o.heartbeat_at
@@ -124,7 +125,7 @@ SELECT coalesce((
                       'paused_ago_s', extract(epoch FROM clock.now - p.paused_at),
                       'opens_in_s', extract(epoch FROM nullif(p.until, 'infinity') - clock.now))
                   ORDER BY p.scope, p.name)
-           FROM :"schema".pauses_of(job.kind, CASE WHEN NOT job.passes THEN job.tenant END, clock.now) AS p
+           FROM :"schema".pauses_of_job(job.kind, CASE WHEN NOT job.passes THEN job.tenant END, job.queue, clock.now) AS p
        ), '[]') AS pauses,
        (SELECT limited.limits FROM limited) AS limits,
        (SELECT overridden.limits FROM overridden) AS override,

@@ -1,11 +1,11 @@
--- Changes the priority of queued jobs, their due time, or both.
+-- Changes the priority, the due time or the queue of queued jobs.
 -- Parameters: $1 ids uuid[] (ascending), $2 priority integer (null: keep), $3 run_after timestamptz (null: keep),
---   $4 delay_s float8 from now, instead of run_after (null: none), $5 now timestamptz or null.
--- Rows: id and state of each open job. A leased job is left unchanged.
+--   $4 delay_s float8 from now, instead of run_after (null: none), $5 queue text (null: keep), $6 now timestamptz or null.
+-- Rows: id and state of each open job. A leased job is left unchanged. Runner jobs and deliveries get no queue.
 -- Locks: the rows, as in cancel.sql. It sends a NOTIFY at commit if a job is due and a worker is idle.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql).
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($5::timestamptz, now()) AS now
+    SELECT coalesce($6::timestamptz, now()) AS now
 ), held AS MATERIALIZED (
     SELECT given.id, locked.state
     FROM unnest($1::uuid[]) AS given(id) CROSS JOIN LATERAL (
@@ -14,6 +14,7 @@ WITH clock AS MATERIALIZED (
 ), moved AS (
     UPDATE :"schema".open_jobs AS j
     SET priority = coalesce($2::integer, j.priority),
+        queue = CASE WHEN j.place = 'worker' AND j.kind <> 'rota.webhook' THEN coalesce($5::text, j.queue) END,
         run_after = coalesce(clock.now + make_interval(secs => $4::double precision), $3::timestamptz, j.run_after)
     FROM held CROSS JOIN clock
     WHERE j.id BETWEEN held.id AND held.id AND held.state = 'queued'

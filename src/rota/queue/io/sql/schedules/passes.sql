@@ -9,7 +9,7 @@ WITH clock AS MATERIALIZED (
 )
 SELECT p.name, p.schedule, p.priority, p.due_at, p.extra, p.missing_since, p.removed_at, p.expires_s,
        run.id AS open_id, run.state AS open_state, run.run_after AS open_run_after, run.tries AS open_tries,
-       EXISTS (SELECT FROM :"schema".pauses_of(p.name, NULL, clock.now)) AS paused,
+       :"schema".is_paused(p.name, NULL, NULL, clock.now) AS paused,
        clock.now
 FROM :"schema".passes AS p CROSS JOIN clock LEFT JOIN LATERAL (
     SELECT o.id, o.state, o.run_after, o.tries FROM :"schema".open_jobs AS o

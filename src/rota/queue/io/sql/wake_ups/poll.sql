@@ -7,11 +7,11 @@
 --   float8[]. Then $12 seconds since a poll found no expired lease float8 (null: check all leases), $13 now timestamptz
 --   or null, $14 the kinds that this worker runs text[] (null: all), so that only leases which its sweep would end
 --   count as expired. Changes of dependencies that were left to a sweep count as an expired lease too.
---   Last, as in may_start: $15 the worker's queues text[] and $16 its guest kinds text[] (both null: any job).
+--   Last, as in may_claim: $15 the worker's queues text[] and $16 its guest kinds text[] (both null: any job).
 -- Rows: one: next_due_s float8 (0 or less: due now; null: nothing is queued), expired boolean, cancels uuid[],
 --   schedule_due_s float8 (like next_due_s, for the stored schedules),
 --   urgent_kinds text[] and urgent_priorities integer[] (the due jobs above the lowest running priority, at most as
---   many as are running), paused text[] (`kind:NAME`, `tenant:NAME` or `all:`), webhooks boolean (a webhook delivery is
+--   many as are running), paused text[] (`SCOPE:NAME`, as in `kind:thumbnail`), webhooks boolean (a webhook delivery is
 --   open), overrides jsonb (the limits that operators have set, by kind; null: none), conditions_due_s float8 (until
 --   admit.sql has work).
 -- Locks: none.
@@ -29,7 +29,7 @@ WITH clock AS MATERIALIZED (
         ) AS next
     ) AS first
     -- Most kinds have no job, which one probe shows. Without their cursors, it could be slow for the others.
-    WHERE :is_served(k.kind, $15, $16, 'infinity') AND ($7::jsonb -> k.kind IS NOT NULL OR (
+    WHERE :is_served(k.kind, $15, $16, false, coalesce($13::timestamptz, now())) AND ($7::jsonb -> k.kind IS NOT NULL OR (
         SELECT true FROM :"schema".open_jobs AS o WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind
         ORDER BY o.priority DESC LIMIT 1))
 ), urgent AS MATERIALIZED (
@@ -45,7 +45,7 @@ WITH clock AS MATERIALIZED (
         ) AS due
         LIMIT k.running
     ) AS waits
-    WHERE :is_served(k.kind, $15, $16, coalesce($13::timestamptz, now()))
+    WHERE :is_served(k.kind, $15, $16, true, coalesce($13::timestamptz, now()))
 )
 SELECT extract(epoch FROM due.run_after - clock.now)::double precision AS next_due_s,
        EXISTS (SELECT FROM :"schema".open_jobs AS o
