@@ -9,13 +9,16 @@ from typing import Final
 
 import asyncpg
 
+import rota
 from bench.fleet.deployment import Deployment, deployed
 from bench.report import Line, NotMeasured, Target
 from bench.server import Server
+from rota.queue.pause import PauseScope
 
 PROGRAM: Final = "bench.shapes.program"
 SECONDS_MAX: Final = 20.0
 """A drain that takes longer is measured only this far."""
+EARLIER_S_MAX: Final = 300.0
 IDLE_S: Final = 10.0
 QUICK_SHARE: Final = 0.02
 
@@ -35,6 +38,11 @@ class Shape:
         order_keys: The number of order keys, among which the jobs are divided.
         blocked: The number of other jobs that wait behind one order key.
         elsewhere: The number of other due jobs, in a queue that the worker does not serve.
+        limit_keys: The number of limit keys, among which the jobs are divided. Each has a concurrency of 100.
+        quota: Whether those keys also have a rate of 100,000 starts a day.
+        started: The number of jobs of this shape that have run before the measurement.
+        paused: The number of other due jobs, which are paused.
+        pause_scope: What is paused: their `tenant` or their `queue`.
     """
 
     jobs: int = 20_000
@@ -47,19 +55,27 @@ class Shape:
     order_keys: int = 0
     blocked: int = 0
     elsewhere: int = 0
+    limit_keys: int = 0
+    quota: bool = False
+    started: int = 0
+    paused: int = 0
+    pause_scope: str = "tenant"
 
 
 ONE_KIND: Final = Shape()
 LIMITED: Final = Shape(options={"fleet_limit": 100})
 FAIR: Final = Shape(options={"fair": True}, tenant="i % 10")
 ONE_TENANT: Final = Shape(10_000, options={"fair": True}, tenant="'busy'")
+ORDERED: Final = Shape(5000, order_keys=10)
+KEY_LIMITS: Final = Shape(limit_keys=10)
+ONE_LIMIT: Final = Shape(10_000, limit_keys=1, started=20_000)
 KINDS: Final = Shape(kinds=200, priority="-(i * 10 / n)")
 
 
 async def drain(server: Server, shape: Shape, *, quick: bool) -> dict[str, float]:
     """Returns the rate, and the CPU time and buffers per job. The jobs become visible in one commit."""
     if quick:
-        sizes = ("jobs", "tomorrow", "blocked", "elsewhere")
+        sizes = ("jobs", "tomorrow", "blocked", "elsewhere", "started", "paused")
         shape = replace(shape, **{name: round(getattr(shape, name) * QUICK_SHARE) for name in sizes})
     async with deployed(server) as deployment:
         await _start(deployment, shape)
@@ -70,6 +86,7 @@ async def drain(server: Server, shape: Shape, *, quick: bool) -> dict[str, float
             producer = await asyncpg.connect(deployment.dsn)
             buffers = await _buffers(deployment)
             await producer.execute("BEGIN")
+            since = await producer.fetchval("SELECT now()")
             last = await _enqueue(producer, shape)
             buffers += await producer.fetchval("SELECT sum(pg_stat_get_xact_blocks_fetched(oid))::bigint FROM pg_class")
             before = await deployment.reading()
@@ -81,7 +98,9 @@ async def drain(server: Server, shape: Shape, *, quick: bool) -> dict[str, float
             await reader.close()
         deployment.kill_workers()
         jobs, took = await deployment.observer.fetchrow(
-            "SELECT count(*), max(finished_at) - min(started_at) FROM rota.ended_jobs WHERE state = 'done'"
+            "SELECT count(*), max(finished_at) - min(started_at) FROM rota.ended_jobs "
+            "WHERE state = 'done' AND created_at >= $1",
+            since,
         )
         if not jobs:
             raise NotMeasured(f"no job ended within {SECONDS_MAX:g} s")
@@ -120,6 +139,43 @@ async def _start(deployment: Deployment, shape: Shape) -> None:
             await conn.execute("SELECT rota.admit_jobs(NULL)")
         await conn.execute("VACUUM ANALYZE")
         await conn.close()
+    if shape.paused:
+        await _add_paused(deployment, shape)
+    if shape.started:
+        await _run_earlier_jobs(deployment, shape)
+    await _start_worker(deployment, shape)
+
+
+async def _add_paused(deployment: Deployment, shape: Shape) -> None:
+    async with rota.App(dsn=deployment.dsn) as app:
+        await (await app.store()).pause(PauseScope(shape.pause_scope), "paused", paused_by="bench")
+    conn = await asyncpg.connect(deployment.dsn)
+    await conn.execute(
+        f"SELECT rota.enqueue_with('task0', {shape.pause_scope} => 'paused') FROM generate_series(1, {shape.paused})"
+    )
+    await conn.execute("VACUUM ANALYZE")
+    await conn.close()
+
+
+async def _run_earlier_jobs(deployment: Deployment, shape: Shape) -> None:
+    """Runs them on a worker of their own, whose connections report their buffers before the measurement."""
+    await _start_worker(deployment, shape)
+    conn = await asyncpg.connect(deployment.dsn)
+    try:
+        await _enqueue(conn, replace(shape, jobs=shape.started))
+        deadline = time.monotonic() + EARLIER_S_MAX
+        while await conn.fetchval("SELECT EXISTS (SELECT FROM rota.open_jobs)"):
+            if time.monotonic() > deadline:
+                raise NotMeasured(f"the earlier jobs did not end within {EARLIER_S_MAX:g} s")
+            await asyncio.sleep(0.2)
+        deployment.kill_workers()
+        await conn.execute("DELETE FROM rota.servers; DELETE FROM rota.waiting")
+        await conn.execute("VACUUM ANALYZE")
+    finally:
+        await conn.close()
+
+
+async def _start_worker(deployment: Deployment, shape: Shape) -> None:
     await deployment.grow(
         1, PROGRAM, BENCH_KINDS=str(shape.kinds), BENCH_OPTIONS=json.dumps(shape.options),
         ROTA_ROLE="default" if shape.elsewhere else "all",
@@ -138,6 +194,14 @@ async def _enqueue(conn: asyncpg.Connection, shape: Shape) -> list[object]:
             "SELECT id FROM generate_series(1, $1) AS i, rota.enqueue_with('task0', order_key => (i % $2)::text)",
             shape.jobs,
             shape.order_keys,
+        )
+    elif shape.limit_keys:
+        added = await conn.fetch(
+            "SELECT id FROM generate_series(1, $1) AS i, rota.enqueue_with('task0', limit_key => (i % $2)::text, "
+            "key_concurrency => 100, key_rate_count => $3, key_rate_s => $4)",
+            shape.jobs,
+            shape.limit_keys,
+            *((100_000, 86_400) if shape.quota else (None, None)),
         )
     else:
         added = await conn.fetch(

@@ -82,6 +82,36 @@ WORKLOADS: Final = {
             *drains.lines("keys", "100,000 jobs in another queue : none", "elsewhere", "plain"),
         ],
     ),
+    "keys_snapshot": Workload(
+        {
+            "order": partial(drains.drain, shape=drains.ORDERED),
+            "order.snapshot": partial(drains.drain, shape=replace(drains.ORDERED, snapshot=True)),
+            "key_limit": partial(drains.drain, shape=drains.KEY_LIMITS),
+            "key_limit.snapshot": partial(drains.drain, shape=replace(drains.KEY_LIMITS, snapshot=True)),
+        },
+        [
+            *drains.lines("keys_snapshot", "order keys, old snapshot : none", "order.snapshot", "order"),
+            *drains.lines("keys_snapshot", "key limits, old snapshot : none", "key_limit.snapshot", "key_limit"),
+        ],
+    ),
+    "quota": Workload(
+        {
+            "no_quota": partial(drains.drain, shape=drains.ONE_LIMIT),
+            "quota": partial(drains.drain, shape=replace(drains.ONE_LIMIT, quota=True)),
+        },
+        drains.lines("quota", "daily quota with 20,000 starts : none", "quota", "no_quota"),
+    ),
+    "paused": Workload(
+        {
+            "unpaused": partial(drains.drain, shape=drains.ONE_KIND),
+            "paused.tenant": partial(drains.drain, shape=drains.Shape(paused=100_000)),
+            "paused.queue": partial(drains.drain, shape=drains.Shape(paused=100_000, pause_scope="queue")),
+        },
+        [
+            *drains.lines("paused", "100,000 jobs of a paused tenant : none", "paused.tenant", "unpaused"),
+            *drains.lines("paused", "100,000 jobs of a paused queue : none", "paused.queue", "unpaused"),
+        ],
+    ),
     "schedules": Workload(
         {
             "schedules.none": partial(schedules.idle, schedules=0),
