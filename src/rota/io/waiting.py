@@ -11,24 +11,36 @@ from rota.io.logs.records import CURRENT_JOB
 
 Event = Literal["blocked", "polled", "over"]
 """A call has started to block, a lookup has found unfinished work, or the wait has ended."""
-Listener = Callable[[JobId | None, UUID, Event], None]
-"""Receives the calling job if it is known, an ID for the wait, and the event. It is called in any thread."""
+Call = tuple[UUID, bool]
+"""For `blocked`: the job that the call waits for, and whether it has a timeout."""
+Listener = Callable[[JobId | None, UUID, Event, Call | None], None]
+"""Receives the calling job if it is known, an ID for the wait, the event and the call. It is called in any thread."""
 
 LISTENERS: Final[list[Listener]] = []
 after_fork_in_child(LISTENERS.clear)
 
 
-def report(job_id: JobId | None, wait_id: UUID, event: Event) -> None:
+@contextlib.contextmanager
+def listening(listener: Listener) -> Iterator[None]:
+    """Adds a listener during a block."""
+    LISTENERS.append(listener)
+    try:
+        yield
+    finally:
+        LISTENERS.remove(listener)
+
+
+def report(job_id: JobId | None, wait_id: UUID, event: Event, call: Call | None = None) -> None:
     """Passes an event to all listeners."""
     for listener in LISTENERS.copy():
-        listener(job_id, wait_id, event)
+        listener(job_id, wait_id, event, call)
 
 
 @contextlib.contextmanager
-def blocked() -> Iterator[None]:
+def blocked(awaited: JobId, *, has_timeout: bool = False) -> Iterator[None]:
     """Marks a block that waits until another job has ended."""
     job_id, wait_id = _caller(), uuid4()
-    report(job_id, wait_id, "blocked")
+    report(job_id, wait_id, "blocked", (awaited, has_timeout))
     try:
         yield
     finally:

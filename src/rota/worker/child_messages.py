@@ -199,6 +199,7 @@ class WaitReported(Struct, frozen=True, tag=True):
 
     wait_id: UUID
     event: Literal["blocked", "polled", "over"]
+    call: tuple[UUID, bool] | None = None
 
 
 class Closing(Struct, frozen=True, tag=True):

@@ -35,7 +35,7 @@ if os.environ.get("THREAD"):
 @app.lifespan
 def hook():
     if os.environ.setdefault("WORKER", str(os.getpid())) == str(os.getpid()):
-        waiting.LISTENERS.append(lambda job_id, _, event: print(job_id, event))
+        waiting.LISTENERS.append(lambda job_id, _, event, call: print(job_id, event))
     yield {"pid": os.getpid()}
 
 @app.job(timeout_s=600, max_tries=1)
@@ -59,7 +59,7 @@ def once(ctx, payload):
 
 @app.job(timeout_s=600)
 def wait(ctx):
-    with waiting.blocked():
+    with waiting.blocked(ctx.job.id):
         pass
 
 if __name__ == "__main__":

@@ -22,7 +22,7 @@ from rota.queue.monitor.blockers import (
 )
 from rota.queue.monitor.conditions import deadline_of, key_blockers
 from rota.queue.monitor.facts import AHEAD_MAX, RIVALS_MAX, Facts, seconds_ago
-from rota.queue.monitor.wait_blockers import wait_blockers
+from rota.queue.monitor.wait_blockers import cycle_blocker, wait_blockers
 from rota.queue.monitor.waits import awaited_key
 
 SPREAD: Final = 0.25
@@ -49,6 +49,8 @@ class Explanation:
 def explain(facts: Facts) -> Explanation:
     """Builds the explanation of the job in `facts`."""
     job, explanation = facts.job, _explain_state(facts)
+    if facts.cycle is not None:
+        explanation = replace(explanation, gates=[cycle_blocker(job, facts.cycle), *explanation.gates])
     if job.expires_at and (deadline := deadline_of(job)):
         if job.expires_at <= job.now:
             return Explanation(explanation.headline, [deadline])

@@ -14,6 +14,7 @@ from rota.interfaces.commands import KindShare, QueuedCall, QueuePosition
 from rota.queue.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.job import JobRow, State
 from rota.queue.limits import Override
+from rota.queue.monitor.cycles import Cycle
 from rota.queue.monitor.waits import Waiting
 
 AHEAD_MAX: Final = 100_000
@@ -165,6 +166,7 @@ class AwaitedJob:
     run_after: datetime
     join: str | None = None
     waits: Sequence[Waiting] = ()
+    key_stage: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,7 +178,6 @@ class WaitFacts:
         signals: The names of its signals that no wait has received.
         messages: The names of its unread messages.
         awaited: The first few open jobs of each join, or of its `after`.
-        cycle: Jobs of which each waits for the next and the last for the first. This job is or waits for the first.
         missed: Whether the job is not due although an event that it waits for has happened.
         needs_poll: Whether the jobs of its `after` have ended, and a worker has yet to act on that.
         repair: If the end of an awaited job was not passed on to it: the SQL statement that does so.
@@ -186,7 +187,6 @@ class WaitFacts:
     waits: Sequence[Waiting] = ()
     signals: Sequence[str] = ()
     awaited: Sequence[AwaitedJob] = ()
-    cycle: Sequence[JobId] = ()
     missed: bool = False
     needs_poll: bool = False
     repair: str | None = None
@@ -266,6 +266,7 @@ class Facts:
         target: For a webhook delivery: its target.
         key_uses: For a job that is parked: the first jobs that hold its key.
         unmet_need: What it needs that some workers are too old for. Those are not among the `takers`.
+        cycle: Jobs that wait for each other, and so keep it waiting.
         end: For a job that has ended: what decides the advice.
     """
 
@@ -288,6 +289,7 @@ class Facts:
     target: TargetFacts | None = None
     key_uses: Sequence[KeyUse] = ()
     unmet_need: UnmetNeed | None = None
+    cycle: Cycle | None = None
     end: EndFacts = field(default_factory=EndFacts)
 
 

@@ -5,12 +5,12 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from rota.durations import duration
-from rota.ids import JobId
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.blockers import Blocker, future_time, quoted
-from rota.queue.monitor.cycles import describe_cycle
+from rota.queue.monitor.cycles import Cycle, describe_cycle
 from rota.queue.monitor.facts import AwaitedJob, Facts, WaitFacts, seconds_ago
-from rota.queue.monitor.waits import Waiting, WaitType, describe_wait, describe_waits, due_at, similar_name
+from rota.queue.monitor.waits import KEY_WAITS, Waiting, WaitType, describe_wait, describe_waits, due_at, similar_name
+from rota.queue.steps import NEVER
 
 WAITS_SHOWN: Final = 10
 """A handler that gathers its waits may have thousands."""
@@ -35,8 +35,6 @@ def wait_blockers(facts: Facts, waiting: WaitFacts) -> Iterator[Blocker]:
             "not_woken", "A job that it waits for has ended, but that was not passed on to it.",
             opens=f"As the owner of Rota's schema, run: {waiting.repair}",
         )  # fmt: skip
-    if waiting.cycle:
-        yield _cycle(job, waiting.cycle)
     for wait in waiting.waits[:WAITS_SHOWN]:
         match wait.type:
             case WaitType.SIGNAL | WaitType.MESSAGE:
@@ -105,6 +103,10 @@ def _activity(facts: Facts, awaited: AwaitedJob) -> str:
         return "running" if awaited.state is State.LEASED else awaited.state.value
     if awaited.waits:
         words = f"waiting for {describe_waits(awaited.waits, job.now)}"
+    elif key := KEY_WAITS.get(awaited.key_stage or ""):
+        words = f"waiting for {key}"
+    elif awaited.run_after >= NEVER:
+        words = "waiting, with no start time"
     elif awaited.run_after > job.now:
         words = f"due in {duration(seconds_ago(job, awaited.run_after))}"
     else:
@@ -112,9 +114,8 @@ def _activity(facts: Facts, awaited: AwaitedJob) -> str:
     return words if awaited.kind in facts.kinds else f"{words}, and no live worker runs its kind"
 
 
-def _cycle(job: JobRow, cycle: Sequence[JobId]) -> Blocker:
-    words = "It is one of several jobs" if job.id in cycle else "It depends on jobs"
-    return Blocker(
-        "cycle", f"{words} that wait for each other, so it will never continue.", (describe_cycle(cycle),),
-        f"Cancel one of them: rota jobs cancel {cycle[0]}",
-    )  # fmt: skip
+def cycle_blocker(job: JobRow, cycle: Cycle) -> Blocker:
+    """Returns the blocker of a job that a cycle keeps waiting."""
+    words = "It is one of several jobs" if job.id in cycle.jobs else "It depends on jobs"
+    details = [describe_cycle(cycle.jobs), *(f"{key[0].upper()}{key[1:]}." for key in cycle.keys)]
+    return Blocker("cycle", f"{words} that wait for each other, so it {cycle.outlook}.", details, cycle.advice)

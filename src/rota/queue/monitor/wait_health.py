@@ -7,7 +7,7 @@ from typing import Final
 
 from rota.durations import duration
 from rota.ids import JobId
-from rota.queue.monitor.cycles import describe_cycle
+from rota.queue.monitor.cycles import Cycle, describe_cycle
 from rota.queue.monitor.health import Check, Level
 from rota.queue.monitor.waits import similar_name
 from rota.units import DAY_S
@@ -74,7 +74,7 @@ class WaitHealth:
     missed_count: int = 0
     uncopied: int = 0
     repair: str = ""
-    cycles: Sequence[Sequence[JobId]] = ()
+    cycles: Sequence[Cycle] = ()
     stopped_after: int | None = None
 
 
@@ -128,10 +128,8 @@ def _missed(health: WaitHealth) -> Iterator[Check]:
 
 def _cycles(health: WaitHealth) -> Iterator[Check]:
     for cycle in health.cycles:
-        yield Check(
-            ABOUT, Level.PROBLEM, f"jobs wait for each other, and will never continue: {describe_cycle(cycle)}",
-            f"Cancel one of them: rota jobs cancel {cycle[0]}",
-        )  # fmt: skip
+        words = "; ".join([f"jobs wait for each other, and {cycle.outlook}: {describe_cycle(cycle.jobs)}", *cycle.keys])
+        yield Check(ABOUT, Level.WARNING if cycle.may_end else Level.PROBLEM, words, cycle.advice)
 
 
 def _unserved(health: WaitHealth) -> Iterator[Check]:

@@ -34,6 +34,8 @@ WAIT_TYPES: Final[Mapping[str, WaitType]] = {
     WaitType.AFTER: WaitType.AFTER,
 }
 """What a job waits for at each type of step."""
+KEY_WAITS: Final = {"order": "the earlier jobs of its order key", "limit": "the limit of its key"}
+"""What a job waits for at each `key_stage`."""
 _UNNAMED: Final = {
     WaitType.SIGNAL: "a signal",
     WaitType.MESSAGE: "a message",
@@ -88,12 +90,12 @@ def is_deferred(job: JobRow) -> bool:
 
 def due_at(job: JobRow) -> datetime | None:
     """Returns when a job is or was due, or None if it has no such time because it waits without a timeout."""
-    return None if job.run_after == NEVER else job.run_after
+    return None if job.run_after >= NEVER else job.run_after
 
 
 def awaited_key(job: JobRow) -> str | None:
     """Names the key for which a job is parked, to follow "waiting for". Returns None for any other job."""
-    return {"order": "the earlier jobs of its order key", "limit": "the limit of its key"}.get(job.key_stage or "")
+    return KEY_WAITS.get(job.key_stage or "")
 
 
 def describe_waits(waits: Sequence[Waiting], now: datetime) -> str:

@@ -89,6 +89,7 @@ from rota.worker.io.pruner import Pruner
 from rota.worker.io.recycler import counting_runs, resident_bytes
 from rota.worker.io.registration import Registration
 from rota.worker.io.tasks import BackgroundTasks, supervised
+from rota.worker.io.wait_reporter import WaitReporter
 from rota.worker.recycling import LONG_JOB_S, RecycleLimits
 
 BUSY_CONNECTIONS: Final = 2
@@ -474,8 +475,14 @@ class Worker:
             if self._options.ends_process:
                 # In a dedicated process, garbage collections can skip the objects created at import time.
                 gc_tuning.settle()
-            with self._claim_loop.waiting_handlers.listening(owns_process=self._options.ends_process):
-                await self._work()
+            waits = WaitReporter(
+                lease_of=self._executor.lease_of, report=partial(self._store.report_waits, self.holder)
+            )
+            with (
+                self._claim_loop.waiting_handlers.listening(owns_process=self._options.ends_process),
+                waits.listening(),
+            ):
+                await self._work(waits)
         finally:
             try:
                 await self._sign_off(heartbeat)
@@ -502,7 +509,7 @@ class Worker:
             random=self._random,
         )
 
-    async def _work(self) -> None:
+    async def _work(self, waits: WaitReporter) -> None:
         completer_task = asyncio.create_task(self._completer.run())
         failures = HousekeepingFailures()
         pruner = Pruner(
@@ -517,6 +524,7 @@ class Worker:
             claim_task,
             asyncio.create_task(self._supervised("look", self._poll)),
             asyncio.create_task(self._supervised("conditions", self._claim_loop.conditions.run)),
+            asyncio.create_task(self._supervised("waits", waits.run)),
             asyncio.create_task(self._supervised("on_failure", self._failure_handlers.run)),
             asyncio.create_task(self._supervised("prune", failures.watching("retention", pruner.run))),
             asyncio.create_task(self._supervised("batches", close_batches)),

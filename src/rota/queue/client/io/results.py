@@ -81,7 +81,7 @@ class Results:
             self._poller = asyncio.create_task(self._poll())
         try:
             async with timeouts.timeout(timeout_s):
-                with waiting.blocked():
+                with waiting.blocked(job_id, has_timeout=timeout_s is not None):
                     answer = await asyncio.shield(future)
         except TimeoutError:
             raise _timeout(job_id, timeout_s or 0) from None

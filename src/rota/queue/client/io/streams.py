@@ -66,7 +66,7 @@ class StreamReaders:
         if self._poller is None or self._poller.done():
             self._poller = asyncio.create_task(self._poll(), context=Context())
         try:
-            with waiting.blocked():
+            with waiting.blocked(job_id):
                 return await reader.future
         finally:
             self._readers[job_id].remove(reader)

@@ -1,14 +1,17 @@
 """The methods of `Store` that concern all workers: their registrations, passes (periodic tasks) and pauses."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from datetime import datetime
+
+import msgspec
 
 from rota.ids import Holder, JobId
 from rota.io.postgres.database import Connection
 from rota.queue.capacity_report import NO_FACTS, ServerFacts, encode_facts
 from rota.queue.declared_kinds import DeclaredKind
+from rota.queue.handler_waits import HandlerWait
 from rota.queue.io.rows import pause_from_row, server_from_row
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import State
@@ -56,6 +59,10 @@ class Fleet(StorePart):
     async def leave(self, holder: Holder) -> None:
         """Removes the registration made by `serve`."""
         await self._sql.fetch("leave.sql", holder)
+
+    async def report_waits(self, holder: Holder, waits: Sequence[HandlerWait]) -> None:
+        """Stores which of a worker's running jobs wait for other jobs."""
+        await self._sql.fetch("report_waits.sql", holder, msgspec.json.encode(waits).decode())
 
     async def report_housekeeping(self, holder: Holder, failures: str) -> None:
         """Stores the housekeeping tasks that keep failing in a worker process, given as JSON."""

@@ -131,13 +131,15 @@ class MonitorQueries:
         if (need := await unmet_need(self.database, job)) is not None:
             job = replace(job, run_after=need.set_aside_due or job.run_after)
             takers = [worker for worker in takers if worker.holder not in need.too_old]
+        waits = WaitQueries(self.database)
         return Facts(
             job,
             takers=takers,
             unmet_need=need,
             place=place,
             calls=calls,
-            waiting=await WaitQueries(self.database).facts(job, now=now),
+            waiting=await waits.facts(job, now=now),
+            cycle=await waits.cycle(job, now=now),
             roles=row["roles"],
             kinds=row["kinds"],
             pauses=[PauseFacts(**values) for values in json.loads(row["pauses"])],

@@ -11,7 +11,7 @@ import msgspec
 from rota.ids import JobId
 from rota.io.postgres.database import Connection, Database
 from rota.queue.job import JobRow, State
-from rota.queue.monitor.cycles import find_cycles
+from rota.queue.monitor.cycles import Cycle, Waiter, cycle_of, cycles_among
 from rota.queue.monitor.facts import AwaitedJob, WaitFacts
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.monitor.substates import Substate
@@ -25,8 +25,10 @@ AWAITED_SHOWN: Final = 5
 """The most jobs of one join that an explanation names."""
 SIGNALS_SHOWN: Final = 10
 """The most unreceived signals, and names of unread messages, that an explanation lists."""
-EDGES_MAX: Final = 20_000
-"""The most waits of other jobs that an explanation follows in its search for a cycle. `rota doctor` follows all."""
+FOLLOWED_MAX: Final = 20_000
+"""The most jobs that an explanation follows in its search for a cycle."""
+ALL_FOLLOWED_MAX: Final = 100_000
+"""The same for `rota doctor`."""
 GROUPS_MAX: Final = 1000
 """The most groups of jobs that each check of `rota doctor` examines."""
 COUNTED_MAX: Final = 10_000
@@ -109,8 +111,6 @@ class WaitQueries:
         messages = await self.unread_messages(job.id, limit=UNREAD_MAX)
         joins = [wait.name or "" for wait in waits[:WAITS_SHOWN] if wait.jobs]
         awaited = await self._fetch("awaited.sql", job.id, joins, AWAITED_SHOWN) if joins else []
-        edges = await self._fetch("reachable_waits.sql", job.id, EDGES_MAX) if joins else []
-        cycles = find_cycles((row["job_id"], row["awaited_id"]) for row in edges)
         theirs = await self.waits_by_id([row["id"] for row in awaited], now=now)
         return WaitFacts(
             waits,
@@ -119,13 +119,22 @@ class WaitQueries:
             awaited=[
                 AwaitedJob(
                     row["id"], row["kind"], State(row["state"] or State.CANCELLED), row["run_after"] or job.now,
-                    row["step"] or None, theirs.get(row["id"], ()),
+                    row["step"] or None, theirs.get(row["id"], ()), row["key_stage"],
                 )
                 for row in awaited
             ],
-            cycle=min(cycles, key=lambda cycle: job.id not in cycle, default=()),
             repair=self._repair if any(row["is_uncopied"] for row in awaited) else None,
         )  # fmt: skip
+
+    async def cycle(self, job: JobRow, *, now: datetime | None = None) -> Cycle | None:
+        """Returns a cycle that keeps this job waiting."""
+        if not (job.state is State.LEASED or is_deferred(job)) or not await self.allowed():
+            return None
+        return cycle_of(job.id, await self._waiters(job.id, FOLLOWED_MAX, now))
+
+    async def _waiters(self, start: JobId | None, most: int, now: datetime | None) -> list[Waiter]:
+        rows = await self._fetch("reachable_waits.sql", start, most, now)
+        return [msgspec.json.decode(row["waiter"], type=Waiter) for row in rows]
 
     async def counts(self) -> WaitCounts:
         """Counts the waiting jobs by the first event that each waits for."""
@@ -150,7 +159,7 @@ class WaitQueries:
             stopped_after=None if row["is_complete"] else examined_max,
             uncopied=row["uncopied"],
             repair=self._repair,
-            cycles=find_cycles(zip(row["edges"][::2], row["edges"][1::2], strict=True)),
+            cycles=cycles_among(await self._waiters(None, min(examined_max, ALL_FOLLOWED_MAX), now)),
         )
 
     @property

@@ -38,16 +38,13 @@ class WaitingHandlers:
         """Follows the waits during a block. With `owns_process`, a call outside any job belongs to some handler."""
         loop = asyncio.get_running_loop()
 
-        def listener(job_id: JobId | None, wait_id: UUID, event: waiting.Event) -> None:
+        def listener(job_id: JobId | None, wait_id: UUID, event: waiting.Event, _call: waiting.Call | None) -> None:
             if self._slots.sharing and (job_id is not None or owns_process):
                 with contextlib.suppress(RuntimeError):  # The loop has closed.
                     loop.call_soon_threadsafe(self._record, job_id, wait_id, event)
 
-        waiting.LISTENERS.append(listener)
-        try:
+        with waiting.listening(listener):
             yield
-        finally:
-            waiting.LISTENERS.remove(listener)
 
     def forget_ended(self) -> None:
         """Takes back the places that were lent by runs which have ended."""

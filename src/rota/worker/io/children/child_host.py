@@ -179,10 +179,10 @@ class ChildHost(Host):
         ]
         return reply.rejected
 
-    def report_wait(self, job_id: JobId | None, wait_id: UUID, event: waiting.Event) -> None:
+    def report_wait(self, job_id: JobId | None, wait_id: UUID, event: waiting.Event, call: waiting.Call | None) -> None:
         """Forwards a wait for another job, unless it comes from a thread that has outlived its own job."""
         if self._job_id is not None and job_id in (None, self._job_id):
-            self.send(WaitReported(wait_id, event))
+            self.send(WaitReported(wait_id, event, call))
 
     def job_pool(self) -> JobPool:
         """Returns this process's own pool, because a connection cannot be shared with the worker."""

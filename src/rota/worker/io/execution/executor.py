@@ -371,6 +371,11 @@ class Executor:
             return write
         return with_first_try_wait(write, job, kind=kind, random=self._random, gone_in_s=FENCE_WAIT_S)
 
+    def lease_of(self, job_id: JobId) -> Lease | None:
+        """Returns the lease of a running job, or None if it is not running here."""
+        run = self._running.get(job_id)
+        return None if run is None else run.job.lease
+
     def kind_of(self, job_id: JobId) -> str | None:
         """Returns the kind of a running job, or None if it is not running here."""
         run = self._running.get(job_id)

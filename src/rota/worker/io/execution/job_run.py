@@ -256,8 +256,8 @@ class JobRun(Host):
                 self._store_child_log(message)
             case Logged():
                 child_logs.replay(message, self.job)
-            case WaitReported(wait_id, event):
-                waiting.report(self.job.id, wait_id, event)
+            case WaitReported(wait_id, event, call):
+                waiting.report(self.job.id, wait_id, event, call)
             case Closing():
                 self.begin_finish()
             case ExecRequest():

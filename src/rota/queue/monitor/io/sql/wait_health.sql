@@ -3,8 +3,7 @@
 -- Parameters: $1 live_s float8 (a worker is live if seen within this many seconds), $2 most ids and groups integer,
 --   $3 most jobs whose steps are read, oldest first integer, $4 now timestamptz or null.
 -- Rows: one: jobs bigint, endless, strays and unserved jsonb (arrays of objects), missed uuid[] (oldest first),
---   missed_count bigint, uncopied bigint, edges uuid[] (pairs of a job and one that it waits for, in turn, if each is
---   both waiting and awaited), is_complete boolean.
+--   missed_count bigint, uncopied bigint, is_complete boolean.
 -- Locks: none.
 -- Index: it reads all queued jobs, the steps of those that are suspended, and dependencies_open. Without any
 --   steps and dependencies, it reads no job.
@@ -75,12 +74,6 @@ WITH clock AS MATERIALIZED (
     WHERE edge.state = 'queued' AND edge.run_after <= clock.now AND edge.kind <> ALL (coalesce(served.kinds, '{}'))
       AND (SELECT o.place = 'worker' FROM :"schema".open_jobs AS o WHERE o.id = edge.awaited_id)
     GROUP BY edge.kind ORDER BY edge.kind LIMIT $2
-), inner_edge AS (
-    SELECT edge.job_id, edge.awaited_id FROM edge
-    WHERE edge.state = 'queued'
-      AND (SELECT true FROM :"schema".dependencies AS d
-           WHERE d.job_id = edge.awaited_id AND d.state IS NULL AND d.type <> 'spawn' LIMIT 1)
-      AND (SELECT true FROM :"schema".dependencies AS d WHERE d.awaited_id = edge.job_id AND d.type <> 'spawn' LIMIT 1)
 )
 SELECT (SELECT count(DISTINCT s.id) FROM suspended AS s WHERE NOT s.is_unreceived) + (SELECT count(*) FROM held) AS jobs,
        (SELECT coalesce(jsonb_agg(endless), '[]') FROM endless) AS endless,
@@ -90,5 +83,4 @@ SELECT (SELECT count(DISTINCT s.id) FROM suspended AS s WHERE NOT s.is_unreceive
        (SELECT count(*) FROM missed) AS missed_count,
        -- The next poll of a worker applies the changes that are left.
        CASE WHEN :"schema".has_dependency_changes() THEN 0 ELSE (SELECT count(*) FROM uncopied) END AS uncopied,
-       ARRAY(SELECT unnest(ARRAY[e.job_id, e.awaited_id]) FROM inner_edge AS e) AS edges,
        (SELECT count(*) < $3 FROM deferred) AS is_complete
