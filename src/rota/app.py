@@ -342,7 +342,7 @@ class App(DatabaseClients, HookDecorators):
             The batch's ID, and the `id` and `created` of each job.
 
         Raises:
-            EnqueueError: The follow-up has a key, a start time or `after`. The errors of `enqueue` apply too.
+            EnqueueError: The follow-up has `dedupe` or `after`. The errors of `enqueue` apply too.
         """
         backend, jobs, follow_up = self._prepare_batch(jobs, then)
         return await backend.enqueue_batch(jobs, then=follow_up, conn=conn)

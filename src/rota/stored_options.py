@@ -13,9 +13,8 @@ TIMEOUT_S_MIN: Final = 0.001
 TIMEOUT_S_MAX: Final = 365 * 86_400.0
 TIMEOUT_RANGE: Final = f"{TIMEOUT_S_MIN} to {TIMEOUT_S_MAX:,.0f} seconds or a timedelta, or None for no timeout"
 
-Way = Literal["then", "schedule", "cli", "http"]
-"""The ways to enqueue that take only some options. `then` is the follow-up of a batch."""
-_EVERY_WAY: Final[tuple[Way, ...]] = ("then", "schedule", "cli", "http")
+Way = Literal["then", "schedule", "tenant"]
+"""The ways to enqueue that lack an option: a batch's follow-up, a stored schedule, and a tenant's console user."""
 _StructT = TypeVar("_StructT", bound=type[msgspec.Struct])
 
 
@@ -59,7 +58,6 @@ class Option(NamedTuple):
     check: Check | None = None
     inputs: tuple[str, ...] = ()
     default: object = None
-    ways: tuple[Way, ...] = _EVERY_WAY
     duplicate: Literal["kept", "higher", "earlier", "later", "common"] = "kept"
     retry: Literal["kept", "reset"] = "kept"
     copy: Literal["kept", "edited", "dropped"] = "dropped"
@@ -80,58 +78,63 @@ OPTIONS: Final = (
     Option("tenant", (Column("tenant", "text"),), duplicate="common", copy="edited", child="inherited"),
     Option(
         "dedupe", (Column("dedupe_key", "text", "owner"), Column("dedupe_scope", "text")), inputs=("dedupe_window_s",),
-        ways=("cli",),
     ),
-    Option("run_after", (Column("run_after", "timestamptz", None),), ways=(), duplicate="earlier", retry="reset"),
-    Option("delay_s", inputs=("delay_s",), ways=("cli", "http"), duplicate="earlier", retry="reset"),
+    Option("run_after", (Column("run_after", "timestamptz", None),), duplicate="earlier", retry="reset"),
+    Option("delay_s", inputs=("delay_s",), duplicate="earlier", retry="reset"),
     Option(
         "max_tries", (Column("max_tries", "integer"),), Check(int, 1, 1000, "a whole number from 1 to 1,000"),
-        ways=("then", "schedule", "cli"),
     ),
     Option(
         "timeout_s", (Column("timeout_s", "double precision"),),
         Check(float, TIMEOUT_S_MIN, TIMEOUT_S_MAX, TIMEOUT_RANGE),
         copy="edited", label="timeout", template="{:.10g} s for each try",
     ),
-    Option("parent", (Column("parent_id", "uuid"),), ways=("then",), child="fixed"),
-    Option("after", inputs=("after",), ways=("cli",)),
-    Option("if_failed", inputs=("if_failed",), default="cancel", ways=("then", "cli")),
-    Option("metadata", (Column("trace", "text", None),), ways=("then", "schedule")),
+    Option("parent", (Column("parent_id", "uuid"),), child="fixed"),
+    Option("after", inputs=("after",)),
+    Option("if_failed", inputs=("if_failed",), default="cancel"),
+    Option("metadata", (Column("trace", "text", None),)),
     Option(
         "queue", (Column("queue", "text"),),
         Check(str, 1, 100, "1 to 100 lowercase letters, digits and _ - . : @ /, but not 'all'",
               pattern=r"(?!all$)[a-z0-9_.:@/-]+"),
-        ways=("then", "schedule", "cli"), copy="kept", label="queue",
+        copy="kept", label="queue",
     ),
     Option(
         "expires", (Column("expires_at", "timestamptz"),), inputs=("expires_s",),
-        ways=("then", "schedule", "cli"), duplicate="later", retry="reset",
+        duplicate="later", retry="reset",
     ),
     Option(
         "order_key", (Column("order_key", "text", "owner"),), KEY,
-        ways=("then", "cli"), copy="kept", child="different", label="order key",
+        copy="kept", child="different", label="order key",
     ),
     Option(
         "key_limit",
         (Column("limit_key", "text", "owner"), Column("key_concurrency", "integer"),
          Column("key_rate_count", "integer"), Column("key_rate_s", "double precision")),
-        ways=("then",), copy="kept",
+        copy="kept",
     ),
 )  # fmt: skip
+
+LEFT_OUT: Final[Mapping[Way, Mapping[str, str]]] = {
+    "then": {
+        "dedupe": "no other job can stand in for it, because it gets the results of its own batch",
+        "after": "it runs after the jobs of its batch",
+    },
+    "schedule": {
+        "dedupe": "its runs have a key of their own, which keeps them from overlapping",
+        **dict.fromkeys(("run_after", "delay_s"), "its timing decides when a run starts"),
+        **dict.fromkeys(("parent", "after", "if_failed"), "it outlives any job that it could name"),
+    },
+    "tenant": {
+        **dict.fromkeys(("dedupe", "order_key", "key_limit"), "all tenants share the keys"),
+        "metadata": "middleware may trust it to identify the caller",
+    },
+}
+"""Why a way lacks an option. It has all others, and every other way has all options."""
 
 COLUMNS: Final = {column: option for option in OPTIONS for column in option.columns}
 CHECKS: Final = {option.name: option.check for option in OPTIONS if option.check}
 LABELLED: Final = tuple(option.name for option in OPTIONS if option.label)
-
-
-def names_for(way: Way) -> list[str]:
-    """Returns the options of this way that are stored as given."""
-    return [option.name for option in OPTIONS if option.check and way in option.ways]
-
-
-def given_to(way: Way, source: object) -> dict[str, Any]:
-    """Returns the values of those options, from the attributes of `source`."""
-    return {name: getattr(source, name) for name in names_for(way)}
 
 
 def refused_by(way: Way, values: Mapping[str, Any]) -> list[str]:
@@ -139,7 +142,8 @@ def refused_by(way: Way, values: Mapping[str, Any]) -> list[str]:
     return [
         option.name
         for option in OPTIONS
-        if way not in option.ways and values.keys() & {*option.inputs, *(column.name for column in option.columns)}
+        if option.name in LEFT_OUT[way]
+        and values.keys() & {*option.inputs, *(column.name for column in option.columns)}
     ]
 
 
@@ -152,13 +156,14 @@ def labelled(job: object) -> list[tuple[str, str]]:
     ]
 
 
-def with_fields(names: Iterable[str], *, required: bool = False) -> Callable[[_StructT], _StructT]:
-    """Returns a decorator that gives a Struct a field for each of these options, unless it declares one itself."""
+def with_fields(names: Iterable[str] | Mapping[str, Any], *, required: bool = False) -> Callable[[_StructT], _StructT]:
+    """Returns a decorator that adds missing fields to a Struct: options with a check, or types by name."""
+    types = names if isinstance(names, Mapping) else {name: CHECKS[name].type for name in names}
 
     def extend(base: _StructT) -> _StructT:
         default = msgspec.NODEFAULT if required else None
         fields: list[Any] = [
-            (name, CHECKS[name].type | None, default) for name in names if name not in base.__struct_fields__
+            (name, types[name] | None, default) for name in types if name not in base.__struct_fields__
         ]
         namespace = {"__doc__": base.__doc__, "__module__": base.__module__}
         extended = msgspec.defstruct(base.__name__, fields, bases=(base,), namespace=namespace, kw_only=True)

@@ -217,3 +217,21 @@ def test_the_numbers_of_the_newest_need_agree(site):
     assert set(map(int, re.findall(r"\d+", programs))) == {0, *RELEASES}
     assert f"< '{newest:04}'" in trigger and f"program >= {newest} " in function
     assert expand(":program") >= f"'{newest:04}'"
+
+
+def test_release_0_3_keeps_the_keys_of_a_schedule_and_the_delay_of_a_follow_up(site, environ_of):
+    site.write(TASKS)
+    site.run("""
+        busy.using(order_key="a").enqueue(blocks=True)
+        app.sync.schedules.set("s", plain, every_s=86400, order_key="a", key_limit=rota.KeyLimit("b", concurrency=2))
+        app.sync.enqueue_batch([limited.new()], then=app.new("later", delay_s=3600, expires=60))
+    """)
+    site.run('app.sync.schedules.set("s", plain, every_s=86400, priority=1)', **environ_of("0.3.0"))
+    site.sql("UPDATE rota.schedules SET due_at = now()")
+    start(site, environ_of, "0.3.0")
+    site.wait_until("key_stage = 'order' FROM rota.jobs WHERE kind = 'plain'")
+    (site.folder / "go").touch()
+    assert site.outcomes("(limit_key, key_concurrency, priority) = ('b', 2, 1)") == [("done", "0.3.0")]
+    site.wait_until(
+        "(run_after - created_at, expires_at - run_after) = ('1h', '1m') FROM rota.jobs WHERE kind = 'later'"
+    )

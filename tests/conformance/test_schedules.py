@@ -7,11 +7,20 @@ from datetime import UTC, datetime
 
 import pytest
 
+from rota import KeyLimit, Rate
 from rota.queue.job import Outcome, State
 from rota.queue.metadata import metadata_of
 from rota.queue.new_job import build_job
 from rota.queue.periodic import Declared, reconcile
-from rota.queue.schedules import DeleteSchedule, GetSchedule, ListSchedules, PauseSchedule, define, describe
+from rota.queue.schedules import (
+    DeleteSchedule,
+    GetSchedule,
+    ListSchedules,
+    PauseSchedule,
+    RunSchedule,
+    define,
+    describe,
+)
 from rota.queue.steps import Wait
 from tests.conformance.step_calls import suspend, write
 
@@ -125,10 +134,9 @@ async def test_new_arguments_replace_the_queued_run(queue, retrying):
 
 async def test_a_new_interval_counts_from_the_last_run_and_never_runs_at_once(queue):
     await put(queue)
-    old = await after(queue, 60)
+    await complete(queue, await after(queue, 60))
     queue.advance(25)
     assert (await put(queue, timing={"every_s": 10})).next_run_at == queue.at(5)
-    assert (await queue.row(old.id)).state is State.CANCELLED
     assert await after(queue, 4) is None
     assert await after(queue, 1)
 
@@ -141,7 +149,57 @@ async def test_a_pause_withdraws_the_run_and_outlasts_a_change(queue):
     assert (await put(queue, 2)).paused
     assert await after(queue, 10) is None
     await apply(queue, PauseSchedule("", "s", False))
-    assert (await after(queue, 0)).payload == "2"
+    assert await after(queue, 49) is None
+    assert (await after(queue, 1)).payload == "2"
+
+
+HOUR = 3600
+MIDNIGHT = datetime(2130, 1, 1, tzinfo=UTC)
+AT_EIGHT = [{"cron": "0 8 * * *"}, {"every_s": 8 * HOUR}]
+
+
+@pytest.mark.parametrize("timing", AT_EIGHT)
+@pytest.mark.parametrize("by_set", [False, True])
+@pytest.mark.parametrize("seen_by_a_worker", [False, True])
+async def test_the_times_of_a_pause_get_no_run(queue, timing, by_set, seen_by_a_worker):
+    queue.now = MIDNIGHT
+    await put(queue, timing=timing)
+    if seen_by_a_worker:
+        await after(queue, 0)
+    await apply(queue, PauseSchedule("", "s", True))
+    queue.advance(25 * HOUR)
+    await (put(queue, timing=timing | {"paused": False}) if by_set else apply(queue, PauseSchedule("", "s", False)))
+    assert await after(queue, 0) is None
+    assert due_at(await after(queue, 7 * HOUR)) == queue.now
+
+
+@pytest.mark.parametrize("timing", AT_EIGHT)
+@pytest.mark.parametrize("payload", [1, 2])
+@pytest.mark.parametrize("last_poll", [None, 0, 8])
+async def test_a_due_run_outlasts_changes_of_the_timing(queue, timing, payload, last_poll):
+    queue.now = MIDNIGHT
+    eight = (await put(queue, timing=timing)).next_run_at
+    if last_poll is not None:
+        await after(queue, last_poll * HOUR)
+    queue.now = eight
+    for changed in ({"every_s": 5}, {"cron": "0 8,20 * * *", "tz": "Asia/Tokyo"}, {"cron": "0 8,20 * * *"}):
+        queue.advance(1)
+        await put(queue, payload, timing=changed)
+    await apply(queue, PauseSchedule("", "s", False))
+    await after(queue, 0)
+    (run,) = await queue.claim(free=5)
+    assert (due_at(run), run.payload) == (eight, str(payload))
+    await queue.finish_one(run.lease)
+    assert (await put(queue, timing={"cron": "0 21 * * *"})).next_run_at == eight.replace(hour=21)
+
+
+async def test_a_new_timing_gets_no_run_for_a_time_before_the_change(queue):
+    queue.now = MIDNIGHT
+    await put(queue, timing={"cron": "0 8 * * *"})
+    queue.advance(7 * HOUR)
+    await put(queue, timing={"cron": "0 6 * * *"})
+    assert await after(queue, 22 * HOUR) is None
+    assert await after(queue, HOUR)
 
 
 async def test_deleting_cancels_the_queued_run(queue):
@@ -191,3 +249,47 @@ async def test_each_tenant_has_its_own_names_and_runs(queue):
     queue.advance(60)
     await call(queue, "enqueue_due")
     assert len(await queue.claim(free=10)) == len(names)
+
+
+async def run_now(queue):
+    return (await call(queue, "apply", RunSchedule("", "s")))[0].run
+
+
+async def test_a_manual_run_is_like_a_scheduled_one_and_moves_no_time(queue):
+    limit = KeyLimit("b", concurrency=2, rate=Rate(3, 4.5))
+    stored = await put(queue, queue="bulk", expires=30, metadata={"by": "ann"}, order_key="a", key_limit=limit)
+    assert (stored.order_key, stored.key_limit) == ("a", limit)
+    queue.advance(20)
+    first, second = await run_now(queue), await run_now(queue)
+    assert (first.created, second.created, second.id) == (True, False, first.id)
+    (stored,) = await apply(queue, GetSchedule("", "s"))
+    assert (stored.last_job_id, stored.last_run_at, stored.next_run_at) == (first.id, queue.now, queue.at(40))
+    for wait_s in (None, 40):
+        run = await (after(queue, wait_s) if wait_s else queue.row(first.id))
+        assert (run.tenant, run.queue, run.expires_at, run.order_key) == (None, "bulk", queue.at(30), "a")
+        assert (run.limit_key, run.key_concurrency, run.key_rate_count, run.key_rate_s) == ("b", 2, 3, 4.5)
+        assert metadata_of(run.trace) == {"by": "ann", "schedule": {"name": "s", "due_at": queue.now.isoformat()}}
+        await queue.call("admit", now=queue.now)
+        await complete(queue, run)
+
+
+async def test_a_manual_run_of_a_paused_schedule_gets_new_arguments(queue):
+    queue.now = MIDNIGHT  # The trigger has the real time, which must be earlier.
+    await put(queue, timing={"every_s": 60, "paused": True})
+    await run_now(queue)
+    await put(queue, 2)
+    assert (await put(queue, 3)).paused
+    assert [run.payload for run in await queue.claim(free=5)] == ["3"]
+
+
+async def test_a_new_order_key_replaces_the_queued_run_and_frees_the_old_key(queue):
+    queue.now = MIDNIGHT
+    await put(queue, order_key="a")
+    await after(queue, 60)
+    queue.advance(1)
+    behind = await queue.call("enqueue", build_job("work", order_key="a"), now=queue.now)
+    await queue.call("admit", now=queue.now)
+    await put(queue, order_key="b")
+    run = await after(queue, 1)
+    await queue.call("admit", now=queue.now)
+    assert (run.order_key, {job.id for job in await queue.claim(free=5)}) == ("b", {run.id, behind.id})

@@ -7,7 +7,7 @@ import msgspec
 
 from rota.console.parameters import Params
 
-PRIVATE_WORDS: Final = frozenset({"password", "secret", "token", "payload", "data", "body", "headers"})
+PRIVATE_WORDS: Final = frozenset({"password", "secret", "token", "payload", "data", "metadata", "body", "headers"})
 """A parameter with one of these words in its name is hidden, because admins without the payload right read the log."""
 ITEMS_MAX: Final = 100
 TEXT_CHARS_MAX: Final = 500

@@ -23,7 +23,7 @@ from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.round_trip import PayloadType, encode_for_unknown_handler
 from rota.queue.payloads.scalars import to_builtin
 from rota.queue.validation import DELAY_S_MAX, FIRST, LAST, as_uuid, checked_option, is_number
-from rota.stored_options import OPTIONS, refused_by
+from rota.stored_options import LEFT_OUT, OPTIONS, refused_by
 
 TENANT_MAX: Final = 200
 """The longest tenant name. It is indexed together with the kind, and PostgreSQL limits the size of index entries."""
@@ -192,9 +192,8 @@ def following(follow_up: NewJob, jobs: Iterable[NewJob]) -> NewJob:
 
 def checked_follow_up(job: NewJob) -> NewJob:
     """Returns the job, or raises `EnqueueError` if it has an option that the follow-up of a batch cannot have."""
-    if refused := refused_by("then", values_of(job)):
-        option = "a key or a start time" if refused[-1] in ("dedupe", "run_after", "delay_s") else f"`{refused[-1]}`"
-        raise EnqueueError(f"The follow-up of a batch cannot have {option}: it runs when all jobs have ended.")
+    for name in refused_by("then", values_of(job)):
+        raise EnqueueError(f"The follow-up of a batch cannot have `{name}`: {LEFT_OUT['then'][name]}.")
     return job
 
 

@@ -16,14 +16,16 @@ from rota.durations import to_seconds
 from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.ids import JobId
 from rota.queue import periodic
-from rota.queue.job import NewJob, State, open_key
+from rota.queue.conditions import KeyLimit
+from rota.queue.job import Enqueued, NewJob, State, open_key
 from rota.queue.metadata import metadata_json, metadata_of
 from rota.queue.new_job import build_job, values_of
+from rota.queue.option_fields import SCHEDULE_FIELDS, as_options, given_fields
 from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.scalars import to_builtin
 from rota.queue.periodic import INTERVAL_S_MAX, INTERVAL_S_MIN, Cron, Every, next_due
 from rota.queue.validation import is_number
-from rota.stored_options import given_to, names_for, refused_by, with_fields
+from rota.stored_options import LEFT_OUT, refused_by, with_fields
 
 PAYLOAD_BYTES_MAX: Final = 256 * 1024
 """The largest payload. Workers and lists read a hundred schedules at once."""
@@ -57,6 +59,8 @@ class Schedule:
         last_run_at: The due time of the latest run, if there was one.
         last_job_id: The job of that run, unless a change of the schedule has cancelled it.
         error: Why workers cannot enqueue its runs, or None.
+        order_key: The order key of its jobs, if any.
+        key_limit: Their key limit, if any.
     """
 
     name: str
@@ -77,9 +81,11 @@ class Schedule:
     last_run_at: datetime | None
     last_job_id: JobId | None
     error: str | None
+    order_key: str | None = None
+    key_limit: KeyLimit | None = None
 
 
-@with_fields(names_for("schedule"), required=True)
+@with_fields(SCHEDULE_FIELDS, required=True)
 class Definition(Struct, frozen=True, kw_only=True):
     """The columns that an application sets. `payload` and `metadata` are JSON text, and an empty tenant means none."""
 
@@ -104,8 +110,18 @@ class Definition(Struct, frozen=True, kw_only=True):
         return _timing(self.name, self.cron, self.tz, self.every_s)
 
 
+class ReplacedTiming(Struct, frozen=True):
+    """A timing that was replaced before a worker had computed its first due time."""
+
+    cron: str | None
+    tz: str | None
+    every_s: float | None
+    since: datetime
+    until: datetime
+
+
 class ScheduleRow(Definition, frozen=True, kw_only=True):
-    """A row of the table `schedules`, which documents the columns."""
+    """A row of the table `schedules`, which documents the columns. `run` is the answer to `RunSchedule`."""
 
     paused: bool = False
     created_at: datetime
@@ -114,6 +130,9 @@ class ScheduleRow(Definition, frozen=True, kw_only=True):
     last_due_at: datetime | None = None
     last_job_id: JobId | None = None
     error: str | None = None
+    replaced_timings: tuple[ReplacedTiming, ...] = ()
+    manual_run_at: datetime | None = None
+    run: Enqueued | None = None
 
 
 class SetSchedule(Definition, frozen=True, kw_only=True):
@@ -137,6 +156,13 @@ class PauseSchedule(Struct, frozen=True):
     paused: bool
 
 
+class RunSchedule(Struct, frozen=True):
+    """Enqueues an extra run of a schedule, unless it has an open one."""
+
+    tenant: str
+    name: str
+
+
 class DeleteSchedule(Struct, frozen=True):
     """Deletes a schedule."""
 
@@ -154,7 +180,7 @@ class ListSchedules(Struct, frozen=True):
     limit: int | None = None
 
 
-ScheduleRequest = SetSchedule | GetSchedule | PauseSchedule | DeleteSchedule | ListSchedules
+ScheduleRequest = SetSchedule | GetSchedule | PauseSchedule | RunSchedule | DeleteSchedule | ListSchedules
 """A store answers each of these with the rows that it has read, written or deleted."""
 
 
@@ -184,12 +210,10 @@ def define(
     if job.kind.startswith("rota."):
         raise EnqueueError(f"The kind {job.kind!r} is Rota's own, and cannot be scheduled.")
     values = {field: value for field, value in values_of(job).items() if value or field != "delay_s"}
-    for refused in refused_by("schedule", values) + ["expires as a time"] * ("expires_at" in values):
-        raise EnqueueError(
-            f"The schedule {name!r} cannot keep the option {refused}. Its job may have "
-            f"tenant, {', '.join(names_for('schedule'))}, expires as a duration and metadata."
-        )
-    options: dict[str, Any] = {one: values.get(one) for one in names_for("schedule")} | {"priority": job.priority or 0}
+    for refused in refused_by("schedule", values):
+        raise EnqueueError(f"The schedule {name!r} cannot keep the option {refused}: {LEFT_OUT['schedule'][refused]}.")
+    if "expires_at" in values:
+        raise EnqueueError(f"The schedule {name!r} cannot keep the option expires as a time: give a duration.")
     try:
         expires_s = periodic.checked_expiry(values.get("expires_s"), name=name, what="schedule")
     except SettingsError as error:
@@ -200,11 +224,13 @@ def define(
     for what, text, most in (("payload", job.payload, PAYLOAD_BYTES_MAX), ("metadata", metadata, METADATA_BYTES_MAX)):
         if len(text.encode()) > most:
             raise PayloadError(f"The {what} of the schedule {name!r} is over {most // 1024} KiB. Pass an ID instead.")
+    options: dict[str, Any] = {field: values.get(field) for field in SCHEDULE_FIELDS}
+    options.update(tenant=str(job.tenant or ""), priority=job.priority or 0, expires_s=expires_s, metadata=metadata)
     return SetSchedule(
-        tenant=str(job.tenant or ""), name=name, kind=job.kind, payload=job.payload, cron=to_builtin(cron),
+        name=name, kind=job.kind, payload=job.payload, cron=to_builtin(cron),
         tz=to_builtin(timing.tz) if isinstance(timing, Cron) else None,
         every_s=timing.interval_s if isinstance(timing, Every) else None,
-        expires_s=expires_s, metadata=metadata, paused=paused, **options,
+        paused=paused, **options,
     )  # fmt: skip
 
 
@@ -239,7 +265,7 @@ def advance(row: ScheduleRow, last: LastRun | None, *, now: datetime) -> Advance
         return Advance(due_at)
     if (unexpired := periodic.after_expiry(timing, due_at, row.expires_s, now=now)) and unexpired <= now:
         due_at = unexpired
-    return Advance(next_due(timing, due_at=due_at, now=now), _run(row, due_at), due_at)
+    return Advance(next_due(timing, due_at=due_at, now=now), run_of(row, due_at), due_at)
 
 
 def describe(row: ScheduleRow) -> Schedule:
@@ -247,12 +273,13 @@ def describe(row: ScheduleRow) -> Schedule:
     next_run_at = None
     with suppress(EnqueueError):
         next_run_at = None if row.paused else _due_at(row)
-    return Schedule(
-        row.name, row.tenant or None, row.kind, _decoded(row.payload), row.cron, row.tz, row.every_s,
-        expires_s=row.expires_s, metadata=_decoded(row.metadata) or {}, paused=row.paused, next_run_at=next_run_at,
-        last_run_at=row.last_due_at and row.last_due_at.astimezone(UTC), last_job_id=row.last_job_id, error=row.error,
-        **given_to("schedule", row),
+    last_run_at = max(filter(None, (row.last_due_at, row.manual_run_at)), default=None)
+    values = structs.asdict(row) | as_options(given_fields(row))
+    values.update(
+        tenant=row.tenant or None, payload=_decoded(row.payload), metadata=_decoded(row.metadata) or {},
+        next_run_at=next_run_at, last_run_at=last_run_at and last_run_at.astimezone(UTC),
     )  # fmt: skip
+    return Schedule(**{name: values[name] for name in values.keys() & Schedule.__annotations__})
 
 
 def _decoded(text: str) -> Any:
@@ -263,17 +290,25 @@ def _decoded(text: str) -> Any:
 
 
 def _due_at(row: ScheduleRow) -> datetime:
-    due_at = row.due_at or next_due(row.timing(), due_at=row.last_due_at or row.created_at, now=row.timing_set_at)
-    return due_at.astimezone(UTC)
+    if row.due_at is not None:
+        return row.due_at.astimezone(UTC)
+    previous = (row.last_due_at or row.created_at).astimezone(UTC)
+    for old in row.replaced_timings:
+        with suppress(EnqueueError):  # The change may have repaired it.
+            due_at = next_due(_timing(row.name, old.cron, old.tz, old.every_s), due_at=previous, now=old.since)
+            if due_at <= old.until:
+                return due_at
+    return next_due(row.timing(), due_at=previous, now=row.timing_set_at)
 
 
-def _run(row: ScheduleRow, due_at: datetime) -> NewJob:
-    job = build_job(
-        row.kind, tenant=row.tenant or None, dedupe=open_key(row.key), **given_to("schedule", row),
-        expires=periodic.deadline(due_at, row.expires_s),
+def run_of(row: ScheduleRow, due_at: datetime) -> NewJob:
+    """Returns the job for a due time. The SQL function `add_manual_run` builds the same one."""
+    options = as_options(given_fields(row))
+    options.update(
+        tenant=row.tenant or None, dedupe=open_key(row.key), expires=periodic.deadline(due_at, row.expires_s),
         metadata={**msgspec.json.decode(row.metadata), "schedule": {"name": row.name, "due_at": due_at.isoformat()}},
     )  # fmt: skip
-    return structs.replace(job, payload=row.payload)
+    return structs.replace(build_job(row.kind, **options), payload=row.payload)
 
 
 def _timing(name: str, cron: Any, tz: Any, every_s: Any) -> Every | Cron:

@@ -28,13 +28,13 @@ async def test_a_tenant_manages_only_its_own_schedules(app, site, psql, migrated
     ):  # fmt: skip
         assert (await client.post("/api/schedules", json=fields | changed)).status_code == status, changed
     assert [one["tenant"] for one in (await client.get("/api/schedules")).json()["schedules"]] == ["acme"]
-    for path in ("/api/schedules/pause", "/api/schedules/resume", "/api/schedules/delete"):
+    for path in ("/api/schedules/run", "/api/schedules/pause", "/api/schedules/resume", "/api/schedules/delete"):
         assert (await client.post(path, json={"name": "daily", "tenant": "globex"})).status_code == 403
         assert (await client.post(path, json={"name": "daily"})).status_code == 200
     assert (await client.get("/api/schedules/schedule?name=daily")).status_code == 404
     assert await app.schedules.list() == others
     audited = "SELECT count(*) FROM rota.console_audit WHERE action ~ '_schedule' AND outcome = 'ok'"
-    assert psql(migrated_dsn, audited) == "4"
+    assert psql(migrated_dsn, audited) == "5"
 
 
 async def test_an_edit_keeps_the_values_that_the_user_cannot_see(app, site):
@@ -57,9 +57,15 @@ async def test_the_pages_add_pause_and_edit_a_schedule(app, site):
     row = page.get_by_role("row").filter(has_text="digest:7")
     await row.get_by_role("button", name="Pause").click()
     await expect(row).to_contain_text("paused")
+    await row.get_by_role("button", name="Run now").click()
+    await expect(row).to_contain_text("queued")
     await check_page(page, "schedules")
-    await row.get_by_role("link").click()
+    await row.get_by_role("link").first.click()
+    await page.get_by_text("More options").click()
+    await page.get_by_label("Order key").fill("user:7")
     await page.get_by_label("Or an interval").fill("5m")
     await check_page(page, "schedule")
     await page.get_by_role("button", name="Save").click()
     await expect(row).to_contain_text("Every 5 minutes")
+    await row.get_by_role("link").first.click()
+    await expect(page.get_by_label("Order key")).to_have_value("user:7")

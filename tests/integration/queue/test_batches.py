@@ -105,12 +105,9 @@ async def test_batch_of_duplicates_gets_its_follow_up_at_once(bench: Bench) -> N
     assert await follow_ups(bench) == 1
 
 
-async def test_follow_up_with_a_key_or_delay_is_rejected(bench: Bench) -> None:
-    for then in (
-        bench.app.new("report", dedupe=rota.open_key("k")), bench.app.new("report", delay_s=3),
-    ):  # fmt: skip
-        with pytest.raises(rota.EnqueueError, match="cannot have a key or a start time"):
-            await bench.app.enqueue_batch([bench.app.new("work")], then=then)
+async def test_follow_up_with_a_key_is_rejected(bench: Bench) -> None:
+    with pytest.raises(rota.EnqueueError, match="cannot have `dedupe`"):
+        await bench.app.enqueue_batch([bench.app.new("work")], then=bench.app.new("report", dedupe=rota.open_key("k")))
     with pytest.raises(rota.BatchNotFound):
         await bench.app.batch_status(rota.BatchId(UUID(int=1)))
 

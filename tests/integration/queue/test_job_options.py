@@ -14,7 +14,6 @@ import pytest
 
 import rota
 from rota import stored_options, testing
-from rota.cli.queue.add import add
 from rota.queue.client.io.bulk import COPY_JOBS_MIN
 from rota.queue.new_job import JobOptions, build_job
 from rota.tasks.io.schedules import RunOptions
@@ -87,7 +86,7 @@ WAYS = {
     "ctx.spawn": lambda app, task, p, o: rota.current().spawn(p["mark"], task, p, **o),
 }
 REFUSED = {
-    "then": {name for name, option in OPTIONS.items() if "then" not in option.ways},
+    "then": stored_options.LEFT_OUT["then"].keys(),
     "ctx.spawn": {name for name, option in OPTIONS.items() if option.child == "fixed"},
 }
 
@@ -104,10 +103,7 @@ def test_every_option_has_a_sample_and_is_in_every_signature():
         assert found == {name: (types[name], option.default) for name, option in OPTIONS.items()}, method
     fields = {field.name for field in dataclasses.fields(rota.PendingJob)}
     assert fields - {"kind", "payload"} == OPTIONS.keys() - {"parent"}
-    scheduled = {name for name, option in OPTIONS.items() if "schedule" in option.ways}
-    assert RunOptions.__optional_keys__ | {"tenant"} == scheduled
-    flags = {name.removesuffix("_s") for name, option in OPTIONS.items() if "cli" in option.ways}
-    assert flags - {"dedupe"} | {"key"} <= inspect.signature(add).parameters.keys()
+    assert RunOptions.__optional_keys__ | {"tenant"} == OPTIONS.keys() - stored_options.LEFT_OUT["schedule"].keys()
 
 
 @pytest.fixture

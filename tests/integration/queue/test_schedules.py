@@ -60,9 +60,22 @@ def test_changes_commit_with_the_callers_transaction(library, dsn, sql):
         assert value(sql, "SELECT count(*) FROM rota.schedules") == 0
         caller.commit()
         caller.begin()
+        assert call("run", TEXT).id == call("get", TEXT).last_job_id and call("run", "missing") is None
         assert call("pause", TEXT) and call("delete", TEXT) and call("get", TEXT) is None
         caller.rollback()
     assert value(sql, "SELECT paused FROM rota.schedules") is False
+    assert value(sql, "SELECT count(*) FROM rota.jobs") == 0
+
+
+async def test_sql_sets_keys_and_resumes_with_an_update(app, sql):
+    store = "SELECT rota.set_schedule('s', 'work', every_s => 86400, paused => true)"
+    sql.execute(f"{store}; UPDATE rota.schedules SET order_key = 'a'; {store}; {MAKE_DUE}")
+    with pytest.raises(psycopg.errors.InvalidParameterValue, match="limit_key"):
+        sql.execute("UPDATE rota.schedules SET key_concurrency = 1")
+    sql.execute("UPDATE rota.schedules SET paused = false")
+    await (await app.store()).schedules.enqueue_due()
+    stored = await app.schedules.get("s")
+    assert (stored.order_key, stored.last_job_id) == ("a", None)
 
 
 def test_sql_and_python_accept_the_same_cron_lines(sql):
@@ -178,6 +191,8 @@ def test_the_commands(dsn, sql, tmp_path):
     (listed,) = json.loads(run("list --json").out)
     assert (listed["payload"], listed["every_s"], listed["paused"]) == ({"a": 1}, 300, True)
     assert "every 300 s" in run("list").out
+    assert json.loads(run("run s --tenant acme --json").out)["created"]
+    assert "no run was added" in run("run s --tenant acme").out
     run("delete s --tenant acme")
     actions = value(sql, "SELECT array_agg(action ORDER BY id) FROM rota.console_audit")
-    assert actions == ["set_schedule", "pause_schedule", "delete_schedule"]
+    assert actions == ["set_schedule", "pause_schedule", "run_schedule", "run_schedule", "delete_schedule"]

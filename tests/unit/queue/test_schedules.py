@@ -44,7 +44,8 @@ def test_drain_runs_schedules_as_time_passes(queue):
     assert queue.sync.drain() == []
     assert [run.result for run in queue.sync.drain(for_s=7200)] == [7, 7]
     assert schedules.pause("s") and queue.sync.drain(for_s=7200) == []
-    assert schedules.resume("s") and len(queue.sync.drain()) == 1
+    assert schedules.resume("s") and queue.sync.drain() == []
+        assert schedules.run("s").created and len(queue.sync.drain()) == 1
     assert schedules.delete("s") and not schedules.delete("s")
 
 
@@ -93,7 +94,6 @@ def test_enqueue_middleware_sees_the_job_when_it_is_stored():
         ({"tz": "Europe"}, "time zone"),
         ({"paused": "no"}, "paused"),
         ({"tenant": 7}, "tenant"),
-        ({"job": digest.using(order_key="k").new(1)}, "option order_key"),
         ({"job": digest.using(expires=datetime(2100, 1, 1, tzinfo=UTC)).new(1)}, "expires as a time"),
         ({"job": "other", "expires": 0.5}, "1 second"),
         ({"job": "other", "metadata": {"schedule": 1}}, "Rename"),

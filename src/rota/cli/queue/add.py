@@ -8,7 +8,9 @@ import stat
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import datetime
 from typing import Annotated, Any, Final
+from uuid import UUID
 
 import typer
 from msgspec import structs
@@ -16,8 +18,8 @@ from msgspec import structs
 from rota.app import App
 from rota.cli import database_option
 from rota.cli.options import Dsn, Json, Schema, duration_option, load_app, program_name, read_settings
-from rota.cli.queue import job_ids, json_input
-from rota.cli.queue.job_builder import JobBuilder, JobFields
+from rota.cli.queue import job_flags, job_ids, json_input
+from rota.cli.queue.job_builder import JobBuilder
 from rota.cli.queue.names import warn_about_unknown_kinds
 from rota.cli.queue.progress import progress_bar
 from rota.errors import EnqueueError, PayloadError, SettingsError
@@ -43,17 +45,35 @@ def add(  # noqa: PLR0917 - the options of a command
         str | None,
         typer.Option("--file", "-f", help="Read JSON or JSON lines from a file; - is standard input.", metavar="FILE"),
     ] = None,
-    priority: Annotated[int, typer.Option("--priority", help="Higher priorities run first.", metavar="N")] = 0,
-    delay: Annotated[float | None, duration_option("--delay", help="Start after this time: 90s, 15m, 2h.")] = None,
+    priority: job_flags.Priority = 0,
+    queue: job_flags.Queue = None,
+    max_tries: job_flags.MaxTries = None,
+    timeout_s: job_flags.Timeout = None,
+    order_key: job_flags.OrderKey = None,
+    limit_key: job_flags.LimitKey = None,
+    key_concurrency: job_flags.KeyConcurrency = None,
+    key_rate: job_flags.KeyRate = None,
+    metadata: job_flags.Metadata = None,
+    expires_s: job_flags.Expires = None,
+    expires_at: Annotated[
+        datetime | None, job_flags.time_option("--expires-at", help="Expire the job unless it starts by this time.")
+    ] = None,
+    run_after: Annotated[
+        datetime | None, job_flags.time_option("--run-after", help="Start at this time: 2030-01-31T14:00Z.")
+    ] = None,
+    delay_s: Annotated[float | None, duration_option("--delay", help="Start after this time: 90s, 15m, 2h.")] = None,
     tenant: Annotated[str | None, typer.Option("--tenant", help="The job's tenant.", metavar="T")] = None,
-    key: Annotated[
+    dedupe_key: Annotated[
         str | None,
         typer.Option("--key", help="Add no job while one with this key is queued or running.", metavar="KEY"),
     ] = None,
-    max_tries: Annotated[
-        int | None, typer.Option("--max-tries", min=1, max=1000, help="Tries before the job fails.", metavar="N")
+    dedupe_scope: Annotated[
+        str | None, typer.Option("--dedupe-scope", help=f"The scope of --key: {job_flags.SCOPES}.", metavar="SCOPE")
     ] = None,
-    timeout: Annotated[float | None, duration_option("--timeout", help="The time limit of each try.")] = None,
+    dedupe_window_s: Annotated[
+        float | None, duration_option("--dedupe-window", help="A throttle's window, or a debounce's longest delay.")
+    ] = None,
+    parent_id: Annotated[UUID | None, typer.Option("--parent", help="The full ID of its parent.", metavar="ID")] = None,
     after: Annotated[
         list[str] | None,
         typer.Option("--after", help="Start only once this job has ended. May be repeated.", metavar="ID"),
@@ -62,13 +82,6 @@ def add(  # noqa: PLR0917 - the options of a command
         str,
         typer.Option("--if-failed", help="If a job of --after does not succeed: cancel or run.", metavar="RULE"),
     ] = "cancel",
-    queue: Annotated[str | None, typer.Option("--queue", help="The job's queue.", metavar="NAME")] = None,
-    expires: Annotated[
-        float | None, duration_option("--expires", help="Expire the job unless it starts within this time.")
-    ] = None,
-    order_key: Annotated[
-        str | None, typer.Option("--order-key", help="Run it after the earlier jobs with this key.", metavar="KEY")
-    ] = None,
     wait: Annotated[bool, typer.Option("--wait", help="Wait for the job to end, and print its result.")] = False,
     program: Annotated[
         str | None,
@@ -84,8 +97,7 @@ def add(  # noqa: PLR0917 - the options of a command
     """Enqueue a job: rota jobs add send_email '{"user_id": 7}'
 
     A file or standard input holds one payload, or one payload per line. Without KIND, each line is an object with the
-    fields kind, payload, priority, delay_s, tenant, key, max_tries, timeout_s, after, if_failed, queue, expires_s
-    and order_key.
+    fields kind and payload, and options such as priority, delay_s and key.
 
     Either all jobs are added or none. The limits are 1,000,000 jobs and 128 MiB.
     """
@@ -106,14 +118,11 @@ def add(  # noqa: PLR0917 - the options of a command
     predecessors = _predecessors(after or ())
     name = None if no_app else program_name(program)
     app = app_for_jobs(name, dsn=dsn, schema=schema)
-    options: dict[str, Any] = {"max_tries": max_tries, "timeout_s": timeout, "queue": queue, "order_key": order_key}
-    defaults = JobFields(
-        kind or "", priority=priority, delay_s=delay, tenant=tenant, key=key, if_failed=if_failed, expires_s=expires,
-        **options,
-    )  # fmt: skip
+    # The IDs of --after may be abbreviated, so they are added once the database is open.
+    defaults = job_flags.fields_of(kind or "", locals() | {"after": None})
     builder = JobBuilder(app, defaults, program=name, whole_jobs=kind is None)
     jobs = [job_from_argument(builder, payload)] if file is None else _from_file(builder, file, as_json=as_json)
-    if len(jobs) > 1 and key is not None:
+    if len(jobs) > 1 and dedupe_key is not None and dedupe_scope != "merge":
         raise SettingsError("--key would allow only one of the jobs. Leave out KIND, and give each line its own key.")
     if len(jobs) != 1 and wait:
         raise SettingsError(f"--wait works with one job, and the input has {len(jobs):,}.")

@@ -7,29 +7,24 @@ import msgspec
 
 from rota.app import App
 from rota.cli.queue.names import suggestion
-from rota.errors import EnqueueError, SettingsError
+from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.queue.admin.manual import check_kind
-from rota.queue.job import NewJob, open_key
+from rota.queue.job import NewJob
 from rota.queue.new_job import build_job
+from rota.queue.option_fields import JOB_FIELDS, as_options, given_fields
 from rota.queue.payloads.codec import decoder
 from rota.settings import shortened
-from rota.stored_options import given_to, names_for, with_fields
+from rota.stored_options import with_fields
 from rota.worker.task_arguments import split_fields
 
 
-@with_fields(names_for("cli"))
+@with_fields(JOB_FIELDS)
 class JobFields(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A job as one JSON line describes it. `key` is an open key; the others are the arguments of `App.enqueue`."""
+    """A job as one JSON line describes it. `key` is short for `dedupe_key`."""
 
     kind: str
     payload: Any = None
-    priority: int = 0
-    delay_s: float | None = None
-    tenant: str | None = None
     key: str | None = None
-    after: tuple[str, ...] | str = ()
-    if_failed: str = "cancel"
-    expires_s: float | None = None
 
 
 class JobBuilder:
@@ -55,8 +50,9 @@ class JobBuilder:
             # A mistake on the command line must not be blamed on the first line of a file.
             try:
                 self._decoder_of(defaults.kind)
-                build_job(defaults.kind, **_options(defaults))
-            except EnqueueError as error:
+                self._options = as_options(given_fields(defaults))
+                build_job(defaults.kind, **self._options)
+            except (EnqueueError, PayloadError) as error:
                 raise SettingsError(str(error)) from None
 
     def build(self, text: str | None) -> NewJob:
@@ -70,7 +66,9 @@ class JobBuilder:
         fields = self._fields_of(value) if self._whole_jobs else self._defaults
         decode = self._decoder_of(fields.kind)
         payload = fields.payload if self._whole_jobs else value
-        job = self._app.new(fields.kind, payload, **_options(fields))
+        job = self._app.new(
+            fields.kind, payload, **(as_options(given_fields(fields)) if self._whole_jobs else self._options)
+        )
         if text is not None and payload is not None:
             # Decoding has rounded the numbers.
             exact = bytes(split_fields(text)["payload"]).decode() if self._whole_jobs else text
@@ -96,6 +94,10 @@ class JobBuilder:
             if name not in names:
                 hint = suggestion(name, names) or f" The fields are {', '.join(names)}."
                 raise EnqueueError(f"Unknown field {shortened(name)!r}.{hint}")
+        if "key" in value:
+            if "dedupe_key" in value:
+                raise EnqueueError("Give key or dedupe_key, not both.")
+            value = value | {"dedupe_key": value["key"]}
         try:
             return msgspec.convert(msgspec.structs.asdict(self._defaults) | value, JobFields)
         except msgspec.ValidationError as error:
@@ -115,11 +117,3 @@ class JobBuilder:
             payload_type = handlers[kind].kind.payload_type if kind in handlers else Any
             self._decoders[kind] = decoder(payload_type, catches_all=True)
         return self._decoders[kind]
-
-
-def _options(fields: JobFields) -> dict[str, Any]:
-    return {
-        "tenant": fields.tenant, "delay_s": fields.delay_s or None, "expires": fields.expires_s,
-        "dedupe": None if fields.key is None else open_key(fields.key), "after": fields.after or None,
-        "if_failed": fields.if_failed, **given_to("cli", fields),
-    }  # fmt: skip

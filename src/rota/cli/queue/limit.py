@@ -43,7 +43,7 @@ def limit(  # noqa: PLR0917 - the options of a command
 
     Without options, this lists the limits that were set.
     """
-    limits = Override(worker_limit, fleet_limit, None if rate is None else _parse_rate(rate))
+    limits = Override(worker_limit, fleet_limit, None if rate is None else parse_rate(rate))
     if reset and limits:
         raise SettingsError("Give either --reset or new limits, not both.")
     if (reset or limits) and not (kind or "").strip():
@@ -72,12 +72,13 @@ def limit(  # noqa: PLR0917 - the options of a command
     with_app(work, dsn=dsn, schema=schema)
 
 
-def _parse_rate(text: str) -> Rate:
+def parse_rate(text: str, *, flag: str = "--rate") -> Rate:
+    """Reads a rate such as `5/s`. Raises `SettingsError` if it is invalid."""
     count, _, window = (part.strip() for part in text.partition("/"))
     try:
         return Rate(int(count), parse_duration(f"1{window}" if re.match("[A-Za-z]", window) else window))
     except ValueError:
-        raise SettingsError(f"Invalid --rate {text!r}: write jobs per time, such as 5/s or 100/15m.") from None
+        raise SettingsError(f"Invalid {flag} {text!r}: write jobs per time, such as 5/s or 100/15m.") from None
 
 
 def _print(overrides: list[LimitOverride], kind: str | None, *, as_json: bool) -> None:

@@ -1,7 +1,7 @@
 """`rota schedules`: manages the schedules that are stored in the database."""
 
 import asyncio
-from typing import Annotated, Any
+from typing import Annotated
 
 import msgspec
 import typer
@@ -10,9 +10,9 @@ from rota.app import App
 from rota.cli import database_option
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, duration_option, program_name
-from rota.cli.queue import audit
+from rota.cli.queue import audit, job_flags
 from rota.cli.queue.add import app_for_jobs, job_from_argument
-from rota.cli.queue.job_builder import JobBuilder, JobFields
+from rota.cli.queue.job_builder import JobBuilder
 from rota.cli.queue.names import warn_about_unknown_kinds
 from rota.cli.queue.pause import with_app
 from rota.errors import EnqueueError, JobNotFound, PayloadError, SettingsError
@@ -38,11 +38,16 @@ def set_schedule(  # noqa: PLR0917 - the options of a command
     tz: Annotated[str | None, typer.Option("--tz", help="Its time zone. Default: UTC.", metavar="ZONE")] = None,
     every: Annotated[float | None, duration_option("--every", help="An interval instead: 90s, 15m, 2h.")] = None,
     tenant: Tenant = None,
-    priority: Annotated[int, typer.Option("--priority", help="Higher priorities run first.", metavar="N")] = 0,
-    max_tries: Annotated[int | None, typer.Option("--max-tries", help="Tries before a run fails.", metavar="N")] = None,
-    timeout: Annotated[float | None, duration_option("--timeout", help="The time limit of each try.")] = None,
-    queue: Annotated[str | None, typer.Option("--queue", help="The queue of the runs.", metavar="NAME")] = None,
-    expires: Annotated[float | None, duration_option("--expires", help="How late a run may still start.")] = None,
+    priority: job_flags.Priority = 0,
+    queue: job_flags.Queue = None,
+    max_tries: job_flags.MaxTries = None,
+    timeout_s: job_flags.Timeout = None,
+    order_key: job_flags.OrderKey = None,
+    limit_key: job_flags.LimitKey = None,
+    key_concurrency: job_flags.KeyConcurrency = None,
+    key_rate: job_flags.KeyRate = None,
+    metadata: job_flags.Metadata = None,
+    expires_s: job_flags.Expires = None,
     program: Annotated[
         str | None,
         typer.Option("--app", help="Your rota.App, to validate the job. Default: the setting app.", metavar="APP"),
@@ -60,8 +65,7 @@ def set_schedule(  # noqa: PLR0917 - the options of a command
     """
     location = None if no_app else program_name(program)
     loaded = app_for_jobs(location, dsn=dsn, schema=schema)
-    options: dict[str, Any] = {"max_tries": max_tries, "timeout_s": timeout, "queue": queue}
-    fields = JobFields(kind, priority=priority, tenant=tenant, expires_s=expires, **options)
+    fields = job_flags.fields_of(kind, locals())
     job = job_from_argument(JobBuilder(loaded, fields, program=location, whole_jobs=False), payload)
     # A tenant's database outranks ROTA_DATABASE, but not the command line.
     database = loaded.settings.database if database_option.given else loaded._router.name_for(tenant)
@@ -110,6 +114,12 @@ def list_schedules(  # noqa: PLR0917 - the options of a command
     with_app(work, dsn=dsn, schema=schema)
 
 
+@app.command(short_help="Run a schedule now.")
+def run(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
+    """Enqueue an extra run, even of a paused schedule, unless one is queued or running."""
+    with_app(lambda program: _change(program, "run", name, tenant, as_json), dsn=dsn, schema=schema)
+
+
 @app.command(short_help="Pause a schedule.")
 def pause(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
     """Pause a schedule, and cancel its queued run."""
@@ -118,7 +128,7 @@ def pause(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = N
 
 @app.command(short_help="Resume a paused schedule.")
 def resume(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
-    """Resume a paused schedule. If runs were missed during the pause, one run starts at once."""
+    """Resume a paused schedule at its next time. The times of the pause get no run."""
     with_app(lambda program: _change(program, "resume", name, tenant, as_json), dsn=dsn, schema=schema)
 
 
@@ -129,13 +139,15 @@ def delete(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = 
 
 
 async def _change(program: App, verb: str, name: str, tenant: str | None, as_json: bool) -> None:
-    if not await getattr(program.schedules, verb)(name, tenant=tenant):
+    if not (result := await getattr(program.schedules, verb)(name, tenant=tenant)):
         hint = "" if tenant else " A tenant's schedule needs --tenant."
         raise JobNotFound(f"There is no schedule {label_of(tenant, name)}.{hint} See `rota schedules list`.")
-    details = {"name": name, "tenant": tenant}
+    details = {"name": name, "tenant": tenant} | (dict(result) if verb == "run" else {})
     await audit.record(program, f"{verb}_schedule", details, as_json=as_json)
     if as_json:
         terminal.print_json(details)
+    elif verb == "run":
+        terminal.write(f"{result.id} is {'queued' if result.created else 'queued or running, so no run was added'}\n")
     else:
         terminal.out.print(terminal.plain(f"The schedule {label_of(tenant, name)} is {verb}d."))
 

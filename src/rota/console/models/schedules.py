@@ -9,11 +9,12 @@ from msgspec import Struct
 from rota.errors import EnqueueError
 from rota.queue.job import State
 from rota.queue.monitor.passes import schedule_in_words
+from rota.queue.option_fields import SCHEDULE_FIELDS
 from rota.queue.schedules import LastRun, ScheduleRow, describe
-from rota.stored_options import names_for, with_fields
+from rota.stored_options import with_fields
 
 
-@with_fields(names_for("schedule"), required=True)
+@with_fields({name: of_type for name, of_type in SCHEDULE_FIELDS.items() if name != "metadata"}, required=True)
 class StoredSchedule(Struct, frozen=True, kw_only=True):
     """A stored schedule. `payload` is JSON text; it is null in lists and without the right to see payloads."""
 
@@ -49,6 +50,8 @@ def stored_schedule(row: ScheduleRow, last: LastRun | None, *, payload: str | No
     except EnqueueError:
         words = "Invalid"
     public = describe(row)
-    fields: dict[str, Any] = {name: getattr(public, name, None) for name in StoredSchedule.__struct_fields__}
+    fields: dict[str, Any] = {
+        name: getattr(public, name, getattr(row, name, None)) for name in StoredSchedule.__struct_fields__
+    }
     fields |= {"payload": payload, "schedule_in_words": words, "last_state": last and last.state}
     return StoredSchedule(**fields)

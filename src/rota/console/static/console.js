@@ -163,6 +163,7 @@ function showFormError(form, { error, field }) {
   message.setAttribute("role", "alert");
   (isInPlace ? form : document.getElementById("notices")).append(message);
   input?.setAttribute("aria-invalid", "true");
+  input?.closest("details")?.setAttribute("open", "");
   input?.focus();
   message.scrollIntoView({ block: "nearest" });
 }

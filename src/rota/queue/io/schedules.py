@@ -21,6 +21,7 @@ from rota.queue.schedules import (
     LastRun,
     ListSchedules,
     PauseSchedule,
+    RunSchedule,
     ScheduleRequest,
     ScheduleRow,
     SetSchedule,
@@ -35,6 +36,7 @@ ERROR_BYTES_MAX: Final = 500
 _FILES: Final = {
     GetSchedule: "get_schedule.sql",
     PauseSchedule: "pause_schedule.sql",
+    RunSchedule: "run_schedule.sql",
     DeleteSchedule: "delete_schedule.sql",
     ListSchedules: "list_schedules.sql",
 }
@@ -44,6 +46,8 @@ log: Final = get_logger("rota.worker")
 
 def schedule_statement(request: ScheduleRequest, *, now: datetime | None = None) -> tuple[str, Sequence[Any]]:
     """Returns the file and the parameters for a request."""
+    if isinstance(request, PauseSchedule | RunSchedule):
+        return _FILES[type(request)], (*structs.astuple(request), now)
     if not isinstance(request, SetSchedule):
         return _FILES[type(request)], structs.astuple(request)
     columns = structs.asdict(request) | {"payload": None, "metadata": Raw(request.metadata)}

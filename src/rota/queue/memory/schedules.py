@@ -6,21 +6,24 @@ from datetime import datetime
 
 from msgspec import structs
 
-from rota.queue.job import JobRow, State, open_key
+from rota.queue.job import Enqueued, JobRow, State, open_key
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.jobs import MemoryJobs
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.steps import MemorySteps
+from rota.queue.option_fields import SCHEDULE_FIELDS
 from rota.queue.schedules import (
-    Definition,
     DeleteSchedule,
     LastRun,
     ListSchedules,
     PauseSchedule,
+    ReplacedTiming,
+    RunSchedule,
     ScheduleRequest,
     ScheduleRow,
     SetSchedule,
     advance,
+    run_of,
 )
 
 
@@ -52,12 +55,18 @@ class MemorySchedules:
             return []
         elif isinstance(request, PauseSchedule):
             new = structs.replace(old, paused=request.paused)
+        elif isinstance(request, RunSchedule):
+            self._stored[key], run = self._add_manual_run(old, at)
+            return [structs.replace(old, run=run)]
         else:
             if isinstance(request, DeleteSchedule):
-                self._withdraw_run(self._stored.pop(key), at)
+                self._withdraw_run(self._stored.pop(key), at, replace=False)
             return [old]
-        if old is not None and ((new.paused and not old.paused) or _definition(old) != _definition(new)):
-            new = self._withdraw_run(new, at)
+        if old is not None and ((pauses := new.paused and not old.paused) or _job(old) != _job(new)):
+            new = self._withdraw_run(new, at, replace=not pauses)
+        if old is not None and old.paused and not new.paused:
+            due_at = new.due_at if new.due_at and new.due_at > at else None
+            new = structs.replace(new, timing_set_at=at, due_at=due_at, replaced_timings=())
         self._stored[key] = new
         return [new]
 
@@ -90,15 +99,20 @@ class MemorySchedules:
         job_id = self._enqueuer.find(open_key(row.key))
         return None if job_id is None else self._rows.find(job_id)
 
-    def _withdraw_run(self, row: ScheduleRow, at: datetime) -> ScheduleRow:
+    def _add_manual_run(self, row: ScheduleRow, at: datetime) -> tuple[ScheduleRow, Enqueued]:
+        run = self._enqueuer.enqueue(run_of(row, at), now=at)
+        return structs.replace(row, last_job_id=run.id, manual_run_at=at) if run.created else row, run
+
+    def _withdraw_run(self, row: ScheduleRow, at: datetime, *, replace: bool) -> ScheduleRow:
         run = self._open_run(row)
         if run is None or run.state is not State.QUEUED or self._steps.load(run.id, signals=False).steps:
             return row
         self._jobs.cancel([run.id], reason="Its schedule was changed, paused or deleted", now=at)
         if run.id != row.last_job_id:
             return row
-        same_timing = row.last_due_at is not None and row.last_due_at > row.timing_set_at
-        return structs.replace(row, last_job_id=None, due_at=row.last_due_at if same_timing else row.due_at)
+        if replace and run.created_at == row.manual_run_at:
+            return self._add_manual_run(row, at)[0]
+        return structs.replace(row, last_job_id=None, due_at=row.last_due_at if replace else row.due_at)
 
 
 def _replaced(old: ScheduleRow | None, given: SetSchedule, at: datetime) -> ScheduleRow:
@@ -108,12 +122,14 @@ def _replaced(old: ScheduleRow | None, given: SetSchedule, at: datetime) -> Sche
     if old is None:
         return ScheduleRow(**columns, created_at=at, timing_set_at=at)
     if (old.cron, old.tz, old.every_s) != (given.cron, given.tz, given.every_s):
-        columns |= {"timing_set_at": at, "due_at": None}
+        replaced = ReplacedTiming(old.cron, old.tz, old.every_s, old.timing_set_at, at)
+        columns["replaced_timings"] = () if old.due_at else (*old.replaced_timings, replaced)
+        columns |= {"timing_set_at": at, "due_at": old.due_at if old.due_at and old.due_at <= at else None}
     return structs.replace(old, **columns)
 
 
-def _definition(row: ScheduleRow) -> dict[str, object]:
-    columns = {name: getattr(row, name) for name in Definition.__struct_fields__}
+def _job(row: ScheduleRow) -> dict[str, object]:
+    columns = {name: getattr(row, name) for name in ("kind", *SCHEDULE_FIELDS)}
     return columns | {"payload": json.loads(row.payload), "metadata": json.loads(row.metadata)}
 
 

@@ -8,7 +8,8 @@ from zoneinfo import ZoneInfo
 from rota.durations import Duration
 from rota.errors import EnqueueError
 from rota.queue.client.io.backend import Backend
-from rota.queue.job import NewJob
+from rota.queue.conditions import KeyLimit
+from rota.queue.job import Enqueued, NewJob
 from rota.queue.new_job import build_job, check_tenant, with_tenant
 from rota.queue.payloads.codec import check_text, decoder
 from rota.queue.registry import Registry
@@ -17,6 +18,7 @@ from rota.queue.schedules import (
     GetSchedule,
     ListSchedules,
     PauseSchedule,
+    RunSchedule,
     Schedule,
     ScheduleRequest,
     checked_name,
@@ -40,6 +42,8 @@ class RunOptions(TypedDict, total=False):
     max_tries: int | None
     timeout_s: Duration | None
     metadata: dict[str, Any] | None
+    order_key: str | None
+    key_limit: KeyLimit | None
 
 
 class _App(Protocol):
@@ -94,7 +98,7 @@ class Schedules:
             paused: Pauses or resumes the schedule. By default, a paused schedule stays paused.
             conn: Your own connection.
             **options: For a job that is not built yet: `priority`, `queue`, `expires` as a duration, `max_tries`,
-                `timeout_s` and `metadata`. A built job may have the same ones.
+                `timeout_s`, `metadata`, `order_key` and `key_limit`. A built job may have the same ones.
 
         Raises:
             PayloadError: The payload cannot be stored, or does not match the handler's type.
@@ -113,8 +117,18 @@ class Schedules:
         return bool(await self._apply(PauseSchedule(*_identity(tenant, name), paused=True), conn))
 
     async def resume(self, name: str, *, tenant: str | None = None, conn: Any = None) -> bool:
-        """Resumes a schedule, which runs once if it has missed any times. Returns whether it exists."""
+        """Resumes a schedule at its next time, with no run for the pause. Returns whether it exists."""
         return bool(await self._apply(PauseSchedule(*_identity(tenant, name), paused=False), conn))
+
+    async def run(self, name: str, *, tenant: str | None = None, conn: Any = None) -> Enqueued | None:
+        """Enqueues an extra run now, even if the schedule is paused. Its times do not move.
+
+        Returns:
+            The run, or None if the schedule does not exist. If a run is already queued or running, it is that one, and
+            `created` is false.
+        """
+        rows = await self._app._backend.schedules(RunSchedule(*_identity(tenant, name)), conn=conn)
+        return rows[0].run if rows else None
 
     async def delete(self, name: str, *, tenant: str | None = None, conn: Any = None) -> bool:
         """Deletes a schedule and cancels its queued run. Returns whether the schedule existed."""
@@ -179,6 +193,11 @@ class SyncSchedules:
     def resume(self, name: str, *, tenant: str | None = None, conn: Any = None) -> bool:
         """Resumes a schedule. See `Schedules.resume`."""
         return bool(self._apply(PauseSchedule(*_identity(tenant, name), paused=False), conn))
+
+    def run(self, name: str, *, tenant: str | None = None, conn: Any = None) -> Enqueued | None:
+        """Enqueues an extra run now. See `Schedules.run`."""
+        rows = self._app._backend.schedules_sync(RunSchedule(*_identity(tenant, name)), conn=conn)
+        return rows[0].run if rows else None
 
     def delete(self, name: str, *, tenant: str | None = None, conn: Any = None) -> bool:
         """Deletes a schedule. See `Schedules.delete`."""

@@ -8,7 +8,8 @@ from msgspec import Meta, Raw, structs
 from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
-from rota.console.io.sections.jobs.enqueue import check_manual_kind, offered_kinds
+from rota.console.io.sections.jobs.enqueue import EnqueuedJob, check_manual_kind, offered_kinds
+from rota.console.io.sections.jobs.options import check_rights, inputs_for, job_with, may_set
 from rota.console.io.sections.jobs.payloads import checked_payload
 from rota.console.models.schedules import StoredSchedule, StoredScheduleList, stored_schedule
 from rota.console.parameters import ExactName, Name, Params, Seconds, Verbatim
@@ -16,13 +17,22 @@ from rota.console.problems import Problem
 from rota.console.views import LIVE_S, Page, Redirect
 from rota.errors import EnqueueError, PayloadError
 from rota.queue.io.store import Store
-from rota.queue.new_job import build_job
-from rota.queue.schedules import DeleteSchedule, GetSchedule, ListSchedules, PauseSchedule, ScheduleRequest, define
+from rota.queue.option_fields import SCHEDULE_FIELDS, given_fields
+from rota.queue.schedules import (
+    DeleteSchedule,
+    GetSchedule,
+    ListSchedules,
+    PauseSchedule,
+    RunSchedule,
+    ScheduleRequest,
+    define,
+)
 from rota.queue.validation import PRIORITY_MAX
-from rota.stored_options import given_to, names_for, with_fields
+from rota.stored_options import with_fields
 
 PAGE_SIZE: Final = 50
 LIST_PATH: Final = "/periodic/schedules"
+NOT_FOUND: Final = "No schedule has this name and tenant."
 
 section = Section("Stored schedules")
 
@@ -45,7 +55,7 @@ class ScheduleFilter(Params, frozen=True, kw_only=True):
     after_name: Verbatim | None = None
 
 
-@with_fields(names_for("schedule"))
+@with_fields(SCHEDULE_FIELDS)
 class ScheduleFields(Params, frozen=True, kw_only=True):
     """A schedule with either `cron` or `every_s`. Only with `replace` may one of this name and tenant exist."""
 
@@ -57,10 +67,6 @@ class ScheduleFields(Params, frozen=True, kw_only=True):
     tz: Name | None = None
     every_s: Seconds | None = None
     priority: Annotated[int, Meta(ge=-PRIORITY_MAX, le=PRIORITY_MAX)] = 0
-    max_tries: int | None = None
-    timeout_s: Seconds | None = None
-    queue: Name | None = None
-    expires_s: Seconds | None = None
     replace: bool = False
 
 
@@ -84,8 +90,8 @@ async def get_schedule(call: Call, params: ScheduleRef) -> StoredSchedule:
 async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
     """Create or replace a stored schedule.
 
-    The kind and the payload are checked as for a new job. If the kind stays the same, so do the metadata, the values
-    behind masks and an omitted payload. A paused schedule stays paused.
+    The kind and the payload are checked as for a new job. If the kind stays the same, so do the values behind masks,
+    an omitted payload and omitted metadata, and for a tenant's user the keys. A paused schedule stays paused.
     """
     tenant = _tenant(call, params.tenant)
     if (home := call.databases.home_of(tenant or None)) not in (None, call.state.name):
@@ -102,16 +108,28 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
     else:
         original = old.payload if old is not None and call.user.payloads else None
         payload = checked_payload(call, params.kind, bytes(params.payload) or b"{}", stored=original)
+    given, before = given_fields(params), given_fields(old)
+    before.pop("metadata", None)
+    check_rights(call, given, stored=before)
+    kept = {name: value for name, value in before.items() if not may_set(call, name)}
+    job = job_with(call, params.kind, payload, kept | given | {"tenant": tenant or None})
     try:
-        job = build_job(
-            structs.replace(call.app._registry.rules_of(params.kind), payload_type=lambda: None), tenant=tenant or None,
-            expires=params.expires_s, **given_to("schedule", params),
-        )  # fmt: skip
-        job = structs.replace(job, payload=payload)
         request = define(params.name, job, cron=params.cron, tz=params.tz, every_s=params.every_s)
     except (EnqueueError, PayloadError) as error:
         raise Problem(400, str(error)) from None
-    return await _apply(call, request if old is None else structs.replace(request, metadata=old.metadata))
+    if old is not None and "metadata" not in given:
+        request = structs.replace(request, metadata=old.metadata)
+    return await _apply(call, request)
+
+
+@section.operation("POST", "/schedules/run", role=Role.OPERATOR)
+async def run_schedule(call: Call, params: ScheduleRef) -> EnqueuedJob:
+    """Enqueue an extra run of a stored schedule, even a paused one, unless a run is queued or running."""
+    rows = await Store(call.database).schedules.apply(RunSchedule(_tenant(call, params.tenant), params.name))
+    if not rows or (run := rows[0].run) is None:
+        raise Problem(404, NOT_FOUND, field="name")
+    call.audit["id"] = str(run.id)
+    return EnqueuedJob(run.id, run.created)
 
 
 @section.operation("POST", "/schedules/pause", role=Role.OPERATOR)
@@ -122,7 +140,7 @@ async def pause_schedule(call: Call, params: ScheduleRef) -> StoredSchedule:
 
 @section.operation("POST", "/schedules/resume", role=Role.OPERATOR)
 async def resume_schedule(call: Call, params: ScheduleRef) -> StoredSchedule:
-    """Resume a stored schedule. If runs were missed, one starts at once."""
+    """Resume a stored schedule at its next time. The times of the pause get no run."""
     return await _apply(call, PauseSchedule(_tenant(call, params.tenant), params.name, paused=False))
 
 
@@ -135,6 +153,11 @@ async def delete_schedule(call: Call, params: ScheduleRef) -> StoredSchedule:
 @section.form(set_schedule)
 def _stored(params: ScheduleFields, result: StoredSchedule) -> Redirect:
     return Redirect(LIST_PATH, f"{result.name} was saved.")
+
+
+@section.form(run_schedule)
+def _started(params: ScheduleRef, result: EnqueuedJob) -> Redirect:
+    return Redirect(message=f"{params.name} is {'due now' if result.created else 'already queued or running'}.")
 
 
 @section.form(pause_schedule)
@@ -158,13 +181,23 @@ async def schedules_page(call: Call, params: ScheduleFilter) -> Page:
 @section.page(f"{LIST_PATH}/new", role=Role.OPERATOR)
 async def new_schedule_page(call: Call, params: Params) -> Page:
     """Shows the empty form."""
-    return Page("periodic/schedule.html", {"schedule": None, "kinds": await offered_kinds(call)})
+    return await _form(call, None)
 
 
 @section.page(f"{LIST_PATH}/schedule")
 async def schedule_page(call: Call, params: ScheduleRef) -> Page:
     """Shows one schedule, with the form for operators."""
-    values = {"schedule": await get_schedule(call, params), "kinds": await offered_kinds(call)}
+    return await _form(call, await get_schedule(call, params))
+
+
+async def _form(call: Call, schedule: StoredSchedule | None) -> Page:
+    inputs = inputs_for(call, (name for name in SCHEDULE_FIELDS if name != "tenant"))
+    values = {
+        "schedule": schedule,
+        "kinds": await offered_kinds(call),
+        "inputs": inputs,
+        "stored": given_fields(schedule),
+    }
     return Page("periodic/schedule.html", values)
 
 
@@ -177,6 +210,6 @@ def _tenant(call: Call, given: str | None) -> str:
 async def _apply(call: Call, request: ScheduleRequest) -> StoredSchedule:
     store = Store(call.database).schedules
     if not (rows := await store.apply(request)):
-        raise Problem(404, "No schedule has this name and tenant.", field="name")
+        raise Problem(404, NOT_FOUND, field="name")
     (last,) = await store.last_runs(rows)
     return stored_schedule(rows[0], last, payload=call.hidden.mask(rows[0].payload) if call.user.payloads else None)

@@ -1,15 +1,16 @@
 """Enqueueing a job by hand."""
 
-from typing import Annotated
+from typing import Annotated, Any, Final
 from uuid import UUID
 
 import msgspec
-from msgspec import Meta, Raw, Struct, structs
+from msgspec import Meta, Raw, Struct
 
 from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.lookup import find_job, job_counts, require_contents
+from rota.console.io.sections.jobs.options import check_rights, inputs_for, job_with
 from rota.console.io.sections.jobs.payloads import payload_to_store, payload_types
 from rota.console.parameters import ExactName, Name, Params, Seconds
 from rota.console.problems import Problem
@@ -18,19 +19,23 @@ from rota.errors import EnqueueError
 from rota.queue.admin.actions import is_built_in
 from rota.queue.admin.details import JobDetails
 from rota.queue.admin.manual import check_kind
-from rota.queue.conditions import Conditions
 from rota.queue.io.store import Store
+from rota.queue.job import JobRow
+from rota.queue.option_fields import JOB_FIELDS, given_fields
 from rota.queue.validation import PRIORITY_MAX
-from rota.stored_options import COLUMNS, given_to, names_for, with_fields
+from rota.stored_options import COLUMNS, with_fields
+
+AFTER_MAX: Final = 100
+"""Each job of `after` is looked up with the rights of the user."""
 
 section = Section("Jobs")
 
 
-@with_fields(names_for("http"))
+@with_fields(JOB_FIELDS)
 class ManualJob(Params, frozen=True, kw_only=True):
     """A job to enqueue. Masks stand for the hidden values of `hidden_from`, a job of its kind and tenant.
 
-    The new job also gets the queue, the order key and the key limit of that job.
+    The new job also gets the queue, the order key and the key limit of that job, unless it has its own.
     """
 
     kind: Name
@@ -43,9 +48,10 @@ class ManualJob(Params, frozen=True, kw_only=True):
 
 
 class EnqueuedJob(Struct, frozen=True):
-    """The job that was enqueued."""
+    """The job that was enqueued. If `created` is false, it is the existing job with the same key."""
 
     id: UUID
+    created: bool
 
 
 class EnqueuePageParams(Params, frozen=True, kw_only=True):
@@ -60,7 +66,8 @@ async def enqueue_job(call: Call, params: ManualJob) -> EnqueuedJob:
     """Enqueue a job.
 
     If the console's app has a handler for the kind, the payload must fit its type. The job of a tenant's user belongs
-    to that tenant. Periodic tasks and Rota's own kinds, which begin with `rota.`, are refused.
+    to that tenant, and such a user cannot set keys or metadata. Periodic tasks and Rota's own kinds, which begin with
+    `rota.`, are refused.
     """
     tenant = params.tenant or call.user.tenant
     if not call.user.owns(tenant):
@@ -73,22 +80,25 @@ async def enqueue_job(call: Call, params: ManualJob) -> EnqueuedJob:
     if original is not None and (original.kind, original.tenant) != (params.kind, tenant):
         original = None
     text = await payload_to_store(call, params.kind, bytes(params.payload), original=original)
-    try:
-        job = call.app.new(params.kind, tenant=tenant, delay_s=params.delay_s or None, **given_to("http", params))
-    except EnqueueError as error:
-        raise Problem(400, str(error), field=None if params.timeout_s is None else "timeout_s") from None
-    if original is not None:
-        kept = {column.name: getattr(original, column.name) for column, of in COLUMNS.items() if of.copy == "kept"}
-        conditions = Conditions(**{name: kept.pop(name) for name in Conditions.__struct_fields__ if name in kept})
-        job = structs.replace(job, conditions=conditions, **kept)
-    enqueued = await Store(call.database).enqueue(structs.replace(job, payload=text))
+    given, kept = given_fields(params), _kept_by_copy(original)
+    check_rights(call, given, stored=kept)
+    job = job_with(call, params.kind, text, kept | given | {"tenant": tenant})
+    if len(job.after) > AFTER_MAX:
+        raise Problem(400, f"Name at most {AFTER_MAX} jobs in after.", field="after")
+    for field, job_id in (("parent_id", job.parent_id), *(("after", one) for one in job.after)):
+        if job_id is not None and not call.user.owns((await find_job(call, job_id, field=field)).job.tenant):
+            raise Problem(403, f"You can name only jobs of the tenant {call.user.tenant}.", field=field)
+    enqueued = await Store(call.database).enqueue(job)
     call.audit["id"] = str(enqueued.id)
-    return EnqueuedJob(enqueued.id)
+    return EnqueuedJob(enqueued.id, enqueued.created)
 
 
 @section.form(enqueue_job)
 def _enqueued(params: ManualJob, result: EnqueuedJob) -> Redirect:
-    return Redirect(f"/jobs/{result.id}", "The job was enqueued.")
+    return Redirect(
+        f"/jobs/{result.id}",
+        "The job was enqueued." if result.created else "This job holds the key, so no job was added.",
+    )
 
 
 @section.page("/jobs/new", role=Role.OPERATOR)
@@ -96,7 +106,14 @@ async def enqueue_page(call: Call, params: EnqueuePageParams) -> Page:
     """Shows the form."""
     original = None if params.copy is None else await _original(call, params.copy, "copy")
     values = {"kind": params.kind, "original": original, "kinds": await offered_kinds(call)}
-    return Page("jobs/new.html", values)
+    edited = {column.name for column, option in COLUMNS.items() if option.copy == "edited"}
+    job = original.job if original else None
+    options = {
+        "inputs": inputs_for(call, JOB_FIELDS),
+        "edited": {name: value for name, value in given_fields(job).items() if name in edited},
+        "kept": _kept_by_copy(job),
+    }
+    return Page("jobs/new.html", values | options)
 
 
 async def check_manual_kind(call: Call, kind: str) -> None:
@@ -113,6 +130,11 @@ async def offered_kinds(call: Call) -> list[str]:
     declared = payload_types(call) if call.user.tenant is None else {}
     kinds = {*declared, *(count.kind for count in await job_counts(call))} - await _pass_names(call)
     return sorted(one for one in kinds if not is_built_in(one))
+
+
+def _kept_by_copy(job: JobRow | None) -> dict[str, Any]:
+    kept = {column.name for column, option in COLUMNS.items() if option.copy == "kept"}
+    return {name: value for name, value in given_fields(job).items() if name in kept}
 
 
 async def _original(call: Call, job_id: UUID, field: str) -> JobDetails:

@@ -4,6 +4,6 @@
 -- Locks: the schedule, then its queued run if the schedule changes.
 -- Index: schedules_pkey.
 SELECT :schedule_row
-FROM :"schema".store_schedule(
+FROM :"schema".put_schedule(
     jsonb_populate_record(CAST(NULL AS :"schema".schedules), CAST(CAST($1 AS text) AS jsonb)),
-    CAST(CAST($2 AS text) AS jsonb), coalesce(CAST($3 AS timestamptz), statement_timestamp())) AS s
+    CAST(CAST($2 AS text) AS jsonb), coalesce(CAST($3 AS timestamptz), statement_timestamp()), true) AS s
