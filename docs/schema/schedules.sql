@@ -25,6 +25,13 @@ CREATE TABLE rota.schedules (
     last_job_id uuid,
     error text,  -- why a worker could not enqueue the run
     retry_at timestamptz,  -- when a worker tries that again
+    order_key text,
+    limit_key text,
+    key_concurrency integer,
+    key_rate_count integer,
+    key_rate_s double precision,
+    replaced_timings jsonb NOT NULL DEFAULT '[]'::jsonb,  -- while due_at is null: those that may have left a run due
+    manual_run_at timestamptz,  -- the created_at of the last run that was started by hand
     CONSTRAINT schedules_check CHECK ((cron IS NULL) <> (every_s IS NULL)),
     CONSTRAINT schedules_pkey PRIMARY KEY (tenant, name)
 );
@@ -38,8 +45,8 @@ AS $function$
     SELECT ('schedule:' || length(s.tenant)::text || ':' || s.tenant || ':' || s.name) COLLATE "default"
 $function$;
 
--- Cancels the queued run of a schedule that is changed, paused or deleted, unless the run has begun its steps. If the
--- timing stays, its time becomes due again. As a trigger, it needs no grant on the job tables.
+-- Cancels the queued run of a schedule that is paused or deleted, or whose job is changed, unless the run has begun its
+-- steps. After a change, a new run takes its place. As a trigger, it needs no grant on the job tables.
 CREATE OR REPLACE FUNCTION rota.withdraw_scheduled_run()
     RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
         'off'
@@ -58,45 +65,38 @@ BEGIN
         ended.state := 'cancelled';
         ended.finished_at := statement_timestamp();
         ended.last_error := 'Its schedule was changed, paused or deleted';
-        DELETE FROM rota.open_jobs AS o WHERE o.id = run.id;
+        WITH removed AS (DELETE FROM rota.open_jobs AS o WHERE o.id = run.id)
         INSERT INTO rota.ended_jobs SELECT ended.*;
         IF TG_OP = 'UPDATE' AND run.id = OLD.last_job_id THEN
             NEW.last_job_id := NULL;
-            NEW.due_at := CASE WHEN OLD.last_due_at > NEW.timing_set_at THEN OLD.last_due_at ELSE NEW.due_at END;
+            IF NEW.paused AND NOT OLD.paused THEN
+                RETURN NEW;
+            ELSIF run.created_at = OLD.manual_run_at THEN
+                NEW.last_job_id := (rota.add_manual_run(NEW, NULL)).id;
+                NEW.manual_run_at := now();
+            ELSE
+                NEW.due_at := OLD.last_due_at;
+            END IF;
         END IF;
     END IF;
     RETURN CASE TG_OP WHEN 'DELETE' THEN OLD ELSE NEW END;
 END
 $function$;
 CREATE TRIGGER schedule_changed BEFORE UPDATE ON rota.schedules FOR EACH ROW WHEN (new.paused AND NOT old.paused OR
-    old.kind IS DISTINCT FROM new.kind OR old.payload IS DISTINCT FROM new.payload OR old.cron IS DISTINCT FROM new.cron
-    OR old.tz IS DISTINCT FROM new.tz OR old.every_s IS DISTINCT FROM new.every_s OR old.priority IS DISTINCT FROM
+    old.kind IS DISTINCT FROM new.kind OR old.payload IS DISTINCT FROM new.payload OR old.priority IS DISTINCT FROM
     new.priority OR old.max_tries IS DISTINCT FROM new.max_tries OR old.timeout_s IS DISTINCT FROM new.timeout_s OR
     old.queue IS DISTINCT FROM new.queue OR old.expires_s IS DISTINCT FROM new.expires_s OR old.metadata IS DISTINCT
-    FROM new.metadata) EXECUTE FUNCTION rota.withdraw_scheduled_run();
+    FROM new.metadata OR old.order_key IS DISTINCT FROM new.order_key OR old.limit_key IS DISTINCT FROM new.limit_key OR
+    old.key_concurrency IS DISTINCT FROM new.key_concurrency OR old.key_rate_count IS DISTINCT FROM new.key_rate_count
+    OR old.key_rate_s IS DISTINCT FROM new.key_rate_s) EXECUTE FUNCTION rota.withdraw_scheduled_run();
 CREATE TRIGGER schedule_deleted BEFORE DELETE ON rota.schedules FOR EACH ROW EXECUTE FUNCTION
     rota.withdraw_scheduled_run();
 
--- Creates or replaces a schedule that Python or set_schedule has validated. A null `paused` keeps the stored value.
+-- put_schedule for set_schedule and Rota 0.3.0. They cannot name an order key or a key limit, so the stored ones stay.
 CREATE OR REPLACE FUNCTION rota.store_schedule(given rota.schedules, payload jsonb, at timestamptz)
     RETURNS rota.schedules LANGUAGE sql
 AS $function$
-    INSERT INTO rota.schedules AS s
-        (tenant, name, kind, payload, cron, tz, every_s, priority, max_tries, timeout_s, queue, expires_s, metadata,
-         paused, created_at, timing_set_at)
-    VALUES (given.tenant, given.name, given.kind, payload, given.cron, given.tz, given.every_s, given.priority,
-            given.max_tries, given.timeout_s, given.queue, given.expires_s, given.metadata,
-            coalesce(given.paused, false), at, at)
-    ON CONFLICT (tenant, name) DO UPDATE
-    SET kind = given.kind, payload = EXCLUDED.payload, cron = given.cron, tz = given.tz, every_s = given.every_s,
-        priority = given.priority, max_tries = given.max_tries, timeout_s = given.timeout_s, queue = given.queue,
-        expires_s = given.expires_s, metadata = given.metadata, paused = coalesce(given.paused, s.paused),
-        error = NULL, retry_at = NULL,
-        (timing_set_at, due_at) = (
-            SELECT CASE WHEN same THEN s.timing_set_at ELSE at END, CASE WHEN same THEN s.due_at END
-            FROM (SELECT (s.cron, s.tz, s.every_s) IS NOT DISTINCT FROM (given.cron, given.tz, given.every_s))
-                 AS timing(same))
-    RETURNING s
+    SELECT * FROM rota.put_schedule(given, payload, at, false)
 $function$;
 
 -- Whether a cron expression has the syntax that rota.queue.cron accepts, with values in range and a day that exists.
@@ -191,3 +191,104 @@ BEGIN
         payload, statement_timestamp());
 END
 $function$;
+
+-- Creates or replaces a schedule that Python or set_schedule has validated. A null `paused` keeps the stored value.
+-- A time that is due outlasts a change of the timing. If no worker has computed it, the last 50 timings are kept for one.
+CREATE OR REPLACE FUNCTION rota.put_schedule(given rota.schedules, payload jsonb, at timestamptz, sets_keys boolean)
+    RETURNS rota.schedules LANGUAGE sql
+AS $function$
+    INSERT INTO rota.schedules AS s
+        (tenant, name, kind, payload, cron, tz, every_s, priority, max_tries, timeout_s, queue, expires_s, metadata,
+         order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, paused, created_at, timing_set_at)
+    VALUES (given.tenant, given.name, given.kind, payload, given.cron, given.tz, given.every_s, given.priority,
+            given.max_tries, given.timeout_s, given.queue, given.expires_s, given.metadata, given.order_key,
+            given.limit_key, given.key_concurrency, given.key_rate_count, given.key_rate_s,
+            coalesce(given.paused, false), at, at)
+    ON CONFLICT (tenant, name) DO UPDATE
+    SET kind = given.kind, payload = EXCLUDED.payload, cron = given.cron, tz = given.tz, every_s = given.every_s,
+        priority = given.priority, max_tries = given.max_tries, timeout_s = given.timeout_s, queue = given.queue,
+        expires_s = given.expires_s, metadata = given.metadata, paused = coalesce(given.paused, s.paused),
+        error = NULL, retry_at = NULL,
+        (order_key, limit_key, key_concurrency, key_rate_count, key_rate_s) = (
+            SELECT (k).order_key, (k).limit_key, (k).key_concurrency, (k).key_rate_count, (k).key_rate_s
+            FROM (SELECT CASE WHEN sets_keys THEN given ELSE s END) AS keys(k)),
+        (timing_set_at, due_at, replaced_timings) = (
+            SELECT CASE WHEN same AND NOT s.paused THEN s.timing_set_at ELSE at END,
+                   CASE WHEN same OR s.due_at BETWEEN '0002-01-01 00:00+00' AND at THEN s.due_at END,
+                   CASE WHEN s.due_at IS NOT NULL THEN '[]' WHEN same THEN s.replaced_timings
+                        ELSE (s.replaced_timings - (-50)) || jsonb_build_object(
+                            'cron', s.cron, 'tz', s.tz, 'every_s', s.every_s, 'since', s.timing_set_at, 'until', at) END
+            FROM (SELECT (s.cron, s.tz, s.every_s) IS NOT DISTINCT FROM (given.cron, given.tz, given.every_s))
+                 AS timing(same))
+    RETURNING s
+$function$;
+
+-- Adds a run that is due at once, like run_of in rota.queue.schedules. The options have the names of their columns.
+CREATE OR REPLACE FUNCTION rota.add_manual_run(s rota.schedules, at timestamptz, OUT id uuid, OUT created boolean)
+    RETURNS record LANGUAGE sql SET "TimeZone" TO 'UTC'
+AS $function$
+    SELECT * FROM rota.add_job(
+        to_jsonb(s) || jsonb_build_object(
+            'tenant', nullif(s.tenant, ''), 'dedupe_key', rota.schedule_key(s), 'dedupe_scope', 'open',
+            'trace', chr(10) || (s.metadata || jsonb_build_object(
+                'schedule', jsonb_build_object('name', s.name, 'due_at', coalesce(at, now()))))::text),
+        s.payload, at)
+$function$;
+
+-- The timing of a resumed schedule starts anew, so the times of the pause get no run. The UPDATE may give the time.
+CREATE OR REPLACE FUNCTION rota.schedule_resumed()
+    RETURNS trigger LANGUAGE plpgsql
+AS $function$
+BEGIN
+    NEW.timing_set_at := coalesce(nullif(NEW.timing_set_at, OLD.timing_set_at), statement_timestamp());
+    NEW.due_at := CASE WHEN NEW.due_at > NEW.timing_set_at THEN NEW.due_at END;
+    NEW.replaced_timings := '[]';
+    RETURN NEW;
+END
+$function$;
+CREATE TRIGGER schedule_resumed BEFORE UPDATE ON rota.schedules FOR EACH ROW WHEN (old.paused AND NOT new.paused)
+    EXECUTE FUNCTION rota.schedule_resumed();
+
+-- Checks the keys, which SQL users set with an UPDATE.
+CREATE OR REPLACE FUNCTION rota.check_schedule_keys()
+    RETURNS trigger LANGUAGE plpgsql
+AS $function$
+BEGIN
+    PERFORM rota.check_options(jsonb_populate_record(NULL::rota.new_job, to_jsonb(NEW)));
+    RETURN NEW;
+END
+$function$;
+CREATE TRIGGER check_schedule_keys BEFORE UPDATE OF order_key, limit_key, key_concurrency, key_rate_count, key_rate_s ON
+    rota.schedules FOR EACH ROW EXECUTE FUNCTION rota.check_schedule_keys();
+
+-- A worker of Rota 0.3.0 enqueues a run without the keys of its schedule. This adds them before the run is committed.
+CREATE OR REPLACE FUNCTION rota.complete_scheduled_run()
+    RETURNS trigger LANGUAGE plpgsql SET enable_seqscan TO 'off'
+AS $function$
+BEGIN
+    UPDATE rota.open_jobs AS o
+    SET order_key = NEW.order_key, limit_key = NEW.limit_key, key_concurrency = NEW.key_concurrency,
+        key_rate_count = NEW.key_rate_count, key_rate_s = NEW.key_rate_s
+    WHERE o.id = NEW.last_job_id AND coalesce(o.order_key, o.limit_key) IS NULL AND o.created_at = now();
+    RETURN NULL;
+END
+$function$;
+CREATE TRIGGER complete_scheduled_run AFTER UPDATE OF last_job_id ON rota.schedules FOR EACH ROW WHEN
+    (COALESCE(new.order_key, new.limit_key) IS NOT NULL) EXECUTE FUNCTION rota.complete_scheduled_run();
+
+-- The same for the start time of a batch's follow-up, which workers up to Rota 0.3.0 leave out.
+CREATE OR REPLACE FUNCTION rota.complete_follow_up()
+    RETURNS trigger LANGUAGE plpgsql SET enable_seqscan TO 'off'
+AS $function$
+DECLARE
+    given rota.new_job := jsonb_populate_record(NULL::rota.new_job, NEW.then_conditions);
+    due   timestamptz := coalesce(given.run_after, NEW.ended_at + make_interval(secs => given.delay_s));
+BEGIN
+    UPDATE rota.open_jobs AS o
+    SET run_after = due, expires_at = rota.deadline(given.expires_at, given.expires_s, due, NULL)
+    WHERE o.id = NEW.then_id AND o.run_after < due;
+    RETURN NULL;
+END
+$function$;
+CREATE TRIGGER complete_follow_up AFTER UPDATE OF then_id ON rota.batches FOR EACH ROW WHEN (new.then_conditions ?|
+    '{run_after,delay_s}'::text[]) EXECUTE FUNCTION rota.complete_follow_up();

@@ -45,7 +45,7 @@ def test_drain_runs_schedules_as_time_passes(queue):
     assert [run.result for run in queue.sync.drain(for_s=7200)] == [7, 7]
     assert schedules.pause("s") and queue.sync.drain(for_s=7200) == []
     assert schedules.resume("s") and queue.sync.drain() == []
-        assert schedules.run("s").created and len(queue.sync.drain()) == 1
+    assert schedules.run("s").created and len(queue.sync.drain()) == 1
     assert schedules.delete("s") and not schedules.delete("s")
 
 
