@@ -130,12 +130,22 @@
      WHERE b.key = e.order_key AND b.type = 'order' AND b.reason = 'failed' AND b.job_id = e.id LIMIT 1) IS TRUE
 
 -- The id and the tenant of the open job that has the unique key of the ended job e, and so prevents its retry.
-:unique_key_holder =
-    SELECT o.id, o.tenant FROM :"schema".open_jobs AS o
+:any_key_holder =
+    SELECT o.id, o.tenant, o.order_key FROM :"schema".open_jobs AS o
     WHERE e.dedupe_scope = 'open' AND o.dedupe_scope = 'open' AND o.dedupe_key = e.dedupe_key
     UNION ALL
-    SELECT o.id, o.tenant FROM :"schema".open_jobs AS o
+    SELECT o.id, o.tenant, o.order_key FROM :"schema".open_jobs AS o
     WHERE e.dedupe_scope = 'queued' AND o.dedupe_scope = 'queued' AND o.state = 'queued' AND o.dedupe_key = e.dedupe_key
+
+-- That job, if it prevents a retry of e. One with the same order key does not, because it may be waiting for e.
+:unique_key_holder =
+    SELECT * FROM (:any_key_holder) AS other WHERE (other.order_key = e.order_key) IS NOT TRUE
+
+-- The ended job e as a retry stores it: without its unique key, if a job of the same order key has that.
+:as_retried =
+    jsonb_populate_record(e, coalesce((
+        SELECT jsonb_build_object('dedupe_key', NULL, 'dedupe_scope', NULL) FROM (:any_key_holder) AS other
+        WHERE e.order_key IS NOT NULL AND other.order_key = e.order_key), '{}'))
 
 -- Whether the ended job with this id has no such duplicate.
 :may_retry(id) =

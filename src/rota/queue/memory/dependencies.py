@@ -6,7 +6,7 @@ the outcome away.
 
 from collections.abc import Iterable
 from datetime import datetime
-from typing import NamedTuple
+from itertools import compress
 
 from msgspec import structs
 
@@ -14,11 +14,6 @@ from rota.ids import JobId
 from rota.queue.job import ENDED, JobRow, NewJob, State
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.steps import NEVER, Dependency
-
-
-class _After(NamedTuple):
-    jobs: tuple[JobId, ...]
-    runs_after_failure: bool
 
 
 class MemoryDependencies:
@@ -32,7 +27,8 @@ class MemoryDependencies:
         self._rows = rows
         self._copies: dict[JobId, dict[JobId, Dependency]] = {}
         self._dependents: dict[JobId, set[JobId]] = {}
-        self._after: dict[JobId, _After] = {}
+        self._after: dict[JobId, dict[JobId, bool]] = {}
+        """The jobs of each `after`, and whether their failure cancels the dependent."""
         self.held: dict[JobId, datetime] = {}
 
     # Copies of outcomes
@@ -73,13 +69,28 @@ class MemoryDependencies:
 
     def after(self, job_id: JobId) -> list[Dependency]:
         """Returns the jobs of a job's `after`, in order."""
-        jobs = self._after[job_id].jobs if job_id in self._after else ()
+        jobs = self._after.get(job_id, {})
         return [structs.replace(one, result=None) for one in self.outcomes(job_id, jobs)]
 
-    def hold_new(self, job_id: JobId, job: NewJob, at: datetime) -> None:
-        """Holds back a new job until the jobs of its `after` have ended, or cancels it if one has already failed."""
-        self._after[job_id] = _After(tuple(dict.fromkeys(job.after)), job.runs_after_failure)
-        self.add(job_id, job.after)
+    def is_awaited(self, job_id: JobId) -> bool:
+        """Returns whether another job receives the outcome of this one."""
+        return job_id in self._dependents
+
+    def runs_after(self, job_id: JobId, job: NewJob) -> bool:
+        """Returns whether a job starts only once the `after` of the new `job` allows it."""
+        own, cancels = self._after.get(job_id, {}), not job.runs_after_failure
+        others = [self._rows.ended.get(other) for other in job.after if own.get(other) != cancels]
+        return all(row and (row.state is State.DONE or not cancels) for row in others)
+
+    def hold_new(self, job_id: JobId, job: NewJob, at: datetime, *, passed: JobId | None = None) -> None:
+        """Holds back a new job until the jobs of its `after` have ended, or cancels it if one has already failed.
+
+        It also waits for the end of the job `passed`, in any state.
+        """
+        self._after[job_id] = dict.fromkeys(job.after, not job.runs_after_failure)
+        if passed is not None:
+            self._after[job_id].setdefault(passed, False)
+        self.add(job_id, self._after[job_id])
         self.hold(job_id)
         self.settle(job_id, at)
 
@@ -87,7 +98,7 @@ class MemoryDependencies:
         """Holds back a queued job."""
         row = self._rows.open[job_id]
         self.held[job_id] = row.run_after
-        self._rows.write(row, run_after=NEVER)
+        self._rows.write(row, run_after=NEVER, expires_at=None if job_id in self._rows.expires_s else row.expires_at)
 
     def settle(self, job_id: JobId, at: datetime) -> JobRow | None:
         """Lets a held job start if its `after` is complete. If one of those jobs failed, cancels and returns it."""
@@ -95,12 +106,14 @@ class MemoryDependencies:
         if row is None or job_id not in self.held:
             return None
         outcomes = self.after(job_id)
-        failed = next((one for one in outcomes if one.state not in (None, State.DONE)), None)
-        if failed is not None and not self._after[job_id].runs_after_failure:
+        cancelling = compress(outcomes, self._after[job_id].values())
+        failed = next((one for one in cancelling if one.state not in (None, State.DONE)), None)
+        if failed is not None:
             reason = f"It was to run after {failed.label}, which ended as {failed.state}"
             return self._rows.write(row, state=State.CANCELLED, finished_at=at, last_error=reason)
         if all(one.state is not None for one in outcomes):
-            self._rows.write(row, run_after=max(at, self.held.pop(job_id)))
+            start = max(at, self.held.pop(job_id))
+            self._rows.write(row, run_after=start, expires_at=self._rows.deadline_from(row, start))
             self._rows.wake([row.kind], at)
         return None
 

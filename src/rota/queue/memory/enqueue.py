@@ -1,6 +1,5 @@
 """Enqueueing in memory: the equivalent of the SQL function `rota.add_jobs`, with its validation and unique keys."""
 
-import json
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Any
@@ -11,9 +10,9 @@ from rota.errors import EnqueueError
 from rota.ids import JobId
 from rota.queue.job import Dedupe, Enqueued, JobRow, NewJob, OnDuplicate, Scope, State
 from rota.queue.memory.dependencies import MemoryDependencies
+from rota.queue.memory.duplicates import REPLACING, MemoryDuplicates, deadline, due_at
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.new_job import values_of
-from rota.queue.steps import NEVER
 from rota.queue.validation import DELAY_S_MAX
 from rota.stored_options import COLUMNS, TIMEOUT_S_MAX, TIMEOUT_S_MIN
 
@@ -24,6 +23,7 @@ class MemoryEnqueue:
     def __init__(self, rows: MemoryRows, dependencies: MemoryDependencies) -> None:
         self._dependencies = dependencies
         self._rows = rows
+        self.duplicates = MemoryDuplicates(rows, dependencies)
         self.throttled: dict[str, tuple[JobId, datetime]] = {}
 
     def enqueue(self, job: NewJob, *, now: datetime | None = None) -> Enqueued:
@@ -39,11 +39,7 @@ class MemoryEnqueue:
         for job, result in zip(jobs, added, strict=True):
             if job._tenant_from is not None and result.created:
                 self._rows.tenant_from[result.id] = job._tenant_from
-            row = None if result.created else self._rows.open.get(result.id)
-            if row and row.expires_at and row.started_at is None:
-                later = _deadline(values_of(job), self._dependencies.run_after(row), at)
-                self._rows.write(row, expires_at=max(row.expires_at, later or row.expires_at))
-        self._rows.wake([job.kind for job in jobs if _due_at(job, at) <= at and not job.after], at)
+        self._rows.wake([job.kind for job in jobs if due_at(job, at) <= at and not job.after], at)
         return added
 
     def enqueue_on_failure(self, job: NewJob, failed: JobRow, at: datetime) -> None:
@@ -62,21 +58,24 @@ class MemoryEnqueue:
     def _add(self, job: NewJob, job_id: JobId, at: datetime) -> Enqueued:
         if job.run_after is not None:
             self._rows.on_run_after(job.run_after)
+        values, due, passed = values_of(job), due_at(job, at), None
         if job.dedupe is not None:
-            holder = self.key_holder(job.dedupe, at)
-            if holder is not None:
-                if job.dedupe.twin is not OnDuplicate.KEEP:
-                    self._update_duplicate(self._rows.open[holder], job, job.dedupe, at)
-                elif holder in self._rows.open and holder in self._rows.tenant_from:
-                    self._share(self._rows.open[holder], job.tenant)
+            holder, way = self.key_holder(job.dedupe, at), job.dedupe.twin
+            row = None if holder is None else self._rows.open.get(holder)
+            if row and job.dedupe.scope is Scope.QUEUED and not self.duplicates.can_stand_in(row, job, way, job_id):
+                self._rows.write(row, dedupe_key=None, dedupe_scope=None)
+                passed = row.id if way in REPLACING and row.order_key != values.get("order_key", "") else None
+            elif holder is not None:
+                if row:
+                    self.duplicates.apply(row, job, job.dedupe, job_id, at)
                 return Enqueued(holder, created=False)
+            self._rows.last_enqueues[job_id] = way, job_id
             if job.dedupe.scope is Scope.FOREVER:
                 self._rows.forever[job.dedupe.key] = job_id
             elif job.dedupe.scope is Scope.THROTTLE:
                 self.throttled[job.dedupe.key] = (job_id, after(at, job.dedupe.window_s or 0.0))
-        values, due = values_of(job), _due_at(job, at)
         values.update(priority=job.priority or 0, dedupe_scope=job.dedupe and job.dedupe.scope, run_after=due)
-        values["expires_at"] = _deadline(values, due, at)
+        values["expires_at"] = deadline(values, due, at)
         columns: dict[str, Any] = {column.name: values.get(column.name) for column in COLUMNS}
         self._rows.open[job_id] = JobRow(
             id=job_id,
@@ -99,29 +98,11 @@ class MemoryEnqueue:
             batch_id=job.batch_id,
             **columns,
         )
-        if job.after:
-            self._dependencies.hold_new(job_id, job, at)
+        if "expires_s" in values:
+            self._rows.expires_s[job_id] = values["expires_s"]
+        if job.after or passed:
+            self._dependencies.hold_new(job_id, job, at, passed=passed)
         return Enqueued(job_id, created=True)
-
-    def _share(self, row: JobRow, tenant: str | None) -> None:
-        """Takes its inherited tenant from a queued job that also stands in for another tenant's duplicate."""
-        if row.state is State.QUEUED and tenant not in (None, row.tenant):
-            self._rows.write(row, tenant=None)
-
-    def _update_duplicate(self, duplicate: JobRow, job: NewJob, dedupe: Dedupe, at: datetime) -> None:
-        """Applies replace, merge or debounce to the queued job that already has the new job's key."""
-        due, payload = _due_at(job, at), job.payload
-        if dedupe.twin is OnDuplicate.DEBOUNCE:
-            run_after = due if dedupe.window_s is None else min(due, after(duplicate.created_at, dedupe.window_s))
-        else:
-            run_after = min(duplicate.run_after, due)
-        run_after = self._dependencies.reschedule(duplicate.id, run_after)
-        if dedupe.twin is OnDuplicate.MERGE:
-            payload = _merged(duplicate.payload or "{}", payload)
-        self._rows.write(
-            duplicate, payload=payload, run_after=run_after, priority=max(duplicate.priority, job.priority or 0),
-            tries=0, last_error=None, tenant=job.tenant if job.tenant == duplicate.tenant else None,
-        )  # fmt: skip
 
     def find(self, key: Dedupe, *, now: datetime | None = None) -> JobId | None:
         """Returns the job that holds a key, which an enqueue with that key would return."""
@@ -161,27 +142,3 @@ def _key_error(dedupe: Dedupe) -> str | None:
     if dedupe.window_s is not None and not 0 < dedupe.window_s <= DELAY_S_MAX:
         return "has a dedupe_window_s outside 0 to 3155760000 (a hundred years)"
     return None
-
-
-def _merged(old: str, new: str) -> str:
-    """Merges two payloads like the SQL function `merged`: arrays are concatenated, other values are replaced."""
-    earlier, later = json.loads(old), json.loads(new)
-    if isinstance(earlier, list) and isinstance(later, list):
-        return json.dumps(earlier + later)
-    if isinstance(earlier, dict) and isinstance(later, dict):
-        joined = {
-            key: earlier[key] + value
-            for key, value in later.items()
-            if isinstance(value, list) and isinstance(earlier.get(key), list)
-        }
-        return json.dumps(earlier | later | joined)
-    return new
-
-
-def _deadline(values: dict[str, Any], due: datetime, at: datetime) -> datetime | None:
-    start = at if due == NEVER else max(due, at)
-    return after(start, values["expires_s"]) if "expires_s" in values else values.get("expires_at")
-
-
-def _due_at(job: NewJob, at: datetime) -> datetime:
-    return after(at, job.delay_s or 0.0) if job.run_after is None else job.run_after

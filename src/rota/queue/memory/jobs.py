@@ -20,6 +20,7 @@ from rota.queue.memory.leases import MemoryLeases
 from rota.queue.memory.rows import EPOCH, MemoryRows, after
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.retention import SCAN_ROWS, Keep, Pruned, Rule
+from rota.queue.steps import NEVER
 
 
 class MemoryJobs:
@@ -125,9 +126,12 @@ class MemoryJobs:
             if row.state is State.QUEUED:
                 when = after(at, delay_s) if delay_s is not None else run_after or self._dependencies.run_after(row)
                 when = self._dependencies.reschedule(job_id, when)
+                deadline = row.expires_at
+                if deadline and when != NEVER:
+                    deadline = max(deadline, self._rows.deadline_from(row, when) or deadline)
                 moved = self._rows.write(
                     row, run_after=when, priority=row.priority if priority is None else priority,
-                    queue=queue or row.queue,
+                    queue=queue or row.queue, expires_at=deadline,
                 )  # fmt: skip
                 due += [moved.kind] if moved.run_after <= at else []
         self._rows.wake(due, at)
@@ -256,7 +260,9 @@ class MemoryJobs:
             return Retried(job_id, row.state.value)
         if row.state in ENDED and row.dedupe_key is not None and row.dedupe_scope in (Scope.OPEN, Scope.QUEUED):
             holder = self._enqueuer.key_holder(Dedupe(row.dedupe_key, row.dedupe_scope), at)
-            if holder is not None:
+            if holder is not None and row.order_key and row.order_key == self._rows.open[holder].order_key:
+                row = replace(row, dedupe_key=None, dedupe_scope=None)
+            elif holder is not None:
                 return Retried(job_id, "held", holder)
         first = 0 if restart or from_step is None else self._steps.number_of(job_id, from_step)
         if first is None:

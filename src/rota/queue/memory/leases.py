@@ -19,7 +19,6 @@ from rota.queue.job import (
     CANCEL_GRACE_S,
     ClaimedJob,
     ClaimRequest,
-    Dedupe,
     Finish,
     FullKind,
     JobRow,
@@ -218,7 +217,7 @@ class MemoryLeases:
                 written[row.id] = State.FAILED
                 continue
             again = finish.outcome is Outcome.AGAIN
-            state = self._state_after_requeue(row) if requeues else State(finish.outcome)
+            state = self._state_after_requeue(row, has_succeeded=again) if requeues else State(finish.outcome)
             next_runs = []
             if requested.follows is not None and not requeues:
                 next_runs = self._fleet.runs_after(requested.follows, ends=row.id, at=at)
@@ -530,13 +529,12 @@ class MemoryLeases:
             self.failures.job_failed(swept, cause, error=error, at=at)
         return Swept(Lease(row.id, row.lease_epoch), row.kind, row.leased_by, state, swept.tries)
 
-    def _state_after_requeue(self, row: JobRow) -> State:
+    def _state_after_requeue(self, row: JobRow, *, has_succeeded: bool = False) -> State:
         """Returns the state for a leased job that is to be requeued. It is done if a queued duplicate does its work."""
         if row.cancel_asked_at is not None:
             return State.CANCELLED
-        if row.dedupe_scope is Scope.QUEUED and self._enqueuer.key_holder(
-            Dedupe(row.dedupe_key or "", Scope.QUEUED), row.created_at
-        ):
+        twin = self._rows.queued_duplicate(row)
+        if twin and (has_succeeded or self._enqueuer.duplicates.takes_over(row, twin)):
             return State.DONE
         return State.QUEUED
 

@@ -13,7 +13,7 @@ from typing import Any, Final
 from rota.ids import Holder, JobId, uuid_v7s
 from rota.lease import Lease
 from rota.queue.crashes import CrashRecord
-from rota.queue.job import ENDED, NEXT_STATES, JobRow, Scope, State
+from rota.queue.job import ENDED, NEXT_STATES, JobRow, OnDuplicate, Scope, State
 from rota.queue.memory.compensation import CompensationRequest
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -34,6 +34,8 @@ class MemoryRows:
         skipped: The failed jobs that do not block their order key.
         parked_at: The due times that parked jobs had before.
         key_starts: Each start that counts against the rate of a key, with the end of its window.
+        expires_s: The durations of the deadlines that were given as such.
+        last_enqueues: For each open job with a unique key, the columns `on_duplicate` and `replaced_as`.
         tenant_from: The job from which each job has inherited its tenant.
         awaited_results: The jobs whose results each job has waited for.
         notices: See `MemoryStore.notices`.
@@ -51,6 +53,8 @@ class MemoryRows:
         self.skipped: set[JobId] = set()
         self.parked_at: dict[JobId, datetime] = {}
         self.key_starts: list[tuple[str, datetime]] = []
+        self.expires_s: dict[JobId, float] = {}
+        self.last_enqueues: dict[JobId, tuple[OnDuplicate, JobId]] = {}
         self.tenant_from: dict[JobId, JobId] = {}
         self.awaited_results: defaultdict[JobId, set[JobId]] = defaultdict(set)
         self.notices: list[str] = []
@@ -147,6 +151,8 @@ class MemoryRows:
             self.turns.discard(row.id)
             self.skipped.discard(row.id)
             self.parked_at.pop(row.id, None)
+            self.expires_s.pop(row.id, None)
+            self.last_enqueues.pop(row.id, None)
             self.compensation_requests.pop(row.id, None)
             self._again_epochs.pop(row.id, None)
             self.crashes.pop(row.id, None)
@@ -172,8 +178,19 @@ class MemoryRows:
         if request is not None and request.epoch >= since:
             changes["run_after"] = at
             self.wake([row.kind], at)
+        if self.queued_duplicate(row):
+            changes.update(dedupe_key=None, dedupe_scope=None)
         expires_at = row.expires_at if row.started_at is None else None
         self.write(row, state=State.QUEUED, lease_until=None, expires_at=expires_at, **changes)
+
+    def deadline_from(self, row: JobRow, start: datetime) -> datetime | None:
+        """Returns the deadline of a job that may start at this time."""
+        return after(start, self.expires_s[row.id]) if row.id in self.expires_s else row.expires_at
+
+    def queued_duplicate(self, row: JobRow) -> JobRow | None:
+        """Returns the queued job that has the queued-scope key of a running one."""
+        others = self.queued() if row.dedupe_scope is Scope.QUEUED else ()
+        return next((one for one in others if (one.dedupe_key, one.dedupe_scope) == (row.dedupe_key, Scope.QUEUED)), None)
 
     def find(self, job_id: JobId) -> JobRow | None:
         """Returns the row of an open or ended job."""

@@ -7,7 +7,8 @@
 WITH again AS (
     INSERT INTO :"schema".open_jobs (run_after, tries, last_error, progress, :carried_columns)
     SELECT greatest(now(), runs_until), 0, last_error, progress, :carried_columns
-    FROM unnest($1::uuid[]) AS given(job) JOIN :"schema".ended_jobs AS e ON e.id BETWEEN given.job AND given.job
+    FROM (SELECT retried.* FROM unnest($1::uuid[]) AS given(job)
+          JOIN :"schema".ended_jobs AS e ON e.id BETWEEN given.job AND given.job CROSS JOIN :as_retried AS retried) AS e
     ORDER BY dedupe_key COLLATE "C", dedupe_scope, e.id DESC
     ON CONFLICT DO NOTHING
     RETURNING id, kind

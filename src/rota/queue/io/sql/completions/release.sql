@@ -1,6 +1,7 @@
 -- Requeues leased jobs, fenced by epoch. A failed try counts; a yield, snooze, give-back or rejection does not; and a
 -- successful run that asks to run again resets the tries. A job whose queued-scope key is held by a queued duplicate
--- ends as done instead, because the duplicate does its work. A job that is suspended is due when the first of its steps
+-- ends as done if that does its work (duplicate_takes_over), and otherwise gives up the key.
+-- A job that is suspended is due when the first of its steps
 -- can continue, and a job that runs again loses its steps. A job that has started at most once (record_start.sql) fails
 -- instead. A handler that has paused or succeeded clears its job of the suspicion of crashes.
 -- A run that has finished a step resets the tries and the crashes (queue/crashes.py), unless its handler has failed.
@@ -33,7 +34,7 @@ WITH given AS MATERIALIZED (
     SELECT given.id, given.epoch, given.wait_s, given.moved, given.now, given.traceback, given.queue,
            given.afresh AND NOT locked.fails AS afresh,
            given.afresh OR given.how IN ('snoozed', 'yielded', 'suspended') OR locked.progressed AS cleared,
-           locked.progressed,
+           locked.progressed, locked.is_taken_over,
            CASE WHEN given.waits_for IS NOT NULL
                 THEN CASE WHEN :"schema".retries_a_step(given.id, given.waits_for) THEN 'retrying' ELSE 'suspended' END
                 WHEN given.uncounted = 0 AND NOT given.afresh THEN 'retrying'
@@ -48,17 +49,16 @@ WITH given AS MATERIALIZED (
            locked.kind, locked.batch_id, locked.started_at, locked.heartbeat_at, locked.leased_by,
            CASE WHEN locked.cancel_asked_at IS NOT NULL THEN 'cancelled'
                 WHEN locked.fails THEN 'failed'
-                WHEN $18::boolean THEN 'done'
-                WHEN EXISTS (SELECT FROM :"schema".open_jobs AS twin
-                             WHERE locked.dedupe_scope = 'queued' AND twin.dedupe_scope = 'queued'
-                               AND twin.state = 'queued' AND twin.dedupe_key = locked.dedupe_key) THEN 'done'
+                WHEN locked.is_taken_over OR given.afresh AND locked.is_taken_over IS NOT NULL THEN 'done'
                 ELSE 'queued' END AS next_state,
            locked.compensation_epoch = given.epoch
                OR given.afresh AND locked.compensation_epoch > coalesce(locked.again_epoch, 0) AS compensates_now,
            CASE WHEN given.waits_for IS NOT NULL
                 THEN :"schema".suspend_at(given.id, given.epoch, locked.kind, given.waits_for, given.now) END AS due_at
     FROM given CROSS JOIN LATERAL (
-        SELECT o.dedupe_scope, o.dedupe_key, o.cancel_asked_at, o.batch_id, o.started_at, o.heartbeat_at, o.leased_by,
+        SELECT CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".duplicate_takes_over(o.id, $18::boolean) END
+                   AS is_taken_over,
+               o.cancel_asked_at, o.batch_id, o.started_at, o.heartbeat_at, o.leased_by,
                o.kind, o.once_epoch IS NOT NULL AND o.cancel_asked_at IS NULL AS fails,
                CASE WHEN given.uncounted = 1 THEN :progress_resets(o) ELSE given.is_first END AS progressed,
                o.compensation_epoch, o.again_epoch
@@ -80,6 +80,8 @@ WITH given AS MATERIALIZED (
     UPDATE :"schema".open_jobs AS j
     SET state = 'queued',
         lease_until = NULL,
+        dedupe_key = CASE WHEN held.is_taken_over IS NULL THEN j.dedupe_key END,
+        dedupe_scope = CASE WHEN held.is_taken_over IS NULL THEN j.dedupe_scope END,
         queue = coalesce(held.queue, j.queue),
         expires_at = CASE WHEN j.started_at IS NULL THEN j.expires_at END,
         released_as = held.released_as,

@@ -12,13 +12,9 @@
 WITH clock AS MATERIALIZED (
     SELECT coalesce($2::timestamptz, now()) AS now
 ), old AS MATERIALIZED (
-    SELECT e.* FROM :"schema".ended_jobs AS e WHERE e.id = $1 FOR UPDATE
+    SELECT job.* FROM :"schema".ended_jobs AS e CROSS JOIN :as_retried AS job WHERE e.id = $1 FOR UPDATE OF e
 ), holder AS MATERIALIZED (
-    SELECT o.id FROM old JOIN :"schema".open_jobs AS o ON o.dedupe_key = old.dedupe_key
-    WHERE old.state <> 'done' AND old.dedupe_scope = 'open' AND o.dedupe_scope = 'open'
-    UNION ALL
-    SELECT o.id FROM old JOIN :"schema".open_jobs AS o ON o.dedupe_key = old.dedupe_key
-    WHERE old.state <> 'done' AND old.dedupe_scope = 'queued' AND o.dedupe_scope = 'queued' AND o.state = 'queued'
+    SELECT holder.id FROM old AS e CROSS JOIN LATERAL (:unique_key_holder) AS holder WHERE e.state <> 'done'
 ), again AS (
     INSERT INTO :"schema".open_jobs (run_after, tries, last_error, progress, :carried_columns)
     SELECT greatest(clock.now, old.runs_until), 0, last_error, progress, :carried_columns

@@ -14,6 +14,10 @@ WITH clock AS MATERIALIZED (
 ), moved AS (
     UPDATE :"schema".open_jobs AS j
     SET priority = coalesce($2::integer, j.priority),
+        -- A deadline that was given as a duration counts from the new start time, if that is later.
+        expires_at = CASE WHEN j.expires_at IS NOT NULL THEN least('9998-12-31 00:00+00', greatest(
+            j.expires_at, coalesce(clock.now + make_interval(secs => $4::double precision), $3::timestamptz)
+                          + make_interval(secs => j.expires_s))) END,
         queue = CASE WHEN j.place = 'worker' AND j.kind <> 'rota.webhook' THEN coalesce($5::text, j.queue) END,
         run_after = coalesce(clock.now + make_interval(secs => $4::double precision), $3::timestamptz, j.run_after)
     FROM held CROSS JOIN clock

@@ -20,7 +20,7 @@ WITH clock AS MATERIALIZED (
     SELECT coalesce($4::timestamptz, now()) AS now
 ), ran_out AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
-           o.last_error, o.dedupe_scope, o.dedupe_key, o.started_at, o.heartbeat_at, o.batch_id,
+           o.last_error, o.dedupe_scope, o.started_at, o.heartbeat_at, o.batch_id,
            o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch
     FROM :"schema".open_jobs AS o
     WHERE o.state = 'leased' AND o.place = 'worker' AND o.lease_until < (SELECT clock.now FROM clock)
@@ -30,7 +30,7 @@ WITH clock AS MATERIALIZED (
     ORDER BY o.lease_until LIMIT $1 FOR UPDATE SKIP LOCKED
 ), unanswered AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
-           o.last_error, o.dedupe_scope, o.dedupe_key, o.started_at, o.heartbeat_at, o.batch_id,
+           o.last_error, o.dedupe_scope, o.started_at, o.heartbeat_at, o.batch_id,
            o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch
     FROM :"schema".open_jobs AS o
     WHERE o.state || '' = 'leased' AND o.place = 'worker' AND o.cancel_asked_at IS NOT NULL
@@ -42,6 +42,7 @@ WITH clock AS MATERIALIZED (
     WHERE o.state = 'leased' AND o.place = 'worker' GROUP BY o.leased_by HAVING count(*) > 1
 ), judged AS MATERIALIZED (
     SELECT o.*, counted.*,
+           CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".duplicate_takes_over(o.id, $7::boolean) END AS is_taken_over,
            CASE WHEN o.once_epoch IS NOT NULL
                 THEN 'The job was interrupted after it had started, and at_most_once forbids another run'
                 WHEN counted.used < coalesce(o.max_tries, 1) THEN NULL
@@ -62,15 +63,12 @@ WITH clock AS MATERIALIZED (
     ) AS counted
 ), over AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.lease_until, o.started_at, o.heartbeat_at, o.batch_id,
-           clock.now, o.total, o.solo_total, CASE WHEN o.once_epoch IS NULL THEN o.used ELSE 1 END AS tries,
+           o.is_taken_over, clock.now, o.total, o.solo_total, CASE WHEN o.once_epoch IS NULL THEN o.used ELSE 1 END AS tries,
            CASE WHEN o.once_epoch IS NULL THEN 'LeaseExpired' ELSE 'Interrupted' END AS error_class,
            CASE WHEN $3 IS NULL AND o.dedupe_scope = 'queued' THEN 'leased'
                 WHEN o.cancel_asked_at IS NOT NULL THEN 'cancelled'
                 WHEN o.failure IS NOT NULL THEN 'failed'
-                WHEN $7::boolean THEN 'done'
-                WHEN EXISTS (SELECT FROM :"schema".open_jobs AS twin
-                             WHERE o.dedupe_scope = 'queued' AND twin.dedupe_scope = 'queued'
-                               AND twin.state = 'queued' AND twin.dedupe_key = o.dedupe_key) THEN 'done'
+                WHEN o.is_taken_over THEN 'done'
                 ELSE 'queued' END AS next_state,
            CASE WHEN o.cancel_asked_at IS NOT NULL THEN coalesce(o.last_error, 'Cancelled')
                 WHEN o.failure IS NOT NULL THEN o.failure
@@ -91,6 +89,8 @@ WITH clock AS MATERIALIZED (
 ), back AS (
     UPDATE :"schema".open_jobs AS j
     SET state = 'queued', lease_until = NULL, last_error = over.error,
+        dedupe_key = CASE WHEN over.is_taken_over IS NULL THEN j.dedupe_key END,
+        dedupe_scope = CASE WHEN over.is_taken_over IS NULL THEN j.dedupe_scope END,
         expires_at = CASE WHEN j.started_at IS NULL THEN j.expires_at END,
         crashes = over.total, solo_crashes = nullif(over.solo_total, 0),
         tries = CASE WHEN j.lease_epoch = 1 AND j.heartbeat_at = j.started_at - interval '1 microsecond' THEN 0
