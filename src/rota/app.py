@@ -25,7 +25,7 @@ from rota.io.postgres import served
 from rota.lazy_types import lazy_type
 from rota.queue.after import After, IfFailed
 from rota.queue.batch_results import BatchResult, check_limit
-from rota.queue.conditions import KeyLimit
+from rota.queue.conditions import checked_hold, KeyLimit
 from rota.queue.job import ENDED, BatchStatus, ClaimedJob, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
 from rota.queue.new_job import (
     NO_TENANT,
@@ -747,6 +747,20 @@ class App(DatabaseClients, HookDecorators):
         """Returns the pauses in effect, each with its note, its author and its end time."""
         return await (await self._backend.asked()).pauses()
 
+    async def hold_key(self, key: str, *, for_s: Duration) -> None:
+        """Lets no job with this `KeyLimit` key start for a time, such as after an HTTP 429. Running jobs continue.
+
+        Args:
+            key: The key of the limit.
+            for_s: How long to hold it. A longer hold that is in effect stays, but 0 ends any hold.
+
+        Raises:
+            EnqueueError: A value is invalid.
+        """
+        key, seconds = checked_hold(key, for_s)
+        running = _tenant_job()
+        await (await self._backend.asked()).hold_key(key, for_s=seconds, by_job=running.id if running else None)
+
     def _scope(
         self, kind: KindOrHandler | None, queue: str | None, tenant: str | None, everything: bool
     ) -> "tuple[PauseScope, str]":
@@ -932,6 +946,7 @@ class SyncApp:
     admin_jobs = _blocking(App.admin_jobs)
     pause = _blocking(App.pause)
     resume = _blocking(App.resume)
+    hold_key = _blocking(App.hold_key)
     pauses = _blocking(App.pauses)
 
     def enqueue(

@@ -55,16 +55,16 @@ class ClaimCursor(Struct, frozen=True, gc=False):
 class FullScans:
     """Schedules full scans: the next one is due after a multiple of the last one's duration."""
 
-    at: float = float("-inf")
+    next_at: float = float("-inf")
     took_s: float = 0.0
 
     def due(self, now: float) -> bool:
         """Returns whether the next full scan is due."""
-        return now - self.at >= min(FULL_SCAN_INTERVAL_S_MAX, FULL_SCAN_COST_FACTOR * self.took_s)
+        return now >= self.next_at
 
     def record(self, *, sent_at: float, took_s: float) -> None:
         """Records the start and the duration of a full scan."""
-        self.at, self.took_s = sent_at, took_s
+        self.next_at, self.took_s = sent_at + min(FULL_SCAN_INTERVAL_S_MAX, FULL_SCAN_COST_FACTOR * took_s), took_s
 
 
 @dataclass(slots=True)
@@ -140,6 +140,10 @@ class ClaimCursors:
                 state.levels[job.priority] = state.levels.pop(job.priority)
             while len(state.levels) > LEVELS_MAX:
                 del state.levels[next(iter(state.levels))]
+
+    def full_scans(self, kind: str) -> FullScans:
+        """Returns the schedule of a kind's full scans."""
+        return self._kinds.get(kind, _KindCursors()).full_scans
 
     def forget(self, kinds: Iterable[str]) -> None:
         """Drops the cursors of these kinds, after one of their jobs was requeued at its old position."""

@@ -17,7 +17,7 @@ from rota.queue.validation import DELAY_S_MAX, FIRST, LAST, checked_option, is_n
 from rota.stored_options import KEY
 
 KEY_RATE_COUNT_MAX: Final = 100_000
-"""Each start within the window is a row, and an admission counts them."""
+"""A key can admit this many jobs at once, and an admission counts those that have not ended."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +69,14 @@ def checked_conditions(queue: Any, expires: Any, order_key: Any, key_limit: Any)
         None if order_key is None else checked_option("order_key", order_key),
         *_checked_limit(key_limit),
     )
+
+
+def checked_hold(key: Any, for_s: Any) -> tuple[str, float]:
+    """Validates the arguments of `App.hold_key`. Raises `EnqueueError` if one is invalid."""
+    seconds = to_builtin(to_seconds(for_s))
+    if not is_number(seconds, 0, DELAY_S_MAX):
+        raise EnqueueError(f"Invalid for_s={for_s!r:.100}: use a number of seconds or a timedelta, of up to a hundred years.")
+    return checked_option("key", key, KEY), float(seconds)
 
 
 def describe_limit(concurrency: int | None, rate_count: int | None, rate_s: float | None) -> str:

@@ -502,11 +502,13 @@ class Admitted(Struct, frozen=True):
         kinds: The kind of each job that has become free to start.
         expired: The kind of each job that has ended as expired.
         due_s: The seconds until the next call is needed, or None. After any work it is 0 or less, as more may be left.
+        waited_s: How long ago the first of these jobs was due, which is how far the claim cursors must go back.
     """
 
     kinds: list[str]
     expired: dict[JobId, str]
     due_s: float | None
+    waited_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -265,6 +265,10 @@ class MemoryBackend:
         """Records that a running job waits for the result of another."""
         self._store.await_result(running, awaited)
 
+    async def hold_key(self, key: str, *, for_s: float, by_job: JobId | None) -> None:
+        """Lets no job of a limit key start for so many seconds."""
+        self._store.hold_key(key, for_s=for_s, by_job=by_job)
+
     async def resume(self, scope: PauseScope, name: str = "") -> Pause | None:
         """Removes a pause."""
         return self._store.resume(scope, name)

@@ -129,7 +129,7 @@
     (SELECT true FROM :"schema".key_holds AS b
      WHERE b.key = e.order_key AND b.type = 'order' AND b.reason = 'failed' AND b.job_id = e.id LIMIT 1) IS TRUE
 
--- The id and the tenant of the open job that has the unique key of the ended job e, and so prevents its retry.
+-- The open job that has the unique key of the ended job e.
 :any_key_holder =
     SELECT o.id, o.tenant, o.order_key FROM :"schema".open_jobs AS o
     WHERE e.dedupe_scope = 'open' AND o.dedupe_scope = 'open' AND o.dedupe_key = e.dedupe_key

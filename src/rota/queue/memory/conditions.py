@@ -1,10 +1,10 @@
 """Start conditions in memory: deadlines, order keys and key limits.
 
-It examines every key in each round, where the SQL function `admit_jobs` examines only those that have changed.
+It examines every key in each round, where the SQL function `admit` examines only those that have changed.
 """
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from math import inf
 
@@ -12,20 +12,22 @@ from rota.ids import JobId
 from rota.queue.job import Admitted, JobRow, State
 from rota.queue.memory.batches import MemoryBatches
 from rota.queue.memory.fleet import MemoryFleet
-from rota.queue.memory.rows import MemoryRows
+from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.steps import NEVER
 
 
 class MemoryConditions:
-    """Admits and expires jobs. `runs_until` is that of `MemoryLeases`."""
+    """Admits and expires jobs. `runs_until` and `is_stalled` are those of `MemoryLeases`."""
 
     def __init__(
-        self, rows: MemoryRows, batches: MemoryBatches, fleet: MemoryFleet, runs_until: Mapping[JobId, datetime]
+        self, rows: MemoryRows, batches: MemoryBatches, fleet: MemoryFleet, runs_until: Mapping[JobId, datetime], is_stalled: Callable[[JobRow, datetime], bool]
     ) -> None:
         self._rows = rows
         self._batches = batches
         self._fleet = fleet
         self._runs_until = runs_until
+        self._is_stalled = is_stalled
+        self._held_until: dict[str, datetime] = {}
 
     def admit(self, *, now: datetime | None = None) -> Admitted:
         """Lets jobs start whose order key and key limit allow it, and ends those that are past their deadline."""
@@ -39,9 +41,17 @@ class MemoryConditions:
         self._rows.wake(kinds, at)
         return Admitted(kinds, expired, 0.0 if kinds or expired else self._due_s(at))
 
+    def hold_key(self, key: str, *, for_s: float, by_job: JobId | None = None, now: datetime | None = None) -> None:
+        """Lets no job of a limit key start for so many seconds. It never shortens a hold, but 0 ends it."""
+        at = self._rows.time(now)
+        self._held_until[key] = max(after(at, for_s), self._held_until.get(key, at)) if for_s else at
+        for row in self._rows.queued():
+            if (row.limit_key, row.key_stage) == (key, "admitted"):
+                self._park(row, "limit")
+
     def _due_s(self, at: datetime) -> float | None:
         times = [row.expires_at for row in self._rows.queued() if row.started_at is None]
-        times += [until for _, until in self._rows.key_starts]
+        times += [until for _, until in (*self._rows.key_starts, *self._held_until.items())]
         return min(((time - at).total_seconds() for time in times if time and time > at), default=None)
 
     def _expire(self, at: datetime) -> dict[JobId, str]:
@@ -69,29 +79,41 @@ class MemoryConditions:
         return kinds
 
     def _admit_within_limits(self, at: datetime) -> list[str]:
-        paused = {(pause.scope.value, pause.name) for pause in self._fleet.pauses(now=at)}
-        parked: defaultdict[str, list[JobRow]] = defaultdict(list)
+        lines: defaultdict[str, list[JobRow]] = defaultdict(list)
         for row in self._rows.queued():
-            is_paused = ("kind", row.kind) in paused or (
-                ("tenant", row.tenant) in paused and not self._fleet.passes_pause(row)
-            )
-            if row.limit_key and row.key_stage == "admitted" and is_paused:
-                self._park(row, "limit")
-            elif row.limit_key and row.key_stage == "limit" and not is_paused:
-                parked[row.limit_key].append(row)
+            if row.limit_key and row.key_stage in ("limit", "admitted"):
+                lines[row.limit_key].append(row)
         kinds = []
-        for key, rows in parked.items():
-            admitted = [row for row in self._rows.open.values() if (row.limit_key, row.key_stage) == (key, "admitted")]
-            places = len(admitted) + sum(row.limit_key == key for row in self._stopping(at))
-            starts = sum(row.state is State.QUEUED for row in admitted)
-            starts += sum(started == key and until > at for started, until in self._rows.key_starts)
-            room = inf
-            rows.sort(key=lambda row: (-row.priority, self._rows.parked_at[row.id], row.id))
-            for number, row in enumerate(rows, 1):
-                room = min(room, (row.key_concurrency or inf) - places, (row.key_rate_count or inf) - starts)
-                if number <= room:
+        for key, rows in lines.items():
+            fitting = self._fitting(key, rows, at) if self._held_until.get(key, at) <= at else set()
+            for row in rows:
+                if row.key_stage == "limit" and row.id in fitting:
                     kinds.append(self._admit(row, at))
+                elif row.key_stage == "admitted" and row.id not in fitting:
+                    self._park(row, "limit")
         return kinds
+
+    def _fitting(self, key: str, rows: list[JobRow], at: datetime) -> set[JobId]:
+        """Chooses the queued jobs that get the free places of a limit key."""
+
+        def rank(row: JobRow) -> tuple[object, ...]:
+            is_stalled, is_parked = self._is_stalled(row, at), row.key_stage == "limit"
+            due_at = self._rows.parked_at.get(row.id, row.run_after)
+            return is_stalled, is_stalled and is_parked, -row.priority, is_parked, due_at, row.id
+
+        def is_unpaused(row: JobRow) -> bool:
+            return not self._fleet.is_paused(row.kind, None if self._fleet.passes_pause(row) else row.tenant, row.queue, at)
+
+        running = [row for row in self._rows.open.values() if row.state is State.LEASED] + self._stopping(at)
+        places = sum(row.limit_key == key for row in running)
+        starts = sum(started == key and until > at for started, until in self._rows.key_starts)
+        fitting: set[JobId] = set()
+        room = inf
+        for row in sorted(filter(is_unpaused, rows), key=rank):
+            room = min(room, (row.key_concurrency or inf) - places, (row.key_rate_count or inf) - starts)
+            if len(fitting) < room:
+                fitting.add(row.id)
+        return fitting
 
     def _stopping(self, at: datetime) -> list[JobRow]:
         return [row for job_id, until in self._runs_until.items() if until > at and (row := self._rows.find(job_id))]
@@ -101,8 +123,7 @@ class MemoryConditions:
         self._rows.write(row, key_stage=stage, run_after=NEVER)
 
     def _admit(self, row: JobRow, at: datetime) -> str:
-        del self._rows.parked_at[row.id]
-        return self._rows.write(row, key_stage="admitted", run_after=at).kind
+        return self._rows.write(row, key_stage="admitted", run_after=min(self._rows.parked_at.pop(row.id), at)).kind
 
 
 def may_start(row: JobRow, at: datetime) -> bool:

@@ -79,6 +79,14 @@ class MemoryFleet:
         rows = [replace(row, live=row.seen_at >= seen_since) for row in self._servers.values()]
         return sorted(rows, key=lambda row: (row.host, row.started_at, row.holder))
 
+    def limits_for(self, job: JobRow, at: datetime) -> Mapping[str, Any] | None:
+        """Returns the limits of a job's kind as a live worker of its queue declares them, or None if there is none."""
+        for row in self.servers(now=at):
+            serves = {job.queue, "all"} & set(row.role.split(", ")) if job.queue else job.kind not in row.facts.guest_kinds
+            if row.live and not row.draining and job.kind in row.kinds and serves:
+                return row.limits.get(job.kind, {})
+        return None
+
     def orphan_kinds(self, *, live_s: float = LIVE_S, now: datetime | None = None) -> list[OrphanKind]:
         """Returns the kinds with due jobs, and the passes, that no live worker runs."""
         at = self._rows.time(now)

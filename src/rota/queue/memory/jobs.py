@@ -268,7 +268,7 @@ class MemoryJobs:
         if first is None:
             raise StepError(f"Job {job_id} has no step {from_step!r}. `rota jobs show {job_id}` lists its steps.")
         if row.state is State.QUEUED:
-            run_after = min(self._dependencies.run_after(row), at)
+            run_after = min(self._dependencies.run_after(row), self._rows.parked_at.get(job_id, at), at)
             self._rows.write(row, run_after=self._dependencies.reschedule(job_id, run_after))
             self._steps.retry_now(job_id, at)
         else:

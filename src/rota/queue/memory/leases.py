@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from itertools import chain
+from math import inf
 from typing import Final
 
 from rota.ids import Holder, JobId
@@ -414,6 +415,19 @@ class MemoryLeases:
         """Records that a running job waits for the result of another, so that their tenant's limit cannot deadlock."""
         if awaited in self._rows.tenant_from:
             self._rows.awaited_results[running].add(awaited)
+
+    def is_stalled(self, row: JobRow, at: datetime) -> bool:
+        """Returns whether no worker can start a job now, like the SQL function `stalled_labels`."""
+        limits = self._fleet.limits_for(row, at)
+        if limits is None:
+            return True
+        tenants = [one.tenant for one in self._counted() if one.kind == row.kind and _lease_end(one) > at]
+        rate = Rate(limits["rate_count"], limits["rate_s"]) if "rate_s" in limits else None
+        return bool(
+            len(tenants) >= limits.get("fleet", inf)
+            or (row.tenant and tenants.count(row.tenant) >= limits.get("tenant", inf))
+            or (rate and self._starts.capacity(row.kind, rate, at) <= 0)
+        )
 
     def _awaited(self, live: Sequence[JobRow], tenant_limit: int | None) -> set[JobId]:
         """Returns one awaited job of each tenant whose running jobs fill its limit and all wait for results."""

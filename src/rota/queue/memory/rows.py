@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from operator import attrgetter
 from random import Random
 from typing import Any, Final
 
@@ -17,6 +18,8 @@ from rota.queue.job import ENDED, NEXT_STATES, JobRow, OnDuplicate, Scope, State
 from rota.queue.memory.compensation import CompensationRequest
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_STANDING: Final = attrgetter("priority", "queue", "tenant", "limit_key", "key_concurrency", "key_rate_count")
+"""What decides whether a job gets a place in its limit key."""
 
 
 class MemoryRows:
@@ -164,6 +167,9 @@ class MemoryRows:
     def _keyed_job_changed(self, old: JobRow, new: JobRow) -> JobRow:
         """Does what the trigger of the same name does."""
         if new.state is State.QUEUED and (old.state is State.LEASED or old.run_after != new.run_after):
+            self.parked_at.pop(new.id, None)
+            return replace(new, key_stage=None)
+        if new.state is State.QUEUED and new.key_stage == "admitted" and new.limit_key and _STANDING(old) != _STANDING(new):
             return replace(new, key_stage=None)
         if new.lease_epoch > old.lease_epoch and new.limit_key and new.key_rate_s and new.started_at:
             self.key_starts.append((new.limit_key, after(new.started_at, new.key_rate_s)))

@@ -99,7 +99,9 @@ class MemoryStore:
         self.sweep = leases.sweep
         self.set_back = leases.set_back
         self.poll = leases.poll
-        self.admit = MemoryConditions(rows, batches, fleet, leases.runs_until).admit
+        conditions = MemoryConditions(rows, batches, fleet, leases.runs_until, leases.is_stalled)
+        self.admit = conditions.admit
+        self.hold_key = conditions.hold_key
         self.declare_on_failure = leases.failures.declare_on_failure
 
         self.cancel = jobs.cancel

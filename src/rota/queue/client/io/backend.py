@@ -88,6 +88,10 @@ class JobControl(Protocol):
         """Records that a running job waits for the result of another."""
         ...
 
+    def hold_key(self, key: str, *, for_s: float, by_job: JobId | None) -> Awaitable[None]:
+        """Lets no job of a limit key start for so many seconds."""
+        ...
+
     def resume(self, scope: PauseScope, name: str = "") -> Awaitable[Pause | None]:
         """Removes a pause and returns it."""
         ...

@@ -380,7 +380,11 @@ class Completions(Enqueueing, Fleet):
         """Lets jobs start whose order key and key limit allow it, and ends those that are past their deadline."""
         (row,) = await self._sql.fetch("admit.sql", now)
         expired = await self._expire(now=now) if row["expires"] else {}
-        return Admitted(row["kinds"] or [], expired, row["due_s"])
+        return Admitted(row["kinds"] or [], expired, row["due_s"], row["waited_s"] or 0.0)
+
+    async def hold_key(self, key: str, *, for_s: float, by_job: JobId | None = None, now: datetime | None = None) -> None:
+        """Lets no job of a limit key start for so many seconds. It never shortens a hold, but 0 ends it."""
+        await self._sql.fetch("hold_key.sql", key, for_s, by_job, now)
 
     async def _expire(self, *, now: datetime | None) -> dict[JobId, str]:
         """Ends jobs that have not started by their deadline, and returns the kind of each."""

@@ -16,6 +16,7 @@ from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, FullKind, Poll, SharedClaim
 from rota.queue.limits import last_turn
 from rota.queue.turn_cursor import TurnCursors
+from rota.queue.validation import DELAY_S_MAX
 from rota.settings import WEBHOOK_KIND
 from rota.worker.claiming.capacity import may_be_cut_short
 from rota.worker.claiming.events import Claim
@@ -64,6 +65,9 @@ class Claimer:
         self._surveys = FullScans()
         self._slow_scans = 0
         self._none_expired_at: float | None = None
+        self._last_marks: Sequence[ClaimCursor] = ()
+        self._rewinds: dict[str, float] = {}
+        """For each kind with newly admitted jobs, the time at which the first of them was due."""
         self._uncounted: set[str] = set()
         """The kinds whose running jobs may have been claimed before the kind had a concurrency limit."""
 
@@ -85,6 +89,7 @@ class Claimer:
         sent_at = lease_clock()
         marks = self._cursors.of([one.kind for one in requests if not one.limits.by_turns], now=sent_at)
         requests = self._continue_turns(requests, marks, now=sent_at)
+        self._last_marks = marks = self._rewound(requests, marks, now=sent_at) if self._rewinds else marks
         claim = self.store.claim_turns if any(one.limits for one in requests) else self.store.claim
         jobs = await claim(requests, holder=self.holder, marks=marks)
         self._advance(requests, jobs, marks=marks, sent_at=sent_at)
@@ -99,6 +104,7 @@ class Claimer:
             marks = self._cursors.of(kinds, now=sent_at) if is_slow or len(claim.requests) <= FEW_KINDS else []
         is_full_scan = claim.is_survey and not marks
         requests = self._continue_turns(claim.requests, marks, now=sent_at)
+        self._last_marks = marks = self._rewound(requests, marks, now=sent_at) if self._rewinds else marks
         reply = await self.store.claim_shared(requests, places=places, holder=self.holder, marks=marks)
         if is_full_scan:
             self._surveys.record(sent_at=sent_at, took_s=lease_clock() - sent_at)
@@ -117,6 +123,10 @@ class Claimer:
             requests = [one.behind(last[one.kind]) if one.kind in last else one for one in requests]
             marks += [mark for one in requests if one.kind in last for mark in self._turns[one.kind].of(one, now=now)]
         return requests
+
+    def _rewound(self, requests: Sequence[ClaimRequest], marks: list[ClaimCursor], *, now: float) -> list[ClaimCursor]:
+        ages = {one.kind: now - self._rewinds.pop(one.kind) for one in requests if one.kind in self._rewinds}
+        return [structs.replace(mark, age_s=max(mark.age_s or 0.0, ages.get(mark.kind, 0.0))) for mark in marks]
 
     def _advance(
         self, requests: Sequence[ClaimRequest], jobs: list[ClaimedJob], *, marks: list[ClaimCursor], sent_at: float
@@ -178,6 +188,20 @@ class Claimer:
     def limited(self, kind: str) -> None:
         """Records that a kind has got a concurrency limit, against which its running jobs count from the next claim."""
         self._uncounted.add(kind)
+
+    def rewind(self, kinds: Iterable[str], seconds: float) -> None:
+        """Makes the next claim of these kinds see the jobs that have been due for so long."""
+        due_at = lease_clock() - min(seconds, DELAY_S_MAX)
+        for kind in kinds:
+            self._rewinds[kind] = min(due_at, self._rewinds.get(kind, due_at))
+
+    def skipped_scans(self) -> dict[str, float]:
+        """Returns the time of the next full scan of each kind that had cursors in the last claim, once."""
+        kinds, self._last_marks = {mark.kind for mark in self._last_marks}, ()
+        return {
+            kind: (self._turns[kind].full_scans if kind in self._turns else self._cursors.full_scans(kind)).next_at
+            for kind in kinds
+        }
 
     def returned(self, kinds: Iterable[str]) -> None:
         """Resets the claim cursors of kinds whose jobs have returned to their old positions in the queue."""

@@ -29,13 +29,13 @@ class ConditionLoop:
 
     Args:
         store: The queue.
-        on_admitted: Receives the kinds that have new jobs to claim.
+        on_admitted: Receives the kinds that have new jobs to claim, and how long the oldest has been due.
 
     Attributes:
         on_expired: Receives the kinds of the jobs that the loop has ended as expired.
     """
 
-    def __init__(self, store: Store, *, on_admitted: Callable[[Collection[str]], None]) -> None:
+    def __init__(self, store: Store, *, on_admitted: Callable[[Collection[str], float], None]) -> None:
         self._store = store
         self._on_admitted = on_admitted
         self._woken = asyncio.Event()
@@ -61,7 +61,7 @@ class ConditionLoop:
             admitted = await self._store.admit()
             backoff.reset()
             if admitted.kinds:
-                self._on_admitted(set(admitted.kinds))
+                self._on_admitted(set(admitted.kinds), admitted.waited_s)
             if admitted.expired:
                 self.on_expired(admitted.expired.values())
             for job_id, kind in admitted.expired.items():

@@ -14,7 +14,7 @@ from rota.worker.claiming import events
 from rota.worker.claiming.io.claimer import Claimer
 from rota.worker.claiming.io.condition_loop import ConditionLoop
 from rota.worker.claiming.io.waiting_handlers import WaitingHandlers
-from rota.worker.claiming.planner import Planner
+from rota.worker.claiming.planner import COALESCE_S, Planner
 from rota.worker.claiming.subscription import SUBSCRIPTION_S
 from rota.worker.io.completer import PENDING_MAX, Completer
 from rota.worker.io.execution.executor import Executor
@@ -59,11 +59,12 @@ class ClaimLoop:
         self._stopping = stopping
         self._background = background
         self._recorder = recorder
-        self.conditions = ConditionLoop(claimer.store, on_admitted=self.notify_due)
+        self.conditions = ConditionLoop(claimer.store, on_admitted=self._admitted)
         self.waiting_handlers = WaitingHandlers(planner.slots, kind_of=executor.kind_of, on_change=self.handle)
         self._woken = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = inf
+        self._to_scan: set[str] = set()
 
     async def run(self, backoff: Backoff) -> None:
         """Runs the planner's statements until the worker stops."""
@@ -97,6 +98,8 @@ class ClaimLoop:
                     self.on_give_back(command.jobs)
                 case events.Admit():
                     self.conditions.wake(urgent=command.urgent)
+                    if command.urgent:
+                        self._scan_later()
                 case _:
                     assert_never(command)
         self._set_timer()
@@ -106,6 +109,23 @@ class ClaimLoop:
         """Reports that jobs of these kinds, or of any, may be due."""
         own = self.planner.slots.kinds
         self.handle(events.BecameDue(own if kinds is None else [kind for kind in kinds if kind in own]))
+
+    def _admitted(self, kinds: Collection[str], waited_s: float) -> None:
+        self.claimer.rewind(self.planner.slots.kinds.keys() & kinds, waited_s)
+        self.notify_due(kinds)
+
+    def _scan_later(self) -> None:
+        """Claims again when a full scan is due, because another worker may have admitted jobs behind the cursors."""
+
+        def scan(kind: str) -> None:
+            self._to_scan.remove(kind)
+            if not self._stopping.is_set():
+                self.notify_due([kind])
+
+        for kind, at in self.claimer.skipped_scans().items():
+            if kind not in self._to_scan:
+                self._to_scan.add(kind)
+                asyncio.get_running_loop().call_later(max(at - lease_clock(), 0.0) + COALESCE_S, scan, kind)
 
     def written(self, kinds: Collection[str], *, requeued: Collection[str]) -> None:
         """Reports stored completions, and wakes the idle workers for the prefetched jobs that are back in the queue."""
@@ -149,7 +169,7 @@ class ClaimLoop:
             if self._timer is not None:
                 self._timer.cancel()
             self._timer_at = at
-            self._timer = asyncio.get_running_loop().call_later(at - lease_clock(), self._on_timer)
+            self._timer = asyncio.get_running_loop().call_later(max(at - lease_clock(), 0.0) + COALESCE_S, self._on_timer)
 
     def _on_timer(self) -> None:
         # An event loop may round a delay down.

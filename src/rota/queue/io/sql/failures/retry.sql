@@ -26,7 +26,7 @@ WITH clock AS MATERIALIZED (
     DELETE FROM :"schema".ended_jobs AS e USING again WHERE e.id = again.id
 ), sooner AS (
     UPDATE :"schema".open_jobs AS j
-    SET run_after = least(j.run_after, clock.now)
+    SET run_after = least(j.run_after, j.parked_at, clock.now)
     FROM clock
     WHERE j.id = $1 AND j.state = 'queued'
     RETURNING j.id, j.kind
