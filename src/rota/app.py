@@ -25,7 +25,7 @@ from rota.io.postgres import served
 from rota.lazy_types import lazy_type
 from rota.queue.after import After, IfFailed
 from rota.queue.batch_results import BatchResult, check_limit
-from rota.queue.conditions import checked_hold, KeyLimit
+from rota.queue.conditions import KeyLimit, checked_hold
 from rota.queue.job import ENDED, BatchStatus, ClaimedJob, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
 from rota.queue.new_job import (
     NO_TENANT,
@@ -758,8 +758,8 @@ class App(DatabaseClients, HookDecorators):
             EnqueueError: A value is invalid.
         """
         key, seconds = checked_hold(key, for_s)
-        running = _tenant_job()
-        await (await self._backend.asked()).hold_key(key, for_s=seconds, by_job=running.id if running else None)
+        running = CURRENT.get()
+        await (await self._backend.asked()).hold_key(key, for_s=seconds, by_job=running.job.id if running else None)
 
     def _scope(
         self, kind: KindOrHandler | None, queue: str | None, tenant: str | None, everything: bool

@@ -44,8 +44,10 @@ class Option(NamedTuple):
         check: None if `build_job` converts it with a function of its own.
         inputs: Its attributes of the SQL type `new_job` that are not columns.
         duplicate: The value that a job has after a duplicate with a replace, merge or debounce key. `common` is none
-            if the two differ, and a debounce takes the new time instead of the `earlier` one. Other keys change less:
-            `later` applies, and `common` applies to an inherited value.
+            if the two differ, and a debounce takes the new time instead of the `earlier` one. `newer` is the
+            duplicate's, if it has one. With `separate`, a duplicate whose value the job does not meet becomes a job
+            of its own, also with a queued key. Keys that drop a duplicate apply only `later`, and `common` to an
+            inherited value.
         retry: What a manual retry of the ended job does with it.
         copy: Whether the console's copy of a job keeps it, has it in the form for editing, or drops it.
         child: Whether a spawned child has only its `own` value, inherits a missing one, must have a `different` one
@@ -58,7 +60,7 @@ class Option(NamedTuple):
     check: Check | None = None
     inputs: tuple[str, ...] = ()
     default: object = None
-    duplicate: Literal["kept", "higher", "earlier", "later", "common"] = "kept"
+    duplicate: Literal["kept", "higher", "earlier", "later", "newer", "common", "separate"] = "kept"
     retry: Literal["kept", "reset"] = "kept"
     copy: Literal["kept", "edited", "dropped"] = "dropped"
     child: Literal["own", "inherited", "different", "fixed"] = "own"
@@ -87,17 +89,17 @@ OPTIONS: Final = (
     Option(
         "timeout_s", (Column("timeout_s", "double precision"),),
         Check(float, TIMEOUT_S_MIN, TIMEOUT_S_MAX, TIMEOUT_RANGE),
-        copy="edited", label="timeout", template="{:.10g} s for each try",
+        duplicate="newer", copy="edited", label="timeout", template="{:.10g} s for each try",
     ),
     Option("parent", (Column("parent_id", "uuid"),), child="fixed"),
-    Option("after", inputs=("after",)),
+    Option("after", inputs=("after",), duplicate="separate"),
     Option("if_failed", inputs=("if_failed",), default="cancel"),
-    Option("metadata", (Column("trace", "text", None),)),
+    Option("metadata", (Column("trace", "text", None),), duplicate="newer"),
     Option(
         "queue", (Column("queue", "text"),),
         Check(str, 1, 100, "1 to 100 lowercase letters, digits and _ - . : @ /, but not 'all'",
               pattern=r"(?!all$)[a-z0-9_.:@/-]+"),
-        copy="kept", label="queue",
+        duplicate="newer", copy="kept", label="queue",
     ),
     Option(
         "expires", (Column("expires_at", "timestamptz"),), inputs=("expires_s",),
@@ -105,13 +107,13 @@ OPTIONS: Final = (
     ),
     Option(
         "order_key", (Column("order_key", "text", "owner"),), KEY,
-        copy="kept", child="different", label="order key",
+        duplicate="separate", copy="kept", child="different", label="order key",
     ),
     Option(
         "key_limit",
         (Column("limit_key", "text", "owner"), Column("key_concurrency", "integer"),
          Column("key_rate_count", "integer"), Column("key_rate_s", "double precision")),
-        copy="kept",
+        duplicate="newer", copy="kept",
     ),
 )  # fmt: skip
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from rota.lease import Lease
-from rota.queue.job import Finish, FullKind, NewJob, Outcome, Retried, State, open_key, queued_key
+from rota.queue.job import Finish, FullKind, NewJob, Outcome, Retried, State, open_key, queued_key, replace_key
 from tests.conformance.queues import LEASE_S, OTHER, UNKNOWN_ID, Queue, claim_request
 
 # Follow-ups
@@ -324,7 +324,7 @@ async def test_a_batch_has_one_follow_up_when_all_have_ended(queue: Queue) -> No
 
 @pytest.mark.parametrize("way", ["finish", "one", "follow", "twin", "cancel", "sweep"])
 async def test_batch_closes_however_its_last_job_ends(queue: Queue, way: str) -> None:
-    key = queued_key("k") if way == "twin" else None
+    key = replace_key("k") if way == "twin" else None
     batch_id, (job_id,) = await queue.add_batch(NewJob("work", dedupe=key, max_tries=1), then=NewJob("sum"))
     lease = await queue.claim_one(job_id)
     match way:

@@ -9,7 +9,14 @@ import rota
 from rota.queue.new_job import build_job
 from rota.stored_options import OPTIONS
 
-RULES = {"kept": lambda old, new: old, "higher": max, "later": max, "earlier": min, "common": lambda old, new: None}
+RULES = {
+    "kept": lambda old, new: old,
+    "higher": max,
+    "later": max,
+    "earlier": min,
+    "newer": lambda old, new: new,
+    "common": lambda old, new: None,
+}
 # The key makes the duplicate, and dependencies are not columns. test_after.py covers those.
 STORED = [option for option in OPTIONS if option.name not in ("dedupe", "after", "if_failed")]
 
@@ -44,8 +51,12 @@ async def test_a_duplicate_changes_a_job_as_declared(queue, key):
         for numbers in ((1, 2), (2, 1)):
             given = [sample(option, number, queue) for number in numbers]
             old, new = [await stored(queue, option, await add(queue, **one)) for one in given]
-            (job_id,) = {await add(queue, dedupe=key(f"{option.name} {numbers}"), **one) for one in given}
+            first, job_id = [await add(queue, dedupe=key(f"{option.name} {numbers}"), **one) for one in given]
             rule = "kept" if key is rota.open_key and option.duplicate != "later" else option.duplicate
+            # Merged payloads cannot run under two limits.
+            is_separate = rule == "separate" or (key, option.name) == (rota.merge_key, "key_limit")
+            assert (first != job_id) == is_separate, option.name
+            rule = "newer" if is_separate else rule
             assert old != new, option.name
             assert await stored(queue, option, job_id) == list(map(RULES[rule], old, new)), option.name
 

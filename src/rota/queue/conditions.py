@@ -75,7 +75,9 @@ def checked_hold(key: Any, for_s: Any) -> tuple[str, float]:
     """Validates the arguments of `App.hold_key`. Raises `EnqueueError` if one is invalid."""
     seconds = to_builtin(to_seconds(for_s))
     if not is_number(seconds, 0, DELAY_S_MAX):
-        raise EnqueueError(f"Invalid for_s={for_s!r:.100}: use a number of seconds or a timedelta, of up to a hundred years.")
+        raise EnqueueError(
+            f"Invalid for_s={for_s!r:.100}: use a number of seconds or a timedelta, of up to a hundred years."
+        )
     return checked_option("key", key, KEY), float(seconds)
 
 

@@ -20,7 +20,12 @@ class MemoryConditions:
     """Admits and expires jobs. `runs_until` and `is_stalled` are those of `MemoryLeases`."""
 
     def __init__(
-        self, rows: MemoryRows, batches: MemoryBatches, fleet: MemoryFleet, runs_until: Mapping[JobId, datetime], is_stalled: Callable[[JobRow, datetime], bool]
+        self,
+        rows: MemoryRows,
+        batches: MemoryBatches,
+        fleet: MemoryFleet,
+        runs_until: Mapping[JobId, datetime],
+        is_stalled: Callable[[JobRow, datetime], bool],
     ) -> None:
         self._rows = rows
         self._batches = batches
@@ -102,7 +107,9 @@ class MemoryConditions:
             return is_stalled, is_stalled and is_parked, -row.priority, is_parked, due_at, row.id
 
         def is_unpaused(row: JobRow) -> bool:
-            return not self._fleet.is_paused(row.kind, None if self._fleet.passes_pause(row) else row.tenant, row.queue, at)
+            return not self._fleet.is_paused(
+                row.kind, None if self._fleet.passes_pause(row) else row.tenant, row.queue, at
+            )
 
         running = [row for row in self._rows.open.values() if row.state is State.LEASED] + self._stopping(at)
         places = sum(row.limit_key == key for row in running)

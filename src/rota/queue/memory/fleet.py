@@ -82,7 +82,9 @@ class MemoryFleet:
     def limits_for(self, job: JobRow, at: datetime) -> Mapping[str, Any] | None:
         """Returns the limits of a job's kind as a live worker of its queue declares them, or None if there is none."""
         for row in self.servers(now=at):
-            serves = {job.queue, "all"} & set(row.role.split(", ")) if job.queue else job.kind not in row.facts.guest_kinds
+            serves = (
+                {job.queue, "all"} & set(row.role.split(", ")) if job.queue else job.kind not in row.facts.guest_kinds
+            )
             if row.live and not row.draining and job.kind in row.kinds and serves:
                 return row.limits.get(job.kind, {})
         return None

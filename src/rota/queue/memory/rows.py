@@ -169,7 +169,12 @@ class MemoryRows:
         if new.state is State.QUEUED and (old.state is State.LEASED or old.run_after != new.run_after):
             self.parked_at.pop(new.id, None)
             return replace(new, key_stage=None)
-        if new.state is State.QUEUED and new.key_stage == "admitted" and new.limit_key and _STANDING(old) != _STANDING(new):
+        if (
+            new.state is State.QUEUED
+            and new.key_stage == "admitted"
+            and new.limit_key
+            and _STANDING(old) != _STANDING(new)
+        ):
             return replace(new, key_stage=None)
         if new.lease_epoch > old.lease_epoch and new.limit_key and new.key_rate_s and new.started_at:
             self.key_starts.append((new.limit_key, after(new.started_at, new.key_rate_s)))
@@ -196,7 +201,9 @@ class MemoryRows:
     def queued_duplicate(self, row: JobRow) -> JobRow | None:
         """Returns the queued job that has the queued-scope key of a running one."""
         others = self.queued() if row.dedupe_scope is Scope.QUEUED else ()
-        return next((one for one in others if (one.dedupe_key, one.dedupe_scope) == (row.dedupe_key, Scope.QUEUED)), None)
+        return next(
+            (one for one in others if (one.dedupe_key, one.dedupe_scope) == (row.dedupe_key, Scope.QUEUED)), None
+        )
 
     def find(self, job_id: JobId) -> JobRow | None:
         """Returns the row of an open or ended job."""

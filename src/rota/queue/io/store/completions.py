@@ -382,7 +382,9 @@ class Completions(Enqueueing, Fleet):
         expired = await self._expire(now=now) if row["expires"] else {}
         return Admitted(row["kinds"] or [], expired, row["due_s"], row["waited_s"] or 0.0)
 
-    async def hold_key(self, key: str, *, for_s: float, by_job: JobId | None = None, now: datetime | None = None) -> None:
+    async def hold_key(
+        self, key: str, *, for_s: float, by_job: JobId | None = None, now: datetime | None = None
+    ) -> None:
         """Lets no job of a limit key start for so many seconds. It never shortens a hold, but 0 ends it."""
         await self._sql.fetch("hold_key.sql", key, for_s, by_job, now)
 

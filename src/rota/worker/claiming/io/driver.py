@@ -169,7 +169,9 @@ class ClaimLoop:
             if self._timer is not None:
                 self._timer.cancel()
             self._timer_at = at
-            self._timer = asyncio.get_running_loop().call_later(max(at - lease_clock(), 0.0) + COALESCE_S, self._on_timer)
+            self._timer = asyncio.get_running_loop().call_later(
+                max(at - lease_clock(), 0.0) + COALESCE_S, self._on_timer
+            )
 
     def _on_timer(self) -> None:
         # An event loop may round a delay down.
