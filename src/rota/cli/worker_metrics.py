@@ -113,7 +113,8 @@ def _queue_metrics(app: App, read_stats: ReadStats) -> QueueMetrics:
         database = await app.database()
         queries = MonitorQueries(database)
         orphans = [orphan.kind for orphan in await Store(database).orphan_kinds()]
-        return QueueSnapshot(await queries.counts(ended=ended), orphans, await queries.demanded(orphans))
+        counts, demanded = await queries.counts(ended=ended), await queries.demanded(orphans)
+        return QueueSnapshot(counts, orphans, demanded, (await queries.queues()).queues)
 
     initial = zeros(app.handlers, exec_calls=bool(app.settings.exec_addresses))
     return QueueMetrics(lambda: add_up([initial, read_stats()]), query_snapshot)

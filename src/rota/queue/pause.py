@@ -1,6 +1,6 @@
 """Pauses of a kind, a queue, a tenant or all jobs.
 
-A pause changes no job: claims skip the paused jobs, and running jobs continue. It lasts until it is resumed, or until
+Claims skip the paused jobs, and running jobs continue. A pause lasts until it is resumed, or until
 its end time by the database's clock.
 """
 

@@ -57,12 +57,14 @@ def suggestion(name: str, known: Iterable[str]) -> str:
     return ""
 
 
-async def warn_about_unknown_kinds(database: Database, kinds: Iterable[str], *, as_json: bool) -> None:
+async def warn_about_unknown_kinds(
+    database: Database, kinds: Iterable[str], *, as_json: bool, otherwise: str = ""
+) -> None:
     """Warns about each kind that is not in use. This is not an error, because its worker may not be deployed yet."""
     if not (given := dict.fromkeys(kinds)):
         return
     known = await MonitorQueries(database).known_kinds()
     for kind in given:
         if kind not in known:
-            hint = suggestion(kind, known)
+            hint = suggestion(kind, known) or otherwise
             warn(f"Unknown kind {kind!r}: no worker, pass or recent job has it.{hint}", as_json=as_json)

@@ -1,4 +1,4 @@
-"""`rota pause` and `rota resume`: stop and restart the claiming of a kind, a tenant, or all jobs."""
+"""`rota pause` and `rota resume`: stop and restart the claiming of a kind, a queue, a tenant, or all jobs."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -7,14 +7,25 @@ from typing import Annotated, Any
 import typer
 
 from rota.app import App
+from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, filter_option, read_settings
 from rota.cli.queue.filters import parse_age
 from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
 from rota.errors import SettingsError
 from rota.io import terminal
+from rota.queue.io.statements import queue_statements
+from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.pause import Pause, PauseScope
+from rota.queue.validation import checked_option
 
-Kind = Annotated[str | None, typer.Argument(help="A kind (job type), or the name of a pass.", metavar="KIND")]
+Kind = Annotated[
+    str | None,
+    typer.Argument(help="A kind (job type) or a pass. If there is none of that name, a queue.", metavar="KIND"),
+]
+Queue = Annotated[
+    str | None,
+    filter_option("--queue", help="The jobs of this queue, or of tasks with this role.", metavar="Q", changes=True),
+]
 Tenant = Annotated[
     str | None, filter_option("--tenant", help="This tenant's jobs, of all kinds.", metavar="T", changes=True)
 ]
@@ -28,6 +39,7 @@ For = Annotated[
 
 def pause(  # noqa: PLR0917 - the options of a command
     kind: Kind = None,
+    queue: Queue = None,
     tenant: Tenant = None,
     everything: All = False,
     note: Note = None,
@@ -36,20 +48,22 @@ def pause(  # noqa: PLR0917 - the options of a command
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Pause a kind, a tenant or all jobs: workers stop claiming them, and running jobs continue.
+    """Pause a kind, a queue, a tenant or all jobs: workers stop claiming them, and running jobs continue.
 
     Without arguments, this lists the pauses in effect.
     """
     for_s = parse_age(duration, "--for")
-    list_only = kind is None and tenant is None and not everything and note is None and for_s is None
+    list_only = not everything and all(value is None for value in (kind, queue, tenant, note, for_s))
     if not list_only:
-        _require_one(kind, tenant, everything)
+        _require_one(kind, queue, tenant, everything)
 
     async def work(program: App) -> None:
+        if queue is not None:
+            await _warn_if_unknown(program, checked_option("queue", queue), as_json=as_json)
         if not list_only:
-            await program.pause(kind, tenant=tenant, everything=everything, note=note, for_s=for_s)
+            await program.pause(kind, queue=queue, tenant=tenant, everything=everything, note=note, for_s=for_s)
         if kind is not None:
-            await warn_about_unknown_kinds(await program.database(), [kind], as_json=as_json)
+            await _consider_queue(program, kind, as_json=as_json)
         pauses = await program.pauses()
         if as_json:
             terminal.print_json([plain(pause) for pause in pauses])
@@ -75,26 +89,36 @@ def pause(  # noqa: PLR0917 - the options of a command
 
 def resume(  # noqa: PLR0917 - the options of a command
     kind: Kind = None,
+    queue: Queue = None,
     tenant: Tenant = None,
     everything: All = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Resume a paused kind, a paused tenant or all jobs."""
-    _require_one(kind, tenant, everything)
+    """Resume a paused kind, queue or tenant, or all jobs."""
+    _require_one(kind, queue, tenant, everything)
 
     async def work(program: App) -> None:
-        ended = await program.resume(kind, tenant=tenant, everything=everything)
+        before = await program.pauses()
+        ended = await program.resume(kind, queue=queue, tenant=tenant, everything=everything)
+        namesake = next((one for one in before if (one.scope, one.name) == (PauseScope.QUEUE, kind)), None)
+        if namesake is not None and namesake in await program.pauses():
+            if ended is None and kind not in await MonitorQueries(await program.database()).known_kinds():
+                ended = await program.resume(queue=kind)
+            else:
+                warn(f"The queue {kind} stays paused. To resume it: rota resume --queue {kind}", as_json=as_json)
+        elif namesake is not None and not as_json:
+            ended = namesake
         if as_json:
             terminal.print_json(None if ended is None else plain(ended))
             if ended is None:
                 raise typer.Exit(1)
             return
         if ended is None:
-            scope = PauseScope.TENANT if kind is None else PauseScope.KIND
-            paused = [pause.name for pause in await program.pauses() if pause.scope is scope and pause.name]
-            hint = suggestion(kind or tenant or "", paused)
+            scope = PauseScope.KIND if kind else PauseScope.QUEUE if queue else PauseScope.TENANT
+            paused = [pause.name for pause in before if pause.scope is scope and pause.name]
+            hint = suggestion(kind or queue or tenant or "", paused)
             terminal.out.print(terminal.plain(f"That was not paused.{hint} `rota pause` lists the pauses."))
             raise typer.Exit(1)
         terminal.out.print(terminal.plain(f"Resumed {describe_scope(ended)}, which {ended.paused_by} had paused."))
@@ -102,9 +126,34 @@ def resume(  # noqa: PLR0917 - the options of a command
     with_app(work, dsn=dsn, schema=schema)
 
 
-def _require_one(kind: str | None, tenant: str | None, everything: bool) -> None:
-    if (kind is not None) + (tenant is not None) + everything != 1:
-        raise SettingsError("Give exactly one of a kind, --tenant T and --all.")
+async def _consider_queue(program: App, name: str, *, as_json: bool) -> None:
+    """After the pause of a kind, also pauses the queue of that name if only the queue exists.
+
+    The kind stays paused, because it may be about to be deployed. The queue's pause then ends by itself.
+    """
+    database = await program.database()
+    queries = MonitorQueries(database)
+    is_queue, is_kind = (await queries.queues(name=name)).total > 0, name in await queries.known_kinds()
+    if is_queue and not is_kind:
+        await queue_statements(database).fetch("guess_queue_pause.sql", name)
+    if any((one.scope, one.name) == (PauseScope.QUEUE, name) for one in await program.pauses()):
+        if not is_kind:
+            warn(f"No kind is named {name}, so the queue {name} is paused too.", as_json=as_json)
+    elif is_queue:
+        warn(f"This pauses the kind {name}. To pause the queue: rota pause --queue {name}", as_json=as_json)
+    elif not is_kind:
+        await warn_about_unknown_kinds(database, [name], as_json=as_json, otherwise=" For a queue, use --queue.")
+
+
+async def _warn_if_unknown(program: App, queue: str, *, as_json: bool) -> None:
+    found = await MonitorQueries(await program.database()).queues()
+    if queue not in (names := [one.queue for one in found.queues]) and found.total == len(names):
+        warn(f"Unknown queue {queue!r}: no worker or open job has it.{suggestion(queue, names)}", as_json=as_json)
+
+
+def _require_one(kind: str | None, queue: str | None, tenant: str | None, everything: bool) -> None:
+    if (kind is not None) + (queue is not None) + (tenant is not None) + everything != 1:
+        raise SettingsError("Give exactly one of a kind, --queue Q, --tenant T and --all.")
 
 
 def with_app(work: Callable[[App], Awaitable[None]], *, dsn: str | None, schema: str | None) -> None:

@@ -22,6 +22,7 @@ from rota.io.full_screen import FullScreen
 from rota.queue.io.store import Store
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.waits import WaitQueries
+from rota.queue.monitor.queues import QueueSummary
 from rota.queue.monitor.summary import RATE_S, KindSummary, ServerSummary, Summary, summarize
 from rota.text import visible
 
@@ -29,6 +30,7 @@ NAME_MIN = 12
 """The minimum width of the column of kind or worker names."""
 ROLE_MAX = 20
 GAP = 2
+QUEUE_COLUMNS = ("queue", "running", "due", "for key", "oldest", "done/min", "workers", "failed/min", "later")
 FRAME_LINES = 6
 """The screen lines that are not table rows: the title, headings and gaps."""
 
@@ -42,7 +44,7 @@ def top(
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """Show a live view of the queue and the workers. Press q or Ctrl-C to quit.
+    """Show a live view of the tasks, the queues and the workers. Press q or Ctrl-C to quit.
 
     With --json, or when the output is not a terminal, the view is printed once.
     """
@@ -78,7 +80,7 @@ async def read_summary(queries: MonitorQueries) -> Summary:
         for server in await store.servers()
         if server.live
     ]  # fmt: skip
-    summary = summarize(counts, ended, servers)
+    summary = replace(summarize(counts, ended, servers), queues=(await queries.queues()).queues)
     if not any(row.later for row in summary.kinds):
         return summary
     return replace(summary, waits=await WaitQueries(queries.database).counts())
@@ -107,12 +109,19 @@ def screen(now: Summary, *, database: str, width: int, lines: int | None = None)
         lines: The terminal's height, if the view must fit it. The number of omitted kinds is shown.
     """
     room = None if lines is None else max(2, lines - FRAME_LINES)
+    queues = sorted(now.queues, key=lambda row: -row.due - row.waiting_for_key)[: None if room is None else room // 5]
+    queue_table = [*_table(QUEUE_COLUMNS, map(_queue_row, queues), width=width), Text()] if queues else []
+    room = None if room is None else room - len(queue_table)
     servers = now.servers if room is None else now.servers[: max(1, room // 3)]
     kinds = now.kinds if room is None else now.kinds[: room - len(servers)]
     left_out = f"; {len(now.kinds) - len(kinds)} more kinds" if len(kinds) < len(now.kinds) else ""
+    if len(queues) < len(now.queues):
+        left_out += f"; {_plural(len(now.queues) - len(queues), 'more queue')}"
     due = f"{now.due:,} due" + ("" if now.as_of is None else f" as of {now.as_of:%H:%M:%S}")
     if retrying := sum(row.retrying for row in now.kinds):
         due += f", {retrying:,} retrying"
+    if keyed := sum(row.waiting_for_key for row in now.kinds):
+        due += f", {keyed:,} waiting for a key"
     keys = "" if lines is None else "  q quits"
     return Group(
         _truncated(Text.assemble(("rota top", "bold"), f"  {database}  {datetime.now(UTC):%H:%M:%S} UTC{keys}"), width),
@@ -127,6 +136,7 @@ def screen(now: Summary, *, database: str, width: int, lines: int | None = None)
             width=width,
         ),
         Text(),
+        *queue_table,
         *_table(("worker", "role", "kinds", "running", "concurrency", "seen"), map(_worker_row, servers), width=width),
     )
 
@@ -156,8 +166,21 @@ def _kind_row(row: KindSummary) -> Sequence[Text]:
     oldest = "" if row.oldest_due_s is None else measured(row.oldest_due_s)
     return (
         terminal.plain(row.kind), running, _count(row.due), _count(row.retrying, style="yellow"), Text(oldest),
-        _count(row.done), _count(row.failed, style="bold red"), _count(row.later - row.retrying - row.suspended),
-        _count(row.suspended),
+        _count(row.done), _count(row.failed, style="bold red"),
+        _count(row.later - row.retrying - row.suspended - row.waiting_for_key), _count(row.suspended),
+    )  # fmt: skip
+
+
+def _queue_row(row: QueueSummary) -> Sequence[Text]:
+    oldest_s = max(row.oldest_due_s or 0, row.oldest_key_wait_s or 0)
+    running = Text("paused", style="yellow") if row.paused else _count(row.running)
+    if row.paused and row.running:
+        running.append(f", {row.running:,}")
+    return (
+        terminal.plain(row.queue), running, _count(row.due), _count(row.waiting_for_key),
+        Text(measured(oldest_s) if oldest_s else ""), _count(row.done),
+        Text(f"{row.workers:,}", style="bold red" if row.lacks_worker else ""), _count(row.failed, style="bold red"),
+        _count(row.later),
     )  # fmt: skip
 
 

@@ -55,6 +55,20 @@
 :paused_queues(now) =
     (SELECT :"schema".paused_queues({now}))
 
+-- Whether a job is in one of these queues (null: true). A kind whose role is not known yet is listed under default.
+:in_queues(job, names) =
+    CASE WHEN {names}::text[] IS NULL THEN true
+         WHEN {job}.queue IS NOT NULL THEN {job}.queue = ANY ({names})
+         ELSE {job}.place = 'worker' AND :kind_in_queues({job}.kind, {names}) END
+
+:kind_in_queues(kind, names) =
+    ({kind} = ANY ((SELECT :"schema".kinds_in_queues({names}))::text[])
+     OR 'default' = ANY ({names}) AND {kind} <> ALL ((SELECT :"schema".kinds_in_queues(NULL))::text[]))
+
+-- The seconds since a time, or null for null.
+:age_s(now, time) =
+    CASE WHEN {time} IS NOT NULL THEN date_part('epoch', {now} - greatest({time}, '0001-01-02 00:00+00')) END
+
 -- The row v of limit_overrides in the format of servers.limits, with the limit of each worker.
 :override_limits =
     jsonb_strip_nulls(jsonb_build_object(
@@ -103,13 +117,16 @@
     :tenant_not_paused({now})
     AND :"schema".may_claim(o, {now}, {queues}::text[], {guests}::text[], :paused_queues({now}))
 
--- Whether o is such a job of the kind k, at this level and after its cursor.
-:queued_at_level(run_afters, ids, ages, queues, guests, now) =
+-- Whether o is a queued job of the kind k, at this level and after its cursor.
+:after_cursor(run_afters, ids, ages, now) =
     o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind AND o.priority = level.priority
     AND (o.run_after, o.id) > (
         CASE WHEN level.mark IS NULL THEN '-infinity' ELSE :cursor_time(level.mark, {run_afters}, {ages}, {now}) END,
         coalesce(({ids}::uuid[])[level.mark], '00000000-0000-0000-0000-000000000000'))
-    AND :may_claim({queues}, {guests}, {now})
+
+-- Both together.
+:queued_at_level(run_afters, ids, ages, queues, guests, now) =
+    :after_cursor({run_afters}, {ids}, {ages}, {now}) AND :may_claim({queues}, {guests}, {now})
 
 -- Whether a worker has to scan a kind at all. It skips a guest kind, and so the backlog that belongs to other workers,
 -- unless a job names one of its queues and, with `due`, is due. Likewise, it skips a kind whose role is paused.

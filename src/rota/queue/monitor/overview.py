@@ -62,6 +62,7 @@ class JobCount:
             readers, and this is then the time of that count.
         retrying: How many of the queued jobs have this `Substate`.
         suspended: Likewise.
+        waiting_for_key: Likewise.
     """
 
     kind: str
@@ -73,6 +74,7 @@ class JobCount:
     as_of: datetime | None = None
     retrying: int = 0
     suspended: int = 0
+    waiting_for_key: int = 0
 
     @property
     def substates(self) -> dict[Substate, int]:

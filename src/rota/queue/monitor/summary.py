@@ -8,6 +8,7 @@ from typing import Any, Final
 from rota.queue.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.job import State
 from rota.queue.monitor.overview import EndedCount, JobCount, counted_at
+from rota.queue.monitor.queues import QueueSummary
 from rota.queue.monitor.waits import WaitCounts
 
 RATE_S: Final = 60.0
@@ -55,13 +56,14 @@ class KindSummary:
         overdue: Leased jobs whose lease has expired.
         room: How many jobs of the kind the live workers can run at once, if they run no other kind.
         due: Queued jobs that are due.
-        later: Queued jobs that are not due, including `retrying` and `suspended`.
+        later: Queued jobs that are not due, including `retrying`, `suspended` and `waiting_for_key`.
         oldest_due_s: How long the oldest due job has waited.
         done: Jobs that succeeded in the last minute.
         failed: Jobs that failed in the last minute. Cancelled jobs count as neither done nor failed.
         taken: Whether a live worker runs the kind.
         retrying: Queued jobs that are in backoff after a failed try.
         suspended: Queued jobs that wait for a signal, a message, the end of a sleep or other jobs.
+        waiting_for_key: Queued jobs that wait for their order key or key limit.
     """
 
     kind: str
@@ -76,6 +78,7 @@ class KindSummary:
     taken: bool
     retrying: int = 0
     suspended: int = 0
+    waiting_for_key: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +93,7 @@ class Summary:
     servers: Sequence[ServerSummary]
     as_of: datetime | None = None
     waits: WaitCounts = field(default_factory=WaitCounts)
+    queues: Sequence[QueueSummary] = ()
 
     @property
     def running(self) -> int:
@@ -105,7 +109,7 @@ class Summary:
         """Returns the summary as JSON values. Rates are per minute."""
         return {
             "running": self.running, "due": self.due, "kinds": [asdict(row) for row in self.kinds],
-            "servers": [row.plain() for row in self.servers],
+            "servers": [row.plain() for row in self.servers], "queues": [asdict(row) for row in self.queues],
             **({} if self.as_of is None else {"as_of": self.as_of.isoformat()}),
             **({"waiting_for": asdict(self.waits)} if self.waits.jobs else {}),
         }  # fmt: skip
@@ -136,6 +140,7 @@ def summarize(counts: Sequence[JobCount], ended: Sequence[EndedCount], servers: 
                 taken=bool(limits),
                 retrying=queued.retrying if queued else 0,
                 suspended=queued.suspended if queued else 0,
+                waiting_for_key=queued.waiting_for_key if queued else 0,
             )
         )
     rows.sort(key=lambda row: (-row.due, -row.retrying, -row.running, -row.done, row.kind))

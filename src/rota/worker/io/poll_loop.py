@@ -1,7 +1,7 @@
 """The loop that polls the database about once a second, and acts on the result.
 
-One query returns the expired leases, the cancelled jobs, the pauses, the overridden limits and the next due time. A
-second loop closes the batches that a crashed worker left open.
+One query returns the expired leases, the cancelled jobs, the pauses, the overridden limits and the next due time.
+Further loops close the batches that a crashed worker left open, and set paused backlogs aside.
 """
 
 import asyncio
@@ -32,6 +32,10 @@ from rota.worker.io.schedule_loop import ScheduleLoop
 
 BATCHES_EVERY_S: Final = 15.0
 """How often each worker checks for finished batches that are still open."""
+SET_ASIDE_EVERY_S: Final = 10.0
+"""How often a worker checks for a paused backlog, while a tenant or a queue is paused."""
+SET_ASIDE_REST: Final = 4
+"""It rests this many times as long as each batch took, which leaves most of the database's time to the jobs."""
 CANCEL_MARGIN_S: Final = 5.0
 """The time after the cancellation grace period in which a holder must kill the job and write its completion. After
 that, any worker's sweep ends the job.
@@ -186,4 +190,15 @@ class PollLoop:
             await asyncio.sleep(BATCHES_EVERY_S * (0.5 + self._random.random()))
             while len(await self._store.close_batches()) >= BATCHES_MAX:
                 pass
+            backoff.reset()
+
+    async def set_aside_paused(self, backoff: Backoff) -> None:
+        """Keeps long backlogs of paused tenants and queues out of the way of claims."""
+        while True:
+            await asyncio.sleep(SET_ASIDE_EVERY_S)
+            while (paused := self._slots.paused) and (paused.tenants or paused.queues):
+                began = lease_clock()
+                if not await self._store.set_aside_paused(self._slots.kinds):
+                    break
+                await asyncio.sleep(SET_ASIDE_REST * (lease_clock() - began))
             backoff.reset()

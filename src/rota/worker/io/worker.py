@@ -528,6 +528,7 @@ class Worker:
             asyncio.create_task(self._supervised("on_failure", self._failure_handlers.run)),
             asyncio.create_task(self._supervised("prune", failures.watching("retention", pruner.run))),
             asyncio.create_task(self._supervised("batches", close_batches)),
+            asyncio.create_task(self._supervised("pauses", self._poll_loop.set_aside_paused)),
             asyncio.create_task(self._supervised("schedules", schedules)),
             asyncio.create_task(failures.report(partial(self._store.report_housekeeping, self.holder))),
             asyncio.create_task(self._log_writer.run()),

@@ -7,7 +7,8 @@ CREATE TABLE :"schema".queue_pauses (
     note      text,
     paused_by text NOT NULL,
     paused_at timestamptz NOT NULL,
-    until     timestamptz
+    until     timestamptz,
+    guessed   boolean NOT NULL DEFAULT false  -- from `rota pause NAME`, beside the pause of an unknown kind of that name
 );
 
 CREATE TRIGGER pause_changed AFTER INSERT OR UPDATE OR DELETE ON :"schema".queue_pauses
@@ -534,6 +535,9 @@ BEGIN
                 UNION ALL
                 (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
                  WHERE h.key IS NULL AND o.limit_key IS NOT NULL AND o.key_stage = 'limit' LIMIT 1)
+                UNION ALL
+                (SELECT o.kind, o.queue FROM :"schema".paused_jobs AS a JOIN :"schema".open_jobs AS o ON o.id = a.job_id
+                 WHERE h.type = 'pause' AND h.reason IS DISTINCT FROM 'replaced' AND a.pause = h.key LIMIT 1000)
             ) AS parked WHERE h.until <= clock
         ) AS job LEFT JOIN :"schema".declared_kinds AS d ON d.kind = job.kind
         WHERE (kinds IS NULL OR job.kind = ANY (kinds)) AND coalesce(job.queue = ANY (wanted), d.roles && wanted, true)
@@ -578,24 +582,352 @@ BEGIN
 END
 $$;
 
--- The roles that can read or change pauses keep that ability.
+-- The jobs that are set aside for a pause, in the order in which they are put back. A row may outlast its job.
+CREATE TABLE :"schema".paused_jobs (
+    pause    text COLLATE "C" NOT NULL,  -- tenant:NAME or queue:NAME
+    urgency  bigint NOT NULL,  -- the negated priority
+    due_at   timestamptz NOT NULL,
+    job_id   uuid NOT NULL,
+    PRIMARY KEY (pause, urgency, due_at, job_id)
+);
+
+CREATE OR REPLACE VIEW :"schema".jobs AS
+    SELECT id, kind, tenant, payload, priority, dedupe_key, dedupe_scope,
+           coalesce(set_aside_due, run_after) AS run_after, state, leased_by, lease_epoch,
+           lease_until, heartbeat_at, tries, max_tries, last_error, created_at, started_at,
+           NULL::timestamptz AS finished_at, NULL::jsonb AS result, progress, trace, place, execution_id,
+           cancel_asked_at, parent_id, batch_id, timeout_s, compensation_asked_at,
+           queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, expires_at, key_stage
+    FROM :"schema".open_jobs
+    UNION ALL
+    SELECT id, kind, tenant, payload, priority, dedupe_key, dedupe_scope, run_after, state, leased_by, lease_epoch,
+           NULL, heartbeat_at, tries, max_tries, last_error, created_at, started_at,
+           finished_at, result, progress, trace, place, execution_id,
+           NULL, parent_id, batch_id, timeout_s, NULL,
+           queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, NULL, NULL
+    FROM :"schema".ended_jobs;
+
+-- A job that gets a new start time, queue or tenant is not set aside any more.
+CREATE OR REPLACE FUNCTION :"schema".set_aside_job_moved()
+    RETURNS trigger LANGUAGE plpgsql
+AS $$
+BEGIN
+    IF (NEW.run_after, NEW.queue, NEW.tenant) IS DISTINCT FROM (OLD.run_after, OLD.queue, OLD.tenant) THEN
+        NEW.run_after := coalesce(nullif(NEW.run_after, OLD.run_after), OLD.set_aside_due);
+        NEW.set_aside_for := NULL;
+        NEW.set_aside_due := NULL;
+    END IF;
+    RETURN NEW;
+END
+$$;
+
+CREATE OR REPLACE TRIGGER set_aside_job_moved BEFORE UPDATE OF run_after, queue, tenant ON :"schema".open_jobs
+    FOR EACH ROW WHEN (OLD.set_aside_due IS NOT NULL) EXECUTE FUNCTION :"schema".set_aside_job_moved();
+
+-- Claims step over the due jobs of paused tenants and queues one by one. If 500 of the first 2,000 jobs of one of these
+-- kinds are such jobs, or their pause has set jobs aside before, this makes them due in the year 9999. Returns their number.
+CREATE FUNCTION :"schema".set_aside_paused(kinds text[]) RETURNS integer
+    LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+    SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    most CONSTANT integer := 2000;
+    tenants text[] := :"schema".paused_tenants(now());
+    queues  text[] := :"schema".paused_queues(now());
+    pausers uuid[] := :"schema".pausing_jobs();
+    of_kind text;
+    held    record;
+    ends_at timestamptz;
+    added   integer;
+    total   integer := 0;
+BEGIN
+    IF NOT pg_try_advisory_xact_lock(hashtextextended(:'schema' || ' set aside paused', 0)) THEN
+        RETURN 0;
+    END IF;
+    FOREACH of_kind IN ARRAY kinds LOOP
+        -- Claims skip a kind that is paused as a whole, and one whose role is paused unless it also runs in other queues.
+        CONTINUE WHEN EXISTS (SELECT FROM :"schema".pauses_of(of_kind, NULL, now()))
+            OR :"schema".in_paused_queue(of_kind, NULL, queues)
+               AND NOT :"schema".names_unpaused_queue(of_kind, 'infinity', now())
+               AND NOT EXISTS (
+                   SELECT FROM unnest('{true,false}'::boolean[]) AS t(absent) CROSS JOIN LATERAL (
+                       SELECT e.queue FROM :"schema".ended_jobs AS e
+                       WHERE e.kind COLLATE "C" = ANY (ARRAY[of_kind]) AND e.state COLLATE "C" = 'done'
+                         AND (e.tenant IS NULL) = t.absent
+                       ORDER BY e.kind COLLATE "C" DESC, e.id DESC LIMIT 1
+                   ) AS last WHERE last.queue <> ALL (queues));
+        FOR held IN
+            SELECT head.pause, array_agg(head.id) AS ids, sum(count(*)) OVER () AS in_kind
+            FROM (SELECT due.* FROM :"schema".queued_priorities(of_kind) AS level(priority) CROSS JOIN LATERAL (
+                      SELECT o.id, CASE
+                          -- The admission parks these jobs.
+                          WHEN o.limit_key IS NOT NULL OR o.order_key IS NOT NULL AND o.key_stage IS NULL THEN NULL
+                          WHEN o.tenant = ANY (tenants) AND NOT :"schema".passes_pause(o.id, o.tenant_from, pausers)
+                          THEN 'tenant:' || o.tenant
+                          WHEN :"schema".in_paused_queue(o.kind, o.queue, queues) THEN 'queue:' || coalesce(o.queue, (
+                              SELECT min(d.queue) FROM :"schema".default_queues() AS d
+                              WHERE d.kind = of_kind AND d.queue = ANY (queues))) END COLLATE "C" AS pause
+                      FROM :"schema".open_jobs AS o
+                      WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
+                        AND o.run_after <= now()
+                      ORDER BY o.run_after, o.id LIMIT most
+                  ) AS due LIMIT most) AS head
+            WHERE head.pause IS NOT NULL GROUP BY head.pause
+        LOOP
+            CONTINUE WHEN held.in_kind < 500
+                      AND NOT EXISTS (SELECT FROM :"schema".paused_jobs AS a WHERE a.pause = held.pause);
+            -- A resume waits for this lock, and so finds these jobs.
+            IF held.pause LIKE 'tenant:%' THEN
+                SELECT p.until INTO ends_at FROM :"schema".pauses AS p
+                WHERE p.scope = 'tenant' AND p.name = substr(held.pause, 8) COLLATE "default"
+                  AND (p.job_ids IS NULL OR p.until IS NOT NULL OR p.job_ids <@ pausers)
+                FOR SHARE SKIP LOCKED;
+            ELSE
+                SELECT p.until INTO ends_at FROM :"schema".queue_pauses AS p
+                WHERE p.name = substr(held.pause, 7) COLLATE "default" FOR SHARE SKIP LOCKED;
+            END IF;
+            CONTINUE WHEN NOT FOUND OR ends_at < now() + interval '1 minute';
+            WITH aside AS (
+                UPDATE :"schema".open_jobs AS j SET set_aside_due = j.run_after, run_after = '9999-01-01 00:00+00'
+                WHERE j.id = ANY (ARRAY(
+                    SELECT o.id FROM :"schema".open_jobs AS o
+                    WHERE o.id = ANY (held.ids) AND o.state || '' = 'queued' AND o.run_after <= now()
+                      AND :"schema".is_held_by(o, held.pause, now())
+                    FOR NO KEY UPDATE SKIP LOCKED))
+                RETURNING j.priority, j.set_aside_due, j.id
+            ), noted AS (
+                INSERT INTO :"schema".paused_jobs SELECT held.pause, -a.priority::bigint, a.set_aside_due, a.id FROM aside AS a
+                ON CONFLICT DO NOTHING
+            )
+            SELECT count(*) INTO added FROM aside;
+            total := total + added;
+            INSERT INTO :"schema".key_holds (until, type, key, reason)
+            SELECT ends_at, 'pause', held.pause, 'ends' WHERE isfinite(ends_at) AND NOT EXISTS (
+                SELECT FROM :"schema".key_holds AS h
+                WHERE h.key = held.pause AND h.type = 'pause' AND h.reason = 'ends' AND h.until = ends_at);
+        END LOOP;
+        EXIT WHEN total > 0;
+    END LOOP;
+    RETURN total;
+END
+$$;
+
+-- Whether a pause, named as in paused_jobs, is in force and applies to a job.
+CREATE FUNCTION :"schema".is_held_by(job :"schema".open_jobs, pause text, at timestamptz) RETURNS boolean
+    LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (
+        SELECT FROM :"schema".pauses_of_job(job.kind, job.tenant, job.queue, at) AS p
+        WHERE p.scope || ':' || p.name = pause
+          AND (p.until IS NULL AND :"schema".passes_pause(job.id, job.tenant_from, p.job_ids)) IS NOT TRUE);
+END
+$$;
+
+-- Puts the first jobs that a pause has stopped holding back in their places, and leaves the rest to the next admission.
+CREATE FUNCTION :"schema".put_back_paused(of_pause text, at timestamptz) RETURNS void
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+    SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    most CONSTANT integer := 2000;
+    in_force boolean := EXISTS (SELECT FROM :"schema".active_pauses(at) AS p WHERE p.scope || ':' || p.name = of_pause);
+    seen     bigint;
+    handled  bigint;
+    kinds    text[];
+BEGIN
+    WITH first AS MATERIALIZED (
+        SELECT a.ctid, a.job_id FROM :"schema".paused_jobs AS a
+        WHERE a.pause = of_pause AND (in_force AND (
+            SELECT :"schema".is_held_by(o, of_pause, at) FROM :"schema".open_jobs AS o WHERE o.id = a.job_id)) IS NOT TRUE
+        ORDER BY a.urgency, a.due_at, a.job_id LIMIT most
+    ), back AS (
+        UPDATE :"schema".open_jobs AS j SET run_after = j.set_aside_due
+        WHERE j.id = ANY (ARRAY(
+            SELECT o.id FROM :"schema".open_jobs AS o
+            WHERE o.id = ANY (ARRAY(SELECT first.job_id FROM first)) AND o.set_aside_due IS NOT NULL
+            FOR NO KEY UPDATE SKIP LOCKED))
+        RETURNING j.id, j.kind
+    ), removed AS (
+        DELETE FROM :"schema".paused_jobs AS a WHERE a.ctid = ANY (ARRAY(
+            SELECT first.ctid FROM first
+            WHERE first.job_id IN (SELECT back.id FROM back)
+               OR (SELECT o.set_aside_due FROM :"schema".open_jobs AS o WHERE o.id = first.job_id) IS NULL))
+        RETURNING 1
+    )
+    SELECT (SELECT count(*) FROM first), (SELECT count(*) FROM removed), ARRAY(SELECT DISTINCT back.kind FROM back)
+    INTO seen, handled, kinds;
+    IF seen = most OR handled < seen THEN
+        INSERT INTO :"schema".key_holds (until, type, key)
+        VALUES (at + CASE WHEN handled > 0 THEN interval '0 s' ELSE '0.2 s' END, 'pause', of_pause);
+    END IF;
+    PERFORM :"schema".wake(kinds);
+END
+$$;
+
+-- A pause was changed or removed, or the admission has deleted its hold. Workers of 0.3.0 run the admission too.
+CREATE FUNCTION :"schema".review_paused_jobs() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+    SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    of_pause text;
+BEGIN
+    IF TG_TABLE_NAME = 'key_holds' THEN
+        PERFORM :"schema".put_back_paused(OLD.key, greatest(OLD.until, now()));
+        RETURN NULL;
+    END IF;
+    of_pause := TG_ARGV[0] || ':' || OLD.name;
+    -- A stricter isolation level may hide jobs that were just set aside.
+    IF current_setting('transaction_isolation') <> 'read committed' THEN
+        INSERT INTO :"schema".key_holds (until, type, key) VALUES (now(), 'pause', of_pause);
+    ELSIF NOT EXISTS (SELECT FROM :"schema".paused_jobs AS a WHERE a.pause = of_pause) THEN
+        RETURN NULL;
+    ELSIF TG_OP = 'DELETE' OR NEW.until IS NULL AND to_jsonb(NEW) ->> 'job_ids' IS NOT NULL THEN
+        PERFORM :"schema".put_back_paused(of_pause, now());
+    END IF;
+    -- The hold of the previous end is disarmed, because deleting it would fire this trigger.
+    UPDATE :"schema".key_holds AS h SET reason = 'replaced' WHERE h.ctid = ANY (ARRAY(
+        SELECT d.ctid FROM :"schema".key_holds AS d WHERE d.key = of_pause AND d.type = 'pause' AND d.reason = 'ends'
+        FOR UPDATE SKIP LOCKED));
+    INSERT INTO :"schema".key_holds (until, type, key, reason)
+    SELECT greatest(NEW.until, now()), 'pause', of_pause, 'ends' WHERE isfinite(NEW.until);
+    RETURN NULL;
+END
+$$;
+
+CREATE TRIGGER tenant_pause_changed AFTER UPDATE OR DELETE ON :"schema".pauses
+    FOR EACH ROW WHEN (OLD.scope = 'tenant') EXECUTE FUNCTION :"schema".review_paused_jobs('tenant');
+CREATE TRIGGER queue_pause_changed AFTER UPDATE OR DELETE ON :"schema".queue_pauses
+    FOR EACH ROW EXECUTE FUNCTION :"schema".review_paused_jobs('queue');
+CREATE TRIGGER pause_hold_ended AFTER DELETE ON :"schema".key_holds
+    FOR EACH ROW WHEN (OLD.type = 'pause' AND OLD.reason IS DISTINCT FROM 'replaced')
+    EXECUTE FUNCTION :"schema".review_paused_jobs();
+
+-- A kind with new roles may have entered or left a paused queue. A new kind also disproves a guess of `rota pause`.
+CREATE FUNCTION :"schema".roles_changed() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+    SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+    DELETE FROM :"schema".queue_pauses AS q WHERE q.name = NEW.kind AND q.guessed;
+    INSERT INTO :"schema".key_holds (until, type, key)
+    SELECT now(), hold.type, hold.key
+    FROM :"schema".queue_pauses AS q CROSS JOIN LATERAL (VALUES ('limit', NULL), ('pause', 'queue:' || q.name)) AS hold(type, key)
+    WHERE q.name = ANY (NEW.roles) <> (q.name = ANY (coalesce(OLD.roles, '{}')))
+      AND (hold.type = 'limit' OR q.name <> ALL (NEW.roles));
+    RETURN NULL;
+END
+$$;
+
+CREATE TRIGGER roles_changed AFTER INSERT OR UPDATE ON :"schema".declared_kinds
+    FOR EACH ROW EXECUTE FUNCTION :"schema".roles_changed();
+
+-- A guessed pause of a queue ends with the pause of the kind, whichever release resumes that.
+CREATE FUNCTION :"schema".kind_resumed() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+    SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+    DELETE FROM :"schema".queue_pauses AS q WHERE q.name = OLD.name AND q.guessed;
+    RETURN NULL;
+END
+$$;
+
+CREATE TRIGGER kind_resumed AFTER DELETE ON :"schema".pauses
+    FOR EACH ROW WHEN (OLD.scope = 'kind') EXECUTE FUNCTION :"schema".kind_resumed();
+
+REVOKE EXECUTE ON FUNCTION
+    :"schema".put_back_paused, :"schema".review_paused_jobs, :"schema".roles_changed, :"schema".kind_resumed FROM PUBLIC;
+
+-- The kinds that have one of these queues (null: any) as a role. It is not inlined, so that only a search by queue
+-- needs access to declared_kinds.
+CREATE FUNCTION :"schema".kinds_in_queues(queues text[]) RETURNS text[] LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN ARRAY(SELECT d.kind FROM :"schema".default_queues() AS d WHERE queues IS NULL OR d.queue = ANY (queues));
+END
+$$;
+
+-- Counts the queued jobs, for all statistics. A job that is set aside is due. `keyed` jobs wait for a key.
+CREATE FUNCTION :"schema".queued_groups(at timestamptz)
+    RETURNS TABLE (tenant text, kind text, queue text, for_worker boolean, jobs bigint, due bigint,
+                   oldest_due_at timestamptz, retrying bigint, suspended bigint, keyed bigint, oldest_keyed_at timestamptz)
+    LANGUAGE sql STABLE AS $$
+    SELECT o.tenant, o.kind, o.queue, o.place = 'worker', count(*),
+           count(*) FILTER (WHERE coalesce(o.set_aside_due, o.run_after) <= at),
+           min(coalesce(o.set_aside_due, o.run_after)) FILTER (WHERE coalesce(o.set_aside_due, o.run_after) <= at),
+           count(*) FILTER (WHERE :"schema".substate(o, at) = 'retrying'),
+           count(*) FILTER (WHERE :"schema".substate(o, at) = 'suspended'),
+           count(*) FILTER (WHERE o.key_stage <> 'admitted'), min(o.parked_at) FILTER (WHERE o.key_stage <> 'admitted')
+    FROM :"schema".open_jobs AS o
+    WHERE o.state = 'queued'
+    GROUP BY 1, 2, 3, 4
+$$;
+
+ALTER TABLE :"schema".queued_counts
+    ADD COLUMN keyed bigint NOT NULL DEFAULT 0,
+    ADD COLUMN queues jsonb;  -- the counts for each queue option, with the names of queued_groups
+
+CREATE OR REPLACE FUNCTION :"schema".count_queued()
+    RETURNS void LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
+        'off' SET jit TO 'off' SET work_mem TO '64MB'
+AS $$
+DECLARE
+    began timestamptz := clock_timestamp();
+BEGIN
+    IF current_setting('transaction_isolation') <> 'read committed' OR NOT pg_try_advisory_xact_lock(
+        'pg_class'::regclass::oid::integer, 'rota.queued_counts'::regclass::oid::integer) THEN
+        RETURN;
+    END IF;
+    IF EXISTS (SELECT FROM :"schema".queued_counts AS q
+               WHERE q.scope = 'all' AND began BETWEEN q.counted_at AND q.recount_at) THEN
+        RETURN;
+    END IF;
+    SET LOCAL enable_seqscan = on;
+    DELETE FROM :"schema".queued_counts;
+    INSERT INTO :"schema".queued_counts
+        (scope, kind, jobs, due, oldest_due_at, counted_at, recount_at, retrying, suspended, keyed, queues)
+    SELECT b.scope, b.kind, sum(b.jobs), sum(b.due), min(b.oldest_due_at), began, began, sum(b.retrying), sum(b.suspended),
+           sum(b.keyed),
+           jsonb_agg(jsonb_build_object('queue', b.queue, 'jobs', b.jobs, 'due', b.due, 'oldest_due_at', b.oldest_due_at,
+                                        'keyed', b.keyed, 'oldest_keyed_at', b.oldest_keyed_at)) FILTER (WHERE b.for_worker)
+    FROM (SELECT s.scope, g.kind, g.queue, g.for_worker, sum(g.jobs) AS jobs, sum(g.due) AS due,
+                 min(g.oldest_due_at) AS oldest_due_at, sum(g.retrying) AS retrying, sum(g.suspended) AS suspended,
+                 sum(g.keyed) AS keyed, min(g.oldest_keyed_at) AS oldest_keyed_at
+          FROM :"schema".queued_groups(began) AS g
+          CROSS JOIN LATERAL (VALUES ('all'), (coalesce('=' || g.tenant, 'none'))) AS s(scope)
+          GROUP BY 1, 2, 3, 4) AS b
+    GROUP BY b.scope, b.kind;
+    UPDATE :"schema".queued_counts
+    SET recount_at = (SELECT clock_timestamp() + least(greatest(50 * (clock_timestamp() - began), '2 s'), '60 s'))
+    WHERE scope = 'all';
+END
+$$;
+
+ALTER TABLE :"schema".bulk_actions ADD COLUMN to_queue text;  -- of a move
+
+-- bulk_actions inherits from this table, so its rows appear here too. The table's own rows are the actions that move or
+-- select jobs by queue. Consoles up to 0.3.0 must not see those: they would fail, or act on the jobs of all queues.
+CREATE TABLE :"schema".all_bulk_actions (LIKE :"schema".bulk_actions INCLUDING ALL) WITH (fillfactor = 50);
+ALTER TABLE :"schema".bulk_actions INHERIT :"schema".all_bulk_actions;
+
+-- The roles that can read or change pauses and bulk actions keep that ability.
 DO $$
 DECLARE
     given record;
 BEGIN
     FOR given IN
-        SELECT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS role, a.privilege_type
+        SELECT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS role, a.privilege_type, c.relname
         FROM pg_class AS c CROSS JOIN aclexplode(c.relacl) AS a
-        WHERE c.relnamespace = quote_ident(:'schema')::regnamespace AND c.relname = 'pauses'
+        WHERE c.relnamespace = quote_ident(:'schema')::regnamespace AND c.relname IN ('pauses', 'bulk_actions')
           AND a.grantee <> c.relowner AND a.privilege_type IN ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
     LOOP
-        EXECUTE format('GRANT %s ON :"schema".queue_pauses TO %s', given.privilege_type, given.role);
-        EXECUTE format('GRANT SELECT ON :"schema".declared_kinds TO %s', given.role);
+        IF given.relname = 'pauses' THEN
+            EXECUTE format('GRANT %s ON :"schema".queue_pauses, :"schema".paused_jobs TO %s', given.privilege_type, given.role);
+            EXECUTE format('GRANT SELECT ON :"schema".declared_kinds TO %s', given.role);
+        ELSE
+            EXECUTE format('GRANT %s ON :"schema".all_bulk_actions TO %s', given.privilege_type, given.role);
+        END IF;
     END LOOP;
 END $$;
 
 GRANT EXECUTE ON FUNCTION
     :"schema".default_queues, :"schema".named_queues, :"schema".pauses_of_job, :"schema".is_paused,
     :"schema".is_queue_paused, :"schema".paused_queues, :"schema".in_paused_queue, :"schema".names_unpaused_queue,
-    :"schema".may_claim
+    :"schema".may_claim, :"schema".set_aside_paused, :"schema".is_held_by, :"schema".kinds_in_queues,
+    :"schema".queued_groups
     TO PUBLIC;

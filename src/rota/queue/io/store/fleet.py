@@ -1,7 +1,7 @@
 """The methods of `Store` that concern all workers: their registrations, passes (periodic tasks) and pauses."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict
 from datetime import datetime
 
@@ -128,6 +128,10 @@ class Fleet(StorePart):
             await self._sql.fetch("pause_queue.sql", name, note, paused_by, for_s, now)
         else:
             await self._sql.fetch("pause.sql", scope.value, name, note, paused_by, for_s, now, by_job)
+
+    async def set_aside_paused(self, kinds: Collection[str]) -> int:
+        """Moves some of a long paused backlog of these kinds out of the way of claims. Returns the number of jobs."""
+        return int((await self._sql.fetch("set_aside_paused.sql", list(kinds)))[0]["jobs"])
 
     async def resume(self, scope: PauseScope, name: str = "", *, now: datetime | None = None) -> Pause | None:
         """Removes a pause and returns it. Returns None if there was none."""

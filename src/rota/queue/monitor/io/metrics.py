@@ -21,6 +21,7 @@ from rota.io.logs.log import get_logger
 from rota.metrics import ExecStats, Family, Metric, collect
 from rota.queue.job import ENDED, State
 from rota.queue.monitor.overview import JobCount
+from rota.queue.monitor.queues import QueueSummary
 from rota.queue.monitor.worker_stats import WorkerStats, add_up
 
 CACHE_S: Final = 15.0
@@ -40,6 +41,7 @@ class QueueSnapshot:
     counts: Sequence[JobCount]
     orphans: Sequence[str] = ()
     demanded: Sequence[str] = ()
+    queues: Sequence[QueueSummary] = ()
 
 
 WORKER_METRICS: Final[Sequence[Metric[WorkerStats]]] = (
@@ -148,7 +150,7 @@ DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
     ),
     Metric(
         "jobs_due", "gauge", ("kind",),
-        "The backlog: queued jobs that are due. Jobs that wait for a time, a signal or other jobs do not count.",
+        "The backlog: queued jobs that are due. Jobs that wait for a time, a signal, a key or other jobs do not count.",
         lambda queue: {row.kind: row.due for row in queue.counts if row.state is State.QUEUED},
     ),
     Metric(
@@ -160,6 +162,11 @@ DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
         "jobs_suspended", "gauge", ("kind",),
         "Queued jobs that wait for a signal, a message, the end of a sleep or other jobs.",
         lambda queue: {row.kind: row.suspended for row in queue.counts if row.state is State.QUEUED},
+    ),
+    Metric(
+        "jobs_waiting_for_key", "gauge", ("kind",),
+        "Queued jobs that would be due, but wait for their order key or key limit.",
+        lambda queue: {row.kind: row.waiting_for_key for row in queue.counts if row.state is State.QUEUED},
     ),
     Metric(
         "job_oldest_due_seconds", "gauge", ("kind",),
@@ -180,6 +187,38 @@ DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
         "orphan_demand", "gauge", ("kind",),
         "1 for a kind that needs a worker now and has none. Paused, future and limit-bound jobs do not count.",
         lambda queue: dict.fromkeys(queue.demanded, 1),
+    ),
+    Metric(
+        "queue_jobs", "gauge", ("queue", "state"),
+        "The depth of up to 200 queues: jobs that are `running`, `due`, `waiting_for_key`, or queued for `later`.",
+        lambda now: {
+            (row.queue, state): getattr(row, state)
+            for row in now.queues for state in ("running", "due", "waiting_for_key", "later")
+        },
+    ),
+    Metric(
+        "queue_oldest_wait_seconds", "gauge", ("queue", "state"),
+        "Queue latency: how long the oldest job that is `due` or `waiting_for_key` has waited. 0 if there is none.",
+        lambda now: {
+            (row.queue, state): wait_s or 0
+            for row in now.queues
+            for state, wait_s in (("due", row.oldest_due_s), ("waiting_for_key", row.oldest_key_wait_s))
+        },
+    ),
+    Metric(
+        "queue_throughput", "gauge", ("queue", "state"),
+        "Jobs per second that ended as `done` or `failed`, over the last minute.",
+        lambda now: {(row.queue, state): getattr(row, state) / 60 for row in now.queues for state in ("done", "failed")},
+    ),
+    Metric(
+        "queue_workers", "gauge", ("queue",),
+        "Live worker processes that serve the queue.",
+        lambda now: {row.queue: row.workers or 0 for row in now.queues},
+    ),
+    Metric(
+        "queue_paused", "gauge", ("queue",),
+        "1 if the queue is paused, otherwise 0.",
+        lambda now: {row.queue: int(row.paused) for row in now.queues},
     ),
 )  # fmt: skip
 

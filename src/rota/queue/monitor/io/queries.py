@@ -45,6 +45,7 @@ from rota.queue.monitor.overview import (
     Overview,
     Viewer,
 )
+from rota.queue.monitor.queues import QueueList
 from rota.queue.monitor.series import Series, Span
 from rota.queue.servers import LIVE_S
 
@@ -72,6 +73,10 @@ class MonitorQueries:
             rows = await self._fetch("counts.sql", ended, viewer.tenant, COUNTS_MAX, now)
             counts = [JobCount(**{**row, "state": State(row["state"])}) for row in rows]
         return sorted(counts, key=lambda one: (-one.count, one.kind, one.state))[:COUNTS_MAX]
+
+    async def queues(self, *, viewer: Viewer = EVERYTHING, name: str | None = None) -> QueueList:
+        """Returns the depth, the longest wait, the rate and the workers of each queue, or of the queue `name`."""
+        return await self._statistics.queues(scopes_of(viewer), name=name)
 
     async def demanded(self, kinds: Sequence[str]) -> list[str]:
         """Returns those of `kinds` that have running jobs, or jobs that could start now."""

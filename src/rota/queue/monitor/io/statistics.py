@@ -14,8 +14,10 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
 from rota.queue.job import State
-from rota.queue.monitor.overview import JobCount, Viewer
+from rota.queue.monitor.overview import JobCount, Viewer, counted_at
+from rota.queue.monitor.queues import QUEUES_MAX, RATE_SAMPLE_MAX, QueueList, QueueSummary
 from rota.queue.monitor.series import STEPS, Point, Series, Span
+from rota.queue.servers import LIVE_S
 
 QUEUED_LIVE_MAX: Final = 25_000
 """The most open jobs that each reader counts for itself, which takes about 10 ms. Longer queues share a count."""
@@ -89,6 +91,18 @@ class Statistics:
         queued = await self._shared_queued_counts(scopes, access)
         rows = await self._sql.fetch("counts.sql", scopes, queued is None, ended, now)
         return [*(queued or ()), *(JobCount(**{**row, "state": State(row["state"])}) for row in rows)]
+
+    async def queues(self, scopes: Sequence[str], *, name: str | None) -> QueueList:
+        """Describes the queues of these scopes' jobs. Returns none if the role may not read what that takes."""
+        (access,) = await self._sql.fetch("access.sql", QUEUED_LIVE_MAX)
+        if not (access["readable"] and access["queues_readable"]):
+            return QueueList()
+        shared = await self._shared_queued_counts(scopes, access)
+        rows = await self._sql.fetch(
+            "queues.sql", scopes, shared is not None, LIVE_S, RATE_SAMPLE_MAX, QUEUES_MAX, name
+        )
+        queues = sorted((QueueSummary(*row[:-1]) for row in rows), key=lambda one: one.queue)
+        return QueueList(queues, rows[0]["total"] if rows else 0, counted_at(shared or ()))
 
     async def queued_kinds(self, scope: str) -> list[str] | None:
         """Returns the kinds that had queued jobs in a scope at the last shared count, or None if none is in use."""
@@ -169,7 +183,7 @@ class Statistics:
         return [
             JobCount(
                 row["kind"], State.QUEUED, row["count"], row["due"], row["oldest_due_s"], as_of=row["counted_at"],
-                retrying=row["retrying"], suspended=row["suspended"],
+                retrying=row["retrying"], suspended=row["suspended"], waiting_for_key=row["keyed"],
             )
             for row in rows
             if row["kind"] is not None

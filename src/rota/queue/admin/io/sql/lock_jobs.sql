@@ -16,8 +16,8 @@ WITH seen AS MATERIALIZED (
     WHERE $2 IS NULL OR job.tenant IS NULL OR job.tenant = $2
 ), locked AS MATERIALIZED (
     SELECT seen.id, job.* FROM seen CROSS JOIN LATERAL (
-        SELECT o.state, o.kind, o.dedupe_key, o.place, o.batch_id, o.run_after, NULL::timestamptz AS finished_at,
-               NULL::timestamptz AS runs_until, o.key_stage
+        SELECT o.state, o.kind, o.dedupe_key, o.place, o.batch_id, coalesce(o.set_aside_due, o.run_after) AS run_after,
+               NULL::timestamptz AS finished_at, NULL::timestamptz AS runs_until, o.key_stage
         FROM :"schema".open_jobs AS o WHERE o.id = seen.id AND seen.open AND seen.owned FOR UPDATE SKIP LOCKED
     ) AS job
     UNION ALL

@@ -23,7 +23,7 @@ WITH clock AS MATERIALIZED (
     RETURNING j.*
 ), kept AS (
     INSERT INTO :"schema".ended_jobs (state, finished_at, run_after, tries, last_error, progress, :carried_columns)
-    SELECT 'cancelled', clock.now, run_after, tries, $2, progress, :carried_columns
+    SELECT 'cancelled', clock.now, coalesce(set_aside_due, run_after), tries, $2, progress, :carried_columns
     FROM ended CROSS JOIN clock
 ), asked AS (
     UPDATE :"schema".open_jobs AS j

@@ -12,5 +12,5 @@ WITH clock AS MATERIALIZED (
 INSERT INTO :"schema".queue_pauses AS p (name, note, paused_by, paused_at, until)
 SELECT $1, $2, $3, clock.now, clock.now + make_interval(secs => $4) FROM clock
 ON CONFLICT (name) DO UPDATE
-    SET note = EXCLUDED.note, paused_by = EXCLUDED.paused_by, until = EXCLUDED.until,
+    SET note = EXCLUDED.note, paused_by = EXCLUDED.paused_by, until = EXCLUDED.until, guessed = false,
         paused_at = CASE WHEN p.until <= EXCLUDED.paused_at THEN EXCLUDED.paused_at ELSE p.paused_at END

@@ -24,7 +24,10 @@ WITH clock AS MATERIALIZED (
         SELECT next.run_after FROM :priority_levels($7::jsonb -> k.kind, $8, -2147483648)
         CROSS JOIN LATERAL (
             SELECT o.run_after FROM :"schema".open_jobs AS o
-            WHERE :queued_at_level($9, $10, $11, $15, $16, coalesce($13::timestamptz, now()))
+            WHERE :after_cursor($9, $10, $11, coalesce($13::timestamptz, now()))
+              -- The scan ends at the jobs that are parked or set aside, however many of them are paused.
+              AND CASE WHEN o.run_after = '9999-01-01 00:00+00' THEN true
+                       ELSE :may_claim($15, $16, coalesce($13::timestamptz, now())) END
             ORDER BY o.run_after, o.id LIMIT 1
         ) AS next
     ) AS first
