@@ -235,3 +235,24 @@ def test_release_0_3_keeps_the_keys_of_a_schedule_and_the_delay_of_a_follow_up(s
     site.wait_until(
         "(run_after - created_at, expires_at - run_after) = ('1h', '1m') FROM rota.jobs WHERE kind = 'later'"
     )
+
+
+@pytest.mark.parametrize("version", ["0.2.0", "0.3.0"])
+def test_an_older_release_keeps_to_the_pause_of_a_queue(site, environ_of, version):
+    site.write(TASKS + """
+    @app.task(role="video")
+    def transcode(): return release()
+    """)  # fmt: skip
+    start(site, environ_of, version)
+    site.run("app.sync.result(plain.enqueue())")
+    site.run("""
+        app.sync.pause(queue="video")
+        app.sync.enqueue_many([transcode.new() for _ in range(50)])
+        app.sync.enqueue_many([task.using(queue="video").new() for task in (plain, limited) for _ in range(50)])
+        app.sync.enqueue_many([task.using(priority=-1).new() for task in (plain, limited)])
+    """)
+    assert set(site.outcomes("priority = -1")) == {("done", version)}
+    assert site.sql("SELECT count(*) FROM rota.open_jobs WHERE lease_epoch = 0") == [(150,)]
+    site.run("assert app.sync.pauses() == []", **environ_of(version))
+    site.rota("resume", "--queue", "video")
+    assert set(site.outcomes("kind = 'transcode'")) == {("done", version)}

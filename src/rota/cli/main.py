@@ -28,8 +28,8 @@ COMMANDS: Final = {
     "errors": Entry("queue.errors", "errors", "List failures grouped by cause, or show one group."),
     "doctor": Entry("doctor", "doctor", "Check the database and the workers for problems."),
     "probe": Entry("probe", "app", "Check that a running service is live or ready."),
-    "pause": Entry("queue.pause", "pause", "Pause a kind, a tenant or all jobs, or list the pauses."),
-    "resume": Entry("queue.pause", "resume", "Resume a paused kind, a paused tenant or all jobs."),
+    "pause": Entry("queue.pause", "pause", "Pause a kind, a queue, a tenant or all jobs, or list the pauses."),
+    "resume": Entry("queue.pause", "resume", "Resume a paused kind, queue or tenant, or all jobs."),
     "limit": Entry("queue.limit", "limit", "Change a kind's concurrency or rate on running workers."),
     "exec": Entry(
         "slots.exec", "exec_command", "Run a declared command on an exec server.", takes_unknown_options=True

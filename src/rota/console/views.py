@@ -66,6 +66,7 @@ class DatabaseLink(NamedTuple):
 MENU: Final = (
     MenuItem("Overview", "/", "overview"),
     MenuItem("Jobs", "/jobs", "jobs"),
+    MenuItem("Queues", "/queues", "queues"),
     MenuItem("Errors", "/errors", "errors"),
     MenuItem("Periodic", "/periodic", "periodic"),
     MenuItem("Slots", "/slots", "slots"),

@@ -54,7 +54,9 @@ async def test_a_hundred_kinds_share_the_default_concurrency(app, site):
                 response = await tenant.get(path)
                 assert response.status_code == 200 and "globex" not in response.text, path
             page = await site.page("/", "operator")
-            await expect(page.locator("#workers")).to_contain_text("concurrency 20/20 for 100 of 101 kinds")
+            await expect(page.locator("#workers")).to_contain_text(
+                "20 of the 20 slots of --concurrency in use. They limit globex_0, globex_1, globex_10 and 97 more;"
+            )
             await check_page(page, "overview-concurrency")
         finally:
             RELEASE.set()

@@ -31,18 +31,24 @@ from rota.settings import Settings
 INTERRUPTED: Final = 130
 HARMLESS: Final = frozenset({ActionOutcome.STATE_CHANGED, ActionOutcome.NOT_FOUND})
 """The outcomes of jobs that stopped matching while the command ran. They do not make it fail."""
-_LABELS: Final = {Action.RETRY: "Retrying", Action.CANCEL: "Cancelling", Action.DELETE: "Deleting"}
+_LABELS: Final = {
+    Action.RETRY: "Retrying",
+    Action.CANCEL: "Cancelling",
+    Action.DELETE: "Deleting",
+    Action.MOVE: "Moving",
+}
 
 
 @dataclass(frozen=True)
 class FilterCommand:
-    """One use of `rota jobs retry`, `rota jobs cancel` or `rota jobs delete` with a filter."""
+    """One use of `rota jobs retry`, `move`, `cancel` or `delete` with a filter."""
 
     action: Action
     job_filter: Selection
     settings: Settings
     as_json: bool
     reason: str | None = None
+    to_queue: str | None = None
 
     def run(self, *, yes: bool, dry_run: bool) -> None:
         """Carries out the command.
@@ -118,6 +124,8 @@ class FilterCommand:
         jobs = _jobs(counts.total())
         if self.action is Action.DELETE and (queued := counts[State.QUEUED]):
             jobs += f", of which {queued:,} {'has' if queued == 1 else 'have'} yet to run"
+        if self.to_queue is not None:
+            jobs += f" to the queue {self.to_queue}"
         if self.as_json or not sys.stdin.isatty():
             raise SettingsError(f"This would {self.action} {jobs}: add --yes to confirm.")
         warning = " This cannot be undone." if self.action is Action.DELETE else ""
@@ -142,7 +150,7 @@ class FilterCommand:
             async with App(settings=self.settings) as app:
                 jobs = MatchingJobs(await app.database(), selected, actor=actor, excluded=excluded)
                 with progress_bar(_LABELS[self.action], total=total, hidden=self.as_json) as advance:
-                    async for results in jobs.apply(self.action, reason=self.reason):
+                    async for results in jobs.apply(self.action, reason=self.reason, to_queue=self.to_queue):
                         self._tally(outcomes, results)
                         advance(len(results))
                         if stopping.is_set():

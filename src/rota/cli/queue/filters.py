@@ -1,4 +1,4 @@
-"""The options that select jobs, which `rota jobs list`, `retry`, `cancel` and `delete` share."""
+"""The options that select jobs, which `rota jobs list`, `retry`, `move`, `cancel` and `delete` share."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -16,17 +16,21 @@ from rota.queue.job import JobFilter, State
 from rota.queue.monitor.io.listing import search_filter
 from rota.queue.monitor.search import PayloadMatch, SearchFilter
 from rota.queue.monitor.substates import Substate, split_states
+from rota.queue.validation import checked_option
 
 _kinds = partial(filter_option, "--kind", help="Only jobs of this kind. May be repeated.", metavar="KIND")
+_queues = partial(filter_option, "--queue", help="Only jobs in this queue. May be repeated.", metavar="Q")
 _tenant = partial(filter_option, "--tenant", help="Only jobs of this tenant.", metavar="T")
 _worker = partial(
     filter_option, "--worker", help="Only jobs that this worker is running, or was the last to run.", metavar="NAME"
 )
 
 ListedKinds = Annotated[list[str] | None, _kinds()]
+ListedQueues = Annotated[list[str] | None, _queues()]
 ListedTenant = Annotated[str | None, _tenant()]
 ListedWorker = Annotated[str | None, _worker()]
 Kinds = Annotated[list[str] | None, _kinds(changes=True)]
+Queues = Annotated[list[str] | None, _queues(changes=True)]
 Tenant = Annotated[str | None, _tenant(changes=True)]
 Worker = Annotated[str | None, _worker(changes=True)]
 States = Annotated[
@@ -62,11 +66,12 @@ class Selection:
     payload: tuple[PayloadMatch, ...] = ()
     substates: tuple[Substate, ...] = ()
     worker: str | None = None
+    queues: tuple[str, ...] = ()
 
     def as_search(self, *, now: datetime) -> SearchFilter:
         """Converts it. Ages count back from `now`."""
         wanted = search_filter(self.jobs, now=now)
-        return replace(wanted, payload=self.payload, substates=self.substates, worker=self.worker)
+        return replace(wanted, payload=self.payload, substates=self.substates, worker=self.worker, queues=self.queues)
 
 
 def parse_filter(
@@ -78,6 +83,7 @@ def parse_filter(
     newer: str | None,
     payload: Sequence[str] | None,
     worker: str | None,
+    queues: Sequence[str] | None,
 ) -> Selection:
     """Validates the options, and returns them as a filter."""
     wanted, substates = split_states(parse_states(states or ()))
@@ -88,7 +94,8 @@ def parse_filter(
         older_s=parse_age(older, "--older"),
         newer_s=parse_age(newer, "--newer"),
     )
-    return Selection(jobs, tuple(map(PayloadMatch.parse, payload or ())), substates, worker)
+    names = tuple(checked_option("queue", name) for name in queues or ())
+    return Selection(jobs, tuple(map(PayloadMatch.parse, payload or ())), substates, worker, names)
 
 
 def parse_age(text: str | None, option: str) -> float | None:

@@ -1,4 +1,4 @@
-"""`rota jobs`: lists, shows, retries and reschedules jobs."""
+"""`rota jobs`: lists, shows and retries jobs."""
 
 import dataclasses
 from collections.abc import Mapping, Sequence
@@ -9,7 +9,7 @@ from rich.text import Text
 
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, read_settings
-from rota.cli.queue import filters, history, job_ids, retries, signals, streams, timeline
+from rota.cli.queue import filters, history, job_ids, moving, retries, signals, streams, timeline
 from rota.cli.queue.by_filter import FilterCommand
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.names import warn_about_unknown_kinds
@@ -29,9 +29,7 @@ from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.overview import EVERYTHING
 from rota.queue.monitor.substates import Substate
 from rota.queue.monitor.waits import Waiting, awaited_key, describe_waits, due_at, is_deferred
-from rota.queue.new_job import check_times
 from rota.queue.payloads.codec import check_text, readable
-from rota.queue.validation import checked_option
 from rota.stored_options import labelled
 from rota.text import visible
 
@@ -46,6 +44,7 @@ Ids = Annotated[list[str], typer.Argument(help="Job ids, or their first digits (
 @app.command("list")
 def list_jobs(  # noqa: PLR0917 - the options of a command
     kind: filters.ListedKinds = None,
+    queue: filters.ListedQueues = None,
     state: filters.States = None,
     tenant: filters.ListedTenant = None,
     older: filters.Older = None,
@@ -53,7 +52,10 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
     payload: filters.Payload = None,
     worker: filters.ListedWorker = None,
     scan: Annotated[
-        int, typer.Option("--scan", min=1, help="With --payload or --worker: stop after this many jobs.", metavar="N")
+        int,
+        typer.Option(
+            "--scan", min=1, help="With --payload, --worker or --queue: stop after this many jobs.", metavar="N"
+        ),
     ] = 50_000,
     limit: Annotated[int, typer.Option("--limit", min=1, max=10_000, help="The page size.", metavar="N")] = 20,
     cursor: Annotated[
@@ -66,7 +68,7 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
 ) -> None:
     """List jobs, newest first."""
     wanted = filters.parse_filter(
-        kinds=kind, states=state, tenant=tenant, older=older, newer=newer, payload=payload, worker=worker
+        kinds=kind, queues=queue, states=state, tenant=tenant, older=older, newer=newer, payload=payload, worker=worker
     )
     # The job is not looked up, so paging continues even if it has been deleted.
     below = None if cursor is None else job_ids.id_range(cursor)[0]
@@ -78,6 +80,7 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
             wanted.payload,
             substates=wanted.substates,
             worker=worker,
+            queues=wanted.queues,
             limit=limit,
             below=below,
             examined_max=scan,
@@ -93,7 +96,7 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
             jobs = [_as_json(row, waits.get(row.id, ()), substates.get(row.id), whole=False) for row in rows]
             terminal.print_json(
                 {"jobs": jobs, "next": page.next and str(page.next)}
-                | ({"examined": page.examined, "partial": page.partial} if payload or worker else {})
+                | ({"examined": page.examined, "partial": page.partial} if payload or worker or queue else {})
             )
             return
         if rows:
@@ -190,6 +193,7 @@ def retry(  # noqa: PLR0917 - the options of a command
     failed: Annotated[bool, typer.Option("--failed", help="Retry all failed jobs instead of given ids.")] = False,
     state: filters.States = None,
     kind: filters.Kinds = None,
+    queue: filters.Queues = None,
     tenant: filters.Tenant = None,
     payload: filters.Payload = None,
     worker: filters.Worker = None,
@@ -214,7 +218,7 @@ def retry(  # noqa: PLR0917 - the options of a command
     With --failed or --state, this counts the matching jobs and asks for confirmation. To include the jobs that were
     cancelled because they were to run after a failed one, use --state failed,cancelled.
     """
-    many = any((failed, state, kind, tenant, payload, worker, dry_run, since is not None))
+    many = any((failed, state, kind, queue, tenant, payload, worker, dry_run, since is not None))
     if many == bool(ids):
         raise SettingsError("Give either job ids or --failed, which a filter such as --kind can narrow down.")
     if many and failed == bool(state):
@@ -227,6 +231,7 @@ def retry(  # noqa: PLR0917 - the options of a command
     if many:
         wanted = filters.parse_filter(
             kinds=kind,
+            queues=queue,
             states=state or ["failed"],
             tenant=tenant,
             older=None,
@@ -250,51 +255,7 @@ def retry(  # noqa: PLR0917 - the options of a command
 app.command(short_help="Send a signal to a job.", context_settings={"ignore_unknown_options": True})(signals.signal)
 app.command(short_help="Send a message to a job.", context_settings={"ignore_unknown_options": True})(signals.send)
 app.command(short_help="Print what a job emits, until it ends.")(streams.stream)
-
-
-@app.command(short_help="Change the priority or start time of queued jobs.")
-def move(  # noqa: PLR0917 - the options of a command
-    ids: Ids,
-    priority: Annotated[
-        int | None, typer.Option("--priority", help="The new priority; higher runs first.", metavar="N")
-    ] = None,
-    delay: Annotated[
-        str | None,
-        typer.Option(
-            "--delay", "--after", help="The new delay from now: 90s, 15m, 2h, 3d. 0s means at once.", metavar="TIME"
-        ),
-    ] = None,
-    as_json: Json = False,
-    dsn: Dsn = None,
-    schema: Schema = None,
-) -> None:
-    """Change the priority or the start time of queued jobs, or both."""
-    if priority is None and delay is None:
-        raise SettingsError("Nothing to change: give --priority, --delay, or both.")
-    if priority is not None:
-        checked_option("priority", priority)
-    delay_s = filters.parse_age(delay, "--delay")
-    check_times(None, delay_s)
-
-    async def work(store: Store) -> None:
-        found = [(await find(store, job_id)) for job_id in ids]
-        waits = {} if delay_s is None else await WaitQueries(store.database).waits(found)
-        states = await store.move([row.id for row in found], priority=priority, delay_s=delay_s)
-        if as_json:
-            terminal.print_json([{"id": str(row.id), "state": states.get(row.id, row.state)} for row in found])
-        for row in found:
-            still = f", but still waits for {describe_waits(waits[row.id], row.now)}" if row.id in waits else ""
-            outcome = {
-                State.QUEUED: f"was moved{still}",
-                State.LEASED: f"is running on {row.leased_by} and was not changed",
-                None: f"has already ended: {row.state}",
-            }[states.get(row.id)]
-            if not as_json:
-                terminal.out.print(terminal.plain(f"{row.id} {outcome}"), soft_wrap=True)
-        if any(states.get(row.id) is not State.QUEUED for row in found):
-            raise typer.Exit(1)
-
-    run_on_store(work, dsn=dsn, schema=schema, ids=ids)
+app.command(short_help="Change the queue, priority or start time of queued jobs.")(moving.move)
 
 
 def _details(row: JobRow, waits: Sequence[Waiting]) -> Text:

@@ -33,6 +33,7 @@ def cancel(  # noqa: PLR0917 - the options of a command
     children: Annotated[bool, typer.Option("--children", help="With ids: also cancel the jobs' descendants.")] = False,
     force: Annotated[bool, typer.Option("--force", help="With ids: skip or interrupt the jobs' compensation.")] = False,
     kind: filters.Kinds = None,
+    queue: filters.Queues = None,
     state: filters.States = None,
     tenant: filters.Tenant = None,
     older: filters.Older = None,
@@ -55,9 +56,9 @@ def cancel(  # noqa: PLR0917 - the options of a command
     """
     check_text("--reason", reason)
     job_filter = filters.parse_filter(
-        kinds=kind, states=state, tenant=tenant, older=older, newer=newer, payload=payload, worker=worker
+        kinds=kind, queues=queue, states=state, tenant=tenant, older=older, newer=newer, payload=payload, worker=worker
     )
-    _check_selection(ids, filtered=job_filter != filters.Selection() or everything, dry_run=dry_run)
+    check_selection(ids, filtered=job_filter != filters.Selection() or everything, dry_run=dry_run)
     if ids:
         run_on_store(
             lambda store: _cancel_each(store, ids, children=children, reason=reason, force=force, as_json=as_json),
@@ -77,6 +78,7 @@ def cancel(  # noqa: PLR0917 - the options of a command
 def delete(  # noqa: PLR0917 - the options of a command
     ids: Ids = None,
     kind: filters.Kinds = None,
+    queue: filters.Queues = None,
     state: filters.States = None,
     tenant: filters.Tenant = None,
     older: filters.Older = None,
@@ -96,9 +98,9 @@ def delete(  # noqa: PLR0917 - the options of a command
     --state leaves them out. The next run of a periodic task matches only if --kind names it.
     """
     job_filter = filters.parse_filter(
-        kinds=kind, states=state, tenant=tenant, older=older, newer=newer, payload=payload, worker=worker
+        kinds=kind, queues=queue, states=state, tenant=tenant, older=older, newer=newer, payload=payload, worker=worker
     )
-    _check_selection(ids, filtered=job_filter != filters.Selection() or everything, dry_run=dry_run)
+    check_selection(ids, filtered=job_filter != filters.Selection() or everything, dry_run=dry_run)
     if ids:
         run_on_store(lambda store: _delete_each(store, ids, as_json=as_json), dsn=dsn, schema=schema, ids=ids)
     else:
@@ -106,7 +108,8 @@ def delete(  # noqa: PLR0917 - the options of a command
         FilterCommand(Action.DELETE, job_filter, settings, as_json).run(yes=yes, dry_run=dry_run)
 
 
-def _check_selection(ids: Sequence[str] | None, *, filtered: bool, dry_run: bool) -> None:
+def check_selection(ids: Sequence[str] | None, *, filtered: bool, dry_run: bool) -> None:
+    """Raises `SettingsError` unless a command has either ids or a filter."""
     if ids and filtered:
         raise SettingsError("Give either job ids or a filter, not both.")
     if not ids and not filtered:

@@ -172,13 +172,12 @@ def _kind_row(row: KindSummary) -> Sequence[Text]:
 
 
 def _queue_row(row: QueueSummary) -> Sequence[Text]:
-    oldest_s = max(row.oldest_due_s or 0, row.oldest_key_wait_s or 0)
     running = Text("paused", style="yellow") if row.paused else _count(row.running)
     if row.paused and row.running:
         running.append(f", {row.running:,}")
     return (
         terminal.plain(row.queue), running, _count(row.due), _count(row.waiting_for_key),
-        Text(measured(oldest_s) if oldest_s else ""), _count(row.done),
+        Text(measured(row.oldest_wait_s) if row.oldest_wait_s else ""), _count(row.done),
         Text(f"{row.workers:,}", style="bold red" if row.lacks_worker else ""), _count(row.failed, style="bold red"),
         _count(row.later),
     )  # fmt: skip

@@ -114,6 +114,7 @@ def combined_admin_jobs(overviews: Mapping[str, Overview], unavailable: Sequence
             as_of=before.as_of or one.as_of,
             retrying=before.retrying + one.retrying,
             suspended=before.suspended + one.suspended,
+            waiting_for_key=before.waiting_for_key + one.waiting_for_key,
         )
     failed = _latest({name: overview.failed for name, overview in overviews.items()})
     plain = Overview([counts[key] for key in sorted(counts)], list(failed)).plain()

@@ -8,17 +8,28 @@ from uuid import UUID
 
 from msgspec import Struct
 
+from rota.console.access import User
 from rota.console.models.job_filters import JobFilterParams, params_of
+from rota.console.problems import Problem, invalid
+from rota.errors import EnqueueError
 from rota.queue.admin.actions import CHANGES, REFUSALS, Action, ActionOutcome, ActionResult
 from rota.queue.admin.bulk import BulkAction, BulkState
+from rota.queue.validation import checked_option
 
-LABELS: Final = {Action.RETRY: "Retry", Action.RUN_NOW: "Run now", Action.CANCEL: "Cancel", Action.DELETE: "Delete"}
+LABELS: Final = {
+    Action.RETRY: "Retry",
+    Action.RUN_NOW: "Run now",
+    Action.MOVE: "Move",
+    Action.CANCEL: "Cancel",
+    Action.DELETE: "Delete",
+}
 EFFECTS: Final = {
     Action.RETRY: (
         "Failed, cancelled and expired jobs are queued again, with their tries reset to 0. Finished steps do not run "
         "again."
     ),
     Action.RUN_NOW: "Queued jobs that are scheduled for later become due at once.",
+    Action.MOVE: "Queued jobs move to another queue, and keep their priority and their due time.",
     Action.CANCEL: "Queued jobs are cancelled, and running jobs are asked to stop. You can retry them later.",
     Action.DELETE: "The jobs are deleted with their tries and logs. This cannot be undone. Running jobs are kept.",
 }
@@ -59,6 +70,7 @@ class BulkActionReport(Struct, frozen=True, kw_only=True):
 
     id: UUID
     action: Action
+    to_queue: str | None
     state: BulkState
     filter: JobFilterParams
     as_of: datetime
@@ -82,6 +94,26 @@ class BulkActionList(Struct, frozen=True):
 
     bulk_actions: list[BulkActionReport]
     next: UUID | None
+
+
+def check_queue(field: str, name: str | None) -> None:
+    """Raises a `Problem` unless this is a valid name for a queue."""
+    try:
+        checked_option("queue", name)
+    except EnqueueError as error:
+        raise Problem(400, str(error), field=field) from None
+
+
+def destination(action: Action, to_queue: str | None, user: User) -> str | None:
+    """Returns the queue that an action moves jobs to, if any. Raises a `Problem` if the move is not possible."""
+    if action is not Action.MOVE:
+        return None
+    if user.tenant is not None:
+        raise Problem(403, "Only a user of the whole deployment can move jobs to another queue.")
+    if not to_queue:
+        raise invalid("to_queue", "give the queue that the jobs move to")
+    check_queue("to_queue", to_queue)
+    return to_queue
 
 
 def job_outcome(result: ActionResult) -> JobOutcome:

@@ -41,6 +41,7 @@ PayloadCondition = Annotated[str, Meta(max_length=1000, description="A condition
 HIDDEN: Final = "(hidden)"
 _LABELS: Final = {
     "kind": "Kind",
+    "queue": "Queue",
     "state": "State",
     "due": "Due",
     "tenant": "Tenant",
@@ -60,6 +61,7 @@ class JobFilterParams(Params, frozen=True, kw_only=True):
     """Selects the jobs that match every given field."""
 
     kind: Annotated[tuple[ExactName, ...], Meta(max_length=50)] = ()
+    queue: Annotated[tuple[ExactName, ...], Meta(max_length=50)] = ()
     state: Annotated[tuple[StateName, ...], Meta(max_length=10, description=_ABOUT_STATES)] = ()
     due: Annotated[bool, Meta(description="Only queued jobs that are due, or only those that are not.")] | None = None
     tenant: ExactName | None = None
@@ -105,6 +107,7 @@ def search_filter(params: JobFilterParams, user: User, *, now: datetime, hidden:
     states, substates = states_of(params)
     return SearchFilter(
         kinds=params.kind,
+        queues=params.queue,
         states=states,
         substates=substates,
         worker=params.worker,
@@ -131,6 +134,7 @@ def params_of(wanted: SearchFilter, *, payloads: bool) -> JobFilterParams:
     """Converts a stored filter back. Without `payloads`, its payload conditions are hidden."""
     return JobFilterParams(
         kind=wanted.kinds,
+        queue=wanted.queues,
         state=tuple(cast(StateName, one.value) for one in join_states(wanted.states, wanted.substates)),
         worker=wanted.worker,
         due=wanted.due,

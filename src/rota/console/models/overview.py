@@ -18,8 +18,8 @@ IsoTime = Annotated[str, Meta(extra_json_schema={"format": "date-time"})]
 class StateCounts(Struct, frozen=True):
     """Numbers of jobs. Queued jobs are `waiting` if they are due, and `scheduled` otherwise.
 
-    `scheduled` includes the jobs that are `retrying` after a failed try, and those that are `suspended` until a signal,
-    a message, the end of a sleep or the end of other jobs.
+    `scheduled` includes the jobs that are `retrying` after a failed try, those that are `suspended` until a signal,
+    a message, the end of a sleep or the end of other jobs, and those that are `waiting_for_key`.
     """
 
     running: int
@@ -32,11 +32,12 @@ class StateCounts(Struct, frozen=True):
     oldest_waiting_s: float | None
     retrying: int = 0
     suspended: int = 0
+    waiting_for_key: int = 0
 
     @property
     def only_scheduled(self) -> int:
-        """The scheduled jobs that are neither retrying nor suspended."""
-        return self.scheduled - self.retrying - self.suspended
+        """The scheduled jobs that are not retrying, suspended or waiting for a key."""
+        return self.scheduled - self.retrying - self.suspended - self.waiting_for_key
 
 
 class KindCounts(Struct, frozen=True):
@@ -180,4 +181,5 @@ def _add_up(counts: Sequence[JobCount]) -> StateCounts:
         oldest_waiting_s=max((count.oldest_due_s for count in counts if count.oldest_due_s is not None), default=None),
         retrying=sum(count.retrying for count in counts),
         suspended=sum(count.suspended for count in counts),
+        waiting_for_key=sum(count.waiting_for_key for count in counts),
     )

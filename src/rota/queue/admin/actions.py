@@ -21,6 +21,8 @@ class Action(StrEnum):
     """Requeues a failed, cancelled or expired job, with its tries reset to 0."""
     RUN_NOW = "run_now"
     """Makes a queued job that is scheduled for later due at once."""
+    MOVE = "move"
+    """Moves a queued job to another queue."""
     CANCEL = "cancel"
     """Cancels a queued job, or asks the worker of a running job to stop it."""
     DELETE = "delete"
@@ -30,6 +32,7 @@ class Action(StrEnum):
 APPLIES_TO: Final = {
     Action.RETRY: (State.FAILED, State.CANCELLED, State.EXPIRED),
     Action.RUN_NOW: (State.QUEUED,),
+    Action.MOVE: (State.QUEUED,),
     Action.CANCEL: (State.QUEUED, State.LEASED),
     Action.DELETE: (State.QUEUED, State.DONE, State.FAILED, State.CANCELLED, State.EXPIRED),
 }
@@ -44,6 +47,7 @@ class ActionOutcome(StrEnum):
     CANCELLED = "cancelled"
     STOPPING = "stopping"
     DELETED = "deleted"
+    MOVED = "moved"
 
     NOT_FOUND = "not_found"
     NOT_OWNED = "not_owned"
@@ -58,6 +62,7 @@ class ActionOutcome(StrEnum):
     RUNNER_JOB = "runner_job"
     BATCH_OPEN = "batch_open"
     BUILT_IN = "built_in"
+    NO_QUEUE = "no_queue"
     PERIODIC = "periodic"
     WAITING = "waiting"
     NO_SUCH_STEP = "no_such_step"
@@ -70,6 +75,7 @@ CHANGES: Final = {
     ActionOutcome.CANCELLED: "cancelled",
     ActionOutcome.STOPPING: "asked to stop",
     ActionOutcome.DELETED: "deleted",
+    ActionOutcome.MOVED: "moved",
 }
 """The outcomes that changed the job, each with the words that follow "The job was"."""
 
@@ -87,6 +93,7 @@ REFUSALS: Final = {
     ActionOutcome.RUNNER_JOB: "A runner's job cannot be retried or deleted, because its usage is recorded once.",
     ActionOutcome.BATCH_OPEN: "The job's batch is still open and must count it. Delete it after the batch has ended.",
     ActionOutcome.BUILT_IN: "The job is Rota's own, so only a user of the whole deployment can change it.",
+    ActionOutcome.NO_QUEUE: "A runner's job or a webhook delivery cannot be given a queue.",
     ActionOutcome.PERIODIC: "The job is the next run of a periodic task. Use Run now on the Periodic page.",
     ActionOutcome.WAITING: "The job is waiting for a signal, a sleep or other jobs, and cannot continue before that.",
     ActionOutcome.NO_SUCH_STEP: "The job has no step of that name.",
@@ -174,6 +181,13 @@ def refusal(action: Action, job: Subject, *, actor: Actor) -> ActionOutcome | No
             (job.waiting, ActionOutcome.WAITING),
             # Starting it early would use up the scheduled run.
             (job.periodic, ActionOutcome.PERIODIC),
+        ),
+        Action.MOVE: (
+            # A tenant could otherwise evade a queue's pause, or take the workers of another queue.
+            (actor.tenant is not None, ActionOutcome.NOT_OWNED),
+            (running, ActionOutcome.RUNNING),
+            (ended, ActionOutcome.ENDED),
+            (job.for_runner or job.built_in, ActionOutcome.NO_QUEUE),
         ),
         Action.CANCEL: ((ended, ActionOutcome.ENDED),),
         Action.DELETE: (

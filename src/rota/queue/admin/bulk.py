@@ -52,6 +52,7 @@ class BulkAction:
         skipped: The first `SKIPPED_MAX` jobs of each outcome that changed nothing.
         error: Why it failed.
         now: The database's time when it was read.
+        to_queue: The destination of a move.
     """
 
     id: UUID
@@ -72,6 +73,7 @@ class BulkAction:
     skipped: Sequence[ActionResult]
     error: str | None
     now: datetime
+    to_queue: str | None = None
 
     @property
     def actor(self) -> Actor:

@@ -62,7 +62,7 @@ class JobCount:
             readers, and this is then the time of that count.
         retrying: How many of the queued jobs have this `Substate`.
         suspended: Likewise.
-        waiting_for_key: Likewise.
+        waiting_for_key: How many of the queued jobs wait for their order key or key limit.
     """
 
     kind: str
@@ -81,8 +81,9 @@ class JobCount:
         """The numbers of the queued jobs that are not due. Empty for any other state."""
         if self.state is not State.QUEUED:
             return {}
-        rest = self.count - self.due - self.retrying - self.suspended
-        return {Substate.RETRYING: self.retrying, Substate.SUSPENDED: self.suspended, Substate.SCHEDULED: rest}
+        suspended = self.suspended + self.waiting_for_key
+        rest = self.count - self.due - self.retrying - suspended
+        return {Substate.RETRYING: self.retrying, Substate.SUSPENDED: suspended, Substate.SCHEDULED: rest}
 
 
 def counted_at(counts: Iterable[JobCount]) -> datetime | None:

@@ -32,6 +32,11 @@ class QueueSummary:
     paused: bool
 
     @property
+    def oldest_wait_s(self) -> float | None:
+        """The longer of the two waits."""
+        return max(self.oldest_due_s or 0, self.oldest_key_wait_s or 0) or None
+
+    @property
     def lacks_worker(self) -> bool:
         """Whether jobs wait and no worker serves the queue."""
         return self.workers == 0 and self.due + self.waiting_for_key > 0

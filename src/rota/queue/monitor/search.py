@@ -117,6 +117,7 @@ class SearchFilter:
         fingerprint: The last failed try has this fingerprint.
         substates: If it is queued, it has any of these substates.
         worker: This worker is running it, or was the last to run it.
+        queues: Any of these queues, as its option or as its kind's role.
 
     Raises:
         SettingsError: There are too many payload fields.
@@ -138,11 +139,13 @@ class SearchFilter:
     fingerprint: str | None = None
     substates: tuple[Substate, ...] = ()
     worker: str | None = None
+    queues: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if len(self.payload) > PAYLOAD_MATCHES_MAX:
             raise SettingsError(f"A search compares at most {PAYLOAD_MATCHES_MAX} payload fields.")
         texts = [("tenant", self.tenant), ("fingerprint", self.fingerprint), ("worker", self.worker)]
+        texts += [("queue", queue) for queue in self.queues]
         for name, text in (*texts, *(("kind", kind) for kind in self.kinds)):
             check_text(name, text)
 
@@ -172,7 +175,8 @@ class SearchFilter:
     def indexed(self) -> bool:
         """Whether the indexes alone decide which jobs match."""
         times = (self.since, self.until, self.ended_since, self.ended_until, self.as_of)
-        return not (any(times) or self.payload or self.fingerprint is not None or self.worker is not None)
+        is_named = self.fingerprint is not None or self.worker is not None
+        return not (any(times) or self.payload or self.queues or is_named)
 
     @property
     def id_range(self) -> tuple[JobId, JobId]:

@@ -1,4 +1,4 @@
-"""Pauses of a kind, a tenant or all jobs.
+"""Pauses of a kind, a queue, a tenant or all jobs.
 
 A tenant's user may pause only that tenant, and may end only a pause that the tenant's users set. The note and the
 author of the deployment's pauses are hidden from tenants, because a note can name another tenant.
@@ -12,6 +12,8 @@ from msgspec import Meta, Struct
 from rota.console.access import Role, User
 from rota.console.io.call import Call
 from rota.console.io.section import Section
+from rota.console.io.sections.queues import list_queues
+from rota.console.models.job_actions import check_queue
 from rota.console.parameters import ExactName, Params
 from rota.console.problems import Problem, invalid
 from rota.console.views import Page, Redirect
@@ -26,16 +28,18 @@ section = Section("Pauses")
 
 
 class PauseTarget(Params, frozen=True):
-    """The jobs of one kind, of one tenant, or all jobs. `name` is the kind or the tenant."""
+    """The jobs of one kind, queue or tenant, or all jobs. `name` is the kind, the queue or the tenant."""
 
     scope: PauseScope
     name: ExactName | None = None
 
     def __post_init__(self) -> None:
         if self.scope is PauseScope.ALL and self.name is not None:
-            raise invalid("name", "leave it empty for all jobs, or set the scope to kind or tenant")
+            raise invalid("name", "leave it empty for all jobs, or set the scope to kind, queue or tenant")
         if self.scope is not PauseScope.ALL and self.name is None:
             raise Problem(400, f"Give the name of the {self.scope}.", field="name")
+        if self.scope is PauseScope.QUEUE:
+            check_queue("name", self.name)
 
     @property
     def subject(self) -> str:
@@ -51,9 +55,10 @@ class NewPause(PauseTarget, frozen=True):
 
 
 class PauseFormParams(Params, frozen=True):
-    """The kind that the form starts with."""
+    """The kind or the queue that the form starts with."""
 
     kind: ExactName | None = None
+    queue: ExactName | None = None
 
 
 class PauseInfo(Struct, frozen=True):
@@ -100,6 +105,8 @@ async def list_pauses(call: Call, params: Params) -> PauseList:
         if pauses and call.user.tenant is not None:
             applying = {(PauseScope.ALL, ""), (PauseScope.TENANT, call.user.tenant)}
             applying |= {(PauseScope.KIND, kind) for kind in await _kinds_with_jobs(call)}
+            if any(pause.scope is PauseScope.QUEUE for pause in pauses):
+                applying |= {(PauseScope.QUEUE, one.queue) for one in (await list_queues(call, params)).queues}
             pauses = [pause for pause in pauses if (pause.scope, pause.name) in applying]
         return PauseList([_info(pause, call.user) for pause in pauses])
 
@@ -108,7 +115,7 @@ async def list_pauses(call: Call, params: Params) -> PauseList:
 
 @section.operation("POST", "/pauses", role=Role.OPERATOR)
 async def pause(call: Call, params: NewPause) -> PauseStarted:
-    """Pause a kind, a periodic task, a tenant or all jobs.
+    """Pause a kind, a periodic task, a queue, a tenant or all jobs.
 
     Workers stop claiming these jobs within about a second, and running jobs continue. Pausing again replaces the note
     and the end time. The name of a periodic task is its kind. A tenant's user can pause only that tenant.
@@ -156,7 +163,10 @@ def _resumed(params: PauseTarget, result: PauseEnded) -> Redirect:
 @section.page("/pause", role=Role.OPERATOR)
 async def pause_page(call: Call, params: PauseFormParams) -> Page:
     """Shows the form for a pause with a note and an end time."""
-    return Page("overview/pause.html", {"kind": params.kind, "kinds": sorted(await _kinds_with_jobs(call))})
+    return Page(
+        "overview/pause.html",
+        {"kind": params.kind, "queue": params.queue, "kinds": sorted(await _kinds_with_jobs(call))},
+    )
 
 
 async def _kinds_with_jobs(call: Call) -> set[str]:

@@ -851,7 +851,8 @@ CREATE FUNCTION :"schema".queued_groups(at timestamptz)
            count(*) FILTER (WHERE coalesce(o.set_aside_due, o.run_after) <= at),
            min(coalesce(o.set_aside_due, o.run_after)) FILTER (WHERE coalesce(o.set_aside_due, o.run_after) <= at),
            count(*) FILTER (WHERE :"schema".substate(o, at) = 'retrying'),
-           count(*) FILTER (WHERE :"schema".substate(o, at) = 'suspended'),
+           count(*) FILTER (WHERE :"schema".substate(o, at) = 'suspended' AND o.set_aside_due IS NULL
+                              AND (o.key_stage <> 'admitted') IS NOT TRUE),
            count(*) FILTER (WHERE o.key_stage <> 'admitted'), min(o.parked_at) FILTER (WHERE o.key_stage <> 'admitted')
     FROM :"schema".open_jobs AS o
     WHERE o.state = 'queued'

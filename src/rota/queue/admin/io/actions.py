@@ -56,7 +56,7 @@ class _NoSuchStep(Exception):
 
 
 class JobActions:
-    """Retries, cancels, deletes and expedites jobs on behalf of a user.
+    """Retries, moves, cancels, deletes and expedites jobs on behalf of a user.
 
     Every method raises `DatabaseAway` if the database is unavailable, and `SchemaError` if the schema is missing.
     """
@@ -66,13 +66,15 @@ class JobActions:
         self._sql = admin_statements(database)
         self._queue_sql = queue_statements(database)
 
-    async def apply(self, action: Action, ids: Iterable[JobId], *, actor: Actor) -> list[ActionResult]:
+    async def apply(
+        self, action: Action, ids: Iterable[JobId], *, actor: Actor, to_queue: str | None = None
+    ) -> list[ActionResult]:
         """Applies an action in one transaction, and returns a result for each distinct id, in the order given.
 
         Another tenant's job has the outcome `NOT_FOUND`.
         """
         async with self.transaction() as transaction:
-            return await self.apply_in(transaction, action, ids, actor=actor)
+            return await self.apply_in(transaction, action, ids, actor=actor, to_queue=to_queue)
 
     async def force_cancel(self, job_id: JobId, *, actor: Actor) -> ActionResult:
         """Cancels a job without compensation, or interrupts its compensation."""
@@ -158,10 +160,12 @@ class JobActions:
         as_of: datetime | None = None,
         reason: str | None = None,
         force: bool = False,
+        to_queue: str | None = None,
     ) -> list[ActionResult]:
         """Like `apply`, within a transaction. It skips jobs that are not in `states`, or that ended after `as_of`.
 
         `reason` is stored with a cancelled job. By default it names the actor. `force` skips its compensation.
+        `to_queue` is the destination of a move.
         """
         outcomes = dict.fromkeys(ids, ActionOutcome.NOT_FOUND)
         accepted = []
@@ -181,7 +185,12 @@ class JobActions:
             await self._queue_sql.fetch("retry.sql", job_id, None, conn=transaction.conn)
         if accepted:
             outcomes |= await self._change(
-                action, sorted(accepted), reason or f"Cancelled by {actor.name}", transaction.conn, force=force
+                action,
+                sorted(accepted),
+                reason or f"Cancelled by {actor.name}",
+                transaction.conn,
+                force=force,
+                to_queue=to_queue,
             )
         held = [job_id for job_id, outcome in outcomes.items() if outcome is ActionOutcome.KEY_HELD]
         rows = await self._sql.fetch("held_keys.sql", held, actor.tenant, conn=transaction.conn) if held else []
@@ -203,7 +212,7 @@ class JobActions:
         return settled + contended
 
     async def _change(
-        self, action: Action, ids: Sequence[JobId], reason: str, conn: Connection, *, force: bool
+        self, action: Action, ids: Sequence[JobId], reason: str, conn: Connection, *, force: bool, to_queue: str | None
     ) -> dict[JobId, ActionOutcome]:
         match action:
             case Action.RETRY:
@@ -215,6 +224,10 @@ class JobActions:
             case Action.RUN_NOW:
                 rows = await self._queue_sql.fetch("move.sql", ids, None, None, 0.0, None, None, conn=conn)
                 return {row["id"]: ActionOutcome.MADE_DUE for row in rows}
+            case Action.MOVE:
+                assert to_queue is not None, "a move has a destination"
+                rows = await self._queue_sql.fetch("move.sql", ids, None, None, None, to_queue, None, conn=conn)
+                return {row["id"]: ActionOutcome.MOVED for row in rows}
             case Action.CANCEL:
                 rows = await self._cancel(ids, reason, conn, force=force)
                 return {

@@ -75,7 +75,13 @@ class BulkActions:
         return count, matches.next is None
 
     async def start(
-        self, action: Action, wanted: SearchFilter, *, actor: Actor, as_of: datetime | None = None
+        self,
+        action: Action,
+        wanted: SearchFilter,
+        *,
+        actor: Actor,
+        as_of: datetime | None = None,
+        to_queue: str | None = None,
     ) -> BulkAction:
         """Stores a bulk action for a `BulkRunner` to carry out.
 
@@ -84,11 +90,12 @@ class BulkActions:
             wanted: Which jobs.
             actor: The user.
             as_of: The time of the preview that the user confirmed. By default it is the current time.
+            to_queue: The destination of a move.
         """
         preview = await self.preview(action, wanted, actor=actor, as_of=as_of)
         (row,) = await self._sql.fetch(
             "start_bulk.sql", action.value, json.dumps(wanted.plain()), preview.as_of, actor.tenant,
-            cut_text(actor.name), preview.count, preview.exact, KEEP_S,
+            cut_text(actor.name), preview.count, preview.exact, KEEP_S, to_queue, bool(to_queue or wanted.queues),
         )  # fmt: skip
         return bulk_from_row(row)
 

@@ -87,7 +87,8 @@ class BulkRunner:
                 conn = transaction.conn
                 if not await self._sql.fetch("hold_bulk.sql", bulk.id, bulk.position, _json(bulk.outcomes), conn=conn):
                     return
-                outcomes, skipped = tally(bulk, await jobs.apply_in(transaction, bulk.action, chunk))
+                results = await jobs.apply_in(transaction, bulk.action, chunk, to_queue=bulk.to_queue)
+                outcomes, skipped = tally(bulk, results)
                 await self._sql.fetch(
                     "advance_bulk.sql", bulk.id, chunk.next, _json(outcomes), _json(skipped), conn=conn
                 )

@@ -56,13 +56,15 @@ class MatchingJobs:
                 yield state, page.ids
                 below = page.next
 
-    async def apply(self, action: Action, *, reason: str | None = None) -> AsyncIterator[list[ActionResult]]:
+    async def apply(
+        self, action: Action, *, reason: str | None = None, to_queue: str | None = None
+    ) -> AsyncIterator[list[ActionResult]]:
         """Applies an action to all jobs, and yields the results of each transaction after it has committed."""
         below: JobId | None = HIGHEST_ID
         while below is not None:
             async for chunk in self.next_chunks(action, size=CHUNK_MAX, below=below):
                 async with self._actions.transaction() as transaction:
-                    results = await self.apply_in(transaction, action, chunk, reason=reason)
+                    results = await self.apply_in(transaction, action, chunk, reason=reason, to_queue=to_queue)
                 yield results
                 below = chunk.next
 
@@ -83,12 +85,18 @@ class MatchingJobs:
         yield page
 
     async def apply_in(
-        self, transaction: ActionTransaction, action: Action, chunk: Chunk, *, reason: str | None = None
+        self,
+        transaction: ActionTransaction,
+        action: Action,
+        chunk: Chunk,
+        *,
+        reason: str | None = None,
+        to_queue: str | None = None,
     ) -> list[ActionResult]:
         """Applies an action to a chunk, and returns the results that count."""
         results = await self._actions.apply_in(
             transaction, action, chunk.ids, actor=self._actor, states=self._selected.states,
-            as_of=self._selected.as_of, reason=reason,
+            as_of=self._selected.as_of, reason=reason, to_queue=to_queue,
         )  # fmt: skip
         # An early job that was left unchanged still matches, and is reported in its turn.
         moved = (ActionOutcome.RETRIED, ActionOutcome.CANCELLED_AGAIN)

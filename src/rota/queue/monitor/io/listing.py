@@ -1,4 +1,4 @@
-"""The search behind `rota jobs list`, whose pages are complete unless it searches by payload or worker."""
+"""The search behind `rota jobs list`, whose pages are complete unless it searches by payload, worker or queue."""
 
 import sys
 from dataclasses import replace
@@ -21,17 +21,18 @@ async def list_page(
     *,
     substates: tuple[Substate, ...] = (),
     worker: str | None = None,
+    queues: tuple[str, ...] = (),
     limit: int,
     below: JobId | None,
     examined_max: int,
 ) -> SearchPage:
-    """Returns a page of matching jobs. A search by payload or worker stops after `examined_max` jobs."""
+    """Returns a page of matching jobs. A search by payload, worker or queue stops after `examined_max` jobs."""
     (session,) = await monitor_statements(store.database).fetch("may_search.sql")
     wanted = search_filter(job_filter, now=session["now"])
     search = JobSearch(store.database, EVERYTHING)
-    if payload or substates or worker is not None:
-        wanted = replace(wanted, payload=payload, substates=substates, worker=worker)
-        bound = examined_max if payload or worker is not None else sys.maxsize
+    if payload or substates or queues or worker is not None:
+        wanted = replace(wanted, payload=payload, substates=substates, worker=worker, queues=queues)
+        bound = examined_max if payload or queues or worker is not None else sys.maxsize
         return await search.page(wanted, limit=limit, below=below, examined_max=bound)
     # The search finds a time range through the ids, and can miss a job that was enqueued in a long transaction.
     is_indexed = session["allowed"] and wanted.since is None and wanted.until is None

@@ -208,7 +208,7 @@ DATABASE_METRICS: Final[Sequence[Metric[QueueSnapshot]]] = (
     Metric(
         "queue_throughput", "gauge", ("queue", "state"),
         "Jobs per second that ended as `done` or `failed`, over the last minute.",
-        lambda now: {(row.queue, state): getattr(row, state) / 60 for row in now.queues for state in ("done", "failed")},
+        lambda now: {(row.queue, end): getattr(row, end) / 60 for row in now.queues for end in ("done", "failed")},
     ),
     Metric(
         "queue_workers", "gauge", ("queue",),

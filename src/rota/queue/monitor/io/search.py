@@ -146,6 +146,7 @@ class JobSearch:
         return await self._ids(
             "candidates.sql", below, lowest, size, wanted.kinds or None, states, tenant, without_tenant,
             kinds_without_tenant, wanted.due, wanted.batch_id, wanted.parent_id, newest, wanted.substates or None,
+            wanted.queues or None,
         )  # fmt: skip
 
     async def matches(self, wanted: SearchFilter, candidates: list[JobId], limit: int) -> list[JobId]:
@@ -155,7 +156,7 @@ class JobSearch:
             wanted.due, wanted.batch_id, wanted.parent_id, wanted.since, wanted.until, wanted.ended_since,
             wanted.ended_until, wanted.as_of, [_array_literal(match.path) for match in wanted.payload],
             [match.as_text for match in wanted.payload], [match.as_json for match in wanted.payload],
-            wanted.substates or None, wanted.worker,
+            wanted.substates or None, wanted.worker, wanted.queues or None,
         )  # fmt: skip
 
     async def _ids(self, name: str, *args: Any) -> list[JobId]:

@@ -1,4 +1,4 @@
-"""Retrying, expediting, cancelling and deleting jobs by their IDs."""
+"""Retrying, expediting, moving, cancelling and deleting jobs by their IDs."""
 
 from collections import Counter
 from typing import Annotated, Final
@@ -10,8 +10,8 @@ from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, JobRef, StepName, actor_of
-from rota.console.models.job_actions import JobOutcome, JobOutcomes, job_outcome, summary
-from rota.console.parameters import Params
+from rota.console.models.job_actions import JobOutcome, JobOutcomes, destination, job_outcome, summary
+from rota.console.parameters import Name, Params
 from rota.console.problems import Problem, invalid
 from rota.console.views import Redirect
 from rota.ids import JobId
@@ -25,10 +25,17 @@ section = Section("Jobs")
 
 
 class JobSelection(Params, frozen=True, kw_only=True):
-    """An action and the jobs to apply it to."""
+    """An action and the jobs to apply it to. A move needs `to_queue`."""
 
     action: Action
     ids: Annotated[tuple[UUID, ...], Meta(min_length=1, max_length=IDS_MAX)]
+    to_queue: Name | None = None
+
+
+class MoveParams(JobRef, frozen=True, kw_only=True):
+    """Names a job and its new queue."""
+
+    to_queue: Name
 
 
 class RetryParams(JobRef, frozen=True, kw_only=True):
@@ -69,6 +76,12 @@ async def run_job_now(call: Call, params: JobRef) -> JobOutcome:
     return await _apply_to_one(call, Action.RUN_NOW, params)
 
 
+@section.operation("POST", "/jobs/{id}/move", role=Role.OPERATOR, deployment=True)
+async def move_job(call: Call, params: MoveParams) -> JobOutcome:
+    """Move a queued job to another queue. It keeps its priority and its due time."""
+    return await _apply_to_one(call, Action.MOVE, params, destination(Action.MOVE, params.to_queue, call.user))
+
+
 @section.operation("POST", "/jobs/{id}/cancel", role=Role.OPERATOR)
 async def cancel_job(call: Call, params: CancelParams) -> JobOutcome:
     """Cancel a queued job, or ask the worker of a running job to stop it.
@@ -92,7 +105,10 @@ async def delete_job(call: Call, params: JobRef) -> JobOutcome:
 @section.operation("POST", "/job-actions", role=Role.OPERATOR)
 async def act_on_jobs(call: Call, params: JobSelection) -> JobOutcomes:
     """Apply an action to several jobs, and report the outcome for each."""
-    results = await JobActions(call.database).apply(params.action, map(JobId, params.ids), actor=actor_of(call))
+    to_queue = destination(params.action, params.to_queue, call.user)
+    results = await JobActions(call.database).apply(
+        params.action, map(JobId, params.ids), actor=actor_of(call), to_queue=to_queue
+    )
     call.audit["outcomes"] = dict(Counter(result.outcome.value for result in results))
     return JobOutcomes([job_outcome(result) for result in results])
 
@@ -108,6 +124,11 @@ def _cancelled(params: CancelParams, result: JobOutcome) -> Redirect:
     return Redirect(message=result.message)
 
 
+@section.form(move_job)
+def _moved(params: MoveParams, result: JobOutcome) -> Redirect:
+    return Redirect(message=f"The job was moved to the queue {params.to_queue}.")
+
+
 @section.form(delete_job)
 def _deleted(params: JobRef, result: JobOutcome) -> Redirect:
     return Redirect("/jobs", result.message)
@@ -118,8 +139,10 @@ def _applied(params: JobSelection, result: JobOutcomes) -> Redirect:
     return Redirect(message=summary(result.results))
 
 
-async def _apply_to_one(call: Call, action: Action, params: JobRef) -> JobOutcome:
-    (result,) = await JobActions(call.database).apply(action, [JobId(params.id)], actor=actor_of(call))
+async def _apply_to_one(call: Call, action: Action, params: JobRef, to_queue: str | None = None) -> JobOutcome:
+    (result,) = await JobActions(call.database).apply(
+        action, [JobId(params.id)], actor=actor_of(call), to_queue=to_queue
+    )
     return reported(call, result)
 
 

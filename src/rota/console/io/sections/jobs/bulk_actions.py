@@ -11,9 +11,9 @@ from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.lookup import actor_of
-from rota.console.models.job_actions import EFFECTS, BulkActionList, BulkActionReport, bulk_report
+from rota.console.models.job_actions import EFFECTS, BulkActionList, BulkActionReport, bulk_report, destination
 from rota.console.models.job_filters import JobFilterParams, conditions_of, query_of, search_filter
-from rota.console.parameters import Params
+from rota.console.parameters import Name, Params
 from rota.console.problems import Problem, invalid
 from rota.console.views import LIVE_S, Page, Redirect
 from rota.queue.admin.actions import Action
@@ -28,11 +28,12 @@ section = Section("Bulk actions")
 
 
 class NewBulkAction(JobFilterParams, frozen=True, kw_only=True):
-    """An action and a filter."""
+    """An action and a filter. To start a move, add `to_queue`."""
 
     selects = True
 
     action: Action
+    to_queue: Name | None = None
     as_of: (
         Annotated[datetime, Meta(description="Leaves out jobs that were enqueued or ended later. By default, now.")]
         | None
@@ -75,7 +76,10 @@ async def start_bulk_action(call: Call, params: NewBulkAction) -> BulkActionRepo
     For a tenant's user it selects only that tenant's jobs.
     """
     bulks = BulkActions(call.database)
-    bulk = await bulks.start(params.action, _filter(call, params), actor=actor_of(call), as_of=params.as_of)
+    to_queue = destination(params.action, params.to_queue, call.user)
+    bulk = await bulks.start(
+        params.action, _filter(call, params), actor=actor_of(call), as_of=params.as_of, to_queue=to_queue
+    )
     call.audit |= {"bulk_action": str(bulk.id), "total": bulk.total}
     return _report(call, bulk)
 

@@ -3,7 +3,7 @@
 -- Rows: none.
 -- Locks: none beyond that of hold_bulk.sql.
 -- Index: bulk_actions_pkey.
-UPDATE :"schema".bulk_actions AS b
+UPDATE :"schema".all_bulk_actions AS b
 SET position = $2, outcomes = $3, skipped = $4, progressed_at = now(),
     state = CASE WHEN $2::uuid IS NULL THEN 'done' ELSE b.state END,
     ended_at = CASE WHEN $2::uuid IS NULL THEN now() END

@@ -6,8 +6,8 @@
 -- Index: bulk_actions_pkey or bulk_actions_tenant.
 SELECT b.id, b.created_at, b.as_of, b.progressed_at, b.ended_at, b.claimed_at, b.total, b.total_exact, b.position,
        b.action, b.state, b.tenant, b.created_by, b.aborted_by, b.claimed_by, b.error, b.filter, b.outcomes, b.skipped,
-       now() AS now
-FROM :"schema".bulk_actions AS b
+       b.to_queue, now() AS now
+FROM :"schema".all_bulk_actions AS b
 WHERE ($1::text IS NULL OR b.tenant = $1) AND ($2::uuid IS NULL OR b.id < $2)
 ORDER BY b.id DESC
 LIMIT $3

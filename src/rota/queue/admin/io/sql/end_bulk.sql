@@ -4,5 +4,5 @@
 -- Rows: none.
 -- Locks: the row.
 -- Index: bulk_actions_pkey.
-UPDATE :"schema".bulk_actions AS b SET state = $3, ended_at = now(), aborted_by = $4, error = $5
+UPDATE :"schema".all_bulk_actions AS b SET state = $3, ended_at = now(), aborted_by = $4, error = $5
 WHERE b.id = $1 AND ($2::text IS NULL OR b.tenant = $2) AND b.state = 'running'

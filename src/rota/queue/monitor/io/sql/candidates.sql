@@ -4,17 +4,18 @@
 --   $6 tenant text (null: any), $7 also jobs without a tenant boolean, $8 the kinds that have queued jobs without a
 --   tenant text[] (null: unknown), $9 due boolean (null: any), $10 batch uuid, $11 parent uuid, $12 how many of a
 --   table's newest rows to read before using an index that is not in the order of ids integer, $13 the substates
---   of queued jobs text[] (null: any).
+--   of queued jobs text[] (null: any), $14 the queues of open jobs text[] (null: any).
 -- Rows: one: ids uuid[], newest first.
 -- Locks: none.
 -- Index: the primary keys, ended_jobs_kind, ended_jobs_tenant, and the partial indexes of open_jobs. One plan serves all
 --   parameters, so each way of finding jobs is a branch that a condition on the parameters turns on.
 --   Unlike =, BETWEEN and = ANY keep a column in the sort order, which only the intended index then provides.
 WITH RECURSIVE open_wanted AS NOT MATERIALIZED (
-    SELECT o.id, o.kind, o.state, o.place, o.run_after, o.batch_id, o.parent_id,
+    SELECT o.id, o.kind, o.state, o.place, o.run_after, o.batch_id, o.parent_id, o.queue,
            o.state = ANY ($5::text[]) AND ($4::text[] IS NULL OR o.kind = ANY ($4))
            AND ($6::text IS NULL OR o.tenant = $6 OR $7::boolean AND o.tenant IS NULL)
-           AND ($9::boolean IS NULL OR (o.run_after <= now()) = $9)
+           AND ($9::boolean IS NULL OR (coalesce(o.set_aside_due, o.run_after) <= now()) = $9)
+           AND :in_queues(o, $14)
            AND ($13::text[] IS NULL OR o.state <> 'queued' OR :"schema".substate(o, now()) = ANY ($13))
            AND ($10::uuid IS NULL OR o.batch_id = $10) AND ($11::uuid IS NULL OR o.parent_id = $11) AS wanted
     FROM :"schema".open_jobs AS o
@@ -80,7 +81,20 @@ WITH RECURSIVE open_wanted AS NOT MATERIALIZED (
         WHERE $7 AND NOT k.whole AND ($8::text[] IS NULL OR k.kind = ANY ($8))
           AND o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind AND o.tenant IS NULL
         OFFSET 0) AS found
-    WHERE $13 IS NULL AND ($9 IS NULL OR (found.run_after <= now()) = $9)
+    WHERE $13 IS NULL AND $14 IS NULL AND ($9 IS NULL OR $9 = CASE
+        WHEN found.run_after <> '9999-01-01 00:00+00' THEN found.run_after <= now()
+        ELSE (SELECT o.set_aside_due IS NOT NULL FROM :"schema".open_jobs AS o WHERE o.id = found.id) END)
+    UNION ALL
+    SELECT found.id FROM queued_kinds AS k CROSS JOIN LATERAL (
+        SELECT o.id FROM open_wanted AS o
+        WHERE o.state = 'queued' AND o.queue IS NOT NULL AND o.kind = k.kind AND o.queue COLLATE "C" = ANY ($14)
+          AND o.wanted IS TRUE
+        UNION ALL
+        SELECT o.id FROM open_wanted AS o
+        WHERE :kind_in_queues(k.kind, $14) AND o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind
+          AND (o.queue IS NULL AND o.wanted) IS TRUE
+        OFFSET 0) AS found
+    WHERE $13 IS NULL AND $14 IS NOT NULL
     UNION ALL
     -- A substate needs the row, which the index spares the jobs that are due.
     SELECT found.id FROM queued_kinds AS k CROSS JOIN LATERAL (

@@ -4,7 +4,7 @@
 --   uuid, $10 created since and $11 until timestamptz, $12 ended since and $13 until timestamptz, $14 not changed after
 --   timestamptz. For each payload field: $15 path text[] (an array literal), $16 value as text text[], $17 value as JSON
 --   text[]; a field matches if it equals either value. Also null for any: $18 the substates of queued jobs text[],
---   $19 worker text.
+--   $19 worker text, $20 queues text[].
 -- Rows: one: ids uuid[], newest first.
 -- Locks: none.
 -- Index: the primary keys, one lookup in each for every id.
@@ -23,7 +23,7 @@ SELECT ARRAY(
       AND ($10::timestamptz IS NULL OR j.created_at >= $10) AND ($11::timestamptz IS NULL OR j.created_at <= $11)
       AND ($12::timestamptz IS NULL OR j.finished_at >= $12) AND ($13::timestamptz IS NULL OR j.finished_at <= $13)
       AND ($14::timestamptz IS NULL OR greatest(j.created_at, j.finished_at) <= $14)
-      AND ($19::text IS NULL OR j.leased_by = $19)
+      AND ($19::text IS NULL OR j.leased_by = $19) AND :in_queues(j, $20)
       AND ($18::text[] IS NULL OR j.state <> 'queued'
            OR (SELECT :"schema".substate(o, now()) FROM :"schema".open_jobs AS o WHERE o.id = j.id) = ANY ($18))
       AND (cardinality($15) = 0 OR NOT EXISTS (
