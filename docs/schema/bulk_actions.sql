@@ -25,6 +25,7 @@ CREATE TABLE rota.bulk_actions (
     filter jsonb NOT NULL,
     outcomes jsonb NOT NULL DEFAULT '{}'::jsonb,  -- the number of jobs with each outcome
     skipped jsonb NOT NULL DEFAULT '[]'::jsonb,  -- the first few jobs of each outcome that changed nothing
+    to_queue text,
     CONSTRAINT bulk_actions_pkey PRIMARY KEY (id),
     CONSTRAINT bulk_actions_state CHECK (state = ANY (ARRAY['running'::text, 'done'::text, 'aborted'::text,
         'failed'::text]))

@@ -335,6 +335,9 @@ BEGIN
                 UNION ALL
                 (SELECT o.kind, o.queue FROM rota.open_jobs AS o
                  WHERE h.key IS NULL AND o.limit_key IS NOT NULL AND o.key_stage = 'limit' LIMIT 1)
+                UNION ALL
+                (SELECT o.kind, o.queue FROM rota.paused_jobs AS a JOIN rota.open_jobs AS o ON o.id = a.job_id
+                 WHERE h.type = 'pause' AND h.reason IS DISTINCT FROM 'replaced' AND a.pause = h.key LIMIT 1000)
             ) AS parked WHERE h.until <= clock
         ) AS job LEFT JOIN rota.declared_kinds AS d ON d.kind = job.kind
         WHERE (kinds IS NULL OR job.kind = ANY (kinds)) AND coalesce(job.queue = ANY (wanted), d.roles && wanted, true)

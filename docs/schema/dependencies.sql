@@ -47,8 +47,7 @@ CREATE TABLE rota.dependency_changes (
     CONSTRAINT dependency_changes_pkey PRIMARY KEY (xact, id)
 ) WITH (autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=2000, autovacuum_vacuum_cost_delay=0);
 
--- Adds jobs like enqueue_many. Job number after_numbers[n] waits for the job after_ids[n]. A duplicate leaves the
--- dependencies of the existing job unchanged.
+-- Adds jobs like enqueue_many. Job number after_numbers[n] waits for the job after_ids[n].
 CREATE OR REPLACE FUNCTION rota.enqueue_many_after(after_numbers integer[], after_ids uuid[], kinds text[], payloads
     jsonb[], if_failed text[] DEFAULT NULL, priorities integer[] DEFAULT NULL, tenants text[] DEFAULT NULL, dedupe_keys
     text[] DEFAULT NULL, dedupe_scopes text[] DEFAULT NULL, run_afters timestamptz[] DEFAULT NULL, delays_s double
@@ -59,18 +58,17 @@ CREATE OR REPLACE FUNCTION rota.enqueue_many_after(after_numbers integer[], afte
         'off'
 AS $function$
 #variable_conflict use_column
-DECLARE
-    ids     uuid[];
-    are_new boolean[];
 BEGIN
     PERFORM rota.check_after(after_numbers, after_ids, if_failed, cardinality(kinds));
-    SELECT array_agg(job.id ORDER BY job.number), array_agg(job.created ORDER BY job.number) INTO ids, are_new
-    FROM rota.enqueue_many(
-        kinds, payloads, priorities, tenants, dedupe_keys, dedupe_scopes, run_afters, delays_s,
-        enqueue_many_after.max_tries, traces, NULL, NULL, parent_ids, batch_ids, dedupe_windows_s, at, timeouts_s
-    ) AS job;
-    PERFORM rota.hold_after(after_numbers, after_ids, if_failed, ids, are_new);
-    RETURN QUERY SELECT j.n::integer, j.id, j.is_new FROM unnest(ids, are_new) WITH ORDINALITY AS j(id, is_new, n);
+    RETURN QUERY SELECT * FROM rota.add_jobs(ARRAY(
+        SELECT jsonb_populate_record(NULL::rota.new_job, to_jsonb(j) || jsonb_build_object('after', a.after))
+        FROM unnest(kinds, priorities, tenants, dedupe_keys, dedupe_scopes, dedupe_windows_s, run_afters, delays_s,
+                    max_tries, traces, parent_ids, batch_ids, timeouts_s, if_failed) WITH ORDINALITY
+             AS j(kind, priority, tenant, dedupe_key, dedupe_scope, dedupe_window_s, run_after, delay_s, max_tries,
+                  trace, parent_id, batch_id, timeout_s, if_failed, number)
+        LEFT JOIN (SELECT one.number, array_agg(one.id ORDER BY one.n) AS after
+                   FROM unnest(after_numbers, after_ids) WITH ORDINALITY AS one(number, id, n) GROUP BY 1) AS a USING (number)
+        ORDER BY j.number LIMIT coalesce(cardinality(kinds), 0)), payloads, at);
 END
 $function$;
 
@@ -490,7 +488,9 @@ BEGIN
                queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, needs, tenant_from
         FROM ended
     ), started AS (
-        UPDATE rota.open_jobs AS o SET run_after = greatest(o.own_run_after, clock), own_run_after = NULL
+        UPDATE rota.open_jobs AS o
+        SET run_after = greatest(o.own_run_after, clock), own_run_after = NULL,
+            expires_at = rota.deadline(o.expires_at, o.expires_s, o.own_run_after, at)
         WHERE o.id = ANY (ARRAY(
             SELECT ready.id FROM (SELECT unnest(held) EXCEPT SELECT failed.id FROM failed) AS ready(id)
             WHERE NOT rota.has_open_dependency(ready.id, '')))

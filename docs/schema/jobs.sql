@@ -63,6 +63,10 @@ CREATE TABLE rota.open_jobs (
     set_aside_due timestamptz,  -- its run_after before that
     tenant_from uuid,  -- the job whose tenant it inherited, or the ancestor that has paused the tenant
     awaited_results uuid[],  -- with a tenant_limit: the jobs for which its handler has called app.result
+    expires_s double precision,  -- the duration of its deadline; expires_at is null until its `after` ends
+    on_duplicate text,  -- with a queued-scope key: queued, replace, merge or debounce; null: unknown
+    replaced_as uuid,  -- the id that the last duplicate to change its payload would have had
+    key_xact xid8 DEFAULT pg_current_xact_id(),  -- the last transaction that has added it, or parked or admitted it for its limit key
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id),
     CONSTRAINT open_jobs_state CHECK (state = ANY (ARRAY['queued'::text, 'leased'::text]))
 ) WITH (fillfactor=80, autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=2000,
@@ -77,12 +81,21 @@ CREATE INDEX open_jobs_generation ON rota.open_jobs (kind, COALESCE(lease_genera
 CREATE INDEX open_jobs_lease ON rota.open_jobs (lease_until) WHERE state = 'leased'::text;
 CREATE INDEX open_jobs_limit_key ON rota.open_jobs (limit_key, key_stage, priority DESC, parked_at, id) WHERE limit_key
     IS NOT NULL;
+-- The different kinds, queues and tenants that wait for a limit key. Their texts together could be too long for an index.
+CREATE INDEX open_jobs_limit_route ON rota.open_jobs (hashtextextended(limit_key, 0::bigint),
+    hashtextextended((COALESCE(queue, ''::text) || ' '::text) || kind, 0::bigint), hashtextextended(COALESCE(tenant,
+    ''::text), 0::bigint)) WHERE (key_stage || ''::text) = 'limit'::text;
+CREATE INDEX open_jobs_limit_xact ON rota.open_jobs (hashtextextended(limit_key, 0::bigint), key_xact) WHERE limit_key
+    IS NOT NULL AND key_stage IS NOT NULL AND key_xact IS NOT NULL;
 -- What a claim walks: one kind, highest priority first, oldest first. Literal states, so that a plan can use it.
 CREATE INDEX open_jobs_next ON rota.open_jobs (kind, priority DESC, run_after, id) WHERE state = 'queued'::text AND
     place = 'worker'::text;
 -- I6: two open jobs never share an open-scope key; one queued job for each queued-scope key.
 CREATE UNIQUE INDEX open_jobs_open_key ON rota.open_jobs (dedupe_key) WHERE dedupe_scope = 'open'::text;
 CREATE INDEX open_jobs_order_key ON rota.open_jobs (order_key, has_turn, id) WHERE order_key IS NOT NULL;
+-- The jobs of a key that its cursor may not know of.
+CREATE INDEX open_jobs_order_xact ON rota.open_jobs (hashtextextended(order_key, 0::bigint), key_xact) WHERE order_key
+    IS NOT NULL AND key_xact IS NOT NULL;
 CREATE INDEX open_jobs_parent ON rota.open_jobs (parent_id) WHERE parent_id IS NOT NULL;
 -- Jobs without start conditions have no entry in these five indexes.
 CREATE INDEX open_jobs_queue ON rota.open_jobs (kind, queue COLLATE "C", run_after) WHERE queue IS NOT NULL AND state =
@@ -158,7 +171,8 @@ CREATE INDEX ended_jobs_tenant ON rota.ended_jobs (tenant COLLATE "C", kind COLL
     tenant IS NOT NULL;
 
 CREATE OR REPLACE VIEW rota.jobs AS
-    SELECT id, kind, tenant, payload, priority, dedupe_key, dedupe_scope, run_after, state, leased_by, lease_epoch,
+    SELECT id, kind, tenant, payload, priority, dedupe_key, dedupe_scope,
+           coalesce(set_aside_due, run_after) AS run_after, state, leased_by, lease_epoch,
            lease_until, heartbeat_at, tries, max_tries, last_error, created_at, started_at,
            NULL::timestamptz AS finished_at, NULL::jsonb AS result, progress, trace, place, execution_id,
            cancel_asked_at, parent_id, batch_id, timeout_s, compensation_asked_at,
@@ -534,28 +548,46 @@ BEGIN
 END
 $function$;
 
--- A duplicate extends the deadline of the job that stands in for it. It also passes on its needs, because it may have
--- replaced the payload. Waiting for the job's lock would break the order in which an enqueue locks keys.
+-- Gives an unstarted job the later of its own deadline and a duplicate's. No deadline is the latest. It also passes on
+-- the duplicate's needs. A dropped enqueue waits for the job's lock only if its work could otherwise expire.
 CREATE OR REPLACE FUNCTION rota.extend_job(job_id uuid, duplicate rota.new_job, at timestamptz)
     RETURNS void LANGUAGE plpgsql SET enable_seqscan TO 'off'
 AS $function$
 DECLARE
-    later timestamptz;
+    clock timestamptz := coalesce(at, clock_timestamp());
+    due   timestamptz := coalesce(duplicate.run_after, clock + make_interval(secs => duplicate.delay_s));
+    job   rota.open_jobs;
 BEGIN
-    IF duplicate.needs IS NOT NULL THEN
+    SELECT * INTO job FROM rota.open_jobs AS o WHERE o.id = job_id AND o.state || '' = 'queued';
+    IF duplicate.needs IS NOT NULL AND job.needs IS NULL THEN
         UPDATE rota.open_jobs AS j SET needs = duplicate.needs
-        WHERE j.id = (SELECT o.id FROM rota.open_jobs AS o
-                      WHERE o.id = job_id AND o.needs IS NULL AND o.state || '' = 'queued'
-                      FOR NO KEY UPDATE SKIP LOCKED);
+        WHERE j.id = (SELECT o.id FROM rota.open_jobs AS o WHERE o.id = job.id FOR NO KEY UPDATE SKIP LOCKED);
     END IF;
-    SELECT rota.deadline(duplicate.expires_at, duplicate.expires_s, coalesce(o.own_run_after, o.run_after), at)
-    INTO later FROM rota.open_jobs AS o WHERE o.id = job_id;
-    IF later IS NOT NULL THEN
-        UPDATE rota.open_jobs AS j SET expires_at = later
-        WHERE j.id = (SELECT o.id FROM rota.open_jobs AS o
-                      WHERE o.id = job_id AND (o.expires_at < later AND o.started_at IS NULL) IS TRUE
-                      FOR NO KEY UPDATE SKIP LOCKED);
+    -- A worker enqueues the run of a pass again to make sure that it exists.
+    IF job.started_at IS NOT NULL OR num_nonnulls(job.expires_at, job.expires_s) = 0 OR job.dedupe_key = 'pass:' || job.kind
+       OR duplicate.expires_at <= job.expires_at THEN
+        RETURN;
+    ELSIF duplicate.expires_at IS NULL AND duplicate.expires_s IS NULL THEN
+        -- For set_conditions, with which Rota 0.3.0 states a deadline only after the enqueue.
+        PERFORM set_config('rota.lifted_deadlines', concat(current_setting('rota.lifted_deadlines', true), job.id,
+                                                           jsonb_build_array(job.expires_at, job.expires_s), ';'), true);
+        UPDATE rota.open_jobs AS j SET expires_at = NULL, expires_s = NULL WHERE j.id = job_id AND j.state || '' = 'queued';
+        RETURN;
+    ELSIF job.expires_at < clock + interval '1 second' THEN
+        PERFORM FROM rota.open_jobs AS o WHERE o.id = job_id FOR NO KEY UPDATE;
     END IF;
+    UPDATE rota.open_jobs AS j
+    SET (expires_at, expires_s) = (
+        -- While the job waits for others, a duration stands for both deadlines.
+        SELECT CASE WHEN NOT waits THEN later END,
+               greatest(j.expires_s, duplicate.expires_s, CASE WHEN waits THEN date_part('epoch', later - start) END)
+        FROM (SELECT j.own_run_after IS NOT NULL AND coalesce(j.expires_s, duplicate.expires_s) IS NOT NULL AS waits,
+                     greatest(coalesce(j.own_run_after, nullif(j.run_after, '9999-01-01 00:00+00')), clock) AS start) AS own
+        CROSS JOIN LATERAL (SELECT greatest(j.expires_at, rota.deadline(
+            duplicate.expires_at, duplicate.expires_s, greatest(start, due), at)) AS later) AS both_jobs)
+    WHERE j.id = (SELECT o.id FROM rota.open_jobs AS o
+                  WHERE o.id = job_id AND o.started_at IS NULL AND num_nonnulls(o.expires_at, o.expires_s) > 0
+                  FOR NO KEY UPDATE SKIP LOCKED);
 END
 $function$;
 
@@ -595,7 +627,9 @@ CREATE OR REPLACE FUNCTION rota.hold_after(after_numbers integer[], after_ids uu
     RETURNS void LANGUAGE plpgsql SET enable_seqscan TO 'off' SET jit TO 'off'
 AS $function$
 BEGIN
-    UPDATE rota.open_jobs AS o SET own_run_after = o.run_after, run_after = '9999-01-01 00:00+00'
+    UPDATE rota.open_jobs AS o
+    SET own_run_after = o.run_after, run_after = '9999-01-01 00:00+00',
+        expires_at = CASE WHEN o.expires_s IS NULL THEN o.expires_at END
     WHERE o.id = ANY (ARRAY(SELECT DISTINCT ids[n] FROM unnest(after_numbers) AS n WHERE are_new[n]));
 
     INSERT INTO rota.dependencies (job_id, awaited_id, position, type, cancels)
@@ -630,7 +664,9 @@ DECLARE
     unkeyed       bigint := 0;
     job           record;
     holder        uuid;
-    stored        jsonb;
+    outcome       text;
+    passed        uuid;       -- the job that has given up its key to this one
+    previous      integer[];  -- for each job, the one before it with its order key
 BEGIN
     FOR n IN 1 .. cardinality(jobs) LOOP
         given := jobs[n];
@@ -665,12 +701,12 @@ BEGIN
     IF cardinality(jobs) > 1 OR given.dedupe_key IS NULL THEN
         INSERT INTO rota.open_jobs
             (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,
-             execution_id, parent_id, batch_id, created_at, timeout_s, needs, tenant_from, expires_at,
+             execution_id, parent_id, batch_id, created_at, timeout_s, needs, tenant_from, expires_at, expires_s,
              queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s)
         SELECT j.id, j.kind, j.payload, coalesce(j.priority, 0), j.tenant, j.dedupe_key,
                NULL, due, j.max_tries, j.trace, coalesce(j.place, 'worker'),
                j.execution_id, j.parent_id, j.batch_id, clock, j.timeout_s, j.needs,
-               j.tenant_from, rota.deadline(j.expires_at, j.expires_s, due, at),
+               j.tenant_from, rota.deadline(j.expires_at, j.expires_s, due, at), j.expires_s,
                j.queue, j.order_key, j.limit_key, j.key_concurrency, j.key_rate_count,
                j.key_rate_s
         FROM unnest(new_ids, payloads, jobs) AS j(id, payload)
@@ -700,38 +736,7 @@ BEGIN
                                              job.delay_s, job.max_tries, job.place, job.dedupe_window_s);
             END IF;
             job.run_after := coalesce(job.run_after, clock + make_interval(secs => coalesce(job.delay_s, 0)));
-
-            IF job.dedupe_scope <> job.stored_scope THEN
-                INSERT INTO rota.open_jobs AS o
-                    (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,
-                     execution_id, parent_id, batch_id, created_at, timeout_s, needs, tenant_from, expires_at,
-                     queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s)
-                VALUES (job.id, job.kind, job.payload, coalesce(job.priority, 0), job.tenant, job.dedupe_key,
-                        'queued', job.run_after, job.max_tries, job.trace, coalesce(job.place, 'worker'),
-                        job.execution_id, job.parent_id, job.batch_id, clock, job.timeout_s, job.needs,
-                        job.tenant_from, rota.deadline(job.expires_at, job.expires_s, job.run_after, at),
-                        job.queue, job.order_key, job.limit_key, job.key_concurrency, job.key_rate_count,
-                        job.key_rate_s)
-                ON CONFLICT (dedupe_key) WHERE dedupe_scope = 'queued' AND state = 'queued' DO UPDATE
-                SET payload = CASE job.dedupe_scope WHEN 'merge' THEN rota.merged(o.payload, EXCLUDED.payload)
-                                             ELSE EXCLUDED.payload END,
-                    -- The users of a tenant can read and cancel its jobs, so a job with another's data has none.
-                    tenant = CASE WHEN o.tenant = EXCLUDED.tenant THEN o.tenant END,
-                    priority = greatest(o.priority, EXCLUDED.priority),
-                    -- least() ignores a null: a debounce without a bound.
-                    run_after = CASE job.dedupe_scope
-                        WHEN 'debounce'
-                            THEN least(EXCLUDED.run_after, o.created_at + make_interval(secs => job.dedupe_window_s))
-                        ELSE least(o.run_after, EXCLUDED.run_after) END,
-                    tries = 0,
-                    last_error = NULL
-                RETURNING o.id, o.payload INTO holder, stored;
-                IF pg_column_size(stored) > 33554432 THEN
-                    PERFORM rota.refuse_job(job.ordinality, job.kind, stored, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
-                END IF;
-                holders[job.ordinality] := holder;
-                CONTINUE;
-            END IF;
+            passed := NULL;
 
             -- A holder may end between the conflict and the lookup. The same key is then tried again, before any later
             -- key is taken.
@@ -746,44 +751,52 @@ BEGIN
                     ON CONFLICT (dedupe_key) DO UPDATE SET job_id = EXCLUDED.job_id, until = EXCLUDED.until
                     WHERE t.until <= clock;
                 END IF;
-                IF job.dedupe_scope IN ('open', 'queued') OR FOUND THEN
+                IF job.stored_scope IN ('open', 'queued') OR FOUND THEN
                     INSERT INTO rota.open_jobs
                         (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,
-                         execution_id, parent_id, batch_id, created_at, timeout_s, needs, tenant_from, expires_at,
-                         queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s)
+                         execution_id, parent_id, batch_id, created_at, timeout_s, needs, tenant_from, expires_at, expires_s,
+                         queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, on_duplicate)
                     VALUES (job.id, job.kind, job.payload, coalesce(job.priority, 0), job.tenant, job.dedupe_key,
-                            job.dedupe_scope, job.run_after, job.max_tries, job.trace, coalesce(job.place, 'worker'),
+                            job.stored_scope, job.run_after, job.max_tries, job.trace, coalesce(job.place, 'worker'),
                             job.execution_id, job.parent_id, job.batch_id, clock, job.timeout_s, job.needs,
-                            job.tenant_from, rota.deadline(job.expires_at, job.expires_s, job.run_after, at),
+                            job.tenant_from, rota.deadline(job.expires_at, job.expires_s, job.run_after, at), job.expires_s,
                             job.queue, job.order_key, job.limit_key, job.key_concurrency, job.key_rate_count,
-                            job.key_rate_s)
+                            job.key_rate_s, CASE WHEN job.stored_scope = 'queued' THEN job.dedupe_scope END)
                     ON CONFLICT DO NOTHING;
                     EXIT WHEN FOUND;
                 END IF;
-                holder := rota.key_holder(job.dedupe_key, job.dedupe_scope);
-                IF holder IS NOT NULL THEN
-                    IF job.tenant IS NOT NULL THEN
-                        PERFORM rota.share_job(holder, job.tenant);
-                    END IF;
+                holder := rota.key_holder(job.dedupe_key, job.stored_scope);
+                CONTINUE WHEN holder IS NULL;
+                IF job.order_key IS NOT NULL AND previous IS NULL THEN
+                    previous := ARRAY(SELECT lag(j.ordinality) OVER (PARTITION BY j.order_key ORDER BY j.ordinality)
+                                      FROM unnest(jobs) WITH ORDINALITY AS j ORDER BY j.ordinality);
+                END IF;
+                outcome := rota.apply_duplicate(holder, jobs[job.ordinality], job.id, job.payload, job.ordinality,
+                                                holders[previous[job.ordinality]], at);
+                IF outcome = 'joined' THEN
                     holders[job.ordinality] := holder;
                     EXIT;
+                ELSIF outcome = 'follows' THEN
+                    passed := holder;
                 END IF;
             END LOOP;
+
+            -- The next job may be its duplicate, so its dependencies are stored at once.
+            IF holders[job.ordinality] = job.id AND (job.after <> '{}' OR passed IS NOT NULL) THEN
+                PERFORM rota.hold_job(job.id, job.after, job.if_failed, passed);
+            END IF;
         END LOOP;
     END IF;
 
     IF after_ids IS NOT NULL THEN
         PERFORM rota.hold_after(after_numbers, after_ids, if_failed, holders,
-                                     ARRAY(SELECT j.id = j.holder FROM unnest(new_ids, holders) AS j(id, holder)));
+                                ARRAY(SELECT j.dedupe_key IS NULL FROM unnest(jobs) AS j));
     END IF;
     PERFORM rota.wake(due_kinds, clock), rota.wake_queues(routed_kinds);
     FOR n IN 1 .. cardinality(jobs) LOOP
         number := n;
         id := holders[n];
         created := id = new_ids[n];
-        IF NOT created AND num_nonnulls(jobs[n].needs, jobs[n].expires_at, jobs[n].expires_s) > 0 THEN
-            PERFORM rota.extend_job(id, jobs[n], at);
-        END IF;
         RETURN NEXT;
     END LOOP;
 END

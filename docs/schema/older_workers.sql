@@ -208,20 +208,21 @@ $function$;
 CREATE TRIGGER put_back AFTER DELETE ON rota.key_holds FOR EACH ROW WHEN (old.type = 'kind'::text) EXECUTE FUNCTION
     rota.put_back();
 
--- A job that gets a new start time is not set aside any more.
+-- A job that gets a new start time, queue or tenant is not set aside any more.
 CREATE OR REPLACE FUNCTION rota.set_aside_job_moved()
     RETURNS trigger LANGUAGE plpgsql
 AS $function$
 BEGIN
-    IF NEW.run_after <> OLD.run_after THEN
+    IF (NEW.run_after, NEW.queue, NEW.tenant) IS DISTINCT FROM (OLD.run_after, OLD.queue, OLD.tenant) THEN
+        NEW.run_after := coalesce(nullif(NEW.run_after, OLD.run_after), OLD.set_aside_due);
         NEW.set_aside_for := NULL;
         NEW.set_aside_due := NULL;
     END IF;
     RETURN NEW;
 END
 $function$;
-CREATE TRIGGER set_aside_job_moved BEFORE UPDATE OF run_after ON rota.open_jobs FOR EACH ROW WHEN (old.set_aside_for IS
-    NOT NULL) EXECUTE FUNCTION rota.set_aside_job_moved();
+CREATE TRIGGER set_aside_job_moved BEFORE UPDATE OF run_after, queue, tenant ON rota.open_jobs FOR EACH ROW WHEN
+    (old.set_aside_due IS NOT NULL) EXECUTE FUNCTION rota.set_aside_job_moved();
 
 -- For rota jobs why and rota doctor: what these queued jobs need, if a live worker of their kind is too old for them or
 -- they are set aside. is_served tells whether a live worker could run the job.

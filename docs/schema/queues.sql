@@ -9,8 +9,49 @@ CREATE TABLE rota.queue_pauses (
     paused_by text NOT NULL,
     paused_at timestamptz NOT NULL,
     until timestamptz,
+    guessed boolean NOT NULL DEFAULT false,  -- from `rota pause NAME`, beside the pause of an unknown kind of that name
     CONSTRAINT queue_pauses_pkey PRIMARY KEY (name)
 );
+
+-- The jobs that are set aside for a pause, in the order in which they are put back. A row may outlast its job.
+CREATE TABLE rota.paused_jobs (
+    pause text COLLATE "C" NOT NULL,  -- tenant:NAME or queue:NAME
+    urgency bigint NOT NULL,  -- the negated priority
+    due_at timestamptz NOT NULL,
+    job_id uuid NOT NULL,
+    CONSTRAINT paused_jobs_pkey PRIMARY KEY (pause, urgency, due_at, job_id)
+);
+
+-- bulk_actions inherits from this table, so its rows appear here too. The table's own rows are the actions that move or
+-- select jobs by queue. Consoles up to 0.3.0 must not see those: they would fail, or act on the jobs of all queues.
+CREATE TABLE rota.all_bulk_actions (
+    id uuid NOT NULL,
+    created_at timestamptz NOT NULL DEFAULT now(),
+    as_of timestamptz NOT NULL,
+    progressed_at timestamptz NOT NULL DEFAULT now(),
+    ended_at timestamptz,
+    claimed_at timestamptz,
+    total bigint NOT NULL,
+    total_exact boolean NOT NULL,
+    position uuid,
+    action text NOT NULL,
+    state text NOT NULL DEFAULT 'running'::text,
+    tenant text,
+    created_by text NOT NULL,
+    aborted_by text,
+    claimed_by text,
+    error text,
+    filter jsonb NOT NULL,
+    outcomes jsonb NOT NULL DEFAULT '{}'::jsonb,
+    skipped jsonb NOT NULL DEFAULT '[]'::jsonb,
+    to_queue text,
+    CONSTRAINT all_bulk_actions_pkey PRIMARY KEY (id),
+    CONSTRAINT bulk_actions_state CHECK (state = ANY (ARRAY['running'::text, 'done'::text, 'aborted'::text,
+        'failed'::text]))
+) WITH (fillfactor=50);
+CREATE INDEX all_bulk_actions_ended_at_idx ON rota.all_bulk_actions (ended_at) WHERE ended_at IS NOT NULL;
+CREATE INDEX all_bulk_actions_id_idx ON rota.all_bulk_actions (id) WHERE state = 'running'::text;
+CREATE INDEX all_bulk_actions_tenant_id_idx ON rota.all_bulk_actions (tenant, id) WHERE tenant IS NOT NULL;
 
 -- The queues of each kind's jobs that name none. Workers of the role default deliver webhooks too, but a pause of that
 -- queue is not meant for them.
@@ -110,4 +151,240 @@ AS $function$
                 WHEN queues IS NULL THEN true
                 WHEN job.queue IS NULL THEN job.kind <> ALL (guests)
                 ELSE job.queue = ANY (queues) END
+$function$;
+
+-- Claims step over the due jobs of paused tenants and queues one by one. If 500 of the first 2,000 jobs of one of these
+-- kinds are such jobs, or their pause has set jobs aside before, this makes them due in the year 9999. Returns their number.
+CREATE OR REPLACE FUNCTION rota.set_aside_paused(kinds text[])
+    RETURNS integer LANGUAGE plpgsql SET enable_seqscan TO 'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET
+        plan_cache_mode TO 'force_generic_plan'
+AS $function$
+DECLARE
+    most CONSTANT integer := 2000;
+    tenants text[] := rota.paused_tenants(now());
+    queues  text[] := rota.paused_queues(now());
+    pausers uuid[] := rota.pausing_jobs();
+    of_kind text;
+    held    record;
+    ends_at timestamptz;
+    added   integer;
+    total   integer := 0;
+BEGIN
+    IF NOT pg_try_advisory_xact_lock(hashtextextended('rota' || ' set aside paused', 0)) THEN
+        RETURN 0;
+    END IF;
+    FOREACH of_kind IN ARRAY kinds LOOP
+        -- Claims skip a kind that is paused as a whole, and one whose role is paused unless it also runs in other queues.
+        CONTINUE WHEN EXISTS (SELECT FROM rota.pauses_of(of_kind, NULL, now()))
+            OR rota.in_paused_queue(of_kind, NULL, queues)
+               AND NOT rota.names_unpaused_queue(of_kind, 'infinity', now())
+               AND NOT EXISTS (
+                   SELECT FROM unnest('{true,false}'::boolean[]) AS t(absent) CROSS JOIN LATERAL (
+                       SELECT e.queue FROM rota.ended_jobs AS e
+                       WHERE e.kind COLLATE "C" = ANY (ARRAY[of_kind]) AND e.state COLLATE "C" = 'done'
+                         AND (e.tenant IS NULL) = t.absent
+                       ORDER BY e.kind COLLATE "C" DESC, e.id DESC LIMIT 1
+                   ) AS last WHERE last.queue <> ALL (queues));
+        FOR held IN
+            SELECT head.pause, array_agg(head.id) AS ids, sum(count(*)) OVER () AS in_kind
+            FROM (SELECT due.* FROM rota.queued_priorities(of_kind) AS level(priority) CROSS JOIN LATERAL (
+                      SELECT o.id, CASE
+                          -- The admission parks these jobs.
+                          WHEN o.limit_key IS NOT NULL OR o.order_key IS NOT NULL AND o.key_stage IS NULL THEN NULL
+                          WHEN o.tenant = ANY (tenants) AND NOT rota.passes_pause(o.id, o.tenant_from, pausers)
+                          THEN 'tenant:' || o.tenant
+                          WHEN rota.in_paused_queue(o.kind, o.queue, queues) THEN 'queue:' || coalesce(o.queue, (
+                              SELECT min(d.queue) FROM rota.default_queues() AS d
+                              WHERE d.kind = of_kind AND d.queue = ANY (queues))) END COLLATE "C" AS pause
+                      FROM rota.open_jobs AS o
+                      WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
+                        AND o.run_after <= now()
+                      ORDER BY o.run_after, o.id LIMIT most
+                  ) AS due LIMIT most) AS head
+            WHERE head.pause IS NOT NULL GROUP BY head.pause
+        LOOP
+            CONTINUE WHEN held.in_kind < 500
+                      AND NOT EXISTS (SELECT FROM rota.paused_jobs AS a WHERE a.pause = held.pause);
+            -- A resume waits for this lock, and so finds these jobs.
+            IF held.pause LIKE 'tenant:%' THEN
+                SELECT p.until INTO ends_at FROM rota.pauses AS p
+                WHERE p.scope = 'tenant' AND p.name = substr(held.pause, 8) COLLATE "default"
+                  AND (p.job_ids IS NULL OR p.until IS NOT NULL OR p.job_ids <@ pausers)
+                FOR SHARE SKIP LOCKED;
+            ELSE
+                SELECT p.until INTO ends_at FROM rota.queue_pauses AS p
+                WHERE p.name = substr(held.pause, 7) COLLATE "default" FOR SHARE SKIP LOCKED;
+            END IF;
+            CONTINUE WHEN NOT FOUND OR ends_at < now() + interval '1 minute';
+            WITH aside AS (
+                UPDATE rota.open_jobs AS j SET set_aside_due = j.run_after, run_after = '9999-01-01 00:00+00'
+                WHERE j.id = ANY (ARRAY(
+                    SELECT o.id FROM rota.open_jobs AS o
+                    WHERE o.id = ANY (held.ids) AND o.state || '' = 'queued' AND o.run_after <= now()
+                      AND rota.is_held_by(o, held.pause, now())
+                    FOR NO KEY UPDATE SKIP LOCKED))
+                RETURNING j.priority, j.set_aside_due, j.id
+            ), noted AS (
+                INSERT INTO rota.paused_jobs SELECT held.pause, -a.priority::bigint, a.set_aside_due, a.id FROM aside AS a
+                ON CONFLICT DO NOTHING
+            )
+            SELECT count(*) INTO added FROM aside;
+            total := total + added;
+            INSERT INTO rota.key_holds (until, type, key, reason)
+            SELECT ends_at, 'pause', held.pause, 'ends' WHERE isfinite(ends_at) AND NOT EXISTS (
+                SELECT FROM rota.key_holds AS h
+                WHERE h.key = held.pause AND h.type = 'pause' AND h.reason = 'ends' AND h.until = ends_at);
+        END LOOP;
+        EXIT WHEN total > 0;
+    END LOOP;
+    RETURN total;
+END
+$function$;
+
+-- Whether a pause, named as in paused_jobs, is in force and applies to a job.
+CREATE OR REPLACE FUNCTION rota.is_held_by(job rota.open_jobs, pause text, at timestamptz)
+    RETURNS boolean LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    RETURN EXISTS (
+        SELECT FROM rota.pauses_of_job(job.kind, job.tenant, job.queue, at) AS p
+        WHERE p.scope || ':' || p.name = pause
+          AND (p.until IS NULL AND rota.passes_pause(job.id, job.tenant_from, p.job_ids)) IS NOT TRUE);
+END
+$function$;
+
+-- Puts the first jobs that a pause has stopped holding back in their places, and leaves the rest to the next admission.
+CREATE OR REPLACE FUNCTION rota.put_back_paused(of_pause text, at timestamptz)
+    RETURNS void LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
+        'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
+AS $function$
+DECLARE
+    most CONSTANT integer := 2000;
+    in_force boolean := EXISTS (SELECT FROM rota.active_pauses(at) AS p WHERE p.scope || ':' || p.name = of_pause);
+    seen     bigint;
+    handled  bigint;
+    kinds    text[];
+BEGIN
+    WITH first AS MATERIALIZED (
+        SELECT a.ctid, a.job_id FROM rota.paused_jobs AS a
+        WHERE a.pause = of_pause AND (in_force AND (
+            SELECT rota.is_held_by(o, of_pause, at) FROM rota.open_jobs AS o WHERE o.id = a.job_id)) IS NOT TRUE
+        ORDER BY a.urgency, a.due_at, a.job_id LIMIT most
+    ), back AS (
+        UPDATE rota.open_jobs AS j SET run_after = j.set_aside_due
+        WHERE j.id = ANY (ARRAY(
+            SELECT o.id FROM rota.open_jobs AS o
+            WHERE o.id = ANY (ARRAY(SELECT first.job_id FROM first)) AND o.set_aside_due IS NOT NULL
+            FOR NO KEY UPDATE SKIP LOCKED))
+        RETURNING j.id, j.kind
+    ), removed AS (
+        DELETE FROM rota.paused_jobs AS a WHERE a.ctid = ANY (ARRAY(
+            SELECT first.ctid FROM first
+            WHERE first.job_id IN (SELECT back.id FROM back)
+               OR (SELECT o.set_aside_due FROM rota.open_jobs AS o WHERE o.id = first.job_id) IS NULL))
+        RETURNING 1
+    )
+    SELECT (SELECT count(*) FROM first), (SELECT count(*) FROM removed), ARRAY(SELECT DISTINCT back.kind FROM back)
+    INTO seen, handled, kinds;
+    IF seen = most OR handled < seen THEN
+        INSERT INTO rota.key_holds (until, type, key)
+        VALUES (at + CASE WHEN handled > 0 THEN interval '0 s' ELSE '0.2 s' END, 'pause', of_pause);
+    END IF;
+    PERFORM rota.wake(kinds);
+END
+$function$;
+
+-- A pause was changed or removed, or the admission has deleted its hold. Workers of 0.3.0 run the admission too.
+CREATE OR REPLACE FUNCTION rota.review_paused_jobs()
+    RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
+        'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
+AS $function$
+DECLARE
+    of_pause text;
+BEGIN
+    IF TG_TABLE_NAME = 'key_holds' THEN
+        PERFORM rota.put_back_paused(OLD.key, greatest(OLD.until, now()));
+        RETURN NULL;
+    END IF;
+    of_pause := TG_ARGV[0] || ':' || OLD.name;
+    -- A stricter isolation level may hide jobs that were just set aside.
+    IF current_setting('transaction_isolation') <> 'read committed' THEN
+        INSERT INTO rota.key_holds (until, type, key) VALUES (now(), 'pause', of_pause);
+    ELSIF NOT EXISTS (SELECT FROM rota.paused_jobs AS a WHERE a.pause = of_pause) THEN
+        RETURN NULL;
+    ELSIF TG_OP = 'DELETE' OR NEW.until IS NULL AND to_jsonb(NEW) ->> 'job_ids' IS NOT NULL THEN
+        PERFORM rota.put_back_paused(of_pause, now());
+    END IF;
+    -- The hold of the previous end is disarmed, because deleting it would fire this trigger.
+    UPDATE rota.key_holds AS h SET reason = 'replaced' WHERE h.ctid = ANY (ARRAY(
+        SELECT d.ctid FROM rota.key_holds AS d WHERE d.key = of_pause AND d.type = 'pause' AND d.reason = 'ends'
+        FOR UPDATE SKIP LOCKED));
+    INSERT INTO rota.key_holds (until, type, key, reason)
+    SELECT greatest(NEW.until, now()), 'pause', of_pause, 'ends' WHERE isfinite(NEW.until);
+    RETURN NULL;
+END
+$function$;
+CREATE TRIGGER pause_hold_ended AFTER DELETE ON rota.key_holds FOR EACH ROW WHEN (old.type = 'pause'::text AND
+    old.reason IS DISTINCT FROM 'replaced'::text) EXECUTE FUNCTION rota.review_paused_jobs();
+CREATE TRIGGER queue_pause_changed AFTER DELETE OR UPDATE ON rota.queue_pauses FOR EACH ROW EXECUTE FUNCTION
+    rota.review_paused_jobs('queue');
+CREATE TRIGGER tenant_pause_changed AFTER DELETE OR UPDATE ON rota.pauses FOR EACH ROW WHEN (old.scope = 'tenant'::text)
+    EXECUTE FUNCTION rota.review_paused_jobs('tenant');
+
+-- A kind with new roles may have entered or left a paused queue. A new kind also disproves a guess of `rota pause`.
+CREATE OR REPLACE FUNCTION rota.roles_changed()
+    RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
+        'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
+AS $function$
+BEGIN
+    DELETE FROM rota.queue_pauses AS q WHERE q.name = NEW.kind AND q.guessed;
+    INSERT INTO rota.key_holds (until, type, key)
+    SELECT now(), hold.type, hold.key
+    FROM rota.queue_pauses AS q CROSS JOIN LATERAL (VALUES ('limit', NULL), ('pause', 'queue:' || q.name)) AS hold(type, key)
+    WHERE q.name = ANY (NEW.roles) <> (q.name = ANY (coalesce(OLD.roles, '{}')))
+      AND (hold.type = 'limit' OR q.name <> ALL (NEW.roles));
+    RETURN NULL;
+END
+$function$;
+CREATE TRIGGER roles_changed AFTER INSERT OR UPDATE ON rota.declared_kinds FOR EACH ROW EXECUTE FUNCTION
+    rota.roles_changed();
+
+-- A guessed pause of a queue ends with the pause of the kind, whichever release resumes that.
+CREATE OR REPLACE FUNCTION rota.kind_resumed()
+    RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
+        'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
+AS $function$
+BEGIN
+    DELETE FROM rota.queue_pauses AS q WHERE q.name = OLD.name AND q.guessed;
+    RETURN NULL;
+END
+$function$;
+CREATE TRIGGER kind_resumed AFTER DELETE ON rota.pauses FOR EACH ROW WHEN (old.scope = 'kind'::text) EXECUTE FUNCTION
+    rota.kind_resumed();
+
+-- The kinds that have one of these queues (null: any) as a role. It is not inlined, so that only a search by queue
+-- needs access to declared_kinds.
+CREATE OR REPLACE FUNCTION rota.kinds_in_queues(queues text[])
+    RETURNS text[] LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    RETURN ARRAY(SELECT d.kind FROM rota.default_queues() AS d WHERE queues IS NULL OR d.queue = ANY (queues));
+END
+$function$;
+
+-- Counts the queued jobs, for all statistics. A job that is set aside is due. `keyed` jobs wait for a key.
+CREATE OR REPLACE FUNCTION rota.queued_groups(at timestamptz)
+    RETURNS TABLE(tenant text, kind text, queue text, for_worker boolean, jobs bigint, due bigint, oldest_due_at
+        timestamptz, retrying bigint, suspended bigint, keyed bigint, oldest_keyed_at timestamptz) LANGUAGE sql STABLE
+AS $function$
+    SELECT o.tenant, o.kind, o.queue, o.place = 'worker', count(*),
+           count(*) FILTER (WHERE coalesce(o.set_aside_due, o.run_after) <= at),
+           min(coalesce(o.set_aside_due, o.run_after)) FILTER (WHERE coalesce(o.set_aside_due, o.run_after) <= at),
+           count(*) FILTER (WHERE rota.substate(o, at) = 'retrying'),
+           count(*) FILTER (WHERE rota.substate(o, at) = 'suspended' AND o.set_aside_due IS NULL
+                              AND (o.key_stage <> 'admitted') IS NOT TRUE),
+           count(*) FILTER (WHERE o.key_stage <> 'admitted'), min(o.parked_at) FILTER (WHERE o.key_stage <> 'admitted')
+    FROM rota.open_jobs AS o
+    WHERE o.state = 'queued'
+    GROUP BY 1, 2, 3, 4
 $function$;

@@ -11,6 +11,13 @@ CREATE TABLE rota.key_holds (
     key text COLLATE "C",  -- null: every key of this type
     reason text,  -- failed; stopping (a cancelled job may still run); started (it counts against the rate); null: none
     job_id uuid,
+    starts integer,  -- how many starts the row stands for; null: one
+    priority integer,  -- this and the rest belong to the type cursor: see save_key_cursors
+    due_at timestamptz,
+    admitted uuid[],
+    open_xacts xid8[],
+    next_xact xid8,
+    server_start timestamptz,
     CONSTRAINT key_holds_pkey PRIMARY KEY (until, id)
 ) WITH (autovacuum_vacuum_threshold=2000, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_cost_delay=0);
 CREATE INDEX key_holds_key ON rota.key_holds (key, type, reason, until) WHERE reason IS NOT NULL;
@@ -23,20 +30,26 @@ AS $function$
                 THEN NOT rota.is_queue_paused(job.kind, job.queue, at) ELSE false END
 $function$;
 
--- When a worker next has to expire a job or examine a key, or null.
+-- When a worker next has to expire a job or examine a key, or null. Work that is before the cursor of all keys is found
+-- when that cursor ends.
 CREATE OR REPLACE FUNCTION rota.conditions_due_at()
-    RETURNS timestamptz LANGUAGE plpgsql STABLE SET enable_seqscan TO 'off' SET jit TO 'off'
+    RETURNS timestamptz LANGUAGE plpgsql STABLE SET enable_seqscan TO 'off' SET enable_sort TO 'off' SET jit TO 'off'
+        SET plan_cache_mode TO 'force_generic_plan'
 AS $function$
 BEGIN
-    RETURN nullif(least(
-        (SELECT h.until FROM rota.key_holds AS h ORDER BY h.until LIMIT 1),
-        (SELECT o.run_after FROM rota.open_jobs AS o
-         WHERE coalesce(o.order_key, o.limit_key) IS NOT NULL AND o.key_stage IS NULL AND o.state || '' = 'queued'
-         ORDER BY o.run_after LIMIT 1),
-        (SELECT o.expires_at FROM rota.open_jobs AS o
-         WHERE o.expires_at IS NOT NULL AND o.started_at IS NULL AND o.state || '' = 'queued'
-         ORDER BY o.expires_at LIMIT 1),
-        '9999-01-01 00:00+00'), '9999-01-01 00:00+00');
+    RETURN (
+        SELECT nullif(least(
+            (SELECT h.until FROM rota.key_holds AS h WHERE h.until >= span.since ORDER BY h.until LIMIT 1),
+            (SELECT o.run_after FROM rota.open_jobs AS o
+             WHERE coalesce(o.order_key, o.limit_key) IS NOT NULL AND o.key_stage IS NULL AND o.state || '' = 'queued'
+               AND o.run_after >= span.since AND o.run_after < span.until
+             ORDER BY o.run_after LIMIT 1),
+            (SELECT o.expires_at FROM rota.open_jobs AS o
+             WHERE o.expires_at BETWEEN span.since AND span.until AND o.started_at IS NULL AND o.state || '' = 'queued'
+             ORDER BY o.expires_at LIMIT 1),
+            span.until), '9999-01-01 00:00+00')
+        FROM (SELECT coalesce(min(c.due_at), '-infinity') AS since, coalesce(min(c.until), '9999-01-01 00:00+00') AS until
+              FROM rota.key_cursor('', 'all', now()) AS c) AS span);
 END
 $function$;
 
@@ -48,15 +61,21 @@ AS $function$
 DECLARE
     c       rota.new_job := jsonb_populate_record(NULL::rota.new_job, conditions);
     of_kind text;
+    lifted  jsonb;
 BEGIN
     PERFORM rota.check_options(c);
     IF created IS NOT TRUE THEN
+        lifted := nullif(split_part(split_part(current_setting('rota.lifted_deadlines', true), job_id::text, -1), ';', 1), '')
+                  WHERE strpos(current_setting('rota.lifted_deadlines', true), job_id::text) > 0;
+        UPDATE rota.open_jobs AS o SET expires_at = (lifted ->> 0)::timestamptz, expires_s = (lifted ->> 1)::float8
+        WHERE o.id = job_id AND lifted IS NOT NULL AND num_nonnulls(o.expires_at, o.expires_s) = 0;
         PERFORM rota.extend_job(job_id, c, at);
         RETURN;
     END IF;
     UPDATE rota.open_jobs AS o
     SET needs = coalesce(c.needs, o.needs), tenant_from = coalesce(c.tenant_from, o.tenant_from),
-        expires_at = rota.deadline(c.expires_at, c.expires_s, coalesce(o.own_run_after, o.run_after), at),
+        expires_at = rota.deadline(c.expires_at, CASE WHEN o.own_run_after IS NULL THEN c.expires_s END, o.run_after, at),
+        expires_s = c.expires_s,
         queue = c.queue, order_key = c.order_key, limit_key = c.limit_key, key_concurrency = c.key_concurrency,
         key_rate_count = c.key_rate_count, key_rate_s = c.key_rate_s
     WHERE o.id = job_id
@@ -155,7 +174,7 @@ BEGIN
     free_at := coalesce(free_at, now());
     IF OLD.limit_key IS NOT NULL THEN
         INSERT INTO rota.key_holds (until, type, key, reason, job_id)
-        VALUES (free_at, 'limit', OLD.limit_key, stopping, OLD.id);
+        VALUES (free_at, 'limit', OLD.limit_key, stopping, CASE WHEN OLD.state = 'leased' THEN OLD.id END);
     END IF;
     IF blocks THEN
         INSERT INTO rota.key_holds (until, type, key, reason, job_id)
@@ -170,27 +189,35 @@ $function$;
 CREATE TRIGGER keyed_job_ended AFTER DELETE ON rota.open_jobs FOR EACH ROW WHEN (COALESCE(old.order_key, old.limit_key)
     IS NOT NULL) EXECUTE FUNCTION rota.keyed_job_ended();
 
--- A job that is parked or admitted was claimed, requeued or moved. Unless it is running, it must be examined again.
+-- A job that is parked or admitted was claimed, requeued or changed. Unless it is running, it must be examined again.
 CREATE OR REPLACE FUNCTION rota.keyed_job_changed()
     RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
         'off'
 AS $function$
 BEGIN
-    IF NEW.state = 'queued' AND (OLD.state = 'leased' OR OLD.run_after <> NEW.run_after) THEN
-        UPDATE rota.open_jobs AS o SET key_stage = NULL WHERE o.id = NEW.id;
-        IF NEW.limit_key IS NOT NULL THEN
-            INSERT INTO rota.key_holds (until, type, key)
-            VALUES (least(coalesce(OLD.parked_at, OLD.run_after), now()), 'limit', NEW.limit_key);
+    IF NEW.state = 'leased' THEN
+        IF OLD.state = 'queued' AND NEW.key_rate_s IS NOT NULL THEN
+            INSERT INTO rota.key_holds (until, type, key, reason, job_id)
+            VALUES (NEW.started_at + make_interval(secs => NEW.key_rate_s), 'limit', NEW.limit_key, 'started', NEW.id);
         END IF;
-    ELSIF NEW.state = 'leased' AND OLD.state = 'queued' AND NEW.key_rate_s IS NOT NULL THEN
-        INSERT INTO rota.key_holds (until, type, key, reason, job_id)
-        VALUES (NEW.started_at + make_interval(secs => NEW.key_rate_s), 'limit', NEW.limit_key, 'started', NEW.id);
+        RETURN NULL;
+    ELSIF OLD.state = 'leased' OR OLD.run_after <> NEW.run_after THEN
+        UPDATE rota.open_jobs AS o SET key_stage = NULL, parked_at = NULL WHERE o.id = NEW.id;
+    ELSIF NEW.limit_key IS NOT NULL
+          AND (NEW.priority, NEW.queue, NEW.tenant, NEW.limit_key, NEW.key_concurrency, NEW.key_rate_count) IS DISTINCT FROM
+              (OLD.priority, OLD.queue, OLD.tenant, OLD.limit_key, OLD.key_concurrency, OLD.key_rate_count) THEN
+        UPDATE rota.open_jobs AS o SET key_stage = nullif(o.key_stage, 'admitted'), key_xact = DEFAULT WHERE o.id = NEW.id;
+    ELSE
+        RETURN NULL;
     END IF;
+    INSERT INTO rota.key_holds (until, type, key)
+    SELECT least(coalesce(OLD.parked_at, OLD.started_at, OLD.run_after), now()), 'limit', key
+    FROM unnest(ARRAY[OLD.limit_key, nullif(NEW.limit_key, OLD.limit_key)]) AS key WHERE key IS NOT NULL;
     RETURN NULL;
 END
 $function$;
-CREATE TRIGGER keyed_job_changed AFTER UPDATE OF state, run_after ON rota.open_jobs FOR EACH ROW WHEN (old.key_stage =
-    new.key_stage) EXECUTE FUNCTION rota.keyed_job_changed();
+CREATE TRIGGER keyed_job_changed AFTER UPDATE OF state, run_after, priority, queue, tenant, limit_key ON rota.open_jobs
+    FOR EACH ROW WHEN (old.key_stage = new.key_stage) EXECUTE FUNCTION rota.keyed_job_changed();
 
 -- A failed job with an order key was retried or deleted.
 CREATE OR REPLACE FUNCTION rota.blocking_job_removed()
@@ -223,156 +250,23 @@ CREATE TRIGGER pause_changed AFTER INSERT OR DELETE OR UPDATE ON rota.pauses FOR
 CREATE TRIGGER pause_changed AFTER INSERT OR DELETE OR UPDATE ON rota.queue_pauses FOR EACH ROW EXECUTE FUNCTION
     rota.pause_changed();
 
--- Gives each of these order keys to its first job, if that is parked and nothing holds the key. A job that has a limit
--- key moves on to wait for that.
+-- For a call of the previous admit_jobs that is under way during the upgrade. It leaves the keys to the next admission.
 CREATE OR REPLACE FUNCTION rota.admit_in_order(keys text[], clock timestamptz, OUT kinds text[], OUT limit_keys text[])
-    RETURNS record LANGUAGE plpgsql
+    RETURNS record LANGUAGE sql
 AS $function$
-BEGIN
-    WITH first AS MATERIALIZED (
-        SELECT k.key, (SELECT o.ctid FROM rota.open_jobs AS o WHERE o.ctid = head.ctid AND o.key_stage = 'order'
-                       FOR NO KEY UPDATE SKIP LOCKED) AS locked
-        FROM (SELECT DISTINCT unnest(keys) AS key) AS k CROSS JOIN LATERAL (
-            SELECT o.ctid, o.key_stage FROM rota.open_jobs AS o WHERE o.order_key = k.key
-            ORDER BY o.has_turn, o.id LIMIT 1
-        ) AS head
-        WHERE head.key_stage = 'order'
-          AND (SELECT true FROM rota.key_holds AS h
-               WHERE h.key = k.key AND h.type = 'order' AND h.reason IS NOT NULL LIMIT 1) IS NULL
-    ), turned AS (
-        UPDATE rota.open_jobs AS j
-        SET has_turn = true,
-            key_stage = CASE WHEN j.limit_key IS NULL THEN 'admitted' ELSE 'limit' END,
-            run_after = CASE WHEN j.limit_key IS NULL THEN clock ELSE j.run_after END,
-            parked_at = CASE WHEN j.limit_key IS NOT NULL THEN j.parked_at END
-        WHERE j.ctid = ANY (ARRAY(SELECT first.locked FROM first))
-        RETURNING j.kind, j.order_key, j.limit_key
-    ), missed AS (
-        -- Another transaction has locked the job, or has changed it since this statement began.
-        INSERT INTO rota.key_holds (until, type, key)
-        SELECT clock + interval '0.2 s', 'order', first.key FROM first
-        WHERE first.key NOT IN (SELECT t.order_key FROM turned AS t)
-    )
-    SELECT array_agg(t.kind) FILTER (WHERE t.limit_key IS NULL),
-           array_agg(t.limit_key) FILTER (WHERE t.limit_key IS NOT NULL)
-    INTO kinds, limit_keys FROM turned AS t;
-END
+    INSERT INTO rota.key_holds (until, type, key) SELECT clock, 'order', unnest(keys) RETURNING NULL::text[], NULL::text[]
 $function$;
 
--- Admits the parked jobs of these limit keys that fit, and returns their kinds. A job that is admitted counts against
--- both limits before it starts, so a claim has nothing to check.
+-- The same for limit keys.
 CREATE OR REPLACE FUNCTION rota.admit_within_limits(keys text[], clock timestamptz)
-    RETURNS text[] LANGUAGE plpgsql
+    RETURNS text[] LANGUAGE sql
 AS $function$
-DECLARE
-    most CONSTANT integer := 1000;  -- the jobs that one call admits
-    paused text[] := ARRAY(SELECT p.scope || ':' || p.name FROM rota.active_pauses(clock) AS p
-                           WHERE p.scope <> 'all');
-    pausers uuid[] := rota.pausing_jobs();
-    kinds  text[];
-BEGIN
-    keys := ARRAY(SELECT DISTINCT unnest(keys));
-    IF paused <> '{}' THEN
-        UPDATE rota.open_jobs AS j SET key_stage = 'limit', parked_at = j.run_after, run_after = '9999-01-01 00:00+00'
-        WHERE j.id = ANY (ARRAY(
-            SELECT o.id FROM rota.open_jobs AS o
-            WHERE o.limit_key = ANY (keys) AND o.limit_key IS NOT NULL AND o.key_stage = 'admitted'
-              AND o.state || '' = 'queued' AND ARRAY['kind:' || o.kind, CASE
-                WHEN NOT rota.passes_pause(o.id, o.tenant_from, pausers) THEN 'tenant:' || o.tenant END] && paused
-            FOR NO KEY UPDATE SKIP LOCKED));
-    END IF;
-    WITH parked AS NOT MATERIALIZED (
-        SELECT * FROM rota.open_jobs AS o
-        WHERE o.key_stage = 'limit' AND NOT ARRAY['kind:' || o.kind, CASE
-                WHEN NOT rota.passes_pause(o.id, o.tenant_from, pausers) THEN 'tenant:' || o.tenant END] && paused
-    ), fitting AS MATERIALIZED (
-        SELECT k.key, (SELECT o.id FROM rota.open_jobs AS o WHERE o.id = next.id AND o.key_stage = 'limit'
-                       FOR NO KEY UPDATE SKIP LOCKED) AS id
-        FROM unnest(keys) AS k(key) CROSS JOIN LATERAL (
-            SELECT p.key_concurrency, p.key_rate_count FROM parked AS p WHERE p.limit_key = k.key
-            ORDER BY p.priority DESC, p.parked_at, p.id LIMIT 1
-        ) AS first CROSS JOIN LATERAL (
-            SELECT count(*) FILTER (WHERE one.use <> 'started') AS places,
-                   count(*) FILTER (WHERE one.use IN ('started', 'queued')) AS starts
-            FROM (SELECT o.state FROM rota.open_jobs AS o WHERE o.limit_key = k.key AND o.key_stage = 'admitted'
-                  UNION ALL
-                  SELECT h.reason FROM rota.key_holds AS h
-                  WHERE h.key = k.key AND h.type = 'limit' AND h.reason IS NOT NULL) AS one(use)
-        ) AS used CROSS JOIN LATERAL (
-            SELECT p.id, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS number,
-                   min(least(p.key_concurrency - used.places, p.key_rate_count - used.starts))
-                       OVER (ROWS UNBOUNDED PRECEDING) AS room
-            FROM (SELECT p.id, p.key_concurrency, p.key_rate_count FROM parked AS p WHERE p.limit_key = k.key
-                  ORDER BY p.priority DESC, p.parked_at, p.id
-                  LIMIT greatest(least(first.key_concurrency - used.places, first.key_rate_count - used.starts), 0)) AS p
-        ) AS next
-        WHERE next.number <= next.room
-        LIMIT most
-    ), unfinished AS (
-        INSERT INTO rota.key_holds (until, type, key)
-        SELECT clock + interval '0.2 s', 'limit', f.key FROM fitting AS f WHERE f.id IS NULL
-        UNION
-        SELECT clock, 'limit', unnest(keys) WHERE (SELECT count(*) FROM fitting) = most
-    ), admitted AS (
-        UPDATE rota.open_jobs AS j SET key_stage = 'admitted', run_after = clock, parked_at = NULL
-        WHERE j.id = ANY (ARRAY(SELECT f.id FROM fitting AS f))
-        RETURNING j.kind
-    )
-    SELECT array_agg(admitted.kind) INTO kinds FROM admitted;
-    RETURN kinds;
-END
+    INSERT INTO rota.key_holds (until, type, key) SELECT clock, 'limit', unnest(keys) RETURNING NULL::text[]
 $function$;
 
--- Parks the jobs with a key that have become due, and admits those whose turn it is. Returns the kind of each, or
--- null if another worker is doing the same. A parked job is due in the year 9999, so no claim reads it.
+-- The admission of release 0.3.0, whose workers would not look behind their claim cursors.
 CREATE OR REPLACE FUNCTION rota.admit_jobs(at timestamptz)
-    RETURNS text[] LANGUAGE plpgsql SET enable_seqscan TO 'off' SET enable_bitmapscan TO 'off' SET enable_sort TO 'off'
-        SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
+    RETURNS text[] LANGUAGE sql
 AS $function$
-DECLARE
-    clock      timestamptz := coalesce(at, now());
-    order_keys text[];
-    limit_keys text[];
-    kinds      text[];
-BEGIN
-    IF NOT pg_try_advisory_xact_lock(hashtextextended('rota' || ' admission', 0)) THEN
-        RETURN NULL;
-    END IF;
-    WITH parked AS (
-        UPDATE rota.open_jobs AS j
-        SET key_stage = CASE WHEN j.order_key IS NULL THEN 'limit' ELSE 'order' END,
-            parked_at = coalesce(j.parked_at, j.run_after), run_after = '9999-01-01 00:00+00'
-        WHERE j.ctid = ANY (ARRAY(
-            SELECT o.ctid FROM rota.open_jobs AS o
-            WHERE coalesce(o.order_key, o.limit_key) IS NOT NULL AND o.key_stage IS NULL AND o.run_after <= clock
-              AND o.state || '' = 'queued'
-            ORDER BY o.run_after, o.id LIMIT 1000 FOR NO KEY UPDATE SKIP LOCKED))
-        RETURNING j.key_stage AS type, coalesce(j.order_key, j.limit_key) AS key
-    ), over AS (
-        DELETE FROM rota.key_holds AS h
-        WHERE h.ctid = ANY (ARRAY(SELECT d.ctid FROM rota.key_holds AS d WHERE d.until <= clock
-                                  ORDER BY d.until LIMIT 1000))
-        RETURNING h.type, h.key
-    )
-    SELECT array_agg(k.key) FILTER (WHERE k.type = 'order'), array_agg(k.key) FILTER (WHERE k.type = 'limit')
-    INTO order_keys, limit_keys FROM (SELECT * FROM parked UNION ALL SELECT * FROM over) AS k;
-
-    IF array_position(limit_keys, NULL) IS NOT NULL THEN
-        INSERT INTO rota.key_holds (until, type, key)
-        SELECT DISTINCT clock, 'limit', o.limit_key FROM rota.open_jobs AS o
-        WHERE o.limit_key IS NOT NULL AND o.key_stage = 'limit';
-        limit_keys := array_remove(limit_keys, NULL);
-    END IF;
-    IF order_keys <> '{}' THEN
-        SELECT a.first_kinds, limit_keys || a.more_keys INTO kinds, limit_keys
-        FROM rota.admit_in_order(order_keys, clock) AS a(first_kinds, more_keys);
-    END IF;
-    IF limit_keys <> '{}' THEN
-        kinds := kinds || rota.admit_within_limits(limit_keys, clock);
-    END IF;
-    IF kinds <> '{}' THEN
-        PERFORM rota.wake(ARRAY(SELECT DISTINCT unnest(kinds)), at);
-    END IF;
-    RETURN coalesce(kinds, '{}');
-END
+    SELECT kinds FROM rota.admit(at, false)
 $function$;

@@ -68,7 +68,9 @@ CREATE TABLE rota.queued_counts (
     counted_at timestamptz NOT NULL,
     recount_at timestamptz NOT NULL,
     retrying bigint NOT NULL DEFAULT 0,
-    suspended bigint NOT NULL DEFAULT 0
+    suspended bigint NOT NULL DEFAULT 0,
+    keyed bigint NOT NULL DEFAULT 0,
+    queues jsonb  -- the counts for each queue option, with the names of queued_groups
 );
 CREATE UNIQUE INDEX queued_counts_key ON rota.queued_counts (scope, kind);
 ALTER TABLE rota.queued_counts REPLICA IDENTITY USING INDEX queued_counts_key;
@@ -311,21 +313,19 @@ BEGIN
     END IF;
     SET LOCAL enable_seqscan = on;
     DELETE FROM rota.queued_counts;
-    WITH by_tenant AS MATERIALIZED (
-        SELECT o.tenant, o.kind, count(*) AS jobs, count(*) FILTER (WHERE o.run_after <= began) AS due,
-               min(o.run_after) FILTER (WHERE o.run_after <= began) AS oldest_due_at,
-               count(*) FILTER (WHERE rota.substate(o, began) = 'retrying') AS retrying,
-               count(*) FILTER (WHERE rota.substate(o, began) = 'suspended') AS suspended
-        FROM rota.open_jobs AS o
-        WHERE o.state = 'queued'
-        GROUP BY o.tenant, o.kind
-    )
     INSERT INTO rota.queued_counts
-    SELECT coalesce('=' || b.tenant, 'none'), b.kind, b.jobs, b.due, b.oldest_due_at, began, began, b.retrying, b.suspended
-    FROM by_tenant AS b
-    UNION ALL
-    SELECT 'all', b.kind, sum(b.jobs), sum(b.due), min(b.oldest_due_at), began, began, sum(b.retrying), sum(b.suspended)
-    FROM by_tenant AS b GROUP BY b.kind;
+        (scope, kind, jobs, due, oldest_due_at, counted_at, recount_at, retrying, suspended, keyed, queues)
+    SELECT b.scope, b.kind, sum(b.jobs), sum(b.due), min(b.oldest_due_at), began, began, sum(b.retrying), sum(b.suspended),
+           sum(b.keyed),
+           jsonb_agg(jsonb_build_object('queue', b.queue, 'jobs', b.jobs, 'due', b.due, 'oldest_due_at', b.oldest_due_at,
+                                        'keyed', b.keyed, 'oldest_keyed_at', b.oldest_keyed_at)) FILTER (WHERE b.for_worker)
+    FROM (SELECT s.scope, g.kind, g.queue, g.for_worker, sum(g.jobs) AS jobs, sum(g.due) AS due,
+                 min(g.oldest_due_at) AS oldest_due_at, sum(g.retrying) AS retrying, sum(g.suspended) AS suspended,
+                 sum(g.keyed) AS keyed, min(g.oldest_keyed_at) AS oldest_keyed_at
+          FROM rota.queued_groups(began) AS g
+          CROSS JOIN LATERAL (VALUES ('all'), (coalesce('=' || g.tenant, 'none'))) AS s(scope)
+          GROUP BY 1, 2, 3, 4) AS b
+    GROUP BY b.scope, b.kind;
     UPDATE rota.queued_counts
     SET recount_at = (SELECT clock_timestamp() + least(greatest(50 * (clock_timestamp() - began), '2 s'), '60 s'))
     WHERE scope = 'all';

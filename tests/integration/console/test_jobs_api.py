@@ -334,7 +334,7 @@ async def test_a_misspelled_or_blank_filter_does_not_widen_a_bulk_action(site):
         for path in ("/bulk-actions/new", "/api/bulk-actions/preview"):
             assert (await client.get(path, params=blank)).status_code == 400
         assert (await client.get("/api/jobs", params={field: ""})).status_code == (
-            400 if field in ("kinds", "as_of") else 200
+            400 if field in ("kinds", "as_of", "to_queue") else 200
         )
         assert (await client.get("/jobs", params={field: ""})).status_code == 200
     assert (await client.get("/bulk-actions/new?action=delete&since=1h&since=9d")).status_code == 400

@@ -7,7 +7,6 @@ import pytest
 from playwright.async_api import expect
 
 import rota
-from rota.metrics import collect
 from rota.queue.monitor.io import search, statistics
 from rota.queue.monitor.io.metrics import DATABASE_METRICS, QueueSnapshot
 from rota.queue.monitor.io.queries import MonitorQueries
@@ -152,8 +151,8 @@ async def test_pausing_and_moving_in_the_browser(app, site):
     gap = await page.locator("#kind-mail .overview-actions").evaluate("""cell => {
         const text = node => { const r = new Range(); r.selectNodeContents(node); return r.getBoundingClientRect(); };
         return text(cell.querySelector("button")).left - text(cell.querySelectorAll("a")[1]).right; }""")
-    assert gap >= 10
     await check_page(page, "overview-paused-kind")
+    assert gap >= 10
     await page.get_by_role("link", name="Queues", exact=True).click()
     await page.get_by_label("Pause video").click()
     await page.get_by_role("button", name="Pause", exact=True).click()

@@ -385,6 +385,8 @@ class MemoryLeases:
             above = sorted((priority for priority in due if priority > one.lowest), reverse=True)[: one.running]
             if above:
                 urgent[one.kind] = above
+        # As in poll.sql, a job in the far future counts even if it could not be claimed.
+        waiting += [row for row in self._rows.queued() if row.run_after > after(at, 60)]
         next_due = min((row.run_after for row in waiting if row.kind in kinds), default=None)
         asked_before = after(at, -grace_s)
         expired_after = None if none_expired_s is None else after(at, -none_expired_s - MARGIN_S)

@@ -76,9 +76,9 @@ async def run_job_now(call: Call, params: JobRef) -> JobOutcome:
     return await _apply_to_one(call, Action.RUN_NOW, params)
 
 
-@section.operation("POST", "/jobs/{id}/move", role=Role.OPERATOR, deployment=True)
+@section.operation("POST", "/jobs/{id}/move", role=Role.OPERATOR)
 async def move_job(call: Call, params: MoveParams) -> JobOutcome:
-    """Move a queued job to another queue. It keeps its priority and its due time."""
+    """Move a queued job to another queue. It keeps its priority and its due time. A tenant's user may not."""
     return await _apply_to_one(call, Action.MOVE, params, destination(Action.MOVE, params.to_queue, call.user))
 
 

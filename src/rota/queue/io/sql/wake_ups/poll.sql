@@ -25,8 +25,8 @@ WITH clock AS MATERIALIZED (
         CROSS JOIN LATERAL (
             SELECT o.run_after FROM :"schema".open_jobs AS o
             WHERE :after_cursor($9, $10, $11, coalesce($13::timestamptz, now()))
-              -- The scan ends at the jobs that are parked or set aside, however many of them are paused.
-              AND CASE WHEN o.run_after = '9999-01-01 00:00+00' THEN true
+              -- Any job in the far future ends the scan, because all those behind it may be paused too.
+              AND CASE WHEN o.run_after > coalesce($13::timestamptz, now()) + interval '1 minute' THEN true
                        ELSE :may_claim($15, $16, coalesce($13::timestamptz, now())) END
             ORDER BY o.run_after, o.id LIMIT 1
         ) AS next
