@@ -3,7 +3,9 @@
 import dataclasses
 import inspect
 import warnings
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from datetime import timedelta
 from typing import Any, Final
 from uuid import UUID
 
@@ -14,6 +16,7 @@ from rota.contrib.django.backend.interface import (
     BaseTaskBackend,
     InvalidTask,
     Task,
+    TaskResult,
     TaskResultDoesNotExist,
     normalize_json,
     signals,
@@ -21,20 +24,25 @@ from rota.contrib.django.backend.interface import (
 )
 from rota.contrib.django.backend.kinds import DEFAULT, Arguments, Route
 from rota.contrib.django.backend.registry import REGISTRY
-from rota.errors import SettingsError
+from rota.errors import EnqueueError, SettingsError
 from rota.ids import JobId
 from rota.io import waiting
 from rota.queue.job import NewJob
+from rota.queue.new_job import JobOptions
+from rota.worker.job_options import check_names
 
 _TASK_FIELDS: Final = frozenset(field.name for field in dataclasses.fields(Task))
+_JOB_OPTIONS: Final = ("after", "parent")
 
 
+@dataclasses.dataclass(frozen=True, init=False, kw_only=True)
 class RotaTask(Task):
-    """A Django task whose decorator also takes Rota's options, as in `@task(max_tries=5)`."""
+    """A Django task that also takes Rota's options, as in `@task(max_tries=5)` and `.using(order_key="a")`."""
 
-    __slots__ = ()
+    _enqueue_options: Mapping[str, Any] = dataclasses.field(default_factory=dict, repr=False, compare=False)
 
     def __init__(self, **given: Any) -> None:
+        object.__setattr__(self, "_enqueue_options", given.pop("_enqueue_options", {}))
         if extra := {name: given.pop(name) for name in list(given) if name not in _TASK_FIELDS}:
             try:
                 options.job_options(**extra)(given["func"])
@@ -42,12 +50,28 @@ class RotaTask(Task):
                 raise InvalidTask(str(error)) from None
         super().__init__(**given)
 
+    def using(self, **given: Any) -> Any:
+        """Returns a copy with Django's options and those of `App.enqueue`. A `TaskResult` may stand for its job."""
+        if isinstance(given.get("run_after"), timedelta):
+            given["delay_s"] = given.pop("run_after")
+        own = {name: given.pop(name) for name in list(given) if name not in _TASK_FIELDS}
+        check_names(own, known=JobOptions, where=f"{self.module_path}.using()", error=EnqueueError)
+        task = super().using(**given)
+        merged = {**self._enqueue_options, **own} | {name: _job_ids(own[name]) for name in own.keys() & _JOB_OPTIONS}
+        # A new start time replaces the previous one, in either form.
+        if given.get("run_after") is not None and "delay_s" not in own:
+            merged.pop("delay_s", None)
+        run_after = task.run_after if own.get("delay_s") is None else given.get("run_after")
+        if merged and not isinstance(task.get_backend(), RotaBackend):
+            raise InvalidTask(f"The option {min(merged)} needs a RotaBackend, and {task.backend!r} is another one.")
+        return dataclasses.replace(task, run_after=run_after, _enqueue_options=merged)
+
     def new(self, /, *args: Any, **kwargs: Any) -> NewJob:
         """Builds the job for these arguments without enqueueing it, for `app.schedules.set`."""
         if not isinstance(backend := self.get_backend(), RotaBackend):
             raise InvalidTask(f"{self.module_path}.new() needs a RotaBackend, and {self.backend!r} is another one.")
         app, route, arguments = backend._prepare(self, args, kwargs)
-        return app.new(route.kind, arguments, priority=int(self.priority), run_after=arguments.run_after)
+        return app.new(route.kind, arguments, **_options(self, arguments))
 
 
 class RotaBackend(BaseTaskBackend):
@@ -78,11 +102,14 @@ class RotaBackend(BaseTaskBackend):
             TypeError: The arguments do not fit the task's function, or are not JSON values.
         """
         app, route, arguments = self._prepare(task, args, kwargs)
-        job = app.sync.enqueue(
-            route.kind, arguments, conn=_connection(app), priority=int(task.priority), run_after=arguments.run_after
-        )
+        job = app.sync.enqueue(route.kind, arguments, conn=_connection(app), **_options(task, arguments))
         result = results.new_result(task, job.id, arguments, backend=self.alias)
-        signals.task_enqueued.send(type(self), task_result=result)
+        if job.created:
+            signals.task_enqueued.send(type(self), task_result=result)
+        else:
+            # The holder of a key may have been pruned, or may not be one of Django's tasks.
+            with suppress(TaskResultDoesNotExist):
+                result = self.get_result(result.id)
         return result
 
     def _prepare(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[App, Route, Arguments]:
@@ -152,6 +179,16 @@ class RotaBackend(BaseTaskBackend):
             stacklevel=5,
         )
         return Route(task, self.alias, DEFAULT)
+
+
+def _options(task: Any, arguments: Arguments) -> dict[str, Any]:
+    return {"priority": int(task.priority), "run_after": arguments.run_after, **getattr(task, "_enqueue_options", {})}
+
+
+def _job_ids(jobs: Any) -> Any:
+    if isinstance(jobs, Iterable) and not isinstance(jobs, str | bytes | Mapping):
+        return [_job_ids(job) for job in jobs]
+    return jobs.id if isinstance(jobs, TaskResult) else jobs
 
 
 def _connection(app: App) -> Any:

@@ -6,6 +6,7 @@ from typing import Any, Final, TypeVar
 
 from rota.declarations import Declarations
 from rota.errors import SettingsError
+from rota.queue.new_job import JobOptions
 from rota.worker.job_options import RETRY_OPTIONS, KindOptions, check_names
 
 Function = TypeVar("Function", bound=Callable[..., Any])
@@ -57,6 +58,8 @@ def check(options: Mapping[str, Any], *, owner: str) -> None:
     for name in options.keys() & {"role", "queue", "queue_name", "priority", "takes_context"}:
         argument = "queue_name" if name in ("role", "queue") else name
         raise SettingsError(f"{owner} has no option {name!r}. Use @task({argument}=…).")
+    for name in options.keys() & JobOptions.__annotations__.keys() - KindOptions.__annotations__.keys():
+        raise SettingsError(f"{owner} has no option {name!r}. Give it to an enqueue: task.using({name}=…).")
     check_names(map(str, options), known=KindOptions, where=owner, error=SettingsError)
     # Only the project's app can resolve a handler in on_failure.
     values = {name: value for name, value in options.items() if name != "on_failure"}

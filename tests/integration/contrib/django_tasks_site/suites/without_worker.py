@@ -1,5 +1,6 @@
 """Enqueueing, and the results of tasks that no worker runs."""
 
+import copy
 import sys
 import uuid
 from contextlib import suppress
@@ -20,6 +21,7 @@ from store.jobs import app
 import rota
 from rota.contrib.django import job_options, project_app
 from rota.contrib.django.models import Job
+from rota.stored_options import OPTIONS
 from rota.testing import in_memory
 
 
@@ -42,6 +44,23 @@ class Enqueueing(TestCase):
                 self.assertEqual(tasks.add.get_result(result.id).status, "READY")
                 raise KeyError
             self.assertRaises(TaskResultDoesNotExist, result.refresh)
+
+    def test_using_takes_every_option_of_an_enqueue(self):
+        first = tasks.add.enqueue(1)
+        options = {
+            "priority": 3, "tenant": "acme", "dedupe": rota.open_key("k"), "delay_s": 60, "run_after": None,
+            "max_tries": 4, "timeout_s": 9, "parent": first.id, "after": first.id, "if_failed": "run", "queue": "big",
+            "metadata": {"by": 1}, "expires": 5, "order_key": "a", "key_limit": rota.KeyLimit("b", concurrency=2),
+        }  # fmt: skip
+        self.assertEqual(options.keys(), {option.name for option in OPTIONS})
+        add = tasks.add.using(run_after=timezone.now()).using(**options).using(after=[first], parent=first)
+        self.assertEqual(copy.deepcopy(add).new(1), app.new("store.tasks.add", {"args": [1]}, **options))
+        self.assertIsNone(add.using(run_after=timezone.now()).new(1).delay_s)
+        result, duplicate = async_to_sync(add.aenqueue)(1), add.enqueue(2)
+        self.assertEqual((duplicate.id, duplicate.args), (result.id, [1]))
+        self.assertEqual(Job.objects.get(pk=result.id).order_key, "a")
+        self.assertIsNone(Job.objects.get(pk=tasks.add.enqueue(1).id).order_key)
+        self.assertRaisesRegex(rota.EnqueueError, "Did you mean order_key", add.using, orderkey="a")
 
     def test_a_task_runs_on_a_stored_schedule(self):
         self.assertRaises(TypeError, tasks.add.new, unknown=1)
