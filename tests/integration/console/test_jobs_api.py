@@ -403,12 +403,8 @@ async def test_a_console_without_handlers_enqueues_despite_the_workers_limits(mi
 async def test_a_tenant_enqueues_only_for_itself(site):
     client = await site.client("operator", tenant="acme")
     assert (await client.post("/api/jobs", json={"kind": "any", "tenant": "globex"})).status_code == 403
-    for field in ("dedupe_key", "parent"):
-        assert (await client.post("/api/jobs", json={"kind": "any", field: str(uuid4())})).status_code in (
-            400,
-            403,
-            404,
-        )
+    for field, status in (("dedupe_key", 403), ("parent", 400)):
+        assert (await client.post("/api/jobs", json={"kind": "any", field: str(uuid4())})).status_code == status
     job_id = (await client.post("/api/jobs", json={"kind": "any", "tenant": None})).json()["id"]
     assert await listed(client, tenant="acme") == [job_id]
     assert await state_of(site.app, job_id) == "queued"

@@ -1,56 +1,184 @@
-"""Restores a job from a fixture that `manage.py dumpdata` wrote."""
+"""Restores the jobs of a fixture that `manage.py dumpdata` wrote. Each comes back whole, or is left out."""
 
 import json
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping
+from contextvars import ContextVar
+from datetime import datetime
 from typing import Any, Final
 
+import msgspec
+
 from rota.contrib.django import conf
+from rota.contrib.django.dumps import RELATED, Dump, Row, columns_of
+from rota.queue.admin.actions import is_built_in
 from rota.queue.job import ENDED
-from rota.stored_options import COLUMNS
+from rota.queue.payloads.codec import readable
+from rota.queue.steps import NEVER
 
-_SHARED: Final = (
-    "id", "kind", "state", "tries", "run_after", "created_at", "started_at", "leased_by", "last_error", "place",
-    "payload", "progress",
-    *(column.name for column, option in COLUMNS.items() if column.listed and option.retry == "kept"),
-)  # fmt: skip
-_JSON: Final = ("payload", "progress", "result")
+COLLECTED: Final[ContextVar[list[Any] | None]] = ContextVar("rota_collected", default=None)
+"""The jobs that `loaddata` has read. They are restored together, because a job can wait for a later one."""
 
 
-def restore(job: Any, connection: Any) -> bool:
-    """Inserts a job, unless the database has it already: an older copy must not make a finished job run again.
+def restore(jobs: Iterable[Any], connection: Any) -> list[str]:
+    """Inserts jobs in the caller's transaction, and returns messages about those that it could not restore whole.
 
-    An open job is also left out if another job holds its key, or if it is a session on a runner.
-
-    Returns:
-        Whether the job was inserted.
+    A job that the database has stays as it is: an older copy must not make a finished job run again.
     """
-    ended = job.state in ENDED
-    if not ended and job.place != "worker":
-        return False
-    own = ("finished_at", "result") if ended else ("lease_until", "expires_at")
-    row = {name: getattr(job, name) for name in (*_SHARED, *own)}
-    row |= {name: json.dumps(row[name]) for name in _JSON if name == "payload" or row.get(name) is not None}
-    row["lease_epoch"] = job.tries
-    if job.key_stage in ("order", "limit"):
-        row["run_after"] = job.created_at  # It was parked, and a worker examines its keys again.
-    schema = f'"{conf.schema()}"'
     with connection.cursor() as cursor:
-        cursor.execute(
-            f"INSERT INTO {schema}.{'ended_jobs' if ended else 'open_jobs'} ({', '.join(row)}) "  # noqa: S608
-            f"SELECT {', '.join(['%s'] * len(row))} WHERE NOT EXISTS (SELECT FROM {schema}.jobs WHERE id = %s) "
-            "ON CONFLICT DO NOTHING",
-            [*row.values(), job.id],
+        loader = _Loader(cursor, columns_of(connection), {str(job.id): job for job in jobs})
+        left_out = loader.left_out()
+        restored = [job_id for job_id in loader.jobs if job_id not in left_out]
+        for job_id in restored:
+            loader.insert_job(job_id)
+        for job_id in restored:
+            loader.insert_dependencies(job_id)
+    messages = [f"Left out the job {loader.jobs[job_id]}: {reason}." for job_id, reason in sorted(left_out.items())]
+    if partial := sum(not loader.jobs[job_id].dump for job_id in restored):
+        messages.append(
+            f"The fixture lacks the metadata, steps and batches of {partial:,} of its jobs, and may lack their "
+            "timeouts. To keep those, write it with the dumpdata of this release of Rota."
         )
-        inserted = bool(cursor.rowcount)
-        if inserted and job.dedupe_scope == "forever":
-            cursor.execute(
-                f"INSERT INTO {schema}.forever_keys (dedupe_key, job_id, created_at) "  # noqa: S608
-                "VALUES (%s, %s, %s) ON CONFLICT DO NOTHING",
-                [job.dedupe_key, job.id, job.created_at],
-            )
-        if inserted and job.order_key is not None and job.state == "failed":
-            cursor.execute(
-                f"INSERT INTO {schema}.key_holds (until, type, key, reason, job_id) "  # noqa: S608
-                "VALUES ('infinity', 'order', %s, 'failed', %s)",
-                [job.order_key, job.id],
-            )
-    return inserted
+    return messages
+
+
+class _Loader:
+    """Checks and inserts those of some jobs that the database lacks."""
+
+    def __init__(self, cursor: Any, columns: Mapping[str, Mapping[str, str]], jobs: Mapping[str, Any]) -> None:
+        self._cursor, self._columns = cursor, columns
+        self._schema = f'"{conf.schema()}"'
+        self._taken: set[tuple[str, str]] = set()
+        self.jobs = {job_id: job for job_id, job in jobs.items() if not self._exists(job_id)}
+        self._dumps = {job_id: _dump_of(job) for job_id, job in self.jobs.items()}
+
+    def left_out(self) -> dict[str, str]:
+        """Returns why each job cannot be restored, including the jobs that need such a job."""
+        reasons = {job_id: reason for job_id in self.jobs if (reason := self._fault_of(job_id))}
+        # A job needs the open jobs that it waits for. An open batch and its jobs need each other.
+        needed_by, sizes = defaultdict(list), {}
+        members = Counter(dump.job.get("batch_id") for dump in self._dumps.values())
+        for job_id, dump in self._dumps.items():
+            for row in dump.related.get("dependencies", ()):
+                if "state" not in row and self.jobs[job_id].state != "done":
+                    needed_by[row["awaited_id"]].append(job_id)
+            if dump.batch_jobs is not None:
+                sizes[batch := dump.job["batch_id"]] = dump.batch_jobs
+                needed_by[batch].append(job_id)
+                needed_by[job_id].append(batch)
+        missing = [*reasons]
+        missing += [one for one in needed_by if one not in sizes and one not in self.jobs and not self._exists(one)]
+        stored = "SELECT count(*) FROM {}.jobs WHERE batch_id = %s"
+        missing += [batch for batch, size in sizes.items() if members[batch] + self._run(stored, batch) < size]
+        while missing:
+            lacked = missing.pop()
+            reason = "a job of its batch is missing" if lacked in sizes else f"it needs the missing job {lacked}"
+            for one in needed_by.pop(lacked, ()):
+                missing.append(one)
+                if one in self.jobs:
+                    reasons.setdefault(one, reason)
+        return reasons
+
+    def insert_job(self, job_id: str) -> None:
+        """Inserts a job with its related rows, except its dependencies."""
+        job, dump = self.jobs[job_id], self._dumps[job_id]
+        for table in RELATED:
+            for row in dump.related.get(table, ()) if table != "dependencies" else ():
+                self._insert(table, row, "ON CONFLICT DO NOTHING")
+        row = _row_of(job, dump, self._columns[_table_of(job)])
+        # With the name of its worker, a failed job would get its on_failure job a second time.
+        holder = row.pop("leased_by") if job.state == "failed" else None
+        self._insert(_table_of(job), row)
+        if holder is not None:
+            self._run("UPDATE {}.ended_jobs SET leased_by = %s WHERE id = %s", holder, job_id)
+
+    def insert_dependencies(self, job_id: str) -> None:
+        """Inserts a job's dependencies. A trigger fills in the current outcomes, and the dumped ones replace those."""
+        for row in self._dumps[job_id].related.get("dependencies", ()):
+            if "state" in row:
+                # The trigger would drop the spawn of a child that retention has deleted.
+                self._insert("dependencies", row | {"type": row["type"].replace("spawn", "join")})
+                self._run(
+                    "UPDATE {}.dependencies SET type = %s, state = %s, error = %s, result = %s, other_tenant = %s "
+                    "WHERE job_id = %s AND step = %s AND position = %s",
+                    *map(row.get, ("type", "state", "error", "result", "other_tenant", "job_id", "step", "position")),
+                )
+            elif self._exists(row["awaited_id"]):
+                self._insert("dependencies", row)
+
+    def _fault_of(self, job_id: str) -> str | None:
+        job, dump = self.jobs[job_id], self._dumps[job_id]
+        for table, rows in {**dump.related, _table_of(job): [dump.job]}.items():
+            known = self._columns[table] if table in (*RELATED, _table_of(job)) else {}
+            if unknown := set().union(*rows) - known.keys():
+                return f"this database has no place for its {table}.{min(unknown)}"
+        if dump.uncommitted and job.state != "done":
+            return "the transaction of one of its steps had not committed"
+        if job.state in ENDED:
+            return None
+        if job.place != "worker" or is_built_in(job.kind):
+            return "a dump has no runner sessions or webhook deliveries"
+        waits = job.run_after.year >= NEVER.year - 1 and job.key_stage not in ("order", "limit")
+        if not job.dump and job._may_have_steps and (job.started_at or waits):
+            return "it has started or waits for other jobs, and the fixture has no steps or dependencies"
+        return None if self._take_keys(job, dump) else "another job holds its key"
+
+    def _take_keys(self, job: Any, dump: Dump) -> bool:
+        if job.dedupe_scope in ("open", "forever") or job.dedupe_scope == job.state == "queued":
+            key = job.dedupe_key, job.dedupe_scope
+            if key in self._taken or self._run("SELECT {}.key_holder(%s, %s) <> %s", *key, job.id):
+                return False
+            self._taken.add(key)
+        turns = "SELECT count(*) FROM {}.open_jobs WHERE order_key = %s AND has_turn"
+        return not ("has_turn" in dump.job and self._run(turns, job.order_key))
+
+    def _exists(self, job_id: str) -> bool:
+        return bool(self._run("SELECT {}.job_exists(%s)", job_id))
+
+    def _insert(self, table: str, row: Row, suffix: str = "") -> None:
+        # _fault_of has compared the names with the catalogue.
+        names, places = ", ".join(f'"{name}"' for name in row), ", ".join(["%s"] * len(row))
+        self._run(f"INSERT INTO {{}}.{table} ({names}) VALUES ({places}) {suffix}", *row.values())  # noqa: S608
+
+    def _run(self, statement: str, *values: Any) -> Any:
+        self._cursor.execute(statement.format(self._schema), values)
+        return self._cursor.fetchone()[0] if self._cursor.description else None
+
+
+def _table_of(job: Any) -> str:
+    return "ended_jobs" if job.state in ENDED else "open_jobs"
+
+
+def _dump_of(job: Any) -> Dump:
+    """Returns the job's dump, or for a fixture without one as much as its fields imply."""
+    if job.dump:
+        return msgspec.json.decode(job.dump, type=Dump)
+    related = {}
+    if job.dedupe_scope == "forever":
+        related["forever_keys"] = [{"dedupe_key": job.dedupe_key, "job_id": job.id, "created_at": job.created_at}]
+    if job.order_key is not None and job.state == "failed":
+        hold = {"until": "infinity", "type": "order", "key": job.order_key, "reason": "failed", "job_id": job.id}
+        related["key_holds"] = [hold]
+    return Dump({"lease_epoch": job.tries}, related)
+
+
+def _row_of(job: Any, dump: Dump, columns: Mapping[str, str]) -> Row:
+    """Returns the job's row. A field that was edited in the fixture outranks its exact text in the dump."""
+    row = dict(dump.job)
+    for name in columns.keys() & {field.name for field in job._meta.fields}:
+        value, exact = getattr(job, name), row.get(name)
+        if columns[name] == "jsonb":
+            if exact is not None and readable(exact) == value:
+                value = exact
+            elif value is not None or name == "payload":
+                value = json.dumps(value)
+        elif isinstance(value, datetime) and exact is not None:
+            value = value.replace(microsecond=datetime.fromisoformat(exact).microsecond)
+        row[name] = value
+    # What workers have decided depends on the other jobs and workers of a database, so they decide it again.
+    row.pop("lease_generation", None)
+    if row.pop("set_aside_for", None):
+        row["run_after"] = row.pop("set_aside_due")
+    if job.state == "queued" and row.pop("key_stage") in ("order", "limit"):
+        row["run_after"] = row.pop("parked_at", job.created_at)
+    return row

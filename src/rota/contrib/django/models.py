@@ -1,11 +1,12 @@
 """A read-only Django model over the view `rota.jobs`."""
 
+import warnings
 from collections.abc import Container
 from typing import Any, ClassVar
 
-from django.db import connections, models
+from django.db import connections, models, transaction
 
-from rota.contrib.django import conf, fixtures
+from rota.contrib.django import conf, dumps, fixtures
 from rota.queue.payloads.codec import readable
 from rota.stored_options import COLUMNS
 
@@ -23,6 +24,16 @@ class LenientJSONField(models.JSONField):
         """Presents this field to migrations as a plain `JSONField`."""
         name, _path, args, options = super().deconstruct()
         return name, "django.db.models.JSONField", args, options
+
+
+class DumpField(models.TextField):
+    """The rest of a job as the JSON of a `Dump`. It is null except in `dumpdata`, so it slows no other query."""
+
+    def select_format(self, compiler: Any, sql: str, params: Any) -> tuple[str, Any]:
+        """Returns the SQL to select in place of a column."""
+        if not dumps.DUMPING.get():
+            return "NULL::text", params
+        return dumps.dump_sql(compiler.connection, fields={field.name for field in self.model._meta.fields}), params
 
 
 class JobManager(models.Manager):
@@ -70,6 +81,8 @@ class Job(models.Model):
     payload = LenientJSONField()
     progress = LenientJSONField(null=True)
     result = LenientJSONField(null=True)
+    # Django needs a column for clauses such as GROUP BY.
+    dump = DumpField(null=True, editable=False, db_column="execution_id")
 
     objects = JobManager()
 
@@ -80,6 +93,10 @@ class Job(models.Model):
         db_table = f'"{conf.schema()}"."jobs"'
         ordering: ClassVar[list[str]] = ["-id"]
         permissions: ClassVar[list[tuple[str, str]]] = [("operate_job", "Can retry and cancel jobs")]
+
+    def __init__(self, *values: Any, **fields: Any) -> None:
+        super().__init__(*values, **fields)
+        self._may_have_steps = "place" in fields  # The fixtures of Rota 0.1.0 have no such field, and it had no steps.
 
     def __str__(self) -> str:
         return f"{self.kind} {self.id}"
@@ -97,8 +114,14 @@ class Job(models.Model):
         using: str | None = None,
         update_fields: Any = None,
     ) -> bool:
-        """Restores a job for `loaddata`, which bypasses `save`. Returns whether the job already existed."""
-        return not fixtures.restore(self, connections[using])
+        """Restores a job for `loaddata`, which bypasses `save`."""
+        if (collected := fixtures.COLLECTED.get()) is not None:
+            collected.append(self)
+        else:
+            with transaction.atomic(using):
+                for message in fixtures.restore([self], connections[using]):
+                    warnings.warn(message, stacklevel=2)
+        return False
 
     def delete(self, *_args: Any, **_options: Any) -> Any:
         """Raises `TypeError`, because jobs are read-only."""
