@@ -12,6 +12,8 @@ import msgspec
 from rota.contrib.django import conf
 from rota.contrib.django.dumps import RELATED, Dump, Row, columns_of
 from rota.queue.admin.actions import is_built_in
+from rota.queue.client.io.adapters import fetch_on_sync
+from rota.queue.io.statements import queue_sql
 from rota.queue.job import ENDED
 from rota.queue.payloads.codec import readable
 from rota.queue.steps import NEVER
@@ -90,7 +92,7 @@ class _Loader:
         holder = row.pop("leased_by") if job.state == "failed" else None
         self._insert(_table_of(job), row)
         if holder is not None:
-            self._run("UPDATE {}.ended_jobs SET leased_by = %s WHERE id = %s", holder, job_id)
+            self._fetch("restore_holder.sql", job_id, holder)
 
     def insert_dependencies(self, job_id: str) -> None:
         """Inserts a job's dependencies. A trigger fills in the current outcomes, and the dumped ones replace those."""
@@ -129,8 +131,7 @@ class _Loader:
             if key in self._taken or self._run("SELECT {}.key_holder(%s, %s) <> %s", *key, job.id):
                 return False
             self._taken.add(key)
-        turns = "SELECT count(*) FROM {}.open_jobs WHERE order_key = %s AND has_turn"
-        return not ("has_turn" in dump.job and self._run(turns, job.order_key))
+        return not ("has_turn" in dump.job and self._fetch("turn_holder.sql", job.order_key))
 
     def _exists(self, job_id: str) -> bool:
         return bool(self._run("SELECT {}.job_exists(%s)", job_id))
@@ -139,6 +140,9 @@ class _Loader:
         # _fault_of has compared the names with the catalogue.
         names, places = ", ".join(f'"{name}"' for name in row), ", ".join(["%s"] * len(row))
         self._run(f"INSERT INTO {{}}.{table} ({names}) VALUES ({places}) {suffix}", *row.values())  # noqa: S608
+
+    def _fetch(self, file: str, *values: Any) -> list[Any]:
+        return fetch_on_sync(self._cursor.db, queue_sql(file, conf.schema()), values, schema=conf.schema())
 
     def _run(self, statement: str, *values: Any) -> Any:
         self._cursor.execute(statement.format(self._schema), values)
