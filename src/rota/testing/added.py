@@ -62,7 +62,7 @@ class Wanted(TypedDict, total=False):
         dedupe_key: Its deduplication key.
         state: Its current state.
         delay_s: The seconds from when it was enqueued until it is due.
-        queue: The queue that it names.
+        queue: The queue that it names. In the in-memory queue, a job that names none also matches its task's role.
         order_key: Its order key.
     """
 

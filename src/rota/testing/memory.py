@@ -32,6 +32,7 @@ from rota.queue.memory.store import MemoryStore
 from rota.queue.new_job import job_id_of, with_tenant
 from rota.queue.payloads.codec import encode
 from rota.queue.registry import kind_of
+from rota.queue.validation import checked_option
 from rota.testing.added import Added, Wanted, check_enqueued, check_not_enqueued
 from rota.testing.answers import Answers, Asked, NoAnswer, Output
 from rota.testing.backend import MemoryBackend
@@ -77,7 +78,7 @@ class Memory:
         self._random = Random(0)  # noqa: S311 - jitter, the same each time
         self._store = MemoryStore(clock=clock, random=self._random)
         self._store.rows.on_run_after = self._on_run_after
-        self._picker = JobPicker(self._store, app.handlers)
+        self._picker = JobPicker(self._store, app.handlers, app.settings.roles)
         self._draining = False
         self._job_pools = None if dsn is None else LoopLocal(lambda: _job_pool(app, dsn))
         self.desk = MemoryBackend(
@@ -90,6 +91,7 @@ class Memory:
         self,
         *,
         kinds: Collection[KindOrHandler] | None = None,
+        queues: Collection[str] | None = None,
         for_s: Duration | None = None,
         runs_max: int = RUNS_MAX,
         reraise: bool = False,
@@ -100,6 +102,7 @@ class Memory:
 
         Args:
             kinds: Runs only these kinds (job types), given as handlers or names.
+            queues: Runs only the jobs of these queues, like `rota worker --queue`.
             for_s: Simulates this many seconds. The clock jumps to each next due time (retries, sleeps, timeouts of
                 waits, periodic tasks), and finally to the end of the period.
             runs_max: Fails the test after this many runs, to catch a job that requeues itself forever.
@@ -112,7 +115,7 @@ class Memory:
             AssertionError: There were more than `runs_max` runs, or an exec call had no answer.
             RuntimeError: A handler called `drain` while the queue was being drained.
         """
-        return await self._drain(_awaited, kinds, for_s, runs_max, reraise=reraise)
+        return await self._drain(_awaited, kinds, for_s, runs_max, queues=queues, reraise=reraise)
 
     async def run_one(
         self,
@@ -213,7 +216,7 @@ class Memory:
         Raises:
             AssertionError: The jobs do not match. The message lists what was enqueued.
         """
-        return check_enqueued(self._added, kind_of(kind, self._app._registry), count=count, wanted=wanted)
+        return check_enqueued(self._added(wanted), kind_of(kind, self._app._registry), count=count, wanted=wanted)
 
     def assert_not_enqueued(self, kind: KindOrHandler, **wanted: Unpack[Wanted]) -> None:
         """Asserts that no matching job was enqueued.
@@ -225,14 +228,15 @@ class Memory:
         Raises:
             AssertionError: Some jobs match. The message lists them.
         """
-        check_not_enqueued(self._added, kind_of(kind, self._app._registry), wanted=wanted)
+        check_not_enqueued(self._added(wanted), kind_of(kind, self._app._registry), wanted=wanted)
 
-    @property
-    def _added(self) -> list[Added]:
+    def _added(self, wanted: Wanted) -> list[Added]:
+        queue = wanted.get("queue")
+        by_role = {kind: queue for kind, declared in self._picker.declared.items() if queue in declared.roles}
         return [
             Added(
                 row.id, row.kind, row.tenant, row.priority, row.state, json.loads(row.payload or "{}"), row.dedupe_key,
-                row.run_after, row.created_at, row.queue, row.order_key,
+                row.run_after, row.created_at, row.queue or by_role.get(row.kind), row.order_key,
             )
             for row in self.jobs
         ]  # fmt: skip
@@ -276,18 +280,21 @@ class Memory:
         for_s: Duration | None = None,
         runs_max: int = RUNS_MAX,
         *,
+        queues: Collection[str] | None = None,
         reraise: bool = False,
     ) -> list[Ran]:
         if self._draining:
             raise RuntimeError("This queue is being drained. Jobs that a handler enqueues run after it returns.")
         names = None if kinds is None else [kind_of(kind, self._app._registry) for kind in kinds]
+        if queues is not None:
+            queues = [checked_option("queue", name) for name in ([queues] if isinstance(queues, str) else queues)]
         until = None if for_s is None else self.clock() + timedelta(seconds=to_seconds(for_s))
         done: list[Ran] = []
         self._draining = True
         try:
             async with self._hooks(call) as (hooks, on_loop):
                 while True:
-                    job = self._picker.next(names, now=self.clock())
+                    job = self._picker.next(names, queues, now=self.clock())
                     if job is not None:
                         self._check_runs(job, done, runs_max)
                         done.append(await self._run(job, hooks, on_loop, reraise=reraise))
@@ -454,12 +461,15 @@ class SyncMemory:
         self,
         *,
         kinds: Collection[KindOrHandler] | None = None,
+        queues: Collection[str] | None = None,
         for_s: Duration | None = None,
         runs_max: int = RUNS_MAX,
         reraise: bool = False,
     ) -> list[Ran]:
         """Runs the due jobs. See `Memory.drain`."""
-        return run_without_loop(self._memory._drain(_run_on_new_loop, kinds, for_s, runs_max, reraise=reraise))
+        return run_without_loop(
+            self._memory._drain(_run_on_new_loop, kinds, for_s, runs_max, queues=queues, reraise=reraise)
+        )
 
     def run_one(self, handler: KindOrHandler, payload: Any = None, **options: Any) -> Ran:
         """Runs a handler once, bypassing the queue. See `Memory.run_one`."""

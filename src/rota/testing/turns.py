@@ -4,7 +4,8 @@ Jobs run one at a time, ordered across all kinds by priority, due time and ID. P
 as in a worker, because `Slots` builds the claim requests and `MemoryStore` executes them.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID
@@ -12,11 +13,12 @@ from uuid import UUID
 from msgspec import structs
 
 from rota.ids import Holder, JobId
+from rota.queue.declared_kinds import DeclaredKind, declared_kinds
 from rota.queue.job import ClaimedJob, JobRow
 from rota.queue.kind import on_failure_kinds
 from rota.queue.limits import SLICES, last_turn
 from rota.queue.memory.store import MemoryStore
-from rota.queue.pause import paused_of
+from rota.queue.pause import PauseScope, paused_of
 from rota.queue.periodic import Declared, PutPass, reconcile
 from rota.worker.claiming.capacity import Slots
 from rota.worker.handler import Handler
@@ -24,6 +26,7 @@ from rota.worker.handler import Handler
 HOLDER: Final = Holder("rota.testing")
 ALL_JOBS: Final = (JobId(UUID(int=0)), JobId(UUID(int=2**128 - 1)))
 NO_LIMIT: Final = 2**31
+_UNSERVED: Final = "(unserved)"
 
 
 class JobPicker:
@@ -32,16 +35,20 @@ class JobPicker:
     Args:
         store: The queue.
         handlers: The handlers of the kinds that may run.
+        roles: The setting `roles`.
 
     Attributes:
         passes: The passes that the test has registered.
+        declared: The kinds, whose roles are the queues of their jobs that name none.
     """
 
-    def __init__(self, store: MemoryStore, handlers: Mapping[str, Handler]) -> None:
+    def __init__(self, store: MemoryStore, handlers: Mapping[str, Handler], roles: Mapping[str, Sequence[str]]) -> None:
         self._store = store
         self._handlers = handlers
         self.passes: Mapping[str, Declared] = {}
         self._last_tenant: dict[str, str | None] = {}
+        self.declared = declared_kinds([handler.kind for handler in handlers.values()], table=roles)
+        store.fleet.declare(self.declared)
         store.declare_on_failure(HOLDER, on_failure_kinds(handler.kind for handler in handlers.values()))
 
     def sync_passes(self, *, now: datetime) -> None:
@@ -50,18 +57,44 @@ class JobPicker:
             if isinstance(step, PutPass):
                 self._store.put_pass(step)
 
-    def next(self, among: Collection[str] | None, *, now: datetime) -> ClaimedJob | None:
+    def next(
+        self, among: Collection[str] | None, queues: Collection[str] | None, *, now: datetime
+    ) -> ClaimedJob | None:
         """Claims the next job. Returns None if no due job is allowed to run."""
         if self._store.admit().expired:
             self.sync_passes(now=now)
         if self._store.schedules.enqueue_due():
             self._store.admit()  # A late run may have expired already.
+        if queues is None:
+            return self._claim(among, now)
+        with self._serving(queues):
+            self._store.admit()
+            return self._claim(among, now)
+
+    @contextmanager
+    def _serving(self, queues: Collection[str]) -> Iterator[None]:
+        """Pauses the other queues for one claim, so that their jobs neither start nor take the place of a key limit."""
+        paused = {pause.name for pause in self._store.pauses() if pause.scope is PauseScope.QUEUE}
+        # A kind with several roles is served if one of them is.
+        roles = {kind: {*one.roles} & {*queues, *paused} or {_UNSERVED} for kind, one in self.declared.items()}
+        others = {row.queue or _UNSERVED for row in self._queued()} - {*queues, *paused}
+        self._store.fleet.declare({kind: DeclaredKind(list(names), {}) for kind, names in roles.items()})
+        for name in others:
+            self._store.pause(PauseScope.QUEUE, name, note=None, paused_by=HOLDER)
+        try:
+            yield
+        finally:
+            for name in others:
+                self._store.resume(PauseScope.QUEUE, name)
+            self._store.fleet.declare(self.declared)
+
+    def _claim(self, among: Collection[str] | None, now: datetime) -> ClaimedJob | None:
         paused = paused_of(self._store.poll([], holder=HOLDER).paused)
         slots = Slots({name: handler.kind for name, handler in self._handlers.items()}, paused=paused)
         names = [name for name in self._handlers if among is None or name in among]
         claim_requests = {request.kind: request for request in slots.requests(names)}
         due = sorted(
-            (row for row in self._queued() if row.kind in claim_requests and row.run_after <= now),
+            (row for row in self._store.fleet.unpaused(now) if row.kind in claim_requests and row.run_after <= now),
             key=lambda row: (-row.priority, row.run_after, row.id),
         )
         for kind in dict.fromkeys(row.kind for row in due):
