@@ -248,3 +248,19 @@ def test_the_queries_for_keda_count_the_jobs_of_their_workers(folder, dsn, psql)
         counts = {name: demand(node, psql, f"worker-{name}") for name in values["workers"]}
         assert counts == {"all": 3, "media": 3, "both": 8, "odd": 1, "small": 2}
         assert trigger_of(node, "worker-small", "connection")[0]["targetQueryValue"] == "2"
+
+
+def test_the_workers_of_a_queue_are_scaled_by_its_jobs_and_run_only_those(folder, migrated_dsn, psql):
+    workers = {"fast": {"queues": ["urgent", "eu/mail"], "autoscaling": {"enabled": True}, "settings": {"limit": 5}}}
+    secrets = {SMALLEST["database"]["secretName"]: {"dsn": migrated_dsn}}
+    with Node(render(values=SMALLEST | {"workers": workers}), folder, secrets) as node:
+        psql(migrated_dsn, "SELECT rota.enqueue_with('greet', queue => 'other')")
+        assert demand(node, psql, "worker-fast") == 0
+        psql(migrated_dsn, "SELECT rota.enqueue('greet'), rota.enqueue_with('greet', queue => 'eu/mail')")
+        assert demand(node, psql, "worker-fast") == 1
+        node.start(*node.named("worker-fast"))
+        assert result(psql, migrated_dsn, "greet") == 'done|"hello"'
+        until(lambda: demand(node, psql, "worker-fast") == 0, "the worker's registration")
+    assert psql(migrated_dsn, "SELECT queue FROM rota.ended_jobs") == "eu/mail"
+    psql(migrated_dsn, "SELECT rota.enqueue_with('greet', queue => 'urgent') FROM generate_series(1, 20)")
+    assert demand(node, psql, "worker-fast") == 4

@@ -86,6 +86,18 @@ def test_workers_are_scaled_by_their_reported_limits_or_by_a_number_of_jobs(scal
     assert trigger["metadata"] == {"query": f'SELECT "rota".{call}', "targetQueryValue": target}
 
 
+def test_the_scaler_counts_the_queues_that_its_workers_serve():
+    workers = {
+        "all": {"settings": {"queue": "a, b"}},
+        "media": {"settings": {"queue": "a"}},
+        "both": {"roles": ["video"], "queues": ["a"], "autoscaling": {"kinds": ["k"]}},
+    }
+    manifests = render(values=SMALLEST | {"worker": {"autoscaling": {"enabled": True}}, "workers": workers})
+    for name, served in {"all": "a,b", "media": "media,a", "both": "video,a"}.items():
+        (trigger,) = manifests.one("ScaledObject", f"worker-{name}")["spec"]["triggers"]
+        assert f"role => '{served}'" in trigger["metadata"]["query"]
+
+
 def test_the_examples_in_the_manual_render():
     page = (ROOT / "docs" / "operations" / "kubernetes.md").read_text()
     examples = [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", page, flags=re.DOTALL)]
@@ -101,6 +113,7 @@ def test_the_examples_in_the_manual_render():
         ("wokers.a.replicas=1", "'wokers' not allowed"),
         ("workers.media.replcas=1", "'/workers/media': additional properties 'replcas'"),
         ("workers.Media.replicas=1", "'Media' not allowed"),
+        ("workers.a.queues[0]=all", "/workers/a/queues/0"),
         ("console.replicas=two", "/console/replicas"),
         ("worker.replicas=-1", "/worker/replicas"),
         ("console=null", "missing property 'console'"),

@@ -16,7 +16,15 @@ from tests.pages import ROOT
 from tests.postgres_servers import unavailable
 
 FOLDER = ROOT / "deploy/systemd"
-EXPOSURE_MAX = {"migrate": 20, "console": 20, "gateway": 20, "execserver": 20, "worker@": 35, "runner": 35}
+EXPOSURE_MAX = {
+    "migrate": 20,
+    "console": 20,
+    "gateway": 20,
+    "execserver": 20,
+    "worker@": 35,
+    "queue@": 35,
+    "runner": 35,
+}
 """The highest exposure of each unit, from 0 to 100. A unit without a sandbox has more than 90."""
 INSTALLED = "/opt/rota/bin/rota"
 
@@ -89,7 +97,18 @@ def test_a_unit_that_runs_ffmpeg_allows_bubblewrap(name):
 
 def test_the_units_can_share_a_machine():
     ports = re.findall(r"ROTA_HEALTH_PORT=(\d+)", "".join(unit.read_text() for unit in FOLDER.glob("*.service")))
-    assert len(set(ports)) == len(ports) == len(EXPOSURE_MAX) - 1
+    fixed = [port for port in ports if port != "0"]
+    assert len(set(fixed)) == len(fixed) and len(ports) == len(EXPOSURE_MAX) - 1
+
+
+def test_the_unit_of_a_queue_is_that_of_a_role_with_another_selection():
+    queue, role = values_of("queue@"), values_of("worker@")
+    assert {key for key in [*queue, *role] if queue[key] != role[key]} == {
+        "Description",
+        "EnvironmentFile",
+        "ExecStart",
+    }
+    assert "--queue %i" in queue["ExecStart"][0]
 
 
 def test_a_worker_has_time_to_drain():

@@ -59,8 +59,9 @@ worker:
     cooldownPeriod: 300
     # behavior: as in a HorizontalPodAutoscaler.
 
-# One Deployment for each entry, which runs the role of that name unless it has `roles`. Without entries, there is one
-# named `all`, which runs every role.
+# One Deployment for each entry, which runs the role of that name unless it has `queues` or `roles`. Without entries,
+# there is one named `all`, which runs every job.
+#   urgent: {queues: [urgent]}
 #   default: {replicas: 2}
 #   media: {roles: [video, audio], autoscaling: {enabled: true}}
 workers: {}

@@ -13,11 +13,17 @@
 {{- $_ := set $names $c.name $c.key }}
 {{- $_ = set $c.selector "rota/workers" $group }}
 
-{{- $roles := $c.values.roles | default (list $group) }}
+{{- /* Beside queues, the role `all` selects nothing. It only overrides a role in the image's rota.toml. */}}
+{{- $roles := $c.values.roles | default (list (empty $c.values.queues | ternary $group "all")) }}
+{{- $queues := $c.values.queues | default $c.values.settings.queue | default list | join "," | nospace | splitList "," | compact }}
 {{- include "rota.addProgram" $c }}
 {{- /* The grace period is always set, so that a rota.toml in the image cannot make the drain outlast the pod. */}}
 {{- $grace := dig "stop_grace_s" 25 $c.values.settings }}
 {{- include "rota.addSettings" (list $c (dict "role" $roles "stop_grace_s" $grace)) }}
+{{- with $queues }}
+{{- include "rota.addSettings" (list $c (dict "queue" .)) }}
+{{- $roles = concat (without $roles "all") . | uniq }}
+{{- end }}
 {{- with $databaseName }}
 {{- $_ = set $c.selector "rota/database" . }}
 {{- include "rota.addSettings" (list $c (dict "database" .)) }}
@@ -42,13 +48,13 @@
 {{- $limit := $c.values.settings.limit | default 10 }}
 {{- $target = $scaling.jobsPerReplica | default (mul (min $limit ($c.values.settings.concurrency | default $limit)) $target) | int }}
 {{- end }}
-{{- $filter := printf "role => '%s'" (join "," $roles) }}
+{{- $filter := printf "role => %s" (join "," $roles | replace "'" "''" | squote) }}
 {{- if $scaling.kinds }}
 {{- $kinds := list }}
 {{- range $scaling.kinds }}
 {{- $kinds = append $kinds (include "rota.sqlString" .) }}
 {{- end }}
-{{- $filter = printf "kinds => ARRAY[%s]" (join ", " $kinds) }}
+{{- $filter = printf "kinds => ARRAY[%s]%s" (join ", " $kinds) (empty $queues | ternary "" (print ", " $filter)) }}
 {{- end }}
 {{- $query := printf "SELECT %q.%s(%s, cap => %d)" ($c.values.settings.schema | default "rota") $function $filter (mul $target $scaling.maxReplicas | min 1000000000) }}
 {{- $_ = set $c "trigger" (dict "type" "postgresql" "metadata" (dict "query" $query "targetQueryValue" (toString $target))) }}
