@@ -13,8 +13,17 @@ from tests.integration.contrib.django_project import run
 
 shop, shop_template = django_project.shop, django_project.shop_template
 
-NOT_DUMPED = ("pending_", "runner_", "webhook_", "usage_records", "dependency_changes", "refused_claims", "job_errors")
-"""The tables with a job_id that are transient, are filled by triggers, or belong to jobs that are left out."""
+NOT_DUMPED = (
+    "pending_",
+    "runner_",
+    "webhook_",
+    "usage_records",
+    "dependency_changes",
+    "refused_claims",
+    "job_errors",
+    "paused_jobs",
+)
+"""The tables with a job_id that are transient, are derived, or belong to jobs that are left out."""
 
 
 async def manage(dsn, *commands):
@@ -104,6 +113,7 @@ async def test_a_job_that_would_not_be_whole_is_left_out_with_the_jobs_that_need
     await app.enqueue("old", after=await app.enqueue("edited", {"amount": 1.5}))
     await app.enqueue("newer")
     psql(shop, "ALTER TABLE rota.open_jobs ADD novel text; UPDATE rota.open_jobs SET novel = 'x' WHERE kind = 'newer'")
+    psql(shop, "UPDATE rota.open_jobs SET set_aside_due = run_after, run_after = '9999-01-01Z' WHERE kind = 'edited'")
     file = tmp_path / "jobs.json"
     await manage(shop, f"dumpdata rota -o {file}", "flush --noinput")
     psql(shop, "ALTER TABLE rota.open_jobs DROP novel; SELECT rota.enqueue('holder', dedupe_key => 'k')")
@@ -119,3 +129,4 @@ async def test_a_job_that_would_not_be_whole_is_left_out_with_the_jobs_that_need
     }.items():  # fmt: skip
         assert f"Left out the job {kind} {jobs[kind]['pk']}: {reason}" in output
     assert psql(shop, "SELECT kind, payload FROM rota.jobs ORDER BY kind").split() == ["edited|2", "holder|{}"]
+    assert psql(shop, "SELECT bool_and(run_after <= now()) FROM rota.open_jobs") == "t", "no job stays set aside"

@@ -53,3 +53,9 @@ def test_a_job_is_in_the_queue_of_its_role_unless_it_names_one(queue):
     for name, payload in (("video", "film"), (None, "film"), ("urgent", "clip")):
         assert [job.payload["name"] for job in queue.assert_enqueued(encode, queue=name)] == [payload]
     queue.assert_not_enqueued(encode, queue="default")
+
+
+def test_a_job_of_another_queue_does_not_hold_a_mutex(queue):
+    for name in ("slow", "fast"):
+        mail.using(queue=name, key_limit=rota.KeyLimit("k", concurrency=1)).enqueue(name)
+    assert drained(queue, queues=["fast"]) == ["fast"]

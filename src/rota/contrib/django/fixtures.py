@@ -180,9 +180,9 @@ def _row_of(job: Any, dump: Dump, columns: Mapping[str, str]) -> Row:
             value = value.replace(microsecond=datetime.fromisoformat(exact).microsecond)
         row[name] = value
     # What workers have decided depends on the other jobs and workers of a database, so they decide it again.
-    row.pop("lease_generation", None)
-    if row.pop("set_aside_for", None):
-        row["run_after"] = row.pop("set_aside_due")
+    for name in ("lease_generation", "set_aside_for"):
+        row.pop(name, None)
+    row["run_after"] = row.pop("set_aside_due", row["run_after"])
     if job.state == "queued" and row.pop("key_stage") in ("order", "limit"):
         row["run_after"] = row.pop("parked_at", job.created_at)
     return row
