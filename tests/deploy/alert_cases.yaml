@@ -38,6 +38,22 @@ tests:
     promql_expr_test:
       - {expr: *firing, eval_time: 29m, exp_samples: []}
 
+  - name: due jobs wait in one queue, while others are quick, paused or wait for a key
+    interval: 1m
+    input_series:
+      - {series: 'rota_queue_oldest_wait_seconds{queue="urgent", state="due"}', values: 0+60x30}
+      - {series: 'rota_queue_paused{queue="urgent"}', values: 0+0x30}
+      - {series: 'rota_queue_oldest_wait_seconds{queue="bulk", state="due"}', values: 0+60x30}
+      - {series: 'rota_queue_paused{queue="bulk"}', values: 1+0x30}
+      - {series: 'rota_queue_oldest_wait_seconds{queue="mail", state="due"}', values: 5+0x30}
+      - {series: 'rota_queue_oldest_wait_seconds{queue="mail", state="waiting_for_key"}', values: 0+60x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 14m, exp_samples: []}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="RotaQueueLatency", severity="warning", queue="urgent"}', value: 1}
+
   - name: counters rise once, and the alerts end an hour later
     interval: 1m
     input_series:

@@ -20,6 +20,17 @@ groups:
         annotations:
           summary: The queue of {{ $labels.kind }} keeps growing.
           description: The kind has too little capacity, or is paused. `rota jobs why ID` names the cause.
+      - alert: RotaQueueLatency
+        # Jobs that wait for a key, such as a daily quota, wait on purpose.
+        expr: |
+          max by (namespace, database, queue) (rota_queue_oldest_wait_seconds{state="due"}) > 600
+          unless max by (namespace, database, queue) (rota_queue_paused) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Due jobs wait for over ten minutes in the queue {{ $labels.queue }}.
+          description: The queue has no workers, or too few. `rota jobs why ID` names the cause.
       - alert: RotaJobsFailing
         expr: |
           sum by (namespace, database, kind) (
