@@ -11,6 +11,7 @@ from rota.stored_options import OPTIONS
 KINDS = {"plain": Limits(), "rated": Limits(rate=rota.Rate(2, 30)), "limited": Limits(fleet=2, tenant=1)}
 QUEUES = ["urgent", "bulk"]
 TENANTS = ["acme", "globex"]
+ORDER_KEYS = ["ledger", "inbox"]
 KEY_LIMITS = [
     rota.KeyLimit("mutex", concurrency=1),
     rota.KeyLimit("pair", concurrency=2, rate=rota.Rate(3, 20)),
@@ -43,7 +44,7 @@ def choices(now, jobs):
         "metadata": [{"locale": "de"}, {"locale": "fr"}],
         "queue": QUEUES,
         "expires": [4.5, 50.5, now + timedelta(seconds=12.5)],
-        "order_key": ["ledger", "inbox"],
+        "order_key": ORDER_KEYS,
         "key_limit": KEY_LIMITS,
     }
 

@@ -12,13 +12,13 @@ from rota.queue.admin.tenant_view import for_tenant
 from rota.queue.conditions import Served
 from rota.queue.declared_kinds import DeclaredKind
 from rota.queue.io.store import Store
-from rota.queue.job import ENDED, ClaimRequest, Outcome, Scope, State
+from rota.queue.job import ENDED, ClaimRequest, NewJob, Outcome, Scope, State
 from rota.queue.monitor.explain import explain
 from rota.queue.monitor.io.conditions import check_conditions
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.pause import PauseScope
 from rota.queue.servers import Server
-from tests.conformance.promises.calls import KEY_LIMITS, KINDS, QUEUES, TENANTS, Callers
+from tests.conformance.promises.calls import KEY_LIMITS, KINDS, ORDER_KEYS, QUEUES, TENANTS, Callers
 from tests.conformance.promises.oracle import Oracle
 from tests.conformance.queues import HOLDER
 
@@ -40,6 +40,8 @@ class History:
         usual = {self.enqueue: 10, self.work: 6, self.end_try: 7, self.wait: 3}
         rare = [self.cancel, self.retry, self.move, self.pause, self.deploy, self.hold_key, self.follow_doctor]
         weights = usual | {action: self.random.choice([0, 1]) for action in rare}
+        if not self.queue.memory and self.random.random() < 0.3:
+            weights[self.use_cursors] = 2
         try:
             await self.deploy()
             for action in self.random.choices(list(weights), list(weights.values()), k=steps):
@@ -57,7 +59,7 @@ class History:
         return await self.queue.call(name, *args, now=self.queue.now, **options)
 
     async def observe(self):
-        self.oracle.observe(await self.queue.rows())
+        self.oracle.observe([row for row in await self.queue.rows() if row.kind in KINDS])
 
     def pick(self, *states):
         return self.random.choice(self.oracle.in_state(*states) or [None])
@@ -71,16 +73,13 @@ class History:
         ]
         jobs = [call.job() for call in calls]
         if self.random.random() < self.callers.batch_odds:
-            await self.call("begin_batch", batch := uuid4(), jobs=len(jobs), then=None, **self.no_connection)
+            conn = {} if self.queue.memory else {"conn": None}
+            await self.call("begin_batch", batch := uuid4(), jobs=len(jobs), then=NewJob("report"), **conn)
             jobs = [structs.replace(job, batch_id=batch) for job in jobs]
         results = await self.call("enqueue_many", jobs) if jobs[1:] else [await self.call("enqueue", jobs[0])]
         for call, result in zip(calls, results, strict=True):
             self.note("enqueue", call.number, call.kind, call.options, result.id, result.created)
             self.oracle.enqueued(call, result)
-
-    @property
-    def no_connection(self):
-        return {} if self.queue.memory else {"conn": None}
 
     async def hold_key(self):
         key, seconds = self.random.choice(KEY_LIMITS).key, self.random.choice([5, 30])
@@ -116,6 +115,17 @@ class History:
             if due_s is None or due_s > 0:
                 return await self.observe()
         raise AssertionError("admission never comes to rest")
+
+    async def use_cursors(self):
+        """Makes admission work as under an old snapshot, where an admitted job does not keep its place."""
+        self.note("cursors")
+        self.oracle.keeps_places = False
+        await self.queue.inner.database.fetch(
+            "WITH every_key AS (INSERT INTO rota.key_holds (until, type, key, reason, due_at, server_start) "
+            "VALUES ('9998-01-01', 'cursor', '', 'all', '-infinity', pg_postmaster_start_time())) "
+            "SELECT rota.save_key_cursors($1, $2, $3)",
+            ORDER_KEYS, [limit.key for limit in KEY_LIMITS], self.queue.now,
+        )  # fmt: skip
 
     async def start(self, kinds):
         """Starts a job of the first of these kinds that has one, and returns whether there was any."""

@@ -59,6 +59,7 @@ class Oracle:
         self.paused = set()
         self.served = set()
         self.held_keys = {}
+        self.keeps_places = True
 
     def in_state(self, *states):
         return [job for job in self.jobs.values() if job.state in states]
@@ -115,7 +116,7 @@ class Oracle:
         """No job that is free to start is ahead of this one. Jobs that share a limit key may pass its place on."""
         queued = self.in_state(State.QUEUED)
         limits = [one.options.get("key_limit") for one in queued]
-        for other in queued if job.kind == "plain" else ():
+        for other in queued if job.kind == "plain" and self.keeps_places else ():
             limit = other.options.get("key_limit")
             is_comparable = other.kind == job.kind and other.is_untouched and not (other.after or other.outranks)
             if is_comparable and (not limit or limits.count(limit) == 1) and not any(self.obstacles(other)):

@@ -483,7 +483,7 @@ class Completions(Enqueueing, Fleet):
     async def _requeue_keyed(self, name: str, *args: Any, conn: Connection | None = None) -> list[Any]:
         """Runs a statement that requeues one job with a queued-scope key.
 
-        A duplicate that commits after the statement's snapshot causes a unique violation. The statement is then repeated
+        A duplicate that commits after the statement's snapshot causes a unique violation. The statement is repeated
         with its last parameter set to true, so that the job ends or gives up its key. Searching for the duplicate again
         would not be enough: it may have been claimed by then, with another one about to commit.
         """
