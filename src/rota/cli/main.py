@@ -49,6 +49,7 @@ COMMANDS: Final = {
             "why": Entry("queue.why", "why", "Explain why a job is not running, and how to unblock it."),
         },
     ),
+    "keys": Entry("queue.keys", "app", "List the keys that jobs wait for, and change their limits."),
     "passes": Entry("queue.passes", "app", "List, run and pause passes (periodic tasks)."),
     "schedules": Entry("queue.schedules", "app", "Manage the schedules that are stored in the database."),
     "admin": Entry("queue.admin", "app", "Show the overview that the admin endpoint returns."),

@@ -67,6 +67,7 @@ MENU: Final = (
     MenuItem("Overview", "/", "overview"),
     MenuItem("Jobs", "/jobs", "jobs"),
     MenuItem("Queues", "/queues", "queues"),
+    MenuItem("Keys", "/keys", "keys"),
     MenuItem("Errors", "/errors", "errors"),
     MenuItem("Periodic", "/periodic", "periodic"),
     MenuItem("Slots", "/slots", "slots"),

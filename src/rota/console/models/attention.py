@@ -31,7 +31,7 @@ _ALL_KINDS: Final = Link("Kinds", "/?all_kinds=true#kinds")
 _CHECK_LINKS: Final = {
     "servers": Link("Workers", "/?all_workers=true#workers"),
     "leases": Link("Running jobs", "/jobs?state=running"),
-    "keys": Link("Failed jobs", "/jobs?state=failed"),
+    "keys": Link("Keys", "/keys"),
     "queues": Link("Workers", "/?all_workers=true#workers"),
     "waiting": Link("Suspended jobs", "/jobs?state=suspended"),
     **dict.fromkeys(("gateways", "runners", "organisations", "workspaces"), Link("Runners", "/runners")),

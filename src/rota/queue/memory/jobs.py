@@ -290,12 +290,6 @@ class MemoryJobs:
             queued.append(job_id)
         return queued
 
-    def skip(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[JobId]:
-        """Frees the order keys that these failed jobs block, and returns the jobs that did. They stay failed."""
-        blocking = {row.id for row in map(self._rows.find, ids) if row and self._rows.blocks_key(row)}
-        self._rows.skipped |= blocking
-        return sorted(blocking)
-
     def _reopen(self, row: JobRow, run_after: datetime, at: datetime) -> None:
         row = self._rows.write(row, state=State.QUEUED, run_after=run_after, tries=0, finished_at=None, result=None)
         self._steps.continue_steps(row.id, row.last_error, run_after)

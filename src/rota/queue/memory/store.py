@@ -15,6 +15,7 @@ from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.fleet import MemoryFleet
 from rota.queue.memory.history import History
 from rota.queue.memory.jobs import MemoryJobs
+from rota.queue.memory.keys import MemoryKeys
 from rota.queue.memory.leases import MemoryLeases
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.schedules import MemorySchedules
@@ -104,6 +105,10 @@ class MemoryStore:
         self.hold_key = conditions.hold_key
         self.declare_on_failure = leases.failures.declare_on_failure
 
+        keys = MemoryKeys(rows)
+        self.skip = keys.skip
+        self.set_key_limit = keys.set_key_limit
+
         self.cancel = jobs.cancel
         self.move = jobs.move
         self.keep = jobs.keep
@@ -118,7 +123,6 @@ class MemoryStore:
         self.failed = jobs.failed
         self.retry = jobs.retry
         self.retry_many = jobs.retry_many
-        self.skip = jobs.skip
         self.page = jobs.page
         self.forever_holder = jobs.forever_holder
         self.show = jobs.show

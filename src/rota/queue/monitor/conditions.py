@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Final
 
 from rota.durations import duration
@@ -11,6 +12,7 @@ from rota.queue.job import ENDED, JobRow, State
 from rota.queue.monitor.blockers import KINDS_NAMED, Blocker, future_time
 from rota.queue.monitor.facts import Facts, KeyUse
 from rota.queue.monitor.health import Check, Level
+from rota.queue.monitor.keys import limit_command
 
 WAITING_MAX: Final = 10_000
 """Counting the jobs behind a failed one stops here."""
@@ -45,8 +47,8 @@ def limit_of(job: JobRow) -> str | None:
 
 def key_blockers(facts: Facts) -> Iterator[Blocker]:
     """Yields the blocker of a job that is parked for one of its keys."""
-    job, uses = facts.job, [use for use in facts.key_uses if use.id != facts.job.id]
-    if job.key_stage == "order" and uses and uses[0].state == "failed":
+    job, uses = facts.job, [use for use in facts.key_uses if use.id != facts.job.id or use.until]
+    if job.key_stage == "order" and uses and uses[0].id and uses[0].state == "failed":
         yield Blocker(
             "order_blocked", f"Its order key {job.order_key} is blocked, because job {uses[0].id} has failed.",
             opens=_unblocking(uses[0].id, may_retry=uses[0].may_retry),
@@ -54,12 +56,23 @@ def key_blockers(facts: Facts) -> Iterator[Blocker]:
     elif job.key_stage == "order":
         yield Blocker(
             "order_key", f"It waits for the earlier jobs of its order key {job.order_key}.",
-            [_describe_use(use, job) for use in uses[:1]], f"rota jobs why {uses[0].id}" if uses else None,
+            [describe_use(use, job.now) for use in uses[:1]], f"rota jobs why {uses[0].id}" if uses else None,
         )  # fmt: skip
     elif job.key_stage == "limit":
-        starts = [use for use in uses if use.state == "started"]
-        details = [_describe_use(use, job) for use in uses if use not in starts[1:]]
-        yield Blocker("key_limit", f"It waits for the limit of its key {limit_of(job)}.", details)
+        details = [describe_use(use, job.now) for use in uses]
+        yield Blocker(
+            "key_limit", f"It waits for the limit of its key {limit_of(job)}.", details, _limit_advice(job, uses)
+        )
+
+
+def _limit_advice(job: JobRow, uses: Sequence[KeyUse]) -> str | None:
+    first = {use.state: use.id for use in reversed(uses)}
+    if not first or "backoff" in first:
+        return None
+    if "queued" in first:
+        return f"rota jobs why {first['queued']}"
+    option = "--rate N/TIME" if "rate" in first else "--concurrency N"
+    return f"To raise it: {limit_command(job.limit_key or '', option)}"
 
 
 def deadline_of(job: JobRow) -> Blocker | None:
@@ -106,9 +119,14 @@ def _unblocking(job_id: JobId, *, may_retry: bool) -> str:
     return f"Run it again with rota jobs retry {job_id}, or skip it with rota jobs skip {job_id}"
 
 
-def _describe_use(use: KeyUse, job: JobRow) -> str:
-    if use.until is None:
-        return f"Job {use.id} is running." if use.state == "leased" else f"Job {use.id} is next, and is still queued."
-    if use.state == "started":
-        return f"The oldest start leaves the rate's window at {future_time(job, use.until)}."
-    return f"Job {use.id} was cancelled, and may still run until {future_time(job, use.until)}."
+def describe_use(use: KeyUse, now: datetime) -> str:
+    """Formats what holds a key, as a sentence."""
+    left = "" if use.until is None else duration(max(0.0, (use.until - now).total_seconds()))
+    return {
+        "leased": f"Job {use.id} is running.",
+        "queued": f"Job {use.id} has the turn, and is not running.",
+        "failed": f"Job {use.id} has failed.",
+        "stopping": f"Job {use.id} was cancelled, and may still run for {left}.",
+        "backoff": f"Job {use.id} has held the key back, for another {left}.",
+        "rate": f"The rate is used up. The next job can start in {left}.",
+    }[use.state]

@@ -1,6 +1,5 @@
 """Finds jobs that wait for each other: in joins, through `after`, for results, and for the keys that they hold."""
 
-import shlex
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -9,6 +8,7 @@ from typing import Final
 from msgspec import Struct
 
 from rota.ids import JobId
+from rota.queue.monitor.keys import limit_command
 
 SHOWN_MAX: Final = 5
 """The most jobs of a cycle that a message names."""
@@ -129,7 +129,7 @@ class _StuckJobs:
             if one.concurrency:
                 holders = self._holders[one.limit_key]
                 keys.append(f"the limit of the key {one.limit_key} is used up by {', '.join(_named(holders))}")
-                raise_limit = f"rota keys limit {shlex.quote(one.limit_key or '')} --concurrency {len(holders) + 1}"
+                raise_limit = limit_command(one.limit_key or "", f"--concurrency {len(holders) + 1}")
             elif one.behind == following[one.id]:
                 keys.append(f"the order key {one.order_key} is held by {one.behind}")
             else:
@@ -138,7 +138,7 @@ class _StuckJobs:
             cancelled = following[one.id]
         advice = _cancel_advice(self._jobs[cancelled], following[cancelled])
         if raise_limit:
-            advice = f"If one more job of the key may run: {raise_limit}. Otherwise, {advice[0].lower()}{advice[1:]}"
+            advice = f"Run {raise_limit} if that many may run at once. Otherwise, {advice[0].lower()}{advice[1:]}"
         return Cycle(ids, keys[:SHOWN_MAX], advice, self._may_end)
 
 

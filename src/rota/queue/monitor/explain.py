@@ -27,6 +27,8 @@ from rota.queue.monitor.waits import awaited_key
 
 SPREAD: Final = 0.25
 """A start time estimated from the last hour's throughput is shown as a range of this fraction either way."""
+_GIVE_UP_KEY: Final = frozenset({"rate", "fleet_limit", "tenant_limit"})
+"""A job with one of these blockers leaves its limit key to jobs that can start."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +70,8 @@ def _explain_state(facts: Facts) -> Explanation:
     job = facts.job
     if job.state is State.QUEUED and (facts.waiting is not None or awaited_key(job)):
         # Full slots say nothing about the time at which it will continue.
-        lasting = [blocker for blocker in blockers_of(facts) if blocker.code not in SELF_CLEARING]
+        passing = SELF_CLEARING - _GIVE_UP_KEY if job.key_stage == "limit" else SELF_CLEARING
+        lasting = [blocker for blocker in blockers_of(facts) if blocker.code not in passing]
         waits = key_blockers(facts) if facts.waiting is None else wait_blockers(facts, facts.waiting)
         return Explanation(headline(job, waiting=True), [*waits, *lasting])
     if job.state is State.QUEUED:

@@ -205,9 +205,9 @@ class TargetFacts:
 
 @dataclass(frozen=True, slots=True)
 class KeyUse:
-    """A job that holds the key for which the explained job is parked. See why_key.sql."""
+    """A job or a rate that holds a key. See why_key.sql."""
 
-    id: JobId
+    id: JobId | None
     state: str
     until: datetime | None
     may_retry: bool = True

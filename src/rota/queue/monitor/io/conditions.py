@@ -1,5 +1,6 @@
 """Reads the keys, queues and older workers that hold up jobs."""
 
+from datetime import datetime
 from typing import Final
 
 from rota.io.postgres.database import Database
@@ -24,7 +25,15 @@ async def key_uses(database: Database, job: JobRow) -> list[KeyUse]:
     if awaited_key(job) is None:
         return []
     key = job.order_key if job.key_stage == "order" else job.limit_key
-    return [KeyUse(**row) for row in await monitor_statements(database).fetch("why_key.sql", job.key_stage, key)]
+    return await uses_of_key(database, job.key_stage or "", key or "", rate_count=job.key_rate_count, now=job.now)
+
+
+async def uses_of_key(
+    database: Database, key_type: str, key: str, *, rate_count: int | None, now: datetime
+) -> list[KeyUse]:
+    """Returns what holds an `order` key, or a `limit` key that allows this many starts."""
+    rows = await monitor_statements(database).fetch("why_key.sql", key_type, key, rate_count, now)
+    return [KeyUse(**row) for row in rows]
 
 
 async def end_facts(database: Database, job: JobRow) -> EndFacts:

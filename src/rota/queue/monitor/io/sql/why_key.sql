@@ -1,15 +1,26 @@
--- Finds the jobs that hold the key for which a job is parked.
--- Parameters: $1 type text (order or limit), $2 key text.
--- Rows, at most five of each sort: id, state (queued or leased, or the reason of a row of key_holds), until timestamptz
---   (null for an open or a failed job), may_retry boolean (of a failed job).
+-- Finds what holds a key.
+-- Parameters: $1 type text (order or limit), $2 key text, $3 the starts that its rate allows integer or null, $4 now
+--   timestamptz.
+-- Rows, at most five of each sort: id (null for the rate), state (queued or leased, rate, or the reason of a row of
+--   key_holds), until timestamptz (null for an open or a failed job), may_retry boolean (of a failed job).
 -- Locks: none.
 -- Index: key_holds_key, open_jobs_order_key, open_jobs_limit_key.
-(SELECT h.job_id AS id, h.reason AS state, nullif(h.until, 'infinity') AS until, :may_retry(h.job_id) AS may_retry
- FROM :"schema".key_holds AS h
- WHERE h.key = $2 AND h.type = $1 AND h.reason IS NOT NULL ORDER BY h.reason, h.until LIMIT 5)
+WITH held AS MATERIALIZED (
+    SELECT h.job_id AS id, h.reason AS state, nullif(h.until, 'infinity') AS until, :may_retry(h.job_id) AS may_retry
+    FROM unnest('{failed,backoff,stopping}'::text[]) AS given(reason) CROSS JOIN LATERAL (
+        SELECT h.* FROM :"schema".key_holds AS h
+        WHERE h.key = $2 AND h.type = $1 AND h.reason = given.reason AND h.until > $4::timestamptz
+        ORDER BY h.until DESC LIMIT 5
+    ) AS h
+)
+SELECT * FROM held
+UNION ALL
+(SELECT NULL, 'rate', h.until, false FROM :"schema".key_holds AS h
+ WHERE $3::integer IS NOT NULL AND h.key = $2 AND h.type = $1 AND h.reason = 'started' AND h.until > $4
+ ORDER BY h.until DESC OFFSET $3 - 1 LIMIT 1)
 UNION ALL
 (SELECT o.id, o.state, NULL, false FROM :"schema".open_jobs AS o
- WHERE $1 = 'order' AND o.order_key = $2 ORDER BY o.has_turn, o.id LIMIT 1)
+ WHERE $1 = 'order' AND o.order_key = $2 AND NOT EXISTS (SELECT FROM held) ORDER BY o.has_turn, o.id LIMIT 1)
 UNION ALL
 (SELECT o.id, o.state, NULL, false FROM :"schema".open_jobs AS o
  WHERE $1 = 'limit' AND o.limit_key = $2 AND o.key_stage = 'admitted' LIMIT 5)

@@ -1,0 +1,38 @@
+"""What operators do to order keys and limit keys, in memory."""
+
+from collections.abc import Iterable
+from datetime import datetime
+
+from rota.ids import JobId
+from rota.queue.conditions import KeyLimit, checked_conditions
+from rota.queue.job import State
+from rota.queue.memory.rows import MemoryRows
+
+
+class MemoryKeys:
+    """The part of `MemoryStore` that changes keys."""
+
+    def __init__(self, rows: MemoryRows) -> None:
+        self._rows = rows
+
+    def skip(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[JobId]:
+        """Frees the order keys that these failed jobs block, and returns the jobs that did. They stay failed."""
+        blocking = {row.id for row in map(self._rows.find, ids) if row and self._rows.blocks_key(row)}
+        self._rows.skipped |= blocking
+        return sorted(blocking)
+
+    def set_key_limit(self, limit: KeyLimit, *, now: datetime | None = None) -> int:
+        """Gives the open jobs of a key this concurrency or rate, or both, and returns how many it has changed."""
+        new = checked_conditions(None, None, None, limit)
+        values = {
+            name: value for name in ("key_concurrency", "key_rate_count", "key_rate_s") if (value := getattr(new, name))
+        }
+        rows = [
+            row
+            for row in self._rows.open.values()
+            if row.limit_key == new.limit_key and any(getattr(row, name) != values[name] for name in values)
+        ]
+        for row in rows:
+            is_unstarted = row.state is State.QUEUED and row.key_stage == "admitted"
+            self._rows.write(row, key_stage=None if is_unstarted else row.key_stage, **values)
+        return len(rows)
