@@ -20,6 +20,7 @@ STATE_STYLES = {
     "queued": "cyan",
     "scheduled": "cyan",
     "suspended": "cyan",
+    "waiting_for_key": "cyan",
     "retrying": "yellow",
     "leased": "bold blue",
     "done": "green",

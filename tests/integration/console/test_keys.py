@@ -1,6 +1,7 @@
 """Operators see the keys for which jobs wait, skip failed jobs and change limits."""
 
 import asyncio
+import re
 
 from playwright.async_api import expect
 
@@ -109,3 +110,23 @@ async def test_an_operator_changes_a_limit_and_skips_a_job_in_the_browser(site):
     await page.get_by_role("dialog").get_by_role("button", name="Skip").click()
     await expect(page.locator("#summary")).to_contain_text("was skipped")
     await expect(page.locator("#summary")).to_contain_text("The account is closed")
+
+
+async def test_waiting_for_a_key_is_not_suspended(site, tmp_path):
+    running, parked = await backlog(site.app, 2)
+    after = await site.app.enqueue("mail", after=[parked])
+    client = await site.client("viewer")
+    for state, job_id in (("waiting_for_key", parked), ("suspended", after.id)):
+        found = (await client.get("/api/jobs", params={"state": state})).json()["jobs"]
+        assert [(job["id"], job["substate"]) for job in found] == [(str(job_id), state)]
+        for path in (f"/jobs/{job_id}", f"/api/jobs/{job_id}", f"/api/jobs/{job_id}/related", f"/jobs?state={state}"):
+            assert not re.search(r"9999-\d\d-|\d{5} d\b", (await client.get(path)).text)
+    assert "sync waiting_for_key" in await command(site.app, tmp_path, "jobs", "list", "--state", "waiting_for_key")
+    page = await site.page("/jobs", "operator")
+    await page.get_by_role("link", name="Waiting for key 1").click()
+    await expect(page.get_by_role("link", name="Suspended 1")).to_be_visible()
+    await check_page(page, "jobs-waiting-for-key")
+    await page.goto(f"{site.url}/jobs/{parked}")
+    await expect(page.locator("#summary .badge")).to_have_text("waiting for key")
+    await expect(page.locator("#why")).to_contain_text(f"Job {running} is running")
+    await check_page(page, "job-waiting-for-key")

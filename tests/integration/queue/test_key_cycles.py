@@ -9,6 +9,8 @@ import pytest
 import rota
 from rota.queue.conditions import Conditions
 from rota.queue.handler_waits import HandlerWait
+from rota.queue.io.overrides import set_override
+from rota.queue.limits import Override
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import eventually
 from tests.integration.queue.test_waiting_jobs import codes, doctor, why
@@ -136,3 +138,25 @@ async def test_a_worker_reports_results_streams_and_polled_batches(jobs):
         for key in keys.values():
             await app.result(child.using(**key).enqueue(), timeout_s=60)
         await eventually(lambda: jobs.database.fetch("SELECT FROM rota.servers WHERE handler_waits IS NULL"))
+
+
+async def test_a_job_ahead_with_a_lower_limit_closes_a_cycle(jobs):
+    run = await start(jobs, TWO)
+    ahead = await jobs.add(conditions=Conditions(limit_key="shop", key_concurrency=1))
+    await report(jobs, {run: [child := await jobs.add("part", conditions=TWO)]})
+    ((_, words),) = await cycles(jobs)
+    assert "rota keys limit shop --concurrency 2" in words
+    assert f"Job {ahead} is first in line, and has a lower limit." in (await why(jobs, child))[1].details
+    await jobs.store.set_key_limit(rota.KeyLimit("shop", concurrency=2))
+    assert not await cycles(jobs)
+
+
+async def test_why_names_a_hold_and_the_limit_of_the_kind_of_a_parked_job(jobs):
+    await jobs.serve("order")
+    run = await start(jobs, TWO)
+    await set_override(jobs.database, "order", Override(fleet=1), set_by="test")
+    await jobs.store.hold_key("shop", for_s=600, by_job=run.id)
+    parked = await jobs.add(conditions=TWO)
+    await jobs.store.admit()
+    key, fleet = await why(jobs, parked)
+    assert key.details[0].startswith(f"Job {run.id} holds the key back") and fleet.code == "fleet_limit"

@@ -62,9 +62,9 @@ def jobs(
         [(kind, *(_count_cell(counts.get((kind, state), 0)) for state in states)) for kind in kinds],
         right=tuple(states),
     )
-    for substate in (Substate.RETRYING, Substate.SUSPENDED):
+    for substate in (Substate.RETRYING, Substate.SUSPENDED, Substate.WAITING_FOR_KEY):
         if parts := [f"{jobs:,} {one.kind}" for one in overview.counts if (jobs := one.substates.get(substate))]:
-            terminal.out.print(terminal.plain(f"Queued and {substate}: {', '.join(parts)}."))
+            terminal.out.print(terminal.plain(f"Queued and {substate.replace('_', ' ')}: {', '.join(parts)}."))
     if overview.as_of is not None:
         terminal.out.print(f"Queued jobs as of {overview.as_of:%H:%M:%S} UTC.", style="dim")
     if overview.failed:

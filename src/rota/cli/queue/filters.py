@@ -38,7 +38,7 @@ States = Annotated[
     typer.Option(
         "--state",
         help=f"Only jobs in these states, comma-separated: {', '.join(State)}. running is an alias of leased. "
-        "A queued job that is not due is also retrying, suspended or scheduled.",
+        "A queued job that is not due is also retrying, suspended, waiting_for_key or scheduled.",
         metavar="STATE",
     ),
 ]

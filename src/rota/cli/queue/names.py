@@ -21,6 +21,7 @@ _SYNONYMS: Final[Mapping[State | Substate, tuple[str, ...]]] = {
     State.EXPIRED: (),
     Substate.RETRYING: ("retry", "retryable"),
     Substate.SUSPENDED: (),
+    Substate.WAITING_FOR_KEY: (),
     Substate.SCHEDULED: ("delayed",),
 }
 _STATES: Final = {word: state for state, words in _SYNONYMS.items() for word in (state.value, *words)}

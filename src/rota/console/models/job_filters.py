@@ -23,7 +23,17 @@ from rota.queue.validation import DELAY_S_MAX
 from rota.units import parse_duration
 
 StateName = Literal[
-    "queued", "retrying", "suspended", "scheduled", "leased", "running", "done", "failed", "cancelled", "expired"
+    "queued",
+    "retrying",
+    "suspended",
+    "waiting_for_key",
+    "scheduled",
+    "leased",
+    "running",
+    "done",
+    "failed",
+    "cancelled",
+    "expired",
 ]
 _STATES: Final[Mapping[str, State | Substate]] = {
     "running": State.LEASED,
@@ -31,7 +41,8 @@ _STATES: Final[Mapping[str, State | Substate]] = {
     **{one.value: one for one in Substate},
 }
 _ABOUT_STATES: Final = (
-    "`running` is the same as `leased`. A queued job that is not due is `retrying`, `suspended` or `scheduled`."
+    "`running` is the same as `leased`. A queued job that is not due is `retrying`, `suspended`, "
+    "`waiting_for_key` or `scheduled`."
 )
 Moment = Annotated[
     str, Meta(max_length=100, description="An age such as `2h`, or a time such as `2026-01-31T14:00:00Z`.")

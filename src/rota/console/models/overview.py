@@ -109,7 +109,7 @@ class HealthReport(Struct, frozen=True):
 class AdminCount(TypedDict):
     """The number of jobs of one kind in one state. `as_of` is present if the number is a few seconds old.
 
-    `retrying` and `suspended` are parts of the number of queued jobs, and are present unless they are 0.
+    `retrying`, `suspended` and `waiting_for_key` are parts of the number of queued jobs, and are left out if 0.
     """
 
     kind: str
@@ -117,6 +117,7 @@ class AdminCount(TypedDict):
     count: int
     retrying: NotRequired[int]
     suspended: NotRequired[int]
+    waiting_for_key: NotRequired[int]
     as_of: NotRequired[IsoTime]
 
 

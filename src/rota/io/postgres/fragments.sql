@@ -169,6 +169,19 @@
     NOT EXISTS (SELECT FROM :"schema".ended_jobs AS e CROSS JOIN LATERAL (:unique_key_holder) AS holder
                 WHERE e.id = {id} OFFSET 0)
 
+-- The id and the limits of the first job that is parked for this limit key, unless it is paused. No job overtakes it.
+:first_parked(key, now) =
+    SELECT p.id, p.key_concurrency, p.key_rate_count FROM (
+        SELECT p.* FROM :"schema".open_jobs AS p WHERE p.limit_key = {key} AND p.key_stage = 'limit'
+        ORDER BY p.priority DESC, p.parked_at, p.id LIMIT 1
+    ) AS p WHERE NOT :"schema".is_paused(p.kind, p.tenant, p.queue, {now})
+
+-- The Substate of the job o. The function does not tell keys apart, because release 0.3.0 fails on a value that it does
+-- not know. A job that is set aside counts as due.
+:substate(now) =
+    CASE WHEN o.key_stage <> 'admitted' THEN 'waiting_for_key'
+         WHEN o.set_aside_due IS NULL THEN :"schema".substate(o, {now}) END
+
 -- The seconds until a worker has to expire a job or examine a key, or null.
 :conditions_due_s(now) =
     date_part('epoch', :"schema".conditions_due_at()) - date_part('epoch', {now})

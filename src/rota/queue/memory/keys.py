@@ -6,7 +6,7 @@ from datetime import datetime
 from rota.ids import JobId
 from rota.queue.conditions import KeyLimit, checked_conditions
 from rota.queue.job import State
-from rota.queue.memory.rows import MemoryRows
+from rota.queue.memory.rows import MemoryRows, after
 
 
 class MemoryKeys:
@@ -24,6 +24,8 @@ class MemoryKeys:
     def set_key_limit(self, limit: KeyLimit, *, now: datetime | None = None) -> int:
         """Gives the open jobs of a key this concurrency or rate, or both, and returns how many it has changed."""
         new = checked_conditions(None, None, None, limit)
+        if new.key_rate_s is not None:
+            self._shorten_window(limit.key, new.key_rate_s, self._rows.time(now))
         values = {
             name: value for name in ("key_concurrency", "key_rate_count", "key_rate_s") if (value := getattr(new, name))
         }
@@ -36,3 +38,11 @@ class MemoryKeys:
             is_unstarted = row.state is State.QUEUED and row.key_stage == "admitted"
             self._rows.write(row, key_stage=None if is_unstarted else row.key_stage, **values)
         return len(rows)
+
+    def _shorten_window(self, key: str, window_s: float, at: datetime) -> None:
+        if windows := [row.key_rate_s for row in self._rows.open.values() if row.limit_key == key and row.key_rate_s]:
+            shift_s = max(min(windows) - window_s, 0)
+            self._rows.key_starts = [
+                (started, min(after(until, -shift_s), after(at, window_s)) if started == key else until)
+                for started, until in self._rows.key_starts
+            ]

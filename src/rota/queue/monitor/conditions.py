@@ -59,7 +59,7 @@ def key_blockers(facts: Facts) -> Iterator[Blocker]:
             [describe_use(use, job.now) for use in uses[:1]], f"rota jobs why {uses[0].id}" if uses else None,
         )  # fmt: skip
     elif job.key_stage == "limit":
-        details = [describe_use(use, job.now) for use in uses]
+        details = [describe_use(use, job.now) for use in uses] or ["No other job holds the key."]
         yield Blocker(
             "key_limit", f"It waits for the limit of its key {limit_of(job)}.", details, _limit_advice(job, uses)
         )
@@ -67,10 +67,12 @@ def key_blockers(facts: Facts) -> Iterator[Blocker]:
 
 def _limit_advice(job: JobRow, uses: Sequence[KeyUse]) -> str | None:
     first = {use.state: use.id for use in reversed(uses)}
-    if not first or "backoff" in first:
+    if not first:
         return None
-    if "queued" in first:
-        return f"rota jobs why {first['queued']}"
+    if "backoff" in first:
+        return f"To end the hold early, call app.hold_key({job.limit_key!r}, for_s=0)."
+    if other := first.get("queued") or first.get("ahead"):
+        return f"rota jobs why {other}"
     option = "--rate N/TIME" if "rate" in first else "--concurrency N"
     return f"To raise it: {limit_command(job.limit_key or '', option)}"
 
@@ -127,6 +129,7 @@ def describe_use(use: KeyUse, now: datetime) -> str:
         "queued": f"Job {use.id} has the turn, and is not running.",
         "failed": f"Job {use.id} has failed.",
         "stopping": f"Job {use.id} was cancelled, and may still run for {left}.",
-        "backoff": f"Job {use.id} has held the key back, for another {left}.",
+        "backoff": f"{f'Job {use.id}' if use.id else 'The application'} holds the key back for another {left}.",
+        "ahead": f"Job {use.id} is first in line, and has a lower limit.",
         "rate": f"The rate is used up. The next job can start in {left}.",
     }[use.state]

@@ -81,9 +81,12 @@ class JobCount:
         """The numbers of the queued jobs that are not due. Empty for any other state."""
         if self.state is not State.QUEUED:
             return {}
-        suspended = self.suspended + self.waiting_for_key
-        rest = self.count - self.due - self.retrying - suspended
-        return {Substate.RETRYING: self.retrying, Substate.SUSPENDED: suspended, Substate.SCHEDULED: rest}
+        return {
+            Substate.RETRYING: self.retrying,
+            Substate.SUSPENDED: self.suspended,
+            Substate.WAITING_FOR_KEY: self.waiting_for_key,
+            Substate.SCHEDULED: self.count - self.due - self.retrying - self.suspended - self.waiting_for_key,
+        }
 
 
 def counted_at(counts: Iterable[JobCount]) -> datetime | None:
@@ -136,13 +139,13 @@ class Overview:
     def plain(self) -> dict[str, Any]:
         """Returns JSON values: `jobs`, each with kind, state and count, and `failed`, newest first.
 
-        An entry of `jobs` whose count is not current also has `as_of`. One of queued jobs also has `retrying`
-        and `suspended`, unless they are 0.
+        An entry of `jobs` whose count is not current also has `as_of`. One of queued jobs also has `retrying`,
+        `suspended` and `waiting_for_key`, unless they are 0.
         """
         return {
             "jobs": [
                 {"kind": one.kind, "state": one.state.value, "count": one.count}
-                | {name: jobs for name, jobs in (("retrying", one.retrying), ("suspended", one.suspended)) if jobs}
+                | {name.value: jobs for name, jobs in one.substates.items() if jobs and name is not Substate.SCHEDULED}
                 | ({} if one.as_of is None else {"as_of": one.as_of.astimezone(UTC).isoformat()})
                 for one in self.counts
             ],

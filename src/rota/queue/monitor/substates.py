@@ -1,4 +1,4 @@
-"""The reasons for which a queued job is not due. The SQL function `substate` decides which one a job has."""
+"""The reasons for which a queued job is not due. The SQL fragment `substate` decides which one a job has."""
 
 from collections.abc import Iterable
 from enum import StrEnum
@@ -12,7 +12,9 @@ class Substate(StrEnum):
     RETRYING = "retrying"
     """It waits for the next try after a failed one, of the job or of a step."""
     SUSPENDED = "suspended"
-    """It waits for a signal, a message, the end of a sleep, other jobs or one of its keys."""
+    """It waits for a signal, a message, the end of a sleep or other jobs."""
+    WAITING_FOR_KEY = "waiting_for_key"
+    """It waits for the earlier jobs of its order key, or for the limit of its key."""
     SCHEDULED = "scheduled"
     """It was enqueued, snoozed or given back with a delay."""
 

@@ -35,6 +35,8 @@ class Keys(StorePart):
         values = (new.limit_key, new.key_concurrency, new.key_rate_count, new.key_rate_s)
         # Jobs that are enqueued meanwhile keep their limits, or this might never end.
         began = now or (await self._sql.fetch("clock.sql"))[0][0]
+        if new.key_rate_s is not None:
+            await self._sql.fetch("shorten_key_window.sql", new.limit_key, new.key_rate_s, now)
         changed, waits_s = 0, iter(LOCK_WAITS_S)
         while ids := [row["id"] for row in await self._sql.fetch("other_limits.sql", *values, FOUND_MAX, began)]:
             before = changed

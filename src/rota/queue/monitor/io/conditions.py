@@ -25,14 +25,21 @@ async def key_uses(database: Database, job: JobRow) -> list[KeyUse]:
     if awaited_key(job) is None:
         return []
     key = job.order_key if job.key_stage == "order" else job.limit_key
-    return await uses_of_key(database, job.key_stage or "", key or "", rate_count=job.key_rate_count, now=job.now)
+    return await uses_of_key(
+        database,
+        job.key_stage or "",
+        key or "",
+        concurrency=job.key_concurrency,
+        rate_count=job.key_rate_count,
+        now=job.now,
+    )
 
 
 async def uses_of_key(
-    database: Database, key_type: str, key: str, *, rate_count: int | None, now: datetime
+    database: Database, key_type: str, key: str, *, concurrency: int | None, rate_count: int | None, now: datetime
 ) -> list[KeyUse]:
-    """Returns what holds an `order` key, or a `limit` key that allows this many starts."""
-    rows = await monitor_statements(database).fetch("why_key.sql", key_type, key, rate_count, now)
+    """Returns what holds an `order` key, or a `limit` key with these limits."""
+    rows = await monitor_statements(database).fetch("why_key.sql", key_type, key, rate_count, now, concurrency)
     return [KeyUse(**row) for row in rows]
 
 

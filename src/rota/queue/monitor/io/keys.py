@@ -18,7 +18,14 @@ async def key_backlogs(database: Database, *, key: str | None = None, limit: int
     rows = await monitor_statements(database).fetch("key_backlogs.sql", key, limit, READ_MAX, SAMPLE_PAGES, WAITING_MAX)
     keys = []
     for row in rows if rows[0]["key"] is not None else ():
-        uses = await uses_of_key(database, row["type"], row["key"], rate_count=row["rate_count"], now=row["now"])
+        uses = await uses_of_key(
+            database,
+            row["type"],
+            row["key"],
+            concurrency=row["concurrency"],
+            rate_count=row["rate_count"],
+            now=row["now"],
+        )
         keys.append(
             KeyBacklog(
                 row["type"], row["key"], min(row["waiting"], WAITING_MAX), row["examined"] < WAITING_MAX,

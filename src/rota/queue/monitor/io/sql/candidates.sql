@@ -16,7 +16,7 @@ WITH RECURSIVE open_wanted AS NOT MATERIALIZED (
            AND ($6::text IS NULL OR o.tenant = $6 OR $7::boolean AND o.tenant IS NULL)
            AND ($9::boolean IS NULL OR (coalesce(o.set_aside_due, o.run_after) <= now()) = $9)
            AND :in_queues(o, $14)
-           AND ($13::text[] IS NULL OR o.state <> 'queued' OR :"schema".substate(o, now()) = ANY ($13))
+           AND ($13::text[] IS NULL OR o.state <> 'queued' OR :substate(now()) = ANY ($13))
            AND ($10::uuid IS NULL OR o.batch_id = $10) AND ($11::uuid IS NULL OR o.parent_id = $11) AS wanted
     FROM :"schema".open_jobs AS o
 ), ended_wanted AS NOT MATERIALIZED (

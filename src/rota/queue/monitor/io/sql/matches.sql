@@ -25,7 +25,7 @@ SELECT ARRAY(
       AND ($14::timestamptz IS NULL OR greatest(j.created_at, j.finished_at) <= $14)
       AND ($19::text IS NULL OR j.leased_by = $19) AND :in_queues(j, $20)
       AND ($18::text[] IS NULL OR j.state <> 'queued'
-           OR (SELECT :"schema".substate(o, now()) FROM :"schema".open_jobs AS o WHERE o.id = j.id) = ANY ($18))
+           OR (SELECT :substate(now()) FROM :"schema".open_jobs AS o WHERE o.id = j.id) = ANY ($18))
       AND (cardinality($15) = 0 OR NOT EXISTS (
           SELECT FROM field
           WHERE (j.payload #>> field.path = field.as_text OR j.payload #> field.path = field.as_json) IS NOT TRUE))

@@ -42,7 +42,8 @@ WITH RECURSIVE handlers AS MATERIALIZED (
         SELECT o.id, jsonb_strip_nulls(jsonb_build_object(
             'id', o.id, 'order_key', o.order_key, 'behind', head.id, 'limit_key', o.limit_key,
             'is_running', o.state = 'leased', 'is_compensating', o.compensation_asked_at IS NOT NULL,
-            'concurrency', CASE WHEN o.key_stage = 'limit' THEN o.key_concurrency END,
+            'concurrency', CASE WHEN o.key_stage = 'limit' THEN least(o.key_concurrency, (
+                SELECT first.key_concurrency FROM (:first_parked(o.limit_key, coalesce($3, now()))) AS first)) END,
             'may_end', (handler.wait -> 'may_end')::boolean OR suspended.has_other_waits
                        OR o.expires_at IS NOT NULL AND o.started_at IS NULL,
             'waits', CASE

@@ -3,6 +3,6 @@
 -- Rows: id and substate text (null: it is due or running) of each open job.
 -- Locks: none.
 -- Index: open_jobs_pkey.
-SELECT o.id, :"schema".substate(o, $2::timestamptz) AS substate
+SELECT o.id, :substate($2::timestamptz) AS substate
 FROM :"schema".open_jobs AS o
 WHERE o.id = ANY ($1::uuid[])
