@@ -84,9 +84,10 @@ async def test_no_retry_is_advised_that_would_be_refused(site, tmp_path):
     await store.admit()
     (job,) = await claim(app, "post", 1)
     await store.finish([Finish(job.lease, Outcome.FAILED, error="closed")])
-    twin = await app.enqueue("post", **options)
+    await app.enqueue("post", dedupe=options["dedupe"])
+    behind = await app.enqueue("post", order_key="account")
     await store.admit()
-    for words in (["doctor"], ["jobs", "why", str(failed.id)], ["jobs", "why", str(twin.id)]):
+    for words in (["doctor"], ["jobs", "why", str(failed.id)], ["jobs", "why", str(behind.id)]):
         advice = await command(app, tmp_path, *words)
         assert f"rota jobs skip {failed.id}" in advice and "jobs retry" not in advice
     assert f"retried first: rota jobs why {failed.id}" in await command(app, tmp_path, "jobs", "why", str(dependent.id))

@@ -94,7 +94,8 @@ async def test_counts_filters_lists_and_charts_agree_on_each_way_to_wait(site, m
     assert [total[name] for name in ("waiting", "scheduled", "retrying", "suspended")] == [1, 13, 3, 5]
     monkeypatch.setattr(statistics, "QUEUED_LIVE_MAX", 1)
     counts = await MonitorQueries(await app.database()).counts(ended=True)
-    assert counts[0].as_of and counts[0].substates == {name: len(names) for name, names in EXPECTED.items()}
+    assert counts[0].as_of
+    assert counts[0].substates == {"waiting_for_key": 0} | {name: len(names) for name, names in EXPECTED.items()}
     gauges = {family.metric.name: family.series for family in collect(DATABASE_METRICS, QueueSnapshot(counts))}
     assert [[*gauges[name].values()] for name in ("jobs_retrying", "jobs_suspended")] == [[3], [5]]
     (row,) = json.loads((await command(app, tmp_path, "top", "--json")).out)["kinds"]

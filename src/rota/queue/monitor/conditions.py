@@ -117,7 +117,7 @@ def describe_skip(job: JobRow, *, skipped: bool) -> str:
 
 def _unblocking(job_id: JobId, *, may_retry: bool) -> str:
     if not may_retry:
-        return f"A later job has its unique key, so it cannot run again. Skip it with rota jobs skip {job_id}"
+        return f"It cannot run again while another job has its unique key. Skip it with rota jobs skip {job_id}"
     return f"Run it again with rota jobs retry {job_id}, or skip it with rota jobs skip {job_id}"
 
 
