@@ -256,3 +256,15 @@ def test_an_older_release_keeps_to_the_pause_of_a_queue(site, environ_of, versio
     site.run("assert app.sync.pauses() == []", **environ_of(version))
     site.rota("resume", "--queue", "video")
     assert set(site.outcomes("kind = 'transcode'")) == {("done", version)}
+
+
+def test_a_duplicate_from_0_3_removes_a_deadline_only_if_it_has_none(site, environ_of):
+    site.write(TASKS)
+    source = """
+        for key, durations in {"kept": (60, 6000, 600), "removed": (60, None, 600)}.items():
+            for seconds in durations:
+                plain.using(dedupe=rota.replace_key(key), expires=seconds).enqueue()
+    """
+    site.run(source, **environ_of("0.3.0"))
+    query = "SELECT dedupe_key, expires_at > now() + interval '1 hour' FROM rota.jobs ORDER BY 1"
+    assert site.sql(query) == [("kept", True), ("removed", None)]

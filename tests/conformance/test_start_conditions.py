@@ -222,3 +222,26 @@ async def test_random_histories_agree_with_a_store_that_examines_every_key(queue
     starts = await history(queue, Random(seed))
     assert sum(map(len, starts)) > 10
     assert starts == await history(Queue(random=Random(2)), Random(seed))
+
+
+async def test_a_large_rate_counts_every_start_for_its_whole_window(queue):
+    quota = Conditions(limit_key="api", key_concurrency=40, key_rate_count=120, key_rate_s=6000)
+    await queue.enqueue_many([NewJob("work", conditions=quota)] * 170)
+    counts = []
+    for seconds in (0, 1000, 1000, 3999, 1, 999, 1):
+        queue.advance(seconds)
+        counts.append(len(started := await start(queue)))
+        for lease in started.values():
+            await queue.finish_one(lease)
+    assert counts == [40, 40, 40, 0, 40, 0, 10]
+
+
+async def test_a_hold_stops_an_admitted_job_and_only_zero_shortens_it(queue):
+    job_id = await queue.add(conditions=ONE)
+    await admit(queue)
+    for seconds in (60, 1):
+        await queue.call("hold_key", "shop", for_s=seconds, now=queue.now)
+    queue.advance(59)
+    assert not await start(queue)
+    await queue.call("hold_key", "shop", for_s=0, now=queue.now)
+    await start_only(queue, job_id)
