@@ -7,6 +7,7 @@ import pytest
 
 import rota
 from rota.queue import claim_cursor
+from rota.queue.monitor.io.conditions import check_conditions
 from tests.integration.console.running_worker import working
 
 MUTEX = rota.KeyLimit("shop", concurrency=1)
@@ -50,6 +51,16 @@ async def test_the_mutex_passes_jobs_that_cannot_start(app):
     async with working(app):
         assert await app.result(jobs[-1], timeout_s=60) == "done"
     assert [(await app.status(job)).state for job in jobs[:4]] == ["done", "queued", "queued", "queued"]
+
+
+async def test_a_job_that_loses_its_place_still_asks_for_a_worker(app):
+    app.job("work")(lambda: None)
+    quota, database = rota.KeyLimit("api", rate=rota.Rate(1, 3600)), await app.database()
+    jobs = await app.enqueue_many([app.new("work", key_limit=quota, queue=queue) for queue in ("gpu", None)])
+    async with working(app):
+        await app.result(jobs[1], timeout_s=60)
+    assert (await database.fetch("SELECT rota.demand(role => 'gpu')"))[0][0] == 1
+    assert "rota worker --queue gpu" in str(await check_conditions(database))
 
 
 async def test_an_urgent_job_takes_the_place_of_one_that_has_not_started(app):

@@ -63,7 +63,16 @@ BEGIN
 END
 $$;
 
--- The same for the pauses of queues alone.
+-- For each kind and queue, a job that has lost its place in a limit key for lack of a worker, and still waits for one.
+CREATE FUNCTION :"schema".passed_over_jobs(at timestamptz) RETURNS SETOF :"schema".open_jobs LANGUAGE sql STABLE AS $$
+    SELECT o.* FROM :"schema".key_holds AS h
+    CROSS JOIN LATERAL (SELECT * FROM :"schema".open_jobs AS o WHERE o.id = h.job_id OFFSET 0) AS o
+    WHERE h.key = '' AND h.type = 'unserved' AND h.reason IS NOT NULL AND o.key_stage = 'limit'
+      AND NOT :"schema".is_paused(o.kind, o.tenant, o.queue, at)
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".passed_over_jobs TO PUBLIC;
+
+-- The same as is_paused, for the pauses of queues alone.
 CREATE FUNCTION :"schema".is_queue_paused(kind text, queue text, at timestamptz) RETURNS boolean
     LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -546,7 +555,10 @@ BEGIN
     END IF;
 
     IF EXISTS (
-        SELECT FROM :"schema".due_schedules() AS s LEFT JOIN :"schema".declared_kinds AS d ON d.kind = s.kind
+        SELECT FROM (SELECT * FROM :"schema".due_schedules()
+                     UNION ALL
+                     SELECT job.kind, job.queue FROM :"schema".passed_over_jobs(clock) AS job) AS s
+        LEFT JOIN :"schema".declared_kinds AS d ON d.kind = s.kind
         WHERE (kinds IS NULL OR s.kind = ANY (kinds)) AND coalesce(s.queue = ANY (wanted), d.roles && wanted, true)
     ) THEN
         RETURN 1;

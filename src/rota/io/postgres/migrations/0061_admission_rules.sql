@@ -487,6 +487,20 @@ BEGIN
     ) AS loser;
     IF ids IS NOT NULL THEN
         PERFORM :"schema".park_again(ids);
+        -- For passed_over_jobs, so that an autoscaler starts a worker although the key is never idle.
+        WITH lacking AS MATERIALIZED (
+            SELECT route, (array_agg(o.id))[1] AS id
+            FROM :"schema".open_jobs AS o CROSS JOIN unnest((:"schema".job_labels(o.kind, NULL, o.queue))[4:4]) AS route
+            WHERE o.id = ANY (ids) AND route = ANY (a.stalled) AND NOT EXISTS (
+                SELECT FROM :"schema".passed_over_jobs(a.clock) AS p WHERE p.kind = o.kind AND p.queue IS NOT DISTINCT FROM o.queue)
+            GROUP BY route
+        ), outdated AS (
+            DELETE FROM :"schema".key_holds AS h
+            WHERE h.key = '' AND h.type = 'unserved' AND h.reason IS NOT NULL
+              AND h.job_id NOT IN (SELECT p.id FROM :"schema".passed_over_jobs(a.clock) AS p)
+        )
+        INSERT INTO :"schema".key_holds (until, type, key, reason, job_id)
+        SELECT 'infinity', 'unserved', '', lacking.route, lacking.id FROM lacking;
     END IF;
 END
 $$;

@@ -11,9 +11,12 @@ WITH RECURSIVE pair(kind, queue, run_after) AS (
         WHERE o.state = 'queued' AND o.queue IS NOT NULL AND (o.kind, o.queue COLLATE "C") > (pair.kind, pair.queue)
         ORDER BY 1, 2, 3 LIMIT 1) AS next
 )
-SELECT pair.queue, array_agg(pair.kind) AS kinds, date_part('epoch', now() - min(:clamped(pair.run_after))) AS waited_s,
+SELECT pair.queue, array_agg(DISTINCT pair.kind) AS kinds,
+       date_part('epoch', now() - min(:clamped(pair.run_after))) AS waited_s,
        count(*) OVER () AS total
-FROM pair
+FROM (SELECT * FROM pair
+      UNION ALL
+      SELECT job.kind, job.queue, job.parked_at FROM :"schema".passed_over_jobs(now()) AS job WHERE job.queue IS NOT NULL) AS pair
 WHERE pair.run_after <= now() AND NOT EXISTS (
     SELECT FROM :"schema".servers AS s
     WHERE s.seen_at >= now() - make_interval(secs => $1) AND NOT s.draining AND :claims_from(s, pair.kind, pair.queue))
