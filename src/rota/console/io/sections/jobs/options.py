@@ -15,7 +15,8 @@ from rota.queue.new_job import build_job
 from rota.queue.option_fields import FIELDS, Field, as_options
 from rota.stored_options import LEFT_OUT
 
-_CAN_HOLD_BACK: Final = ("delay_s", "run_after", "after", "queue")
+_CAN_HOLD_BACK: Final = ("run_after", "after", "queue")
+"""So can `delay_s`, but release 0.3.0 accepts that for a copy."""
 _INPUT_TYPES: Final = {int: "number", datetime: "datetime-local"}
 
 
