@@ -4,8 +4,7 @@ Jobs run one at a time, ordered across all kinds by priority, due time and ID. P
 as in a worker, because `Slots` builds the claim requests and `MemoryStore` executes them.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID
@@ -13,12 +12,12 @@ from uuid import UUID
 from msgspec import structs
 
 from rota.ids import Holder, JobId
-from rota.queue.declared_kinds import DeclaredKind, declared_kinds
+from rota.queue.declared_kinds import declared_kinds
 from rota.queue.job import ClaimedJob, JobRow
 from rota.queue.kind import on_failure_kinds
 from rota.queue.limits import SLICES, last_turn
 from rota.queue.memory.store import MemoryStore
-from rota.queue.pause import PauseScope, paused_of
+from rota.queue.pause import paused_of
 from rota.queue.periodic import Declared, PutPass, reconcile
 from rota.worker.claiming.capacity import Slots
 from rota.worker.handler import Handler
@@ -26,7 +25,6 @@ from rota.worker.handler import Handler
 HOLDER: Final = Holder("rota.testing")
 ALL_JOBS: Final = (JobId(UUID(int=0)), JobId(UUID(int=2**128 - 1)))
 NO_LIMIT: Final = 2**31
-_UNSERVED: Final = "(unserved)"
 
 
 class JobPicker:
@@ -61,34 +59,11 @@ class JobPicker:
         self, among: Collection[str] | None, queues: Collection[str] | None, *, now: datetime
     ) -> ClaimedJob | None:
         """Claims the next job. Returns None if no due job is allowed to run."""
+        self._store.fleet.queues = queues
         if self._store.admit().expired:
             self.sync_passes(now=now)
         if self._store.schedules.enqueue_due():
             self._store.admit()  # A late run may have expired already.
-        if queues is None:
-            return self._claim(among, now)
-        with self._serving(queues):
-            self._store.admit()
-            return self._claim(among, now)
-
-    @contextmanager
-    def _serving(self, queues: Collection[str]) -> Iterator[None]:
-        """Pauses the other queues for one claim, so that their jobs neither start nor take the place of a key limit."""
-        paused = {pause.name for pause in self._store.pauses() if pause.scope is PauseScope.QUEUE}
-        # A kind with several roles is served if one of them is.
-        roles = {kind: {*one.roles} & {*queues, *paused} or {_UNSERVED} for kind, one in self.declared.items()}
-        others = {row.queue or _UNSERVED for row in self._queued()} - {*queues, *paused}
-        self._store.fleet.declare({kind: DeclaredKind(list(names), {}) for kind, names in roles.items()})
-        for name in others:
-            self._store.pause(PauseScope.QUEUE, name, note=None, paused_by=HOLDER)
-        try:
-            yield
-        finally:
-            for name in others:
-                self._store.resume(PauseScope.QUEUE, name)
-            self._store.fleet.declare(self.declared)
-
-    def _claim(self, among: Collection[str] | None, now: datetime) -> ClaimedJob | None:
         paused = paused_of(self._store.poll([], holder=HOLDER).paused)
         slots = Slots({name: handler.kind for name, handler in self._handlers.items()}, paused=paused)
         names = [name for name in self._handlers if among is None or name in among]

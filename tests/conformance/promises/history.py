@@ -94,8 +94,7 @@ class History:
         self.note("serve", queues)
         self.oracle.served = set(queues)
         if self.queue.memory:
-            fleet = self.queue.memory.fleet
-            fleet.unpaused = lambda at: [row for row in type(fleet).unpaused(fleet, at) if row.queue in (None, *queues)]
+            self.queue.memory.fleet.queues = queues
         else:
             self.queue.inner = Store(self.queue.inner.database, served=Served(queues, ()))
         await self.queue.call("leave", HOLDER)

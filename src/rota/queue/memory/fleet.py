@@ -1,7 +1,7 @@
 """Servers, passes (periodic tasks) and pauses in memory."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -30,6 +30,9 @@ class MemoryFleet:
         self._steps = steps
         self._servers: dict[Holder, ServerRow] = {}
         self._default_queues: dict[str, set[str]] = {}
+        self._limits: dict[str, Mapping[str, Any]] = {}
+        self.queues: Collection[str] | None = None
+        """The queues whose jobs the claims see, or None for all."""
         self._passes: dict[str, PassRow] = {}
         self._pauses: dict[tuple[PauseScope, str], Pause] = {}
         self._pausing_jobs: dict[tuple[PauseScope, str | None], set[JobId | None]] = {}
@@ -59,8 +62,9 @@ class MemoryFleet:
         return at
 
     def declare(self, declared: Mapping[str, DeclaredKind]) -> None:
-        """Stores the queues of each kind's jobs that name none, like the SQL function `default_queues`."""
+        """Stores each kind's limits, and the queues of its jobs that name none."""
         for kind, one in declared.items():
+            self._limits[kind] = one.limits
             self._default_queues[kind] = {role for role in one.roles if (kind, role) != (WEBHOOK_KIND, DEFAULT_ROLE)}
 
     def reset_seen_times(self, at: datetime, ahead: datetime) -> None:
@@ -79,15 +83,13 @@ class MemoryFleet:
         rows = [replace(row, live=row.seen_at >= seen_since) for row in self._servers.values()]
         return sorted(rows, key=lambda row: (row.host, row.started_at, row.holder))
 
-    def limits_for(self, job: JobRow, at: datetime) -> Mapping[str, Any] | None:
-        """Returns the limits of a job's kind as a live worker of its queue declares them, or None if there is none."""
-        for row in self.servers(now=at):
-            serves = (
-                {job.queue, "all"} & set(row.role.split(", ")) if job.queue else job.kind not in row.facts.guest_kinds
-            )
-            if row.live and not row.draining and job.kind in row.kinds and serves:
-                return row.limits.get(job.kind, {})
-        return None
+    def limits_for(self, job: JobRow) -> Mapping[str, Any] | None:
+        """Returns the declared limits of a job's kind, or None if the claims do not take the job."""
+        return self._limits.get(job.kind) if self._serves(job) else None
+
+    def _serves(self, job: JobRow) -> bool:
+        own = {job.queue} if job.queue else self._default_queues.get(job.kind, set())
+        return self.queues is None or not own.isdisjoint(self.queues)
 
     def orphan_kinds(self, *, live_s: float = LIVE_S, now: datetime | None = None) -> list[OrphanKind]:
         """Returns the kinds with due jobs, and the passes, that no live worker runs."""
@@ -253,8 +255,8 @@ class MemoryFleet:
         return any(self._applies(pause, kind, tenant, queue) for pause in self.pauses(now=at))
 
     def unpaused(self, at: datetime) -> list[JobRow]:
-        """Returns the queued jobs that no pause of their tenant or their queue holds."""
-        rows = self._rows.queued()
+        """Returns the queued jobs of the served queues that no pause of their tenant or their queue holds."""
+        rows = self._rows.queued() if self.queues is None else list(filter(self._serves, self._rows.queued()))
         for pause in self.pauses(now=at):
             if pause.scope in (PauseScope.TENANT, PauseScope.QUEUE):
                 rows = [

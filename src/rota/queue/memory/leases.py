@@ -420,7 +420,7 @@ class MemoryLeases:
 
     def is_stalled(self, row: JobRow, at: datetime) -> bool:
         """Returns whether no worker can start a job now, like the SQL function `stalled_labels`."""
-        limits = self._fleet.limits_for(row, at)
+        limits = self._fleet.limits_for(row)
         if limits is None:
             return True
         tenants = [one.tenant for one in self._counted() if one.kind == row.kind and _lease_end(one) > at]
