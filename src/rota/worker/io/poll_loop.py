@@ -34,7 +34,7 @@ BATCHES_EVERY_S: Final = 15.0
 """How often each worker checks for finished batches that are still open."""
 SET_ASIDE_EVERY_S: Final = 10.0
 """How often a worker checks for a paused backlog, while a tenant or a queue is paused."""
-SET_ASIDE_REST: Final = 4
+SET_ASIDE_REST: Final = 9
 """It rests this many times as long as each batch took, which leaves most of the database's time to the jobs."""
 CANCEL_MARGIN_S: Final = 5.0
 """The time after the cancellation grace period in which a holder must kill the job and write its completion. After
