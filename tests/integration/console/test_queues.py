@@ -174,3 +174,33 @@ async def test_pausing_and_moving_in_the_browser(app, site):
     await page.get_by_label("New queue").press("Enter")
     await expect(page.get_by_text("1 job was moved.")).to_be_visible()
     assert (await depths(app))["fast"] == 1
+    await page.locator("#rows th a").first.click()
+    await page.get_by_label("Move to the queue").fill("fast")
+    await check_page(page, "queues-job")
+    await page.get_by_role("button", name="Move", exact=True).click()
+    await expect(page.get_by_text("The job was moved to the queue fast.")).to_be_visible()
+
+
+async def test_jobs_that_are_set_aside_appear_as_due_and_paused(app, site, command):
+    job, *_ = await app.enqueue_many([app.new("mail", queue="bulk") for _ in range(500)])
+    await app.pause(queue="bulk")
+    assert await (await app.store()).set_aside_paused(["mail"]) == 500
+    why = (await command(f"jobs why {job.id}")).out
+    assert "Queue bulk was paused" in why and "start time" not in why
+    client = await site.client()
+    assert [one for one in (await client.get("/api/doctor")).json()["checks"] if "waiting" in one.values()] == []
+    assert (await client.get("/api/jobs?state=suspended")).json()["jobs"] == []
+    assert len((await client.get("/api/jobs?due=true")).json()["jobs"]) == 50
+
+
+async def test_retries_and_cancelled_jobs_add_no_latency(app, site):
+    @app.task(name="fails", retry=rota.Fixed(3600))
+    async def fails():
+        raise ValueError
+
+    await app.cancel((await app.enqueue("mail")).id)
+    await app.enqueue("fails")
+    async with working(app):
+        await eventually(lambda: sql(app, "SELECT FROM rota.open_jobs WHERE last_error IS NOT NULL"))
+    (queue,) = (await MonitorQueries(await app.database()).queues()).queues
+    assert (queue.due, queue.later, queue.oldest_wait_s) == (0, 1, None)

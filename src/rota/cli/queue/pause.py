@@ -58,12 +58,12 @@ def pause(  # noqa: PLR0917 - the options of a command
         _require_one(kind, queue, tenant, everything)
 
     async def work(program: App) -> None:
-        if queue is not None:
-            await _warn_if_unknown(program, checked_option("queue", queue), as_json=as_json)
         if not list_only:
             await program.pause(kind, queue=queue, tenant=tenant, everything=everything, note=note, for_s=for_s)
         if kind is not None:
             await _consider_queue(program, kind, as_json=as_json)
+        if queue is not None:
+            await _warn_if_empty(program, queue, as_json=as_json)
         pauses = await program.pauses()
         if as_json:
             terminal.print_json([plain(pause) for pause in pauses])
@@ -145,10 +145,10 @@ async def _consider_queue(program: App, name: str, *, as_json: bool) -> None:
         await warn_about_unknown_kinds(database, [name], as_json=as_json, otherwise=" For a queue, use --queue.")
 
 
-async def _warn_if_unknown(program: App, queue: str, *, as_json: bool) -> None:
-    found = await MonitorQueries(await program.database()).queues()
-    if queue not in (names := [one.queue for one in found.queues]) and found.total == len(names):
-        warn(f"Unknown queue {queue!r}: no worker or open job has it.{suggestion(queue, names)}", as_json=as_json)
+async def _warn_if_empty(program: App, queue: str, *, as_json: bool) -> None:
+    queues = {one.queue: one for one in (await MonitorQueries(await program.database()).queues()).queues}
+    if (own := queues.pop(queue, None)) and not own.running + own.due + own.waiting_for_key + own.later + own.done:
+        warn(f"The queue {queue} is paused, but has no jobs.{suggestion(queue, queues)}", as_json=as_json)
 
 
 def _require_one(kind: str | None, queue: str | None, tenant: str | None, everything: bool) -> None:

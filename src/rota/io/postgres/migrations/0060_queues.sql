@@ -814,9 +814,11 @@ CREATE TRIGGER pause_hold_ended AFTER DELETE ON :"schema".key_holds
 
 -- A kind with new roles may have entered or left a paused queue. A new kind also disproves a guess of `rota pause`.
 CREATE FUNCTION :"schema".roles_changed() RETURNS trigger
-    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
-    SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = on AS $$
 BEGIN
+    IF NOT EXISTS (SELECT FROM :"schema".queue_pauses) THEN
+        RETURN NULL;
+    END IF;
     DELETE FROM :"schema".queue_pauses AS q WHERE q.name = NEW.kind AND q.guessed;
     INSERT INTO :"schema".key_holds (until, type, key)
     SELECT now(), hold.type, hold.key

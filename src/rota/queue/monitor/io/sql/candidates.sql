@@ -86,13 +86,15 @@ WITH RECURSIVE open_wanted AS NOT MATERIALIZED (
         ELSE (SELECT o.set_aside_due IS NOT NULL FROM :"schema".open_jobs AS o WHERE o.id = found.id) END)
     UNION ALL
     SELECT found.id FROM queued_kinds AS k CROSS JOIN LATERAL (
-        SELECT o.id FROM open_wanted AS o
-        WHERE o.state = 'queued' AND o.queue IS NOT NULL AND o.kind = k.kind AND o.queue COLLATE "C" = ANY ($14)
-          AND o.wanted IS TRUE
+        SELECT named.id FROM (SELECT DISTINCT unnest($14)) AS q(name) CROSS JOIN LATERAL (
+            SELECT o.id FROM open_wanted AS o
+            WHERE o.state = 'queued' AND o.queue IS NOT NULL AND o.kind = k.kind
+              AND o.queue COLLATE "C" BETWEEN q.name AND q.name AND o.wanted IS TRUE
+            ORDER BY o.queue COLLATE "C" OFFSET 0) AS named
         UNION ALL
-        SELECT o.id FROM open_wanted AS o
-        WHERE :kind_in_queues(k.kind, $14) AND o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind
-          AND (o.queue IS NULL AND o.wanted) IS TRUE
+        (SELECT o.id FROM open_wanted AS o
+         WHERE :kind_in_queues(k.kind, $14) AND o.state = 'queued' AND o.place = 'worker' AND o.kind = k.kind
+           AND (o.queue IS NULL AND o.wanted) IS TRUE OFFSET 0)
         OFFSET 0) AS found
     WHERE $13 IS NULL AND $14 IS NOT NULL
     UNION ALL
