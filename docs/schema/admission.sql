@@ -5,15 +5,23 @@ CREATE TYPE rota.admission AS (
     clock timestamptz, cursors_at timestamptz, keeps_places boolean, paused text[], pausers uuid[], stalled text[]
 );
 
+-- The holds of a key with this reason that are in force, the longest first. The row comparison keeps the planner from
+-- reading the holds of all keys by their time.
+CREATE OR REPLACE FUNCTION rota.holds_of(of_key text, of_type text, of_reason text, at timestamptz)
+    RETURNS SETOF rota.key_holds LANGUAGE sql STABLE
+AS $function$
+    SELECT * FROM rota.key_holds AS h
+    WHERE h.key = of_key AND h.type = of_type AND h.reason <= of_reason AND (h.reason, h.until) > (of_reason, at)
+    ORDER BY h.reason DESC, h.until DESC
+$function$;
+
 -- The cursor of an order key, of a limit key or, with the key '', of all. One of another server is ignored, because its
 -- transaction ids mean nothing here.
 CREATE OR REPLACE FUNCTION rota.key_cursor(of_key text, of_type text, at timestamptz)
     RETURNS SETOF rota.key_holds LANGUAGE sql STABLE
 AS $function$
-    SELECT * FROM rota.key_holds AS h
-    WHERE h.key = of_key AND h.type = 'cursor' AND h.reason = of_type AND h.until > at
-      AND h.server_start = pg_postmaster_start_time()
-    ORDER BY h.until DESC LIMIT 1
+    SELECT * FROM rota.holds_of(of_key, 'cursor', of_type, at) AS h
+    WHERE h.server_start = pg_postmaster_start_time() LIMIT 1
 $function$;
 
 -- The ranges of transaction ids whose changes a cursor has not seen.
@@ -203,7 +211,8 @@ BEGIN
     WITH slice AS MATERIALIZED (
         SELECT array_agg(h.ctid) AS row_ids, max(h.until) AS until, sum(coalesce(h.starts, 1)) AS starts,
                (array_agg(h.job_id))[1] AS job_id
-        FROM rota.key_holds AS h WHERE h.key = of_key AND h.type = 'limit' AND h.reason = 'started' AND h.until > clock
+        FROM rota.key_holds AS h
+        WHERE h.key = of_key AND h.type = 'limit' AND h.reason = 'started' AND (h.reason, h.until) > ('started', clock)
         GROUP BY rota.slice_at(h.until, window_s) HAVING bool_or(h.starts IS NULL)
     ), merged AS (
         DELETE FROM rota.key_holds AS h WHERE h.ctid = ANY (ARRAY(SELECT unnest(slice.row_ids) FROM slice))
@@ -238,8 +247,8 @@ BEGIN
             SELECT count(*) FILTER (WHERE h.reason = 'stopping') AS places, bool_or(h.reason = 'backoff') AS backs_off,
                    coalesce(sum(coalesce(h.starts, 1)) FILTER (WHERE h.reason = 'started'), 0) AS starts,
                    count(*) FILTER (WHERE h.starts IS NULL) AS single_starts
-            FROM rota.key_holds AS h
-            WHERE h.key = k.key AND h.type = 'limit' AND h.reason IS NOT NULL AND h.until > a.clock AND first.id IS NOT NULL
+            FROM unnest('{backoff,started,stopping}'::text[]) AS one(reason)
+            CROSS JOIN rota.holds_of(k.key, 'limit', one.reason, a.clock) AS h WHERE first.id IS NOT NULL
         ) AS holds
         WHERE holds.backs_off IS NOT TRUE
     ), fitting AS MATERIALIZED (
@@ -396,6 +405,20 @@ BEGIN
     ) AS loser;
     IF ids IS NOT NULL THEN
         PERFORM rota.park_again(ids);
+        -- For passed_over_jobs, so that an autoscaler starts a worker although the key is never idle.
+        WITH lacking AS MATERIALIZED (
+            SELECT route, (array_agg(o.id))[1] AS id
+            FROM rota.open_jobs AS o CROSS JOIN unnest((rota.job_labels(o.kind, NULL, o.queue))[4:4]) AS route
+            WHERE o.id = ANY (ids) AND route = ANY (a.stalled) AND NOT EXISTS (
+                SELECT FROM rota.passed_over_jobs(a.clock) AS p WHERE p.kind = o.kind AND p.queue IS NOT DISTINCT FROM o.queue)
+            GROUP BY route
+        ), outdated AS (
+            DELETE FROM rota.key_holds AS h
+            WHERE h.key = '' AND h.type = 'unserved' AND h.reason IS NOT NULL
+              AND h.job_id NOT IN (SELECT p.id FROM rota.passed_over_jobs(a.clock) AS p)
+        )
+        INSERT INTO rota.key_holds (until, type, key, reason, job_id)
+        SELECT 'infinity', 'unserved', '', lacking.route, lacking.id FROM lacking;
     END IF;
 END
 $function$;
@@ -430,8 +453,7 @@ BEGIN
     INSERT INTO rota.key_holds (until, type, key, reason)
     SELECT date_trunc('second', a.clock + make_interval(secs => 1.5 + 0.01 * cardinality(keys))), 'contest', k.key, 'limit'
     FROM unnest(keys) AS k(key)
-    WHERE (SELECT true FROM rota.key_holds AS h
-           WHERE h.key = k.key AND h.type = 'contest' AND h.reason = 'limit' AND h.until > a.clock LIMIT 1) IS NULL;
+    WHERE (SELECT true FROM rota.holds_of(k.key, 'contest', 'limit', a.clock) LIMIT 1) IS NULL;
 
     taken := rota.take_places_back(keys, a);
     FOR round IN 1 .. CASE WHEN taken.freed IS NULL THEN 0 ELSE 2 END LOOP
@@ -453,7 +475,9 @@ $function$;
 -- Parks the jobs with a key that have become due, and admits those whose turn it is. Returns the kind of each, or
 -- null if another worker is doing the same, and their earliest start time. A parked job is due in the year 9999, so no
 -- claim reads it. With `keeps_places` it gets its start time back, which is behind the caller's claim cursors.
-CREATE OR REPLACE FUNCTION rota.admit(at timestamptz, keeps_places boolean, OUT kinds text[], OUT due_at timestamptz)
+-- `work_at` is conditions_due_at before the call, and `expires` says whether a job is past its deadline.
+CREATE OR REPLACE FUNCTION rota.admit(at timestamptz, keeps_places boolean, OUT kinds text[], OUT due_at timestamptz,
+    OUT work_at timestamptz, OUT expires boolean)
     RETURNS record LANGUAGE plpgsql SET enable_seqscan TO 'off' SET enable_bitmapscan TO 'off' SET enable_sort TO 'off'
         SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
 AS $function$
@@ -462,19 +486,23 @@ DECLARE
     a          rota.admission;
     since      timestamptz;
     scan_time  interval;  -- set if a scan without cursors has met many dead rows
-    pages      bigint;
+    pages      bigint := rota.pages_read();
     changes    bigint;
     order_keys text[];
     limit_keys text[];
     ended      text[];
 BEGIN
-    IF NOT pg_try_advisory_xact_lock(hashtextextended('rota' || ' admission', 0)) THEN
+    a.clock := coalesce(at, now());
+    work_at := rota.conditions_due_at();
+    IF (work_at <= a.clock) IS NOT TRUE THEN
+        kinds := '{}';
+        RETURN;
+    ELSIF NOT pg_try_advisory_xact_lock(hashtextextended('rota' || ' admission', 0)) THEN
         RETURN;
     END IF;
-    a.clock := coalesce(at, now());
     since := (SELECT c.due_at FROM rota.key_cursor('', 'all', a.clock) AS c);
-    IF since IS NULL AND at IS NULL THEN
-        -- The caller's scan has marked the dead index entries, unless an old snapshot still needs them.
+    IF since IS NULL AND at IS NULL AND rota.pages_read() - pages > 8 THEN
+        -- The first scan has marked the dead index entries, unless an old snapshot still needs them.
         pages := rota.pages_read();
         PERFORM rota.conditions_due_at();
         scan_time := CASE WHEN rota.pages_read() - pages > 8 THEN clock_timestamp() - statement_timestamp() END;
@@ -501,8 +529,10 @@ BEGIN
         RETURNING CASE h.type WHEN 'contest' THEN 'limit' ELSE h.type END, h.key, h.reason IS NULL AND h.job_id IS NOT NULL
     )
     SELECT array_agg(k.key) FILTER (WHERE k.type = 'order'), array_agg(k.key) FILTER (WHERE k.type = 'limit'),
-           array_agg(k.key) FILTER (WHERE k.type = 'limit' AND k.has_only_ends), sum(k.count)
-    INTO order_keys, limit_keys, ended, changes
+           array_agg(k.key) FILTER (WHERE k.type = 'limit' AND k.has_only_ends), sum(k.count),
+           (SELECT true FROM rota.open_jobs AS o WHERE o.started_at IS NULL AND o.expires_at BETWEEN since AND a.clock
+            ORDER BY o.expires_at LIMIT 1)
+    INTO order_keys, limit_keys, ended, changes, expires
     FROM (SELECT one.type, one.key, bool_and(one.is_end) AS has_only_ends, count(*)
           FROM (SELECT * FROM parked UNION ALL SELECT * FROM over) AS one GROUP BY one.type, one.key) AS k;
 

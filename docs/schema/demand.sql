@@ -346,7 +346,10 @@ BEGIN
     END IF;
 
     IF EXISTS (
-        SELECT FROM rota.due_schedules() AS s LEFT JOIN rota.declared_kinds AS d ON d.kind = s.kind
+        SELECT FROM (SELECT * FROM rota.due_schedules()
+                     UNION ALL
+                     SELECT job.kind, job.queue FROM rota.passed_over_jobs(clock) AS job) AS s
+        LEFT JOIN rota.declared_kinds AS d ON d.kind = s.kind
         WHERE (kinds IS NULL OR s.kind = ANY (kinds)) AND coalesce(s.queue = ANY (wanted), d.roles && wanted, true)
     ) THEN
         RETURN 1;

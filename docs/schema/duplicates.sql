@@ -89,10 +89,10 @@ BEGIN
             -- The users of a tenant can read and cancel its jobs, so a job with another's data has none.
             tenant = CASE WHEN j.tenant = duplicate.tenant THEN j.tenant END,
             priority = greatest(j.priority, coalesce(duplicate.priority, 0)),
-            -- least() ignores a null: a debounce without a bound. A parked job is already due.
+            -- least() ignores a null: a debounce without a bound. A job that is parked or set aside is already due.
             run_after = CASE WHEN way = 'debounce'
                                  THEN least(due, j.created_at + make_interval(secs => duplicate.dedupe_window_s))
-                             WHEN j.key_stage IN ('order', 'limit') THEN j.run_after
+                             WHEN j.key_stage IN ('order', 'limit') OR j.set_aside_due IS NOT NULL THEN j.run_after
                              ELSE least(j.run_after, due) END,
             queue = coalesce(duplicate.queue, j.queue),
             timeout_s = coalesce(duplicate.timeout_s, j.timeout_s),

@@ -98,7 +98,17 @@ BEGIN
 END
 $function$;
 
--- The same for the pauses of queues alone.
+-- For each kind and queue, a job that has lost its place in a limit key for lack of a worker, and still waits for one.
+CREATE OR REPLACE FUNCTION rota.passed_over_jobs(at timestamptz)
+    RETURNS SETOF rota.open_jobs LANGUAGE sql STABLE
+AS $function$
+    SELECT o.* FROM rota.key_holds AS h
+    CROSS JOIN LATERAL (SELECT * FROM rota.open_jobs AS o WHERE o.id = h.job_id OFFSET 0) AS o
+    WHERE h.key = '' AND h.type = 'unserved' AND h.reason IS NOT NULL AND o.key_stage = 'limit'
+      AND NOT rota.is_paused(o.kind, o.tenant, o.queue, at)
+$function$;
+
+-- The same as is_paused, for the pauses of queues alone.
 CREATE OR REPLACE FUNCTION rota.is_queue_paused(kind text, queue text, at timestamptz)
     RETURNS boolean LANGUAGE plpgsql STABLE
 AS $function$
@@ -255,8 +265,7 @@ $function$;
 
 -- Puts the first jobs that a pause has stopped holding back in their places, and leaves the rest to the next admission.
 CREATE OR REPLACE FUNCTION rota.put_back_paused(of_pause text, at timestamptz)
-    RETURNS void LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
-        'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
+    RETURNS void LANGUAGE plpgsql
 AS $function$
 DECLARE
     most CONSTANT integer := 2000;
@@ -334,9 +343,12 @@ CREATE TRIGGER tenant_pause_changed AFTER DELETE OR UPDATE ON rota.pauses FOR EA
 -- A kind with new roles may have entered or left a paused queue. A new kind also disproves a guess of `rota pause`.
 CREATE OR REPLACE FUNCTION rota.roles_changed()
     RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET enable_seqscan TO
-        'off' SET enable_bitmapscan TO 'off' SET jit TO 'off' SET plan_cache_mode TO 'force_generic_plan'
+        'on'
 AS $function$
 BEGIN
+    IF NOT EXISTS (SELECT FROM rota.queue_pauses) THEN
+        RETURN NULL;
+    END IF;
     DELETE FROM rota.queue_pauses AS q WHERE q.name = NEW.kind AND q.guessed;
     INSERT INTO rota.key_holds (until, type, key)
     SELECT now(), hold.type, hold.key

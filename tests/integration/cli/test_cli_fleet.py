@@ -128,7 +128,7 @@ def test_pausing_and_resuming(rota: Rota, psql: Psql) -> None:
     nothing = rota("resume", "mail")
     assert (nothing.status, nothing.out) == (1, "That was not paused. `rota pause` lists the pauses.\n")
     for wrong in (("pause", "mail", "--all"), ("pause", "--note", "why"), ("resume",), ("resume", "mail", "--all")):
-        refused(rota(*wrong), "Give exactly one of a kind, --tenant T and --all.", status=2)
+        refused(rota(*wrong), "Give exactly one of a kind, --queue Q, --tenant T and --all.", status=2)
 
 
 def test_a_worker_runs_only_the_kinds_of_its_role(rota: Rota, psql: Psql) -> None:

@@ -344,7 +344,7 @@ def test_move_changes_queued_jobs_and_exits_with_1_for_others(rota: Rota) -> Non
     assert (later.status, later.out) == (0, f"{ids.waiting} was moved\n")
     assert (leased.status, leased.out) == (1, f"{ids.leased} is running on {HOLDER} and was not changed\n")
     assert (ended.status, ended.out) == (1, f"{ids.done} has already ended: done\n")
-    refused(nothing, "Nothing to change: give --priority, --delay, or both.", status=2)
+    refused(nothing, "Nothing to change: give --to-queue, --priority or --delay.", status=2)
     refused(no_age, "--delay: 'soon' is not a valid age", status=2)
     (queued, waiting) = rota.json("jobs", "show", str(ids.queued), str(ids.waiting))
     assert queued["priority"] == 50

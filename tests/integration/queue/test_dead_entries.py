@@ -96,6 +96,7 @@ async def test_cost_of_claims_and_polls_does_not_grow_with_dead_entries(
         await store.finish([Finish(job.lease, Outcome.DONE)])
         return store.pages
 
+    await take()  # The first claim reads the catalogue, to plan the functions that it calls.
     assert await take() < PAGES_MAX
     await leave_dead_entries(store)
     clock[0] += 10.0

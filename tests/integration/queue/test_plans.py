@@ -46,7 +46,7 @@ ARGUMENTS = {
     "ARRAY['q'], ARRAY['l']",
     "set_back": "5.0, NULL",
     "unstart": "{ids}, {ones}, 60.0, 'nobody'",
-    "move": "{ids}, 1, NULL, NULL, NULL",
+    "move": "{ids}, 1, NULL, NULL, NULL, NULL",
     "close_batches": "NULL, {n}, NULL",
     "descendants": "{ids}, false",
     "retry": f"{ID % 1}, NULL",

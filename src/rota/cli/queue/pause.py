@@ -16,7 +16,6 @@ from rota.io import terminal
 from rota.queue.io.statements import queue_statements
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.pause import Pause, PauseScope
-from rota.queue.validation import checked_option
 
 Kind = Annotated[
     str | None,

@@ -30,4 +30,4 @@ def test_every_known_kind_has_a_row_and_the_most_due_jobs_come_first() -> None:
 def test_a_summary_converts_to_json() -> None:
     as_json = summarize([], [], [ONE]).plain()
     assert as_json["servers"][0]["holder"] == "web-1" and as_json["kinds"][0]["kind"] == "film"
-    assert Summary([], []).plain() == {"running": 0, "due": 0, "kinds": [], "servers": []}
+    assert Summary([], []).plain() == {"running": 0, "due": 0, "kinds": [], "servers": [], "queues": []}

@@ -735,9 +735,7 @@ END
 $$;
 
 -- Puts the first jobs that a pause has stopped holding back in their places, and leaves the rest to the next admission.
-CREATE FUNCTION :"schema".put_back_paused(of_pause text, at timestamptz) RETURNS void
-    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
-    SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+CREATE FUNCTION :"schema".put_back_paused(of_pause text, at timestamptz) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     most CONSTANT integer := 2000;
     in_force boolean := EXISTS (SELECT FROM :"schema".active_pauses(at) AS p WHERE p.scope || ':' || p.name = of_pause);
@@ -845,8 +843,7 @@ $$;
 CREATE TRIGGER kind_resumed AFTER DELETE ON :"schema".pauses
     FOR EACH ROW WHEN (OLD.scope = 'kind') EXECUTE FUNCTION :"schema".kind_resumed();
 
-REVOKE EXECUTE ON FUNCTION
-    :"schema".put_back_paused, :"schema".review_paused_jobs, :"schema".roles_changed, :"schema".kind_resumed FROM PUBLIC;
+REVOKE EXECUTE ON FUNCTION :"schema".review_paused_jobs, :"schema".roles_changed, :"schema".kind_resumed FROM PUBLIC;
 
 -- The kinds that have one of these queues (null: any) as a role. It is not inlined, so that only a search by queue
 -- needs access to declared_kinds.

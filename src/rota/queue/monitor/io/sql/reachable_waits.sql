@@ -67,7 +67,7 @@ WITH RECURSIVE handlers AS MATERIALIZED (
                        FILTER (WHERE s.type = 'join') AS joins
             FROM :"schema".steps AS s
             WHERE s.job_id = o.id AND s.suspended_epoch = o.lease_epoch AND o.state = 'queued' AND o.key_stage IS NULL
-              AND o.run_after > coalesce($3, now())
+              AND o.run_after > coalesce($3, now()) AND o.set_aside_due IS NULL
         ) AS suspended
     ) AS next
 )

@@ -10,6 +10,7 @@ SELECT CASE WHEN o.own_run_after IS NOT NULL THEN 'after'
        count(*) AS jobs
 FROM (SELECT o.id, o.lease_epoch, o.own_run_after FROM :"schema".open_jobs AS o
       WHERE o.state = 'queued' AND o.place = 'worker' AND o.run_after > now() AND o.key_stage IS NULL
+        AND o.set_aside_due IS NULL
         AND (EXISTS (SELECT FROM :"schema".steps) OR EXISTS (SELECT FROM :"schema".dependencies))
       LIMIT $1::integer) AS o
 GROUP BY 1

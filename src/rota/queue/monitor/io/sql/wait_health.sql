@@ -12,6 +12,7 @@ WITH clock AS MATERIALIZED (
 ), deferred AS MATERIALIZED (
     SELECT o.id, o.kind, o.run_after, o.lease_epoch FROM :"schema".open_jobs AS o
     WHERE o.state = 'queued' AND o.run_after > (SELECT clock.now FROM clock) AND o.lease_epoch > 0 AND o.key_stage IS NULL
+      AND o.set_aside_due IS NULL
       AND EXISTS (SELECT FROM :"schema".steps)
       AND (SELECT true FROM :"schema".steps AS s WHERE s.job_id = o.id LIMIT 1)
     ORDER BY o.id LIMIT $3::integer
