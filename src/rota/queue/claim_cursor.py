@@ -33,6 +33,8 @@ FULL_SCAN_COST_FACTOR: Final = 20.0
 """Limits full scans to a twentieth of the time."""
 FULL_SCAN_INTERVAL_S_MAX: Final = 10.0
 """The longest interval between full scans, however slow. Only they find jobs that other workers have requeued."""
+CHEAP_FACTOR: Final = 3.0
+"""A full scan is cheap if it takes less than this many of the fastest claims with cursors."""
 LEVELS_MAX: Final = 32
 """The most cursors for one kind. Beyond that, the least recently reached are dropped."""
 
@@ -57,10 +59,16 @@ class FullScans:
 
     next_at: float = float("-inf")
     took_s: float = 0.0
+    cheap_s: float | None = None
+    """While full scans take at most this long, every claim is one."""
 
     def due(self, now: float) -> bool:
         """Returns whether the next full scan is due."""
-        return now >= self.next_at
+        return now >= self.next_at or self.took_s < (self.cheap_s or 0.0)
+
+    def prefer(self, *, with_cursors_s: float) -> None:
+        """Makes every claim a full scan while cursors save little, for a kind whose jobs often appear before them."""
+        self.cheap_s = min(CHEAP_FACTOR * with_cursors_s, self.cheap_s or FULL_SCAN_INTERVAL_S_MAX)
 
     def record(self, *, sent_at: float, took_s: float) -> None:
         """Records the start and the duration of a full scan."""

@@ -66,6 +66,7 @@ class Claimer:
         self._slow_scans = 0
         self._none_expired_at: float | None = None
         self._last_marks: Sequence[ClaimCursor] = ()
+        self._last_took_s = 0.0
         self._rewinds: dict[str, float] = {}
         """For each kind with newly admitted jobs, the time at which the first of them was due."""
         self._uncounted: set[str] = set()
@@ -132,6 +133,7 @@ class Claimer:
         self, requests: Sequence[ClaimRequest], jobs: list[ClaimedJob], *, marks: list[ClaimCursor], sent_at: float
     ) -> None:
         took_s, in_order = lease_clock() - sent_at, []
+        self._last_took_s = took_s
         for request in requests:
             if not request.limits.by_turns:
                 in_order.append(request)
@@ -195,13 +197,15 @@ class Claimer:
         for kind in kinds:
             self._rewinds[kind] = min(due_at, self._rewinds.get(kind, due_at))
 
-    def skipped_scans(self) -> dict[str, float]:
-        """Returns the time of the next full scan of each kind that had cursors in the last claim, once."""
-        kinds, self._last_marks = {mark.kind for mark in self._last_marks}, ()
-        return {
-            kind: (self._turns[kind].full_scans if kind in self._turns else self._cursors.full_scans(kind)).next_at
-            for kind in kinds
-        }
+    def prefer_full_scans(self) -> dict[str, float]:
+        """Prefers them for the kinds that had cursors in the last claim, and returns the wait for each next one."""
+        now, delays = lease_clock(), {}
+        for kind in {mark.kind for mark in self._last_marks}:
+            scans = self._turns[kind].full_scans if kind in self._turns else self._cursors.full_scans(kind)
+            scans.prefer(with_cursors_s=self._last_took_s)
+            delays[kind] = 0.0 if scans.due(now) else scans.next_at - now
+        self._last_marks = ()
+        return delays
 
     def returned(self, kinds: Iterable[str]) -> None:
         """Resets the claim cursors of kinds whose jobs have returned to their old positions in the queue."""

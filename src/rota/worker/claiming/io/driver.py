@@ -122,10 +122,10 @@ class ClaimLoop:
             if not self._stopping.is_set():
                 self.notify_due([kind])
 
-        for kind, at in self.claimer.skipped_scans().items():
+        for kind, delay_s in self.claimer.prefer_full_scans().items():
             if kind not in self._to_scan:
                 self._to_scan.add(kind)
-                asyncio.get_running_loop().call_later(max(at - lease_clock(), 0.0) + COALESCE_S, scan, kind)
+                asyncio.get_running_loop().call_later(delay_s + COALESCE_S, scan, kind)
 
     def written(self, kinds: Collection[str], *, requeued: Collection[str]) -> None:
         """Reports stored completions, and wakes the idle workers for the prefetched jobs that are back in the queue."""
@@ -169,9 +169,7 @@ class ClaimLoop:
             if self._timer is not None:
                 self._timer.cancel()
             self._timer_at = at
-            self._timer = asyncio.get_running_loop().call_later(
-                max(at - lease_clock(), 0.0) + COALESCE_S, self._on_timer
-            )
+            self._timer = asyncio.get_running_loop().call_later(at - lease_clock(), self._on_timer)
 
     def _on_timer(self) -> None:
         # An event loop may round a delay down.
