@@ -14,7 +14,7 @@ from tests.conformance.queues import Queue, empty
 
 async def test_random_histories_keep_the_promises(queue):
     first = os.environ.get("ROTA_DEV_SEED")
-    histories = 1 if first else 100 if queue.memory else 12
+    histories = 1 if first else 100 if queue.memory else 30
     ends_at = time.monotonic() + float(os.environ.get("ROTA_DEV_PROMISES_S", "0"))
     for number, seed in enumerate(count(int(first or 0)), 1):
         if queue.memory:

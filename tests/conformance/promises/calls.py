@@ -33,7 +33,7 @@ def choices(now, jobs):
     return {
         "priority": [-1, 5],
         "tenant": TENANTS,
-        "dedupe": UNIQUE_KEYS,
+        "dedupe": UNIQUE_KEYS + UNIQUE_KEYS[:3] * 2,
         "run_after": [now - timedelta(seconds=9), now + timedelta(seconds=9)],
         "delay_s": [2, 25],
         "max_tries": [1, 5],
@@ -82,8 +82,9 @@ class Callers:
     def __init__(self, random):
         self.random = random
         self.kinds = random.sample(sorted(KINDS), random.randint(1, 3))
-        self.odds = {option.name: random.choice([0, 0, 0.3, 0.6, 0.9]) for option in OPTIONS}
-        self.odds |= dict.fromkeys(random.sample(["dedupe", "order_key", "key_limit"], random.randint(0, 2)), 0.7)
+        unused = [0] * random.choice([2, 12])
+        self.odds = {option.name: random.choice([*unused, 0.3, 0.6, 0.9]) for option in OPTIONS}
+        self.odds |= dict.fromkeys(random.sample(["dedupe", "order_key", "key_limit"], random.randint(1, 3)), 0.7)
         self.batch_odds = random.choice([0, 0, 0.7])
         self.picks = {name: [random.random() for _ in range(random.choice([1, 2, 6]))] for name in self.odds}
         self.count = 0

@@ -37,7 +37,7 @@ class History:
         queue.now = queue.at(7200).replace(minute=0, second=0, microsecond=0)
 
     async def run(self, steps=50):
-        usual = {self.enqueue: 10, self.work: 6, self.end_try: 7, self.wait: 3}
+        usual = {self.enqueue: self.random.choice([4, 10]), self.work: 6, self.end_try: 7, self.wait: 3}
         rare = [self.cancel, self.retry, self.move, self.pause, self.deploy, self.hold_key, self.follow_doctor]
         weights = usual | {action: self.random.choice([0, 1]) for action in rare}
         if not self.queue.memory and self.random.random() < 0.3:
@@ -161,6 +161,8 @@ class History:
     async def end_try(self, way=None):
         if not self.running:
             return
+        if way is None and self.random.random() < 0.3:
+            await self.enqueue()
         claimed = self.running.pop(self.random.choice(sorted(self.running)))
         job, keyed = self.oracle.jobs[claimed.id], claimed.dedupe_scope is Scope.QUEUED
         way = way or self.random.choice(["done", "done", "done", "retry", "retry", "failed", "release", "crash"])
