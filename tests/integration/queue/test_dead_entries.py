@@ -110,7 +110,8 @@ async def test_cost_of_claims_and_polls_does_not_grow_with_dead_entries(
     for _ in range(2):
         await leave_dead_entries(store)
         # Set the duration of the full scans, because this test's clock does not advance during them.
-        claims._cursors._kinds["work"].full_scans.took_s = claims._full_scans.took_s = 5.0
+        for scans in (claims._cursors.full_scans("work"), claims._full_scans):
+            scans.record(sent_at=clock[0], took_s=5.0)
         clock[0] += 1.0
         seen = await claims.poll(["work"], full=[], grace_s=30.0)
         assert (seen.next_due_s, seen.expired) == (None, False)
