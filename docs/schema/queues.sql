@@ -118,9 +118,9 @@ END
 $function$;
 
 -- The argument of in_paused_queue, with which a scan reads the pauses once: the paused queues, and their kinds after
--- a space, which no queue's name has.
+-- a space, which no queue's name has. A sequential scan of an empty table reads no page.
 CREATE OR REPLACE FUNCTION rota.paused_queues(at timestamptz)
-    RETURNS text[] LANGUAGE plpgsql STABLE
+    RETURNS text[] LANGUAGE plpgsql STABLE SET enable_seqscan TO 'on'
 AS $function$
 DECLARE
     names text[] := ARRAY(SELECT p.name FROM rota.active_pauses(at) AS p WHERE p.scope = 'queue');

@@ -218,6 +218,20 @@ async def test_pauses_hold_deliveries(app, receiver):
         await reach(app, target, "delivered", 2)
 
 
+async def test_deliveries_belong_to_the_queue_webhooks_and_not_to_default(app, receiver):
+    target = await app.webhooks.add(receiver.url("a"))
+    await app.pause(queue="default")
+    await app.webhooks.emit("ping")
+    async with working(app):
+        await reach(app, target, "delivered")
+        await app.pause(queue="webhooks")
+        await app.webhooks.emit("ping")
+        await asyncio.sleep(0.5)
+        assert len(receiver.events("a")) == 1
+        await app.resume(queue="webhooks")
+        await reach(app, target, "delivered", 2)
+
+
 async def test_jobs_of_a_removed_target_and_jobs_made_by_hand_send_nothing(app, receiver):
     removed, kept = await app.webhooks.add(receiver.url("removed")), await app.webhooks.add(receiver.url("kept"))
     await app.webhooks.emit("ping")

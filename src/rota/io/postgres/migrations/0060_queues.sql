@@ -81,8 +81,9 @@ END
 $$;
 
 -- The argument of in_paused_queue, with which a scan reads the pauses once: the paused queues, and their kinds after
--- a space, which no queue's name has.
-CREATE FUNCTION :"schema".paused_queues(at timestamptz) RETURNS text[] LANGUAGE plpgsql STABLE AS $$
+-- a space, which no queue's name has. A sequential scan of an empty table reads no page.
+CREATE FUNCTION :"schema".paused_queues(at timestamptz) RETURNS text[]
+    LANGUAGE plpgsql STABLE SET enable_seqscan = on AS $$
 DECLARE
     names text[] := ARRAY(SELECT p.name FROM :"schema".active_pauses(at) AS p WHERE p.scope = 'queue');
 BEGIN
