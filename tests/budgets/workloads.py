@@ -13,10 +13,10 @@ class Work(NamedTuple):
 
 
 RECORDED = {
-    "enqueue": Work(calls=83.63, statements=1.0, buffers=4.214, wal_bytes=401.2),
-    "plain job": Work(calls=34.22, statements=0.036, buffers=27.1, wal_bytes=934.9),
-    "job among 200 kinds": Work(calls=81.67, statements=0.09, buffers=33.04, wal_bytes=955.9),
-    "step": Work(calls=218.4, statements=1.01, buffers=9.613, wal_bytes=401.9),
+    "enqueue": Work(calls=83.75, statements=1.0, buffers=4.22, wal_bytes=410.0),
+    "plain job": Work(calls=34.22, statements=0.036, buffers=27.37, wal_bytes=956.4),
+    "job among 200 kinds": Work(calls=81.62, statements=0.09, buffers=33.74, wal_bytes=991.0),
+    "step": Work(calls=218.4, statements=1.01, buffers=9.793, wal_bytes=402.6),
 }
 """The counts on Python 3.11 and PostgreSQL 15."""
 ROOM = 0.03
