@@ -35,6 +35,8 @@ FULL_SCAN_INTERVAL_S_MAX: Final = 10.0
 """The longest interval between full scans, however slow. Only they find jobs that other workers have requeued."""
 CHEAP_FACTOR: Final = 3.0
 """A full scan is cheap if it takes less than this many of the fastest claims with cursors."""
+SLOW_SCANS: Final = 3
+"""How many scans in a row must be slow. On a busy machine, a single one often is."""
 LEVELS_MAX: Final = 32
 """The most cursors for one kind. Beyond that, the least recently reached are dropped."""
 
@@ -60,11 +62,12 @@ class FullScans:
     next_at: float = float("-inf")
     took_s: float = 0.0
     cheap_s: float | None = None
-    """While full scans take at most this long, every claim is one."""
+    """If set, every claim is a full scan until `SLOW_SCANS` in a row have taken longer than this."""
+    slow_scans: int = 0
 
     def due(self, now: float) -> bool:
         """Returns whether the next full scan is due."""
-        return now >= self.next_at or self.took_s < (self.cheap_s or 0.0)
+        return now >= self.next_at or (self.cheap_s is not None and self.slow_scans < SLOW_SCANS)
 
     def prefer(self, *, with_cursors_s: float) -> None:
         """Makes every claim a full scan while cursors save little, for a kind whose jobs often appear before them."""
@@ -73,6 +76,7 @@ class FullScans:
     def record(self, *, sent_at: float, took_s: float) -> None:
         """Records the start and the duration of a full scan."""
         self.next_at, self.took_s = sent_at + min(FULL_SCAN_INTERVAL_S_MAX, FULL_SCAN_COST_FACTOR * took_s), took_s
+        self.slow_scans = self.slow_scans + 1 if self.cheap_s is not None and took_s > self.cheap_s else 0
 
 
 @dataclass(slots=True)

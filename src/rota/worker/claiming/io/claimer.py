@@ -11,7 +11,7 @@ from msgspec import structs
 
 from rota.ids import Holder
 from rota.io.clock import lease_clock
-from rota.queue.claim_cursor import ClaimCursor, ClaimCursors, FullScans
+from rota.queue.claim_cursor import SLOW_SCANS, ClaimCursor, ClaimCursors, FullScans
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob, ClaimRequest, FullKind, Poll, SharedClaim
 from rota.queue.limits import last_turn
@@ -26,8 +26,6 @@ SWEEP_WAIT_S: Final = 5.0
 """How long a worker delays its sweep while it is about to release or complete jobs whose leases have expired."""
 SLOW_SCAN_S: Final = 0.05
 """A survey uses cursors only if it takes this long without them. Those of a hundred kinds are costly too."""
-SLOW_SCANS: Final = 3
-"""How many scans in a row must be that slow. On a busy machine, a single one often is."""
 FEW_KINDS: Final = 8
 """The cursors of this many competing kinds are cheap enough for any claim."""
 
