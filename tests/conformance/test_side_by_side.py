@@ -14,7 +14,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_sta
 from msgspec import structs
 
 from rota.errors import JobNotFound
-from rota.ids import JobId
+from rota.ids import JobId, uuid_v7s
 from rota.io.postgres.database import Database, Target
 from rota.lease import Lease, Renewal
 from rota.queue.claim_cursor import ClaimCursor
@@ -202,10 +202,15 @@ class SideBySide(RuleBasedStateMachine):
     def enqueue(self, data: st.DataObject) -> None:
         self.add(data.draw(st.lists(new_jobs, min_size=1, max_size=4)))
 
+    def pass_on_ids(self, results) -> None:
+        """Gives the mirror PostgreSQL's ids. That of a duplicate is not returned, but its time orders the payloads."""
+        unused = uuid_v7s(len(results), unix_us=round(self.now.timestamp() * 1e6) + 1, random_bits=0)
+        self.mirror.given = [one.id if one.created else other for one, other in zip(results, unused, strict=True)]
+
     def add(self, jobs: list[NewJob]) -> None:
         self.now += timedelta(milliseconds=1)  # Ids from the same microsecond are unordered.
         actual = self.runner.run(self.store.enqueue_many(jobs, now=self.now))
-        self.mirror.given = [one.id if one.created else UNKNOWN_ID for one in actual]
+        self.pass_on_ids(actual)
         assert actual == self.mirror.enqueue_many(jobs, now=self.now)
         self.compare()
         self.ids += [one.id for one in actual if one.created]
@@ -214,7 +219,7 @@ class SideBySide(RuleBasedStateMachine):
         self.now += timedelta(milliseconds=1)
         job = data.draw(new_jobs)
         actual = self.runner.run(self.store.enqueue(job, now=self.now))
-        self.mirror.given = [actual.id if actual.created else UNKNOWN_ID]
+        self.pass_on_ids([actual])
         assert actual == self.mirror.enqueue(job, now=self.now)
         self.compare()
         if actual.created:

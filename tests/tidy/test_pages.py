@@ -25,7 +25,8 @@ OTHER_VARIABLES = {
     "ROTA_TASK_MODULES",
 }
 DEV_VARIABLES = {
-    f"ROTA_DEV_{name}" for name in ("VENV", "PYTHON", "REQUIRE", "FLAT_JOBS", "SEED", "FFMPEG", "SCREENSHOTS", "CRDS")
+    f"ROTA_DEV_{name}"
+    for name in ("VENV", "PYTHON", "REQUIRE", "FLAT_JOBS", "SEED", "FFMPEG", "SCREENSHOTS", "CRDS", "PROMISES_S")
 }
 
 

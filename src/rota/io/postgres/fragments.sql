@@ -162,7 +162,7 @@
 :as_retried =
     jsonb_populate_record(e, coalesce((
         SELECT jsonb_build_object('dedupe_key', NULL, 'dedupe_scope', NULL) FROM (:any_key_holder) AS other
-        WHERE e.order_key IS NOT NULL AND other.order_key = e.order_key), '{}'))
+        WHERE e.order_key IS NOT NULL AND (other.order_key = e.order_key) IS TRUE), '{}'))
 
 -- Whether the ended job with this id has no such duplicate.
 :may_retry(id) =
