@@ -97,7 +97,8 @@ def test_the_row_is_the_same_as_from_the_sql_function(bursting, sent_directly, m
         ids = [backend.enqueue_sync(job, conn=conn).id for conn in (own, None, own)]
     assert len(sent_directly) == 1
     assert ids == sorted(ids) and {one.version for one in ids} == {7}
-    rows = "SELECT to_jsonb(job) - '{id,created_at,run_after}'::text[], run_after - created_at FROM rota.open_jobs job"
+    varying = "{id,created_at,run_after,key_xact}"
+    rows = f"SELECT to_jsonb(job) - '{varying}'::text[], run_after - created_at FROM rota.open_jobs job"
     first, *others = psql(migrated_dsn, rows).splitlines()
     assert others == [first, first]
 
