@@ -5,7 +5,7 @@ from uuid import UUID
 import pytest
 
 from rota.ids import BatchId, JobId
-from rota.queue.job import NewJob, Outcome, State, queued_key
+from rota.queue.job import NewJob, Outcome, State, replace_key
 from tests.conformance.queues import LEASE_S, Queue
 
 PARENT, BATCH = JobId(UUID(int=11)), BatchId(UUID(int=12))
@@ -17,7 +17,7 @@ async def add(queue: Queue, kind: str = "work", **options: object) -> JobId:
 
 @pytest.mark.parametrize("way", ["done", "retry", "release", "twin", "swept", "swept away", "cancel", "again"])
 async def test_a_job_keeps_its_parent_and_its_batch(queue: Queue, way: str) -> None:
-    job_id = await add(queue, max_tries=1 if way == "swept away" else 3, dedupe=queued_key("k"))
+    job_id = await add(queue, max_tries=1 if way == "swept away" else 3, dedupe=replace_key("k"))
     if way == "cancel":
         await queue.cancel(job_id)
     else:
@@ -30,7 +30,7 @@ async def test_a_job_keeps_its_parent_and_its_batch(queue: Queue, way: str) -> N
             case "release":
                 await queue.release_one(lease)
             case "twin":
-                await queue.add(dedupe=queued_key("k"))
+                await queue.add(dedupe=replace_key("k"))
                 assert await queue.release_one(lease, keyed=True) is State.DONE
             case "swept" | "swept away":
                 queue.advance(LEASE_S + 1)
