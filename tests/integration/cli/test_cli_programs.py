@@ -128,6 +128,7 @@ def test_a_worker_waits_for_an_unavailable_database(folder: Path) -> None:
     with rota.start("worker", "shop:app") as worker:
         message = worker.says("does not answer", count=2)
         assert "rota: The database at postgresql://127.0.0.1:1/shop does not answer" in message
+        worker.says("it starts again", count=2)  # A process that fails during the shutdown would set the status.
         worker.signal(signal.SIGTERM)
         assert worker.status() == 0
         assert "Traceback" not in worker.err and SECRET not in worker.err
