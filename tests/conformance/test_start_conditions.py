@@ -99,6 +99,9 @@ async def test_a_cancelled_job_holds_its_key_while_it_may_still_run(queue, condi
     await queue.sweep()
     assert await queue.states([first]) == [State.CANCELLED]
     assert not await start(queue)
+    await queue.retry(first)
+    await queue.cancel(first)
+    assert not await start(queue)
     queue.advance(270)
     await start_only(queue, second)
 

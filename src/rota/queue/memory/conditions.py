@@ -4,7 +4,7 @@ It examines every key in each round, where the SQL function `admit` examines onl
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from datetime import UTC, datetime
 from math import inf
 
@@ -17,20 +17,18 @@ from rota.queue.steps import NEVER
 
 
 class MemoryConditions:
-    """Admits and expires jobs. `runs_until` and `is_stalled` are those of `MemoryLeases`."""
+    """Admits and expires jobs. `is_stalled` is that of `MemoryLeases`."""
 
     def __init__(
         self,
         rows: MemoryRows,
         batches: MemoryBatches,
         fleet: MemoryFleet,
-        runs_until: Mapping[JobId, datetime],
         is_stalled: Callable[[JobRow, datetime], bool],
     ) -> None:
         self._rows = rows
         self._batches = batches
         self._fleet = fleet
-        self._runs_until = runs_until
         self._is_stalled = is_stalled
         self._held_until: dict[str, datetime] = {}
 
@@ -123,7 +121,7 @@ class MemoryConditions:
         return fitting
 
     def _stopping(self, at: datetime) -> list[JobRow]:
-        return [row for job_id, until in self._runs_until.items() if until > at and (row := self._rows.find(job_id))]
+        return [row for row, until in self._rows.stopping if until > at]
 
     def _park(self, row: JobRow, stage: str) -> None:
         self._rows.parked_at.setdefault(row.id, row.run_after)

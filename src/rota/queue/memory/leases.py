@@ -541,6 +541,7 @@ class MemoryLeases:
             self._batches.end_job(swept, state, at, last_error=error)
             if runs_until is not None:
                 self.runs_until[row.id] = runs_until
+                self._rows.stopping.append((row, runs_until))
         if state is State.FAILED:
             self.failures.job_failed(swept, cause, error=error, at=at)
         return Swept(Lease(row.id, row.lease_epoch), row.kind, row.leased_by, state, swept.tries)

@@ -37,6 +37,7 @@ class MemoryRows:
         skipped: The failed jobs that do not block their order key.
         parked_at: The due times that parked jobs had before.
         key_starts: Each start that counts against the rate of a key, with the end of its window.
+        stopping: Each cancelled job that holds its keys because it may still be running, and until when.
         expires_s: The durations of the deadlines that were given as such.
         last_enqueues: For each open job with a unique key, the columns `on_duplicate` and `replaced_as`.
         tenant_from: The job from which each job has inherited its tenant.
@@ -56,6 +57,7 @@ class MemoryRows:
         self.skipped: set[JobId] = set()
         self.parked_at: dict[JobId, datetime] = {}
         self.key_starts: list[tuple[str, datetime]] = []
+        self.stopping: list[tuple[JobRow, datetime]] = []
         self.expires_s: dict[JobId, float] = {}
         self.last_enqueues: dict[JobId, tuple[OnDuplicate, JobId]] = {}
         self.tenant_from: dict[JobId, JobId] = {}

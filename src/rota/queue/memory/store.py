@@ -100,7 +100,7 @@ class MemoryStore:
         self.sweep = leases.sweep
         self.set_back = leases.set_back
         self.poll = leases.poll
-        conditions = MemoryConditions(rows, batches, fleet, leases.runs_until, leases.is_stalled)
+        conditions = MemoryConditions(rows, batches, fleet, leases.is_stalled)
         self.admit = conditions.admit
         self.hold_key = conditions.hold_key
         self.declare_on_failure = leases.failures.declare_on_failure
