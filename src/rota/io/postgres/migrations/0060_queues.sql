@@ -41,7 +41,9 @@ CREATE OR REPLACE FUNCTION :"schema".active_pauses(at timestamptz)
 AS $$
     SELECT * FROM :"schema".pauses AS p WHERE p.until IS NULL OR p.until > at
     UNION ALL
-    SELECT 'queue', q.name, q.note, q.paused_by, q.paused_at, q.until, NULL::uuid[] FROM :"schema".queue_pauses AS q
+    -- Unlike a list of columns, this stays valid when `pauses` gets another one.
+    SELECT p.* FROM :"schema".queue_pauses AS q
+    CROSS JOIN jsonb_populate_record(CAST(NULL AS :"schema".pauses), to_jsonb(q) || '{"scope": "queue"}') AS p
     WHERE q.until IS NULL OR q.until > at
 $$;
 
