@@ -67,7 +67,7 @@ def _requeues_cancelled_jobs(monkeypatch: pytest.MonkeyPatch) -> None:
         requeue(rows, row, at, cancel_asked_at=None, **changes)
 
     monkeypatch.setattr(MemoryRows, "requeue", clearing_the_cancel)
-    monkeypatch.setattr(MemoryLeases, "_state_after_requeue", lambda self, row: State.QUEUED)
+    monkeypatch.setattr(MemoryLeases, "_state_after_requeue", lambda self, row, **_: State.QUEUED)
 
 
 def _follows_twice(original: Any, leases: MemoryLeases, finishes: Sequence[Finish], **options: Any) -> Any:
@@ -85,7 +85,9 @@ def _drops_follow_ups(original: Any, leases: MemoryLeases, finishes: Sequence[Fi
 FLOW_MUTATIONS: Final = (
     Mutation("limits", "leases are not counted", method(MemoryLeases, "_counted", lambda self: [])),
     Mutation("limits", "one lease too many", around(MemoryLeases, "claim_turns", _one_more)),
-    Mutation("pauses", "paused tenants are claimed", method(MemoryFleet, "paused_tenants", lambda self, at: set())),
+    Mutation(
+        "pauses", "paused tenants are claimed", method(MemoryFleet, "unpaused", lambda self, at: self._rows.queued())
+    ),
     Mutation("passes", "the schedule restarts at each run", _function(periodic, "next_due", _from_now)),
     Mutation("passes", "missed runs are made up", _function(periodic, "next_due", _keeps_missed_runs)),
     Mutation("passes", "runs have no key", around(MemoryFleet, "_add_run", _run_without_a_key)),

@@ -136,8 +136,8 @@ def _keeps_old_outcomes(original: Any, dependencies: MemoryDependencies, row: An
     return original(dependencies, row) if row.finished_at is not None else []
 
 
-def _ignores_failures(original: Any, dependencies: MemoryDependencies, job_id: Any, job: Any, at: Any) -> None:
-    original(dependencies, job_id, structs.replace(job, runs_after_failure=True), at)
+def _ignores_failures(original, dependencies, job_id, job, at, **options):
+    original(dependencies, job_id, structs.replace(job, runs_after_failure=True), at, **options)
 
 
 def _nothing(*_args: Any, **_options: Any) -> None:

@@ -16,4 +16,4 @@ def test_the_architecture_page_lists_every_trigger():
     triggers = re.findall(r"(?m)^CREATE (?:CONSTRAINT )?TRIGGER (\w+)", "".join(FILES.values()))
     section = (ROOT / "docs/ARCHITECTURE.md").read_text().partition("### Triggers")[2].partition("\n#")[0]
     first_column = "".join(re.findall(r"(?m)^\|[^|]+", section))
-    assert sorted(re.findall(r"`(\w+)`", first_column)) == sorted(triggers)
+    assert sorted(re.findall(r"`(\w+)`", first_column)) == sorted(set(triggers))
