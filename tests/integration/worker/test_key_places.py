@@ -7,6 +7,7 @@ import pytest
 
 import rota
 from rota.queue import claim_cursor
+from rota.queue.io.store import Store
 from rota.queue.monitor.io.conditions import check_conditions
 from tests.integration.console.running_worker import working
 
@@ -24,23 +25,28 @@ async def app(migrated_dsn):
 @pytest.mark.parametrize("key", [{"key_limit": MUTEX}, {"order_key": "shop"}])
 async def test_jobs_keep_their_place_before_a_backlog_without_a_full_scan(app, key, monkeypatch):
     monkeypatch.setattr(claim_cursor, "FULL_SCAN_COST_FACTOR", 1e6)
-    started, database = [], await app.database()
+    started, admitted, admit = [], [], Store.admit
+
+    async def record_admissions(store):
+        reply = await admit(store)
+        admitted.extend(reply.kinds)
+        return reply
+
+    monkeypatch.setattr(Store, "admit", record_admissions)
 
     @app.task(limit=1)
     async def work(number: int):
         started.append(number)
-        # However slow the machine is, only the jobs that start during an admission overtake.
-        while number > 2 and await database.fetch(
-            "SELECT FROM rota.open_jobs HAVING bool_and(key_stage <> 'admitted')"
-        ):
+        # However slow a completion or an admission is, only one job starts before the worker learns of it.
+        while number > 2 and len(admitted) == len({0, 1, 2} & {*started}) < 3:
             await asyncio.sleep(0.01)
 
     jobs = await app.enqueue_many([work.using(**key if number < 3 else {}).new(number) for number in range(50)])
-    await database.fetch("UPDATE rota.open_jobs SET run_after = run_after - interval '1 minute'")
+    await (await app.database()).fetch("UPDATE rota.open_jobs SET run_after = run_after - interval '1 minute'")
     await (await app.store()).admit()
     async with working(app):
         await app.result(jobs[2], timeout_s=60)
-    assert started.index(2) < 25
+    assert started.index(2) <= 4
 
 
 async def test_the_mutex_passes_jobs_that_cannot_start(app):
