@@ -37,6 +37,8 @@ CHEAP_FACTOR: Final = 3.0
 """A full scan is cheap if it takes less than this many of the fastest claims with cursors."""
 SLOW_SCANS: Final = 3
 """How many scans in a row must be slow. On a busy machine, a single one often is."""
+CHEAP_SCANS_MAX: Final = 32
+"""After this many cheap scans a claim uses cursors again, because the last such claim may have been unusually slow."""
 LEVELS_MAX: Final = 32
 """The most cursors for one kind. Beyond that, the least recently reached are dropped."""
 
@@ -62,21 +64,24 @@ class FullScans:
     next_at: float = float("-inf")
     took_s: float = 0.0
     cheap_s: float | None = None
-    """If set, every claim is a full scan until `SLOW_SCANS` in a row have taken longer than this."""
+    preferred: int = 0
+    """So many more claims are full scans, unless `SLOW_SCANS` in a row have taken longer than `cheap_s`."""
     slow_scans: int = 0
 
     def due(self, now: float) -> bool:
         """Returns whether the next full scan is due."""
-        return now >= self.next_at or (self.cheap_s is not None and self.slow_scans < SLOW_SCANS)
+        return now >= self.next_at or (self.preferred > 0 and self.slow_scans < SLOW_SCANS)
 
     def prefer(self, *, with_cursors_s: float) -> None:
-        """Makes every claim a full scan while cursors save little, for a kind whose jobs often appear before them."""
+        """Makes the next claims full scans if cursors save little, for a kind whose jobs often appear before them."""
         self.cheap_s = min(CHEAP_FACTOR * with_cursors_s, self.cheap_s or FULL_SCAN_INTERVAL_S_MAX)
+        self.preferred = CHEAP_SCANS_MAX
 
     def record(self, *, sent_at: float, took_s: float) -> None:
         """Records the start and the duration of a full scan."""
         self.next_at, self.took_s = sent_at + min(FULL_SCAN_INTERVAL_S_MAX, FULL_SCAN_COST_FACTOR * took_s), took_s
         self.slow_scans = self.slow_scans + 1 if self.cheap_s is not None and took_s > self.cheap_s else 0
+        self.preferred = max(0, self.preferred - 1)
 
 
 @dataclass(slots=True)

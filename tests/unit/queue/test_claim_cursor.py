@@ -179,3 +179,17 @@ def test_claims_with_cursors_return_the_same_jobs_as_full_scans(steps: list[tupl
                 )
                 jobs, _ = clocked.claim(number, took_s=100.0)
                 assert [job.id for job in jobs] == [row.id for row in due[:number]]
+
+
+@pytest.mark.parametrize(("scan_s", "low", "high"), [(0.002, 950, 1000), (0.005, 1, 60)])
+def test_full_scans_stay_preferred_only_if_they_are_cheap_beside_a_usual_claim(scan_s, low, high):
+    scans, now, count = FullScans(), 0.0, 0
+    scans.prefer(with_cursors_s=0.1)  # This first claim was unusually slow.
+    for _ in range(1000):
+        if scans.due(now):
+            scans.record(sent_at=now, took_s=scan_s)
+            now, count = now + scan_s, count + 1
+        else:
+            scans.prefer(with_cursors_s=0.001)
+            now += 0.001
+    assert low <= count <= high
