@@ -66,7 +66,7 @@ class Step(Struct, frozen=True, gc=False):
     Attributes:
         number: Its position among the job's steps, from 1. It is None for a signal that no wait has received yet.
         result: JSON text, exactly as it was written: a step's result or a signal's value. A spawn has `false` if its
-            child is an existing job with the same key.
+            child is an existing job with the same key. A failed step has its exception, if `raises` names it.
         tries: How many tries of the step have ended. For a wait or a receive, how many values it has rejected.
         error_class: With `error`, why the latest failed try failed.
         epoch: The lease epoch of the run that last wrote it.
@@ -146,13 +146,17 @@ class Succeeded(_Write, frozen=True, gc=False, tag=True):
 
 
 class Failed(_Write, frozen=True, gc=False, tag=True):
-    """Try number `tries` of a step failed. The step waits `retry_in_s` seconds, or has failed if that is None."""
+    """Try number `tries` of a step failed. The step waits `retry_in_s` seconds, or has failed if that is None.
+
+    `result` is the JSON text of an exception that the step names in `raises`.
+    """
 
     error_class: str
     error: str
     retry_in_s: float | None
     tries: int = 1
     ran_s: float = 0.0
+    result: str | None = None
 
 
 class Sleep(_Write, frozen=True, gc=False, tag=True):

@@ -48,8 +48,8 @@ def not_a_function(name: Any, function: Any) -> StepError:
 def unknown_option(name: Any, option: str) -> StepError:
     """Returns the error for a keyword argument that `ctx.step` does not have."""
     return StepError(
-        f"Step {checked_name(name)!r} has no option {option!r}: the options are max_tries, retry, timeout_s, conn and "
-        f"type. To pass it to the step's function, use functools.partial(function, {option}=…)."
+        f"Step {checked_name(name)!r} has no option {option!r}: the options are max_tries, retry, timeout_s, conn, "
+        f"type and raises. To pass it to the step's function, use functools.partial(function, {option}=…)."
     )
 
 

@@ -300,10 +300,10 @@ def record_parameters(
 ) -> tuple[Any, ...]:
     """Returns the parameters of record_steps.sql."""
     failures: tuple[Any, ...] = (None, None, None)
-    results = [write.result if isinstance(write, Succeeded) else None for write in writes]
+    results = [write.result for write in writes]
     xacts = [write.xact if isinstance(write, Succeeded) else None for write in writes]
     notes = [write.notes if isinstance(write, Succeeded) else None for write in writes]
-    if None in results:
+    if Failed in map(type, writes):
         failures = (
             [write.error_class if isinstance(write, Failed) else None for write in writes],
             [write.error if isinstance(write, Failed) else None for write in writes],
@@ -329,7 +329,7 @@ def record_parameters(
 def recorded_step(write: Succeeded | Failed, row: Sequence[Any]) -> Step:
     """Converts a row of record_steps.sql, which does not repeat the values of the write."""
     _, state, number, error_class, error, started_at, ended_at, due_at, *order = row
-    result, due_in_s = (write.result, None) if isinstance(write, Succeeded) else (None, _bounded(write.retry_in_s))
+    result, due_in_s = write.result, None if isinstance(write, Succeeded) else _bounded(write.retry_in_s)
     return Step(
         write.name, StepType.STEP, _STATES[state], number, result, write.tries, error_class, error, write.lease.epoch,
         started_at, ended_at, due_at, due_in_s, None, *order,

@@ -45,6 +45,7 @@ from rota.steps.io.services import StepServices
 from rota.steps.io.step_try import CURRENT_STEP, CurrentStep, StepCall, StepTry, run_on_new_loop
 from rota.steps.io.transactions import lost_write
 from rota.steps.joins import join_results, join_timed_out
+from rota.steps.raised import checked_raises, restore_raised
 from rota.steps.replay import Action, Replay, action_for
 from rota.steps.result_notes import with_notes
 from rota.steps.results import Decode, decode_result, decoder_of, misfit, signature_of
@@ -145,6 +146,8 @@ class StepRun:
             arguments.check_retries(name, options.max_tries, options.retry)
         if options.timeout_s is not None:
             options.timeout_s = arguments.step_timeout(name, options.timeout_s)
+        if options.raises != ():
+            options.raises = checked_raises(name, options.raises)
         signature = signature_of(name, options.function, options.type)
 
         async def advance(call: Call, replay: Replay) -> Step:
@@ -164,6 +167,8 @@ class StepRun:
 
         step = await self._call(name, StepType.STEP, advance, blocking=blocking)
         if step.state is StepState.FAILED:
+            if step.result is not None and (raised := restore_raised(name, step.result, options.raises)) is not None:
+                raise raised.with_traceback(None if error is None else error.__traceback__)
             raise step_failed(step) from error
         if step.error_class == LOST_WRITE:
             raise lost_write(name)

@@ -28,10 +28,11 @@ from rota.steps.io.call import Call
 from rota.steps.io.connections import connections_of
 from rota.steps.io.except_clauses import is_caught_by_name
 from rota.steps.io.services import StepServices
+from rota.steps.raised import encode_raised, is_outcome
 from rota.steps.replay import Replay, idempotency_key
 from rota.steps.result_notes import notes_on
 from rota.steps.results import Signature, encode_result
-from rota.steps.tries import CANCELLED, retry_in_s
+from rota.steps.tries import CANCELLED, FailedTry, retry_in_s
 
 T = TypeVar("T")
 W = TypeVar("W", Succeeded, Failed)
@@ -92,6 +93,7 @@ class StepCall(Struct):
     conn: Any
     type: Any
     timeout_s: Any = None
+    raises: Any = ()
 
 
 class Tried(Struct):
@@ -222,14 +224,17 @@ class StepTry(Struct):
         if warning is not None:
             with suppress(PayloadError):
                 notes = notes_on(value, self.signature.decode(result))
-            job = self.services.job
-            log.warning("step result changes", job_id=str(job.id), kind=job.kind, step=name, reason=warning)
+            self._log_change(warning)
         self.replay.count_result(name, result)
         ran_s = time.monotonic() - self.began
         lease, place = self.services.job.lease, self.place
         return Succeeded(
             lease, name, place.number, result, self.current.tries, ran_s, notes=notes, after_turn=place.after_turn
         )
+
+    def _log_change(self, reason: str) -> None:
+        job = self.services.job
+        log.warning("step result changes", job_id=str(job.id), kind=job.kind, step=self.call.name, reason=reason)
 
     async def _in_thread(self, function: Callable[[], Any], *, records: bool) -> Any:
         """Calls a function in a thread. A cancellation cannot stop it, so with `records` its result is still stored."""
@@ -295,12 +300,27 @@ class StepTry(Struct):
         written = await self.services.write_on(conn, write, blocking=blocking)
         return self.branches.accepted(write.name, StepType.STEP, written)
 
+    async def _store_raised(self, error: BaseException, failed: FailedTry, *, blocking: bool) -> Tried:
+        name, services, place = self.call.name, self.services, self.place
+        text, warning = encode_raised(name, error, self.call.raises)
+        if warning is not None:
+            self._log_change(warning)
+        self.replay.count_result(name, text)
+        write = Failed(
+            services.job.lease, name, place.number, failed.failure.error_class or "", failed.error, None,
+            self.current.tries, time.monotonic() - self.began, text, after_turn=place.after_turn,
+        )  # fmt: skip
+        written = await services.write(self._in_turn(write), blocking=blocking)
+        return Tried(self.branches.accepted(name, StepType.STEP, written), services.replays or not self.commits, error)
+
     async def _fail(self, error: BaseException, *, blocking: bool) -> Tried:
         name, tries, services = self.call.name, self.current.tries, self.services
         if isinstance(error, StepError) or not isinstance(error, Exception | SystemExit | BaseExceptionGroup):
             raise error
         failed = services.describe(error)
         postpones = isinstance(error, Yield) if failed is None else failed.is_postponed
+        if failed is not None and is_outcome(error, self.call.raises, postpones=postpones) and not services.must_stop():
+            return await self._store_raised(error, failed, blocking=blocking)
         if postpones and is_caught_by_name(error, self.place, services):
             raise error
         if failed is None:

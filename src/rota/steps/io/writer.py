@@ -191,8 +191,8 @@ def _take_batch(pending: deque[_Entry]) -> list[_Entry]:
     while pending and len(batch) < BATCH_MAX and size < BATCH_BYTES_MAX:
         batch.append(entry := pending.popleft())
         write = entry[0]
-        if type(write) is Succeeded:
-            size += len(write.result)
+        if type(write) is Succeeded or type(write) is Failed:
+            size += len(write.result or "")
         elif type(write) is Spawn:
             size += len(write.job.payload)
     return batch

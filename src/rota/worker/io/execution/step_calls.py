@@ -24,6 +24,7 @@ from rota.worker.io.hooks.calls import run_without_loop
 T = TypeVar("T")
 DefaultT = TypeVar("DefaultT")
 Ts = TypeVarTuple("Ts")
+Exceptions = type[Exception] | tuple[type[Exception], ...]
 Jobs = Iterable[Enqueued[Any] | UUID | str]
 
 _CREATING: Final = threading.Lock()
@@ -41,26 +42,30 @@ class StepCalls:
     def step(
         self, name: str, function: Callable[[*Ts], Awaitable[T]], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: None = None,
+        raises: Exceptions = (),
     ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
     @overload
     def step(
         self, name: str, function: Callable[[*Ts], T], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: None = None,
+        raises: Exceptions = (),
     ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
     @overload
     def step(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: type[T],
+        raises: Exceptions = (),
     ) -> Coroutine[Any, Any, T]: ...  # fmt: skip
     @overload
     def step(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any,
+        raises: Exceptions = (),
     ) -> Coroutine[Any, Any, Any]: ...  # fmt: skip
     def step(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any = None,
-        **unknown: Any,
+        raises: Exceptions = (), **unknown: Any,
     ) -> Any:  # fmt: skip
         """Calls a function once and stores its result: `paid = await ctx.step("charge", charge, card)`.
 
@@ -89,6 +94,9 @@ class StepCalls:
                 transaction on it, and the result is stored in that transaction. If the connection is already in a
                 transaction, you commit it.
             type: The type of the result, instead of the return annotation. Without either, it is plain JSON values.
+            raises: An exception class, or a tuple of them, that is an outcome like a result: it is stored and not
+                retried. Every run gets a copy with the same class, and with `args` and attributes as decoded from JSON,
+                by the annotations of the class. With `conn`, the function's changes are rolled back.
             **unknown: Refused with a `StepError`.
 
         Returns:
@@ -105,7 +113,7 @@ class StepCalls:
         for option in unknown:
             raise unknown_option(name, option)
         run = self._host.steps or self._start_steps()
-        call = StepCall(run.claim(name), function, args, max_tries, retry, conn, type, timeout_s)
+        call = StepCall(run.claim(name), function, args, max_tries, retry, conn, type, timeout_s, raises)
         if not self._host.awaits_steps():
             return run_without_loop(run.step(call, blocking=True))
         work = run.branches.unstarted[call.name] = run.step(call, blocking=False)
@@ -315,26 +323,30 @@ class StepCalls:
     def step_sync(
         self, name: str, function: Callable[[*Ts], Awaitable[T]], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: None = None,
+        raises: Exceptions = (),
     ) -> T: ...  # fmt: skip
     @overload
     def step_sync(
         self, name: str, function: Callable[[*Ts], T], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: None = None,
+        raises: Exceptions = (),
     ) -> T: ...  # fmt: skip
     @overload
     def step_sync(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: type[T],
+        raises: Exceptions = (),
     ) -> T: ...  # fmt: skip
     @overload
     def step_sync(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any,
+        raises: Exceptions = (),
     ) -> Any: ...  # fmt: skip
     def step_sync(
         self, name: str, function: Callable[[*Ts], Any], /, *args: *Ts, max_tries: int | None = None,
         retry: RetryWaits | None = None, timeout_s: Duration | None = None, conn: Any = None, type: Any = None,
-        **unknown: Any,
+        raises: Exceptions = (), **unknown: Any,
     ) -> Any:  # fmt: skip
         """`step` for a plain handler, with the return type that a type checker needs there."""
         self._check_may_block(name, "step")
@@ -347,6 +359,7 @@ class StepCalls:
             timeout_s=timeout_s,
             conn=conn,
             type=type,
+            raises=raises,
             **unknown,
         )
 

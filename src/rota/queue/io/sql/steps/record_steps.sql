@@ -4,7 +4,7 @@
 -- A job with a queued-scope key gives the key up: it has started, so a duplicate must neither change it nor end it.
 -- It also runs in a handler's own transaction, with any driver.
 -- Parameters, per write: $1 job ids text[] (uuids, ascending), $2 epochs bigint[], $3 names text[], $4 numbers
---   integer[], $5 tries integer[], $6 seconds that the try took float8[], $7 results text[] (null: the try failed), and
+--   integer[], $5 tries integer[], $6 seconds that the try took float8[], $7 results text[] (null: none), and only
 --   for failed tries $8 error classes text[], $9 errors text[], $10 seconds until the next try float8[] (null: there is
 --   none). Then $11 holder text (null: any holder), $12 now timestamptz or null. Per write: $13 turns bigint[],
 --   $14 after_turns bigint[], $15 the open transactions in which they wrote text[] (null: none).
@@ -37,7 +37,7 @@ WITH held AS MATERIALIZED (
         (job_id, name, number, type, state, result, tries, error_class, error, epoch, started_at, ended_at, due_at,
          turn, after_turn, xact_id, result_notes)
     SELECT id, name, number, 'step',
-           CASE WHEN result IS NOT NULL THEN 'done' WHEN wait_s IS NULL THEN 'failed' ELSE 'waiting' END,
+           CASE WHEN error_class IS NULL THEN 'done' WHEN wait_s IS NULL THEN 'failed' ELSE 'waiting' END,
            result, tries, error_class, error, epoch, now - make_interval(secs => ran_s),
            CASE WHEN wait_s IS NULL THEN now END, now + make_interval(secs => wait_s),
            CASE WHEN wait_s IS NULL THEN turn END, after_turn, :"schema".local_xact_id(xact), notes

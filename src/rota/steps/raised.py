@@ -1,0 +1,163 @@
+"""Encodes and restores an exception that a step names in `raises`. It is stored as the result of a failed step.
+
+Stored data only chooses among the imported subclasses of `raises`. Their constructors are not called, because the
+arguments of that call are unknown.
+"""
+
+import types
+import typing
+from contextlib import suppress
+from typing import Any, Final
+
+import msgspec
+from msgspec import Raw, Struct
+
+from rota.errors import LeaseLost, PayloadError, StepError
+from rota.queue.outcomes import HandlerOutcome
+from rota.queue.payloads.codec import check_size, cut_text, encode
+from rota.queue.payloads.subclasses import descendants
+from rota.queue.steps import RESULT_BYTES_MAX, RESULTS_BYTES_MAX
+from rota.steps.results import decoder_of
+
+Raises = tuple[type[Exception], ...]
+
+_RESERVED: Final = (StepError, LeaseLost, *HandlerOutcome.__args__)
+"""The exceptions that control a job, even if a step names one of their base classes."""
+
+
+class _Stored(Struct):
+    """`classes` has the module and the name of the exception's class, and then those of its bases."""
+
+    classes: list[tuple[str, str]]
+    args: list[Any]
+    attributes: dict[str, Raw]
+
+
+class _StandIn:
+    """Marks a class that replaces a subclass which this process has not imported."""
+
+
+def checked_raises(name: str, raises: Any) -> Raises:
+    """Returns the option `raises` of a step as a tuple. Raises `StepError` if it is invalid."""
+    classes = raises if isinstance(raises, tuple) else (raises,)
+    for cls in classes:
+        if not (isinstance(cls, type) and issubclass(cls, Exception)):
+            raise StepError(
+                f"Step {name!r} has raises={raises!r:.80}; give a subclass of Exception, or a tuple of them."
+            )
+        if issubclass(cls, _RESERVED):
+            raise StepError(f"Step {name!r} cannot have {cls.__name__} in raises, because it controls the job.")
+    return classes
+
+
+def is_outcome(error: BaseException, raises: Raises, *, postpones: bool) -> bool:
+    """Returns whether a step stores an exception. One that `postpones` the step must be named by its own class."""
+    return type(error) in raises if postpones else isinstance(error, raises) and not isinstance(error, _RESERVED)
+
+
+def encode_raised(name: str, error: BaseException, raises: Raises) -> tuple[str, str | None]:
+    """Returns the JSON text of an exception, and a warning if it is restored with other attributes.
+
+    Raises:
+        StepError: The exception is too large, or its class cannot be restored.
+    """
+    attributes, shown = _attributes(error), type(error).__name__
+    stored = _Stored(
+        [_name(cls) for cls in type(error).__mro__ if issubclass(cls, Exception)],
+        [_json(arg) or cut_text(str(arg)) for arg in error.args],
+        {key: raw for key, value in attributes.items() if (raw := _json(value)) is not None},
+    )
+    text = msgspec.json.encode(stored).decode()
+    try:
+        check_size(text, what=f"{shown} of step {name!r}", bytes_max=RESULT_BYTES_MAX, as_text=True)
+    except PayloadError as refusal:
+        raise StepError(str(refusal)) from None
+    restored = _attributes(restore_raised(name, text, raises) or error)
+    changed = [key for key, value in attributes.items() if type(restored.get(key)) is not type(value)]
+    return text, f"JSON drops or changes these attributes of {shown}: {', '.join(changed)}." if changed else None
+
+
+def restore_raised(name: str, text: str, raises: Raises) -> Exception | None:
+    """Returns a stored exception, or None if `raises` does not cover it. Raises `StepError` if its class refuses."""
+    stored = msgspec.json.decode(text, type=_Stored)
+    try:
+        if (cls := _find_class(stored.classes, raises)) is None:
+            return None
+        error, declared = _allocate(cls), _declared_types(cls)
+        object.__setattr__(error, "args", tuple(stored.args))
+        slots = _slots(cls)
+        for key, raw in stored.attributes.items():
+            value = msgspec.json.decode(raw)
+            with suppress(StepError, PayloadError):
+                value = decoder_of(name, declared.get(key))(bytes(raw).decode())
+            if key in slots:
+                slots[key].__set__(error, value)
+            else:
+                vars(error)[key] = value
+    except (TypeError, AttributeError) as refusal:
+        raise StepError(
+            f"The {stored.classes[0][1]} of step {name!r} cannot be restored from JSON ({refusal}). Catch it in the "
+            "step's function, and raise an exception of your own."
+        ) from None
+    return error
+
+
+def _name(cls: type) -> tuple[str, str]:
+    # A child process imports the main script under another name, which also has underscores around it.
+    return "__main__" if cls.__module__.startswith("__") else cls.__module__, cls.__qualname__
+
+
+def _find_class(names: list[tuple[str, str]], raises: Raises) -> type[Exception] | None:
+    subclasses = [cls for base in raises for cls in descendants(base) if not issubclass(cls, _StandIn)]
+    # The last of a name counts, because a function creates its local classes anew in each call.
+    known = {_name(cls): cls for cls in (*subclasses, *raises)}
+    if names[0] in known:
+        return known[names[0]]
+    if not (bases := [known[name] for name in names if name in known]):
+        # A deployment may have moved the classes to another module.
+        moved = {cls.__qualname__: cls for cls in known.values()}
+        is_covered = any(cls.__qualname__ == qualname for cls in raises for _, qualname in names)
+        return _find_class([_name(moved[n[1]]) if n[1] in moved else n for n in names], raises) if is_covered else None
+    module, qualname = names[0]
+    return type(qualname.rpartition(".")[2], (*bases, _StandIn), {"__module__": module, "__qualname__": qualname})
+
+
+def _allocate(cls: type[Exception]) -> Exception:
+    native: Any = cls
+    while not isinstance(vars(native).get("__new__"), types.BuiltinFunctionType):
+        native = native.__base__
+    error: Exception = native.__new__(cls)
+    return error
+
+
+def _slots(cls: type) -> dict[str, types.MemberDescriptorType]:
+    """Returns the attributes that are not in `__dict__`, such as the `errno` of an `OSError`."""
+    members = (item for base in reversed(cls.__mro__) for item in vars(base).items())
+    return {key: one for key, one in members if isinstance(one, types.MemberDescriptorType) and key[:2] != "__"}
+
+
+def _attributes(error: BaseException) -> dict[str, Any]:
+    found = dict(vars(error))
+    for key, slot in _slots(type(error)).items():
+        with suppress(AttributeError):
+            # A built-in exception shows an unset field as None, but prints it once it is set.
+            if (value := slot.__get__(error)) is not None or slot.__objclass__.__module__ != "builtins":
+                found[key] = value
+    return found
+
+
+def _declared_types(cls: type[Exception]) -> dict[str, Any]:
+    """Returns the types of the attributes that the class annotates."""
+    if issubclass(cls, UnicodeDecodeError):
+        return {"object": bytes}
+    try:
+        return typing.get_type_hints(cls)
+    except Exception:
+        return {}
+
+
+def _json(value: Any) -> Raw | None:
+    try:
+        return Raw(encode(value, bytes_max=RESULTS_BYTES_MAX, stored_max=RESULTS_BYTES_MAX, as_text=True))
+    except PayloadError:
+        return None
