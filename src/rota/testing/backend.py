@@ -1,6 +1,7 @@
 """The backend that sends an app's calls to an in-memory queue. `App.use_queue` installs it.
 
-A `conn` argument is not used, and its transaction is ignored: a job exists as soon as it is enqueued.
+The transaction of a `conn` argument is ignored: a job exists as soon as it is enqueued. A duplicate enqueue and the
+sends that follow it with the same `conn` count as one transaction.
 """
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
@@ -18,7 +19,8 @@ from rota.queue.client.io.backend import JobControl
 from rota.queue.client.io.results import Decode, as_json, not_found, result_of
 from rota.queue.client.io.streams import NextItems
 from rota.queue.history import Try
-from rota.queue.job import ENDED, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, JobRow, NewJob, State
+from rota.queue.job import ENDED, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, JobRow, NewJob, Scope, State
+from rota.queue.memory.handover import StandbyEnqueue
 from rota.queue.memory.store import MemoryStore
 from rota.queue.monitor.waits import Waiting, describe_waits
 from rota.queue.pause import Pause, PauseScope
@@ -54,6 +56,7 @@ class MemoryBackend:
         self._added_sync = added_sync
         self._decode = decode
         self._batches = 0
+        self._duplicates: dict[JobId, list[tuple[Any, StandbyEnqueue]]] = {}
         self.batch_reader = MemoryBatchReader(store)
 
     async def start(self) -> None:
@@ -133,7 +136,7 @@ class MemoryBackend:
 
     async def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """Enqueues several jobs atomically."""
-        added = self._store.enqueue_many(jobs)
+        added = self._add(jobs, conn)
         await self._added()
         return added
 
@@ -149,7 +152,7 @@ class MemoryBackend:
 
     def enqueue_many_sync(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """Enqueues several jobs atomically."""
-        added = self._store.enqueue_many(jobs)
+        added = self._add(jobs, conn)
         self._added_sync()
         return added
 
@@ -158,6 +161,16 @@ class MemoryBackend:
         added = self._add_batch(jobs, then)
         self._added_sync()
         return added
+
+    def _add(self, jobs: Sequence[NewJob], conn: Any) -> list[Enqueued]:
+        added = self._store.enqueue_many(jobs)
+        for job, one in zip(jobs, added, strict=True):
+            if conn is not None and not one.created and job.dedupe is not None and job.dedupe.scope is Scope.OPEN:
+                self._duplicates.setdefault(one.id, []).append((conn, StandbyEnqueue(job)))
+        return added
+
+    def _duplicate(self, job_id: JobId, conn: Any) -> StandbyEnqueue | None:
+        return next((one for used, one in reversed(self._duplicates.get(job_id, ())) if used is conn), None)
 
     def _add_batch(self, jobs: Sequence[NewJob], then: NewJob | None) -> EnqueuedBatch:
         self._batches += 1
@@ -184,25 +197,25 @@ class MemoryBackend:
 
     async def signal(self, job_id: JobId, name: str, value: str, *, conn: Any) -> bool:
         """Sends a signal, which may make its job due like a new one."""
-        stored = self._store.steps.signal(job_id, name, value)
+        stored = self._store.steps.signal(job_id, name, value, enqueue=self._duplicate(job_id, conn))
         await self._added()
         return stored
 
     def signal_sync(self, job_id: JobId, name: str, value: str, *, conn: Any) -> bool:
         """The synchronous form of `signal`."""
-        stored = self._store.steps.signal(job_id, name, value)
+        stored = self._store.steps.signal(job_id, name, value, enqueue=self._duplicate(job_id, conn))
         self._added_sync()
         return stored
 
     async def send(self, job_id: JobId, name: str, value: str, key: str | None, *, conn: Any) -> bool:
         """Sends a message, which may make its job due like a new one."""
-        stored = self._store.steps.send(job_id, name, value, key)
+        stored = self._store.steps.send(job_id, name, value, key, enqueue=self._duplicate(job_id, conn))
         await self._added()
         return stored
 
     def send_sync(self, job_id: JobId, name: str, value: str, key: str | None, *, conn: Any) -> bool:
         """The synchronous form of `send`."""
-        stored = self._store.steps.send(job_id, name, value, key)
+        stored = self._store.steps.send(job_id, name, value, key, enqueue=self._duplicate(job_id, conn))
         self._added_sync()
         return stored
 

@@ -120,6 +120,8 @@ async def _next_due_s(store: Store, kinds: Sequence[str]) -> float | None:
 
 
 async def _is_idle(store: Store, kinds: Sequence[str]) -> bool:
+    # A serializable sender leaves the wake-up of its job to a worker.
+    await queue_statements(store.database).fetch("apply_dependency_changes.sql")
     schedule_due_s = (await store.poll([], holder=Holder("rota.testing"))).schedule_due_s
     if schedule_due_s is not None and schedule_due_s <= 0:
         return False

@@ -23,6 +23,7 @@ RELATED: Final = {
     **dict.fromkeys(("forever_keys", "throttle_keys"), "r.dedupe_key = {job}.dedupe_key AND r.job_id = {job}.id"),
     "key_holds": "r.key = {job}.order_key AND r.type = 'order' AND r.reason IS NOT NULL AND r.job_id = {job}.id",
     "batches": "r.id = {job}.batch_id OR r.ended_at = {job}.created_at AND r.then_id = {job}.id",
+    "standby_enqueues": "r.job_id = {job}.id",
     "dependencies": "r.job_id = {job}.id",
 }
 """The tables with rows of a job, in the order in which they are restored, and the condition that finds those rows."""

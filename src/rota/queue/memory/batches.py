@@ -111,6 +111,7 @@ class MemoryBatches:
         ended = [row]
         while ended:
             row = ended.pop()
+            self._steps.hand_over(row, at)
             for dependent in self._dependencies.copy_outcome(row):
                 self._steps.wake_joins(dependent, at)
                 cancelled = self._dependencies.settle(dependent, at)

@@ -1,9 +1,7 @@
 """Messages in memory: the equivalent of the table `messages`, and of the columns that a receive adds to its step."""
 
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
-from itertools import count
 
 from msgspec import structs
 
@@ -37,7 +35,19 @@ class Mailbox:
     unread: list[Message] = field(default_factory=list)
     _keys: set[tuple[str, str | None]] = field(default_factory=set)
     _receivers: dict[str, _Receiver] = field(default_factory=dict)
-    _numbers: Iterator[int] = field(default_factory=count)
+    last_number: int = 0
+
+    @property
+    def gone(self) -> int:
+        """How many numbers belong to no unread message."""
+        return self.last_number - len(self.unread)
+
+    def move_to(self, other: "Mailbox", *, after_number: int) -> None:
+        """Moves the later unread messages to an empty mailbox, where they keep their numbers."""
+        other.unread = [message for message in self.unread if message.number > after_number]
+        self.unread = [message for message in self.unread if message.number <= after_number]
+        other._keys = {(message.name, message.key) for message in other.unread}
+        other.last_number = self.last_number
 
     def has(self, name: str, key: str | None) -> bool:
         """Returns whether a message with this name and key has been sent."""
@@ -54,7 +64,8 @@ class Mailbox:
     def add(self, name: str, value: str, key: str | None, steps: dict[str, Step], at: datetime) -> list[str]:
         """Stores a message, and returns the receives that it has made due."""
         self._keys.add((name, key))
-        self.unread.append(Message(next(self._numbers), name, value, key, at))
+        self.last_number += 1
+        self.unread.append(Message(self.last_number, name, value, key, at))
         return self._wake(name, steps, at)
 
     def receive(self, step: Step, write: Receive, at: datetime) -> Step:

@@ -13,6 +13,7 @@ from rota.queue.job import JobRow, Scope, State
 from rota.queue.memory.compensation import CompensationRequest
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.enqueue import MemoryEnqueue
+from rota.queue.memory.handover import StandbyEnqueue, outlives, unserved
 from rota.queue.memory.messages import Mailbox
 from rota.queue.memory.rows import MemoryRows, after
 from rota.queue.memory.streams import MemoryStreams
@@ -69,6 +70,7 @@ class MemorySteps:
         self._generations: dict[JobId, int] = {}
         self._waits_for: dict[JobId, tuple[str, ...]] = {}
         self._mailboxes: dict[JobId, Mailbox] = {}
+        self._standby: dict[JobId, list[StandbyEnqueue]] = {}
         self._joins: dict[JobId, dict[str, list[Dependency]]] = {}
         """The jobs of each join. Their outcomes are final once the join is done."""
 
@@ -240,7 +242,15 @@ class MemorySteps:
         request = rows.compensation_requests.get(row.id)
         return None if request is None else request.reason
 
-    def signal(self, job_id: JobId, name: str, value: str, *, now: datetime | None = None) -> bool:
+    def signal(
+        self,
+        job_id: JobId,
+        name: str,
+        value: str,
+        *,
+        enqueue: StandbyEnqueue | None = None,
+        now: datetime | None = None,
+    ) -> bool:
         """Stores a signal with a JSON value, and wakes the job if it waits for it. Returns False for a duplicate.
 
         Raises:
@@ -260,12 +270,21 @@ class MemorySteps:
         self._steps.setdefault(job_id, {})[name] = structs.replace(
             step, state=StepState.DONE, result=value, ended_at=at
         )
+        if enqueue is not None:
+            self._keep(row, enqueue).signals.append(name)
         if name in self.waits_for(job_id):
             self._wake(job_id, at)
         return True
 
     def send(
-        self, job_id: JobId, name: str, value: str, key: str | None = None, *, now: datetime | None = None
+        self,
+        job_id: JobId,
+        name: str,
+        value: str,
+        key: str | None = None,
+        *,
+        enqueue: StandbyEnqueue | None = None,
+        now: datetime | None = None,
     ) -> bool:
         """Stores a message with a JSON value, and wakes the job if it waits for one. Returns False for a duplicate.
 
@@ -278,9 +297,37 @@ class MemorySteps:
             return False
         if (refusal := _refusal(row, name, value) or mailbox.refusal(value)) is not None:
             raise SignalRefused(f"The message {name!r} to job {job_id} was not stored: {refusal}.")
+        if enqueue is not None:
+            self._keep(row, enqueue).numbers.append(mailbox.last_number + 1)
         if set(mailbox.add(name, value, key, self._steps.get(job_id, {}), at)) & set(self.waits_for(job_id)):
             self._wake(job_id, at)
         return True
+
+    def _keep(self, row: JobRow, enqueue: StandbyEnqueue) -> StandbyEnqueue:
+        if not (enqueue.numbers or enqueue.signals):
+            enqueue.last_number = self.mailbox(row.id).last_number
+            enqueue.after_cancel = (row.cancel_asked_at or row.compensation_asked_at) is not None
+            self._standby.setdefault(row.id, []).append(enqueue)
+        return enqueue
+
+    def hand_over(self, row: JobRow, at: datetime) -> None:
+        """Starts a successor for what a job that has just ended has not received, like the SQL function."""
+        if row.id not in self._standby:
+            return
+        mailbox, steps = self.mailbox(row.id), self._steps.get(row.id, {})
+        left = [one for one in unserved(self._standby.pop(row.id), mailbox, steps) if outlives(one, row.state, mailbox)]
+        if not left:
+            return
+        job = structs.replace(left[0].job, batch_id=None, after=tuple(filter(self._rows.find, left[0].job.after)))
+        successor = self._enqueuer.enqueue(job, now=at).id
+        mailbox.move_to(self.mailbox(successor), after_number=left[0].last_number)
+        for enqueue in left:
+            enqueue.gone, enqueue.after_cancel = self.mailbox(successor).gone, False
+            for step in [steps.pop(name) for name in dict.fromkeys(enqueue.signals) if name in steps]:
+                self.signal(successor, step.name, step.result or "null", now=at)
+                if step.number is not None:
+                    steps[step.name] = structs.replace(step, state=StepState.WAITING, result=None, ended_at=None)
+        self._standby[successor] = left[1:]
 
     def _row(self, job_id: JobId) -> JobRow:
         if (row := self._rows.find(job_id)) is None:
@@ -368,6 +415,8 @@ class MemorySteps:
             if step.state is StepState.DONE and step.after_turn is not None and (step.turn is None or step.abandoned):
                 signal = Step(step.name, step.type, step.state, result=step.result, ended_at=step.ended_at)
                 self._steps[job_id][step.name] = signal
+        if job_id in self._standby:
+            self._standby[job_id] = unserved(self._standby[job_id], self.mailbox(job_id), self._steps.get(job_id, {}))
 
     def number_of(self, job_id: JobId, name: str) -> int | None:
         """Returns the position of a step, or None if the job has no such step."""
@@ -405,7 +454,7 @@ class MemorySteps:
 
     def delete_job(self, job_id: JobId) -> None:
         """Deletes the steps, signals and dependencies of a job."""
-        for table in (self._steps, self._generations, self._waits_for, self._joins, self._mailboxes):
+        for table in (self._steps, self._generations, self._waits_for, self._joins, self._mailboxes, self._standby):
             table.pop(job_id, None)
         self._dependencies.delete_job(job_id)
         self.streams.delete_job(job_id)
