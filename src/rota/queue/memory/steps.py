@@ -438,7 +438,9 @@ class MemorySteps:
         in_use = [step for step in steps.values() if not step.abandoned]
         reopened = [step for step in in_use if _stopped_at(step, in_use, error or "")]
         for step in reopened:
-            steps[step.name] = structs.replace(step, state=StepState.WAITING, tries=0, ended_at=None, due_at=due_at)
+            steps[step.name] = structs.replace(
+                step, state=StepState.WAITING, result=None, tries=0, ended_at=None, due_at=due_at
+            )
         last_begun = max((step.after_turn or 0 for step in steps.values()), default=0)
         since = min([last_begun, *(step.turn for step in reopened if step.turn is not None)])
         for step in [step for step in steps.values() if step.abandoned and (step.turn or 0) > since]:
@@ -492,7 +494,7 @@ def _after_try(step: Step, write: Succeeded | Failed, at: datetime) -> Step:
     step = structs.replace(step, tries=write.tries, epoch=write.lease.epoch, started_at=started_at, due_at=None)
     if isinstance(write, Succeeded):
         return structs.replace(step, state=StepState.DONE, result=write.result, notes=write.notes, ended_at=at)
-    step = structs.replace(step, error_class=write.error_class, error=write.error)
+    step = structs.replace(step, error_class=write.error_class, error=write.error, result=write.result)
     if write.retry_in_s is None:
         return structs.replace(step, state=StepState.FAILED, ended_at=at)
     return structs.replace(step, due_at=after(at, write.retry_in_s))
@@ -503,7 +505,9 @@ def _stopped_at(step: Step, steps: Iterable[Step], error: str) -> bool:
     if step.type is not StepType.STEP or step.state in (StepState.DONE, StepState.CANCELLED):
         return False
     named = re.search(r"""[Ss]tep ["'](.*?)["'] failed""", error)
-    return (named is not None and _without_escapes(named[1]) == _without_escapes(step.name)) or _is_last(step, steps)
+    if named is not None and _without_escapes(named[1]) == _without_escapes(step.name):
+        return True
+    return step.result is None and _is_last(step, steps)
 
 
 def _without_escapes(name: str) -> str:
