@@ -66,7 +66,11 @@ class Turns:
 
         That is so if another outcome has come first, and no stored call has followed this one.
         """
-        return self.received > (step.after_turn or 0) and self._acted_on < (step.turn or 0)
+        return self.received > (step.after_turn or 0) and not self.is_acted_on(step)
+
+    def is_acted_on(self, step: Step) -> bool:
+        """Returns whether a stored call has followed the turn of a step."""
+        return self._acted_on >= (step.turn or 0)
 
     def begin(self, name: str) -> None:
         """Records that the handler has made a call."""
@@ -80,6 +84,12 @@ class Turns:
             self._last += not at_once
             self._hold(name, self.received if at_once else self._last)
         return self._held[name]
+
+    def exchange(self, name: str, other: str) -> None:
+        """Exchanges the turns of two calls, neither of which is stored."""
+        turn, other_turn = self._held[name], self._held[other]
+        self._hold(name, other_turn)
+        self._hold(other, turn)
 
     def held(self, name: str) -> int | None:
         """Returns the turn that a call holds, if any."""

@@ -22,15 +22,36 @@ class Call:
         is_next: Whether its turn has come.
         is_received: Whether the handler gets its outcome, or its cancellation, in turn.
         is_timeout: Whether it is the sleep for an `asyncio` timeout, and not a call of the handler.
+        message_number: The message that a receive has taken, while its turn is not stored.
+        is_compared: Whether the other receives have been made to ask the store since then.
         due_at: When its sleep, timeout or backoff ends, by `now`.
         recheck_at: When it asks the store again, if the run lasts that long.
         interruption: What it raises when it continues.
     """
 
     __slots__ = (
-        "_cancellations", "after_turn", "blocking", "cancellation", "due_at", "interruption", "is_abandoned",
-        "is_next", "is_ready", "is_received", "is_timeout", "name", "number", "recheck_at", "released", "stored",
-        "task", "thread", "tries", "type",
+        "_cancellations",
+        "after_turn",
+        "blocking",
+        "cancellation",
+        "due_at",
+        "interruption",
+        "is_abandoned",
+        "is_compared",
+        "is_next",
+        "is_ready",
+        "is_received",
+        "is_timeout",
+        "message_number",
+        "name",
+        "number",
+        "recheck_at",
+        "released",
+        "stored",
+        "task",
+        "thread",
+        "tries",
+        "type",
     )  # fmt: skip
 
     released: asyncio.Future[None] | threading.Event
@@ -45,6 +66,8 @@ class Call:
         self.stored: Step | None = None
         self.cancellation: asyncio.CancelledError | None = None
         self.is_abandoned = self.is_ready = self.is_next = self.is_received = self.is_timeout = False
+        self.message_number: int | None = None
+        self.is_compared = False
         self.due_at = self.recheck_at = math.inf
         self.interruption: BaseException | None = None
         self._cancellations = 0 if self.task is None else self.task.cancelling()
@@ -63,6 +86,7 @@ class Call:
         """Records that the handler has cancelled the call, which raises that in its turn."""
         assert self.task is not None, "only a task is cancelled"
         self.cancellation, self._cancellations = cancellation, self.task.cancelling()
+        self.message_number = None
 
     def now(self) -> float:
         """Returns the monotonic time of its event loop or thread."""

@@ -15,6 +15,7 @@ from typing import Any, Final
 from rota.errors import StepError
 from rota.queue.steps import StepType
 from rota.steps.io.call import Call
+from rota.steps.io.receive_order import oldest_receive
 from rota.steps.io.services import StepServices
 from rota.steps.io.task_activity import Activity, task_activity
 from rota.steps.io.thread_activity import started_threads, thread_patience_s
@@ -175,6 +176,11 @@ class Scheduler:
         name = self.turns.next()
         first = None if name is None else self.parked.get(name)
         if first is not None and first.is_ready and not self.turns.is_early(first.name):
+            if first.message_number is not None:
+                if (oldest := oldest_receive(first, self.calls, self.parked, self.release)) is None:
+                    return
+                self.turns.exchange(first.name, oldest.name)
+                first = oldest
             first.is_next = True
             self.release(first)
         elif len(self.parked) < len(self.calls) or not self._continue_if_idle(first, now):

@@ -165,6 +165,9 @@ class Host(ABC):
 
     async def flush_stream(self, *, blocking: bool) -> None:
         """Like `await_items`, ahead of a write on the handler's own connection. Raises `StepError` or `LeaseLost`."""
+        if self.steps is not None and self.steps.branches.unstored:
+            # The loser of a race returns its message before the job ends.
+            await self.steps.branches.store_order(blocking=blocking)
         if self.emitter is not None and (rejected := await self.await_items(blocking=blocking)) is not None:
             if rejected.reason is not None:
                 raise StepError(rejected.reason)
