@@ -2,7 +2,9 @@
 
 import itertools
 import math
+from datetime import datetime
 from enum import Enum, auto
+from functools import cached_property
 from typing import Final
 from uuid import uuid5
 
@@ -93,6 +95,18 @@ class Replay:
     def is_replaying(self) -> bool:
         """Whether an earlier run has got further than this one."""
         return self.turns.is_replaying
+
+    @cached_property
+    def longest_run_s(self) -> float:
+        """The longest time between two writes of one earlier run."""
+        times: dict[int | None, list[datetime]] = {}
+        for step in self._stored.values():
+            # A wait or a receive ends when its value is sent, whether or not the job is running.
+            ends_in_run = step.type not in (StepType.WAIT, StepType.RECEIVE) or step.state is StepState.TIMED_OUT
+            at = (ends_in_run and step.ended_at) or step.started_at
+            if at is not None and (step.type is not StepType.RECEIVE or step.state is not StepState.DONE):
+                times.setdefault(step.epoch, []).append(at)
+        return max([(max(own) - min(own)).total_seconds() for own in times.values()], default=0.0)
 
     def has_later_steps(self) -> bool:
         """Returns whether an earlier run has made a call after all the stored ones that this run has made."""

@@ -7,11 +7,15 @@ from rota.queue.failures import Failure
 
 
 class Suspension(Struct, frozen=True):
-    """The steps that a job waits for. `reason` and `failure` are set if the try of one of them failed in this run."""
+    """The steps that a job waits for. `reason` and `failure` are set if the try of one of them failed in this run.
+
+    With `replay_in_s`, the job is due by then at the latest, because the handler may have been working.
+    """
 
     waits_for: tuple[str, ...]
     reason: str | None = None
     failure: Failure | None = None
+    replay_in_s: float | None = None
 
 
 class Suspended(Suspending):

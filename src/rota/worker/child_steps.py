@@ -3,6 +3,7 @@
 from msgspec import Struct
 
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps, Uncommitted
+from rota.steps.idle import Evict, Idle, Resume
 
 
 class Load(Struct, frozen=True, tag=True):
@@ -44,10 +45,10 @@ Query = AwaitItems | CheckTransactions | Load | Joined | KindBackoff | GiveUpKey
 
 
 class StepRequest(Struct, frozen=True, tag=True):
-    """To the worker: a read or a write. `number` identifies the reply."""
+    """To the worker: a read, a write or the request of an idle run. `number` identifies the reply."""
 
     number: int
-    request: Query | StepWrite
+    request: Query | StepWrite | Idle | Resume
 
 
 class StepReply(Struct, frozen=True, tag=True):
@@ -64,5 +65,6 @@ class StepReply(Struct, frozen=True, tag=True):
     backoff_s: float | None = None
     uncommitted: Uncommitted | None = None
     cancel_reason: str | None = None
+    evict: Evict | None = None
     error: str | None = None
     more: bool = False

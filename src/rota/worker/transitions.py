@@ -194,7 +194,7 @@ def suspended(job: ClaimedJob, suspension: Suspension) -> Release:
     """Returns the completion of a run that waits at its steps. No try is counted."""
     return Release(
         job.lease, reason=suspension.reason, how=TryEnd.SUSPENDED, waits_for=suspension.waits_for,
-        failure=suspension.failure,
+        failure=suspension.failure, wait_s=suspension.replay_in_s,
     )  # fmt: skip
 
 

@@ -1,7 +1,6 @@
 """The handlers of test_tries.py, which child processes import."""
 
 
-
 class Declined(Exception):
     def __init__(self, *, code):
         super().__init__("declined")

@@ -4,7 +4,7 @@ Writes of one type share a statement, whichever jobs they belong to. Suspending 
 `release.sql`. docs/schema/steps.sql has the rules for signals.
 """
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -179,6 +179,16 @@ class SqlSteps:
             now,
         )
         return _in_order({row[0] - 1: row for row in rows}, len(writes))
+
+    async def watch(self, waits: Mapping[Lease, Sequence[str]], *, cancellations: bool) -> list[JobId]:
+        """Asks for notifications about these steps of running jobs. Returns the jobs that may continue already."""
+        steps = [(lease.job_id, lease.epoch, name) for lease, names in waits.items() for name in names]
+        columns = [[step[index] for step in steps] for index in range(3)]
+        return [row[0] for row in await self._sql.fetch("watch_steps.sql", *columns, cancellations)]
+
+    async def blocking(self, ids: Sequence[JobId], *, limited_kinds: Collection[str]) -> set[JobId]:
+        """Returns those of the running jobs for whose share of a global limit or key limit a job may be waiting."""
+        return {row[0] for row in await self._sql.fetch("blocking_jobs.sql", ids, list(limited_kinds))}
 
     async def check_transactions(self, lease: Lease, rolled_back: Sequence[str]) -> Uncommitted:
         """Marks the named steps, and those that wrote in a transaction which has been aborted since."""

@@ -282,7 +282,8 @@ class MemoryLeases:
             if state is State.QUEUED:
                 run_after = row.run_after if release.wait_s is None else after(at, release.wait_s)
                 if release.waits_for:
-                    run_after = self._steps.suspend(row.id, release.waits_for, at)
+                    due_at = self._steps.suspend(row.id, release.waits_for, at)
+                    run_after = due_at if release.wait_s is None else min(due_at, run_after)
                 self._rows.requeue(row, at, run_after=run_after, tries=tries, last_error=error, progress=progress)
             else:
                 self._batches.end_job(row, state, at, tries=tries, last_error=error, progress=progress)

@@ -15,6 +15,8 @@ import math
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Final
 
+from msgspec import structs
+
 from rota.errors import LeaseLost, StepError
 from rota.interfaces.suspension import SUSPENDING
 from rota.io.logs.log import get_logger
@@ -22,6 +24,7 @@ from rota.queue.failures import Failure
 from rota.queue.outcomes import Again, HandlerOutcome, Yielded
 from rota.queue.steps import Order, Rejected, Step, StepState, StepType
 from rota.steps.cancellation import instead_of_success
+from rota.steps.idle import Evict
 from rota.steps.io.call import Call
 from rota.steps.io.repeated_logs import RepeatedLogs
 from rota.steps.io.scheduler import Scheduler
@@ -53,7 +56,13 @@ class Branches:
     def __init__(self, services: StepServices, sleep: SleepFor) -> None:
         self.unstarted: dict[str, Coroutine[Any, Any, Any]] = {}
         self.threads: dict[str, asyncio.Future[Any]] = {}
-        self.scheduler = Scheduler(services, self._suspend, sleep)
+        self.scheduler = Scheduler(
+            services,
+            self._suspend,
+            sleep,
+            threads=self.threads,
+            is_in_transaction=lambda: bool(self.transactions.written),
+        )
         self.unstored: dict[str, Order] = {}
         self.transactions = Transactions(services)
         self.logs = RepeatedLogs(is_replay=bool(services.job._has_steps))
@@ -103,6 +112,8 @@ class Branches:
             call.stored = replay.find(call.name, call.type)
             call.number, call.after_turn = replay.number(call.name, call.stored), replay.turns.received
             replay.turns.begin(call.name)
+            epoch = self._services.job.lease.epoch if call.stored is None else call.stored.epoch or 0
+            self.scheduler.last_epoch = max(self.scheduler.last_epoch, epoch)
         self.logs.called(call.name, call.stored)
 
     def leave(self, call: Call) -> None:
@@ -197,6 +208,8 @@ class Branches:
         if call.is_next:
             return
         scheduler = self.scheduler
+        if scheduler.idler is not None:
+            await self.wait_for_slot(call, to_run=False)
         with scheduler.lock:
             # No other call can hold an earlier turn then.
             if is_ready and scheduler.is_alone(call) and not scheduler.turns.is_early(call.name):
@@ -241,13 +254,27 @@ class Branches:
         if self.on_wait is not None:
             await self.on_wait(call, self._replay, True)
 
+    async def wait_for_slot(self, call: Call, *, to_run: bool) -> None:
+        """Waits until a run that has been idle has a slot again, to run a step or to receive an outcome."""
+        scheduler = self.scheduler
+        with scheduler.lock:
+            if (idler := scheduler.idler) is None or (report := idler.report) is None:
+                return
+            reply = idler.resume(after_event=call.name in report.names)
+        # An outcome that has come in time must not lose against the handler's timeout.
+        if reply is None or (report.has_timers and not to_run):
+            return
+        if await self._services.reply(reply, blocking=call.blocking) is not None:
+            # The job returns to the queue. The state keeps the call's turn, if it has one.
+            await self.wait_for_event(call, Step(call.name, call.type, StepState.DONE), ends_run=True)
+
     async def _park(self, call: Call) -> None:
         self._check_may_continue(call)
         await self.scheduler.park(call)
         if call.blocking and self._services.must_stop():
             raise self.must_stop(call.name)
 
-    def _suspend(self) -> None:
+    def _suspend(self, eviction: Evict | None) -> None:
         scheduler, task = self.scheduler, self._task
         parked = list(scheduler.parked.values())
         if self.unstored:
@@ -256,9 +283,12 @@ class Branches:
             return
         assert self._replay is not None, "a parked call has begun"
         self._suspension = self._replay.suspension()
+        if eviction is not None:
+            self._suspension = structs.replace(self._suspension, replay_in_s=eviction.replay_in_s)
+            self._services.ask_threads_to_stop()
         if task is not None:
             self._cancellations = task.cancelling()
-            if all(call.task is not task for call in parked) and any(call.task is not None for call in parked):
+            if all(call.task is not task for call in parked) and (eviction or any(call.task for call in parked)):
                 self._has_cancelled = True
                 _cancel(task)
         for call in parked:

@@ -156,6 +156,8 @@ class StepRun:
             if step is not None and action_for(step) is Action.SUSPEND:
                 await branches.wait_for_event(call, step)
             while step is None or step.state is StepState.WAITING:
+                if branches.scheduler.idler is not None:
+                    await branches.wait_for_slot(call, to_run=True)
                 current = CurrentStep(name, 1 if step is None else step.tries + 1, self.services, replay.generation)
                 call.tries = current.tries
                 attempt = StepTry(options, signature, current, call, replay, branches, self.services)

@@ -1,20 +1,23 @@
 """Decides when the parked step calls of a run continue, and when the run is suspended.
 
 Outcomes are released one at a time, in the order of `rota.steps.turns`, and the handler gets time to react to each. The
-run is suspended when every call waits for an event and the handler has nothing else to do. Until then, a waiting call
-asks the store again every second.
+run is suspended when every call waits for an event and the handler has nothing else to do. If that is not certain, the
+run stays in memory, as `rota.steps.idle` describes. Beside a running step, a waiting call asks the store every second.
 """
 
 import asyncio
 import math
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any, Final
 
 from rota.errors import StepError
 from rota.queue.steps import StepType
+from rota.steps import idle
+from rota.steps.idle import Evict, Idle
 from rota.steps.io.call import Call
+from rota.steps.io.idler import Idler
 from rota.steps.io.receive_order import oldest_receive
 from rota.steps.io.services import StepServices
 from rota.steps.io.task_activity import Activity, task_activity
@@ -32,6 +35,8 @@ THREADS_IDLE_S: Final = 0.05
 """How long threads must look idle. One that has been woken looks idle until it gets the interpreter's lock."""
 POLL_S: Final = 0.05
 """How often a run with parked calls checks what nothing notifies it of."""
+POLL_S_MAX: Final = 5.0
+"""The same once it has been idle for long."""
 
 
 class Scheduler:
@@ -40,6 +45,8 @@ class Scheduler:
     Args:
         services: The host of the run.
         suspend: Ends the run. It is called when all calls are parked.
+        threads: The steps whose functions are running in threads, even if their calls have ended.
+        is_in_transaction: Returns whether a suspension may roll back what a step has written.
         sleep: Makes the call that stands for an `asyncio` timeout.
 
     Attributes:
@@ -49,9 +56,21 @@ class Scheduler:
         calls: The calls in progress, by name.
         parked: Those that wait for their turn or for an event.
         ending: The parked calls that need the run to end, whatever else the handler is doing.
+        idler: Set once the run has been idle.
+        last_epoch: The latest run that has stored one of the steps so far.
     """
 
-    def __init__(self, services: StepServices, suspend: Callable[[], None], sleep: SleepFor) -> None:
+    def __init__(
+        self, services: StepServices, suspend: Callable[[Evict | None], None], sleep: SleepFor, *,
+        threads: Collection[str], is_in_transaction: Callable[[], bool],
+    ) -> None:  # fmt: skip
+        self.idler: Idler | None = None
+        self.last_epoch = 0
+        self._step_threads = threads
+        self._is_in_transaction = is_in_transaction
+        self._received = 0
+        self._parked_since = self._lingers_until = math.inf
+        self._poll_at = 0.0
         self.replay: Replay | None = None
         self.timeouts: Timeouts | None = None
         self._sleep = sleep
@@ -92,6 +111,10 @@ class Scheduler:
     def remove(self, call: Call) -> None:
         """Records that a call returns or raises."""
         del self.calls[call.name]
+        self._received += 1
+        self._parked_since = math.inf
+        if self.idler is not None and call.is_received:
+            self.idler.resume(after_event=False)
         if call.is_received:
             self.turns.receive(call.name)
         else:
@@ -118,7 +141,7 @@ class Scheduler:
         released = call.released = threading.Event() if call.task is None else call.task.get_loop().create_future()
         try:
             with self.lock:
-                self.parked[call.name] = call
+                self.parked[call.name], self._poll_at = call, 0.0
                 self._recheck_at = min(self._recheck_at, call.recheck_at)
                 if call.task is not None:
                     self._tick_soon(call.task.get_loop(), QUIET_ITERATIONS if self.is_alone(call) else 0)
@@ -158,14 +181,32 @@ class Scheduler:
             if self.parked:
                 self._decide(loop.time())
             if self.parked:
-                self._ticks[loop] = loop.call_later(POLL_S, self._tick, loop, self._changes, quiet)
+                self._ticks[loop] = loop.call_later(self._poll_s(loop.time()), self._tick, loop, self._changes, quiet)
 
     def _tick_in_thread(self, call: Call) -> None:
         with self.lock:
             if call.name in self.parked and self._services.must_stop():
                 self.release(call)
-            elif self.parked and self._quiet_s(now := time.monotonic()) >= THREAD_PAUSE_S:
+            elif self.parked and self._quiet_s(now := time.monotonic()) >= THREAD_PAUSE_S and now >= self._poll_at:
                 self._decide(now)
+                self._poll_at = now + self._poll_s(now) if self._is_watched() else 0.0
+
+    def _is_watched(self) -> bool:
+        return self.idler is not None and self.idler.is_watched
+
+    def _poll_s(self, now: float) -> float:
+        if not self._is_watched():
+            return POLL_S
+        due_in_s = min([call.due_at - now for call in self.parked.values()], default=POLL_S)
+        return min(max(POLL_S, (now - self._parked_since) / 4), POLL_S_MAX, max(due_in_s, THREAD_PAUSE_S))
+
+    def _on_reply(self) -> None:
+        """Lets the waiting calls ask the store, because the worker has seen an event or is evicting the run."""
+        self._recheck_at = self._poll_at = 0.0
+        for call in self.parked.values():
+            if call.recheck_at < math.inf:
+                call.recheck_at = 0.0
+        self._release_due(0.0)
 
     def _quiet_s(self, now: float) -> float:
         if self._seen[0] != self._changes:
@@ -194,24 +235,94 @@ class Scheduler:
         if activity.patience_s < math.inf and self._update_timeouts(activity, suspends=False):
             return True
         if self.ending:
-            self._suspend()
+            # A run that is still idle here was refused a slot.
+            self._suspend(None if self.idler is None or self.idler.report is None else Evict(0.0))
             return True
-        if quiet_s < activity.patience_s:
-            return False
-        return self._end_run(activity, now) if first is None else self._continue_replay(first, activity)
+        self._parked_since = min(self._parked_since, now)
+        if first is not None:
+            return self._check_replay(first, activity, now, is_quiet=quiet_s >= activity.patience_s)
+        if not activity.patience_s or quiet_s >= max(activity.patience_s, idle.patience_s(self._replays())):
+            return self._end_run(activity, now)
+        if (eviction := self._stay(activity, now)) is not None:
+            self._suspend(eviction)
+        return eviction is not None
 
     def _end_run(self, activity: Activity, now: float) -> bool:
-        """Suspends an idle run, unless a short timeout of the handler comes before all of its events."""
-        calls = self.parked.values()
+        """Suspends a run that seems to have nothing to do, unless it is likely to continue soon."""
+        calls, eviction = self.parked.values(), None
+        due_in_s, at_join = min(call.due_at for call in calls) - now, any(c.type is StepType.JOIN for c in calls)
         if self.timeouts is not None and (timers := self.timeouts.without_sleep(activity.timers)):
             timer_s = min(timer.left_s for timer in timers)
-            hold_s = self._services.hold_s(at_join=any(call.type is StepType.JOIN for call in calls))
-            if timer_s <= hold_s and timer_s < min(call.due_at for call in calls) - now:
+            if timer_s <= self._services.hold_s(at_join=at_join) and timer_s < due_in_s:
                 self._services.progressed()
-                return False
+                if (eviction := self._stay(activity, now)) is None:
+                    return False
+                if now - self._parked_since >= idle.HOLD_S:
+                    # The handler keeps renewing the timeout, as a ticker does. Each tick would become a step.
+                    self._suspend(eviction)
+                    return True
+        elif not activity.patience_s and self._lingers(now) and self._stay(activity, now, lingers=True) is None:
+            return False
         if not self._update_timeouts(activity, suspends=True):
-            self._suspend()
+            if activity.patience_s:
+                eviction = self._start_idler().evict(self._replays(), idle_s=now - self._parked_since)
+            self._suspend(eviction)
         return True
+
+    def _lingers(self, now: float) -> bool:
+        """Returns whether a long run should wait in memory, for a short sleep or the next turn of a conversation."""
+        if self._received < idle.LINGER_CALLS or self.timeouts is not None or self._step_threads:
+            return False
+        self._lingers_until, calls = min(self._lingers_until, now + idle.LINGER_S), self.parked.values()
+        return (
+            now < self._lingers_until
+            and all(call.type is not StepType.STEP for call in calls)
+            and any(
+                call.type in (StepType.WAIT, StepType.RECEIVE) or call.due_at < self._lingers_until for call in calls
+            )
+            and self._services.may_linger()
+            and not self._is_in_transaction()
+        )
+
+    def _stay(self, activity: Activity, now: float, *, lingers: bool = False, must_stay: bool = False) -> Evict | None:
+        """Keeps the run in memory, and reports when it is idle. Returns its eviction if it must be suspended."""
+        idler, idle_s, calls = self._start_idler(), now - self._parked_since, self.parked.values()
+        if self._step_threads or activity.runs_command:
+            self._parked_since = now
+            idler.resume(after_event=False)
+            return None
+        if not lingers and idler.report is None and idle_s < idle.IDLE_AFTER_S < self._services.time_left_s() / 4:
+            return None
+        patience_s = 0.0 if lingers else idle.patience_s(self._replays())
+        if any(timer.left_s <= idle.HOLD_S for timer in activity.timers):
+            patience_s = max(patience_s, idle.HOLD_S)
+        report = Idle(
+            tuple(sorted(call.name for call in calls if call.recheck_at < math.inf)), self._replays(), patience_s,
+            has_timers=bool(activity.timers), has_threads=any(call.blocking for call in calls),
+            must_stay=must_stay or self._is_in_transaction(),
+        )  # fmt: skip
+        idler.stay(report, idle_s=idle_s)
+        return idler.eviction
+
+    def _start_idler(self) -> Idler:
+        self.idler = self.idler or Idler(self._services, self.lock, self._on_reply)
+        return self.idler
+
+    def _replays(self) -> int:
+        return 0 if self._services.runs_alone else self._services.job.lease.epoch - self.last_epoch
+
+    def _check_replay(self, first: Call, activity: Activity, now: float, *, is_quiet: bool) -> bool:
+        """Gives a handler that may be working more time than any earlier run has taken, before the replay goes on."""
+        if not is_quiet:
+            assert self.replay is not None, "a parked call has begun"
+            if now - self._parked_since < idle.replay_patience_s(self.replay.longest_run_s):
+                self._stay(activity, now, must_stay=True)
+                return False
+            if not first.is_ready and not activity.timers:
+                # It may be a timeout that Rota cannot see. If it never fires, the job stalls.
+                self._start_idler().resume(after_event=False)
+                return False
+        return self._continue_replay(first, activity)
 
     def _update_timeouts(self, activity: Activity, *, suspends: bool) -> bool:
         if self.timeouts is None:
@@ -245,8 +356,9 @@ class Scheduler:
         activity = Activity()
         if loops or self._task is not None:
             activity = task_activity(
-                self._task, services.handler_coroutine(), created=services.created_tasks(loops),
-                callers=self._tasks, parked={call.task for call in calls if call.task is not None},
+                self._task, services.handler_coroutine(), handler_awaits=services.handler_awaits(),
+                created=services.created_tasks(loops), callers=self._tasks,
+                parked={call.task for call in calls if call.task is not None},
                 has_parked_threads=any(call.blocking for call in calls),
             )  # fmt: skip
         threads = {} if self._thread is None else started_threads(self._thread) | {self._thread: math.inf}
@@ -264,6 +376,8 @@ class Scheduler:
         if now < self._recheck_at:
             return
         waiting = [call for call in self.parked.values() if call.recheck_at < math.inf]
+        if self._is_watched() and all(now < call.due_at for call in waiting):
+            return
         a_sleep_ends = any(call.type is StepType.SLEEP and call.due_at <= now for call in waiting)
         for call in sorted(waiting, key=lambda call: (call.type is StepType.SLEEP, call.due_at)):
             if call.recheck_at <= now or (a_sleep_ends and call.type not in (StepType.SLEEP, StepType.STEP)):

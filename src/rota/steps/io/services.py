@@ -2,14 +2,18 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from concurrent.futures import Future
 from random import Random
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
 from rota.queue.error_rules import Ancestry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps, Succeeded, Uncommitted
+from rota.steps.idle import Evict, Idle, Resume
 from rota.steps.io.task_activity import Origin
 from rota.steps.tries import FailedTry
+
+T = TypeVar("T")
 
 
 class StepServices(Protocol):
@@ -20,12 +24,14 @@ class StepServices(Protocol):
         random: The source of retry jitter.
         replays: Whether to suspend the job after each step that it records, so that a test replays the handler.
         compensates: Whether the kind has `compensate=True`.
+        runs_alone: Whether nothing else happens while the job runs, as in a test.
     """
 
     job: ClaimedJob
     random: Random
     replays: bool
     compensates: bool
+    runs_alone: bool
 
     def load(self, *, blocking: bool) -> Awaitable[StoredSteps]:
         """Returns the job's stored steps."""
@@ -84,7 +90,39 @@ class StepServices(Protocol):
         ...
 
     def hold_s(self, *, at_join: bool) -> float:
-        """Returns the longest `asyncio` timeout for which a waiting job keeps its slot."""
+        """Returns the longest `asyncio` timeout for which a waiting run stays in memory."""
+        ...
+
+    def may_linger(self) -> bool:
+        """Returns whether the run may stay in memory only to save a replay."""
+        ...
+
+    def ask_worker(self, request: Idle | Resume) -> Future[Evict | None] | None:
+        """Returns the pending reply, or None if the host keeps no idle runs."""
+        ...
+
+    def reply(self, future: Future[T], *, blocking: bool) -> Awaitable[T]:
+        """Waits for a result from another thread."""
+        ...
+
+    def pause_timeout(self) -> None:
+        """Stops the clock of the job's timeout."""
+        ...
+
+    def resume_timeout(self, *, restart: bool) -> None:
+        """Lets that clock continue, or start again."""
+        ...
+
+    def time_left_s(self) -> float:
+        """Returns the rest of the job's timeout, or infinity."""
+        ...
+
+    def ask_threads_to_stop(self) -> None:
+        """Sets `should_stop` for a plain handler, whose threads a suspension cannot cancel."""
+        ...
+
+    def handler_awaits(self) -> asyncio.Future[Any] | None:
+        """Returns what an async handler awaits, if the job's timeout does so on its behalf."""
         ...
 
     def progressed(self) -> None:

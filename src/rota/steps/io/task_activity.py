@@ -1,7 +1,8 @@
 """Finds out whether the tasks of a handler are doing something, or only wait for its parked step calls.
 
 A handler runs on the worker's event loop and may do any I/O, so this inspects what each task awaits. A task that waits
-only for other tasks of the handler is idle. Anything unknown counts as work, which keeps the job running.
+only for other tasks of the handler is idle. Anything unknown counts as work, which keeps the run in
+memory. That costs no slot and no timeout (see `rota.steps.idle`), so there is no need to recognize any library.
 """
 
 import asyncio
@@ -10,7 +11,7 @@ import math
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from types import CellType, FrameType, MethodType
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
 from rota.io import private_api
 
@@ -21,6 +22,7 @@ BESIDE_HANDLER_S: Final = 30.0
 
 RACES: Final = "rota.steps.io.first"
 """The one module of Rota that starts and awaits tasks on behalf of the handler."""
+_COMMANDS: Final = ("rota.slots.", "rota.runners.", "rota.io.run_command")
 
 private_api.require(asyncio.Task, "_fut_waiter", "_callbacks")
 
@@ -78,11 +80,13 @@ class Activity:
         patience_s: How long to wait for it. Zero means that it is idle, and infinity that it is working.
         timers: The timeouts around its waiting.
         awaits_branch: Whether a task waits for a lock, event or queue of the handler.
+        runs_command: Whether a task waits for an exec server or a runner, which is work like a step.
     """
 
     patience_s: float = 0.0
     timers: list[Timer] = field(default_factory=list)
     awaits_branch: bool = False
+    runs_command: bool = False
 
 
 def is_internal(module: str) -> bool:
@@ -106,6 +110,7 @@ def task_activity(
     handler: Task | None,
     coroutine: Any,
     *,
+    handler_awaits: asyncio.Future[Any] | None,
     created: Mapping[Task, Origin],
     callers: Collection[Task],
     parked: Collection[Task],
@@ -116,6 +121,7 @@ def task_activity(
     Args:
         handler: The task of an async handler.
         coroutine: The handler's own coroutine, which that task is running.
+        handler_awaits: What that coroutine awaits, if the task awaits something else on its behalf.
         created: The unfinished tasks that the handler has created outside steps, oldest first.
         callers: The unfinished tasks that have called a step.
         parked: Those that are parked at a call.
@@ -129,14 +135,17 @@ def task_activity(
             needed[task] = min(inherited, awaited_s if _is_awaited(task) else BACKGROUND_S)
     activity, pending, chains = Activity(), list(needed), []
     primitives: list[tuple[Any, float]] = []
-    while pending and activity.patience_s < math.inf:
+    while pending:
         task = pending.pop()
         chain = list(_chain(coroutine if task is handler and coroutine is not None else task.get_coro()))
         if needed[task] == math.inf:
             activity.timers += _timers(task, chain)
         if task not in parked:
-            awaited = _awaited_by(task, chain, has_parked_threads=has_parked_threads)
+            waiter = (task is handler and handler_awaits) or cast(Any, task)._fut_waiter
+            awaited = _awaited_by(waiter, chain, has_parked_threads=has_parked_threads)
             if awaited is None:
+                modules = (_frame(each).f_globals.get("__name__", "") for each in chain)
+                activity.runs_command |= any(module.startswith(_COMMANDS) for module in modules)
                 activity.patience_s = max(activity.patience_s, needed[task])
             elif isinstance(awaited, list):
                 for other in awaited:
@@ -155,9 +164,8 @@ def task_activity(
     return activity
 
 
-def _awaited_by(task: Any, chain: list[Any], *, has_parked_threads: bool) -> Any:
+def _awaited_by(waiter: Any, chain: list[Any], *, has_parked_threads: bool) -> Any:
     """Returns None if a task is working, else the lock, event or queue that it waits for, or a list of known tasks."""
-    waiter = task._fut_waiter
     frames = [frame for coroutine in chain if (frame := _frame(coroutine)) is not None]
     modules = [frame.f_globals.get("__name__", "") for frame in frames]
     in_asyncio = []

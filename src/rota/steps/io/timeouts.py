@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable, Collection, Coroutine, Iterator, Mapping
 from contextlib import suppress
 from hashlib import sha256
-from typing import Any, Final
+from typing import Any
 
 from rota.errors import LeaseLost
 from rota.queue.retry import WAIT_S_MAX
@@ -19,11 +19,6 @@ from rota.steps.io.call import Call
 from rota.steps.io.task_activity import Origin, Task, Timer, lineage
 from rota.steps.replay import Replay
 from rota.steps.suspension import Suspended
-
-HOLD_S: Final = 60.0
-"""A job keeps its slot for a timeout of up to this length, instead of being suspended."""
-BRIEF_HOLD_S: Final = 2.0
-"""The same if the awaited event may need the slot: at a join, and in a test, which runs one job at a time."""
 
 SleepFor = Callable[[str, float], Coroutine[Any, Any, None]]
 

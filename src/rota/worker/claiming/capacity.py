@@ -197,6 +197,12 @@ class Slots:
         free = kind.limit - self.running.get(name, 0) if self.accepts(name) else 0
         return max(0, min(free, self._cpus_left - self.cpus_reserved) if kind.cpu_bound else free)
 
+    def may_resume(self, name: str) -> bool:
+        """Returns whether an idle run of a kind can have a slot, even if the worker takes no new jobs."""
+        kind = self.kinds[name]
+        is_full = self.running.get(name, 0) >= kind.limit or (kind.cpu_bound and self._cpus_left <= 0)
+        return not is_full and (name not in self.sharing or self.places > 0)
+
     @property
     def _cpus_left(self) -> int:
         return self.cpus - sum(self.running.get(name, 0) for name in self.cpu_bound)

@@ -53,6 +53,12 @@ class Admit(Struct, frozen=True):
     urgent: bool
 
 
+class Continue(Struct, frozen=True):
+    """Let this idle run continue, which has a slot again."""
+
+    job: ClaimedJob
+
+
 class Replied(Struct, frozen=True):
     """The statement has succeeded. Only a claim has a result."""
 
@@ -76,7 +82,7 @@ class Notified(Struct, frozen=True):
 
 
 class Ended(Struct, frozen=True):
-    """This many runs of each kind have ended."""
+    """This many runs of each kind have ended, or have become idle."""
 
     counts: Mapping[str, int]
 
@@ -113,12 +119,26 @@ class Lent(Struct, frozen=True):
     places: int
 
 
+class SlotWanted(Struct, frozen=True):
+    """An idle run needs a slot, ahead of the jobs in the queue. With `at_once`, it may exceed the limits."""
+
+    job: ClaimedJob
+    at_once: bool = False
+
+
+class SlotDeclined(Struct, frozen=True):
+    """That run has withdrawn its request."""
+
+    job: ClaimedJob
+
+
 class TimerFired(Struct, frozen=True):
     """The time in `Planner.wake_at` has come."""
 
 
 Statement = Claim | Subscribe | Disown
-Command = Start | GiveBack | Admit
+Command = Start | GiveBack | Admit | Continue
 Event = (
     Replied | Failed | BecameDue | Notified | Ended | Written | Polled | KindChanged | IntakeChanged | Lent | TimerFired
-)
+    | SlotWanted | SlotDeclined
+)  # fmt: skip

@@ -16,6 +16,7 @@ from typing import Final, assert_never
 
 from msgspec import structs
 
+from rota.lease import Lease
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
 from rota.settings import WEBHOOK_KIND
 from rota.worker.claiming import events, overtaking
@@ -69,6 +70,8 @@ class Planner:
         self._subscription = Subscription()
         self._keyed: set[str] = set()
         """The kinds of which a job with an order key or a key limit was claimed."""
+        self._resuming: dict[Lease, ClaimedJob] = {}
+        """The idle runs that wait for a slot, in order."""
         self._round: Iterator[Statement] = iter(())
         self._at_once = True
         """Whether the next round starts without waiting for a batch of free slots."""
@@ -116,10 +119,18 @@ class Planner:
             case events.Lent():
                 self._mark_due(slots.sharing if event.places > slots.lent else ())
                 slots.lent = event.places
+            case events.SlotWanted():
+                self._resuming[event.job.lease] = event.job
+                commands = [self._resume(event.job)] if event.at_once else []
+            case events.SlotDeclined():
+                self._resuming.pop(event.job.lease, None)
             case events.Failed():
                 self._failed(now)
             case _:
                 assert_never(event)
+        # The claim in flight may fill the free slots.
+        if self._resuming and not isinstance(self._in_flight, Claim):
+            commands += [self._resume(job) for job in list(self._resuming.values()) if slots.may_resume(job.kind)]
         if self.prefetcher.waiting:
             commands += self._advance_prefetched(now)
         self._wake_by(self._due.next_recheck_at)
@@ -246,6 +257,11 @@ class Planner:
         slots.left(kind, count)
         self.prefetcher.record_ends(kind, count, now=now)
         self._at_once |= kind in slots.cpu_bound or kind in slots.allowances
+
+    def _resume(self, job: ClaimedJob) -> events.Continue:
+        del self._resuming[job.lease]
+        self.slots.occupy([job])
+        return events.Continue(job)
 
     def _replied(self, result: SharedClaim | list[ClaimedJob] | None, now: float) -> list[Command]:
         statement, self._in_flight = self._in_flight, None

@@ -123,7 +123,7 @@ class PollLoop:
         free = self._slots.free_kinds()
         # Skip paused kinds: a job should not yield to one that cannot be claimed.
         full = self._executor.full([*free, *self._slots.paused_kinds()])
-        no_place = self._slots.short_of_places(self._executor.running_jobs())
+        no_place = self._slots.short_of_places(self._executor.jobs_in_slots())
         poll = await self._claimer.poll(
             free, full=[*full, *no_place], grace_s=self._cancel_timeout_s, takes=self._kinds
         )
@@ -156,7 +156,7 @@ class PollLoop:
 
     def _yielding(self, urgent: Mapping[str, Sequence[int]], *, needing_places: Collection[str]) -> set[JobId]:
         """Returns the jobs that should yield: to their own kind if its slots are full, or to any kind of the budget."""
-        running, asked = self._executor.running_jobs() if urgent else [], set[JobId]()
+        running, asked = self._executor.jobs_in_slots() if urgent else [], set[JobId]()
         for kind in urgent.keys() - needing_places:
             asked |= transitions.yielding(urgent[kind], [job for job in running if job.kind == kind])
         waiting = sorted((priority for kind in needing_places for priority in urgent.get(kind, ())), reverse=True)

@@ -262,7 +262,7 @@ class Worker:
         """Set if the process has a supervisor. The argument is whether the worker is recycled."""
         self._stopped_at: float | None = None
         planner = Planner(
-            self._slots, running_jobs=self._executor.running_jobs, random=self._random, listens=target.listens,
+            self._slots, running_jobs=self._executor.jobs_in_slots, random=self._random, listens=target.listens,
             prefetch=options.prefetch,
         )  # fmt: skip
         self._claim_loop = ClaimLoop(
@@ -525,6 +525,7 @@ class Worker:
             asyncio.create_task(self._supervised("look", self._poll)),
             asyncio.create_task(self._supervised("conditions", self._claim_loop.conditions.run)),
             asyncio.create_task(self._supervised("waits", waits.run)),
+            asyncio.create_task(self._supervised("idle runs", self._executor.idle_runs.watch)),
             asyncio.create_task(self._supervised("on_failure", self._failure_handlers.run)),
             asyncio.create_task(self._supervised("prune", failures.watching("retention", pruner.run))),
             asyncio.create_task(self._supervised("batches", close_batches)),
@@ -688,6 +689,8 @@ class Worker:
             if message not in (self._options.served.guests or ()):
                 self._muting_loop.notified(message)
             self._claim_loop.handle(Notified(message))
+        elif message.startswith("?"):
+            self._executor.idle_runs.notified(message[1:])
 
     def _count_overlap(self, overlap_s: float) -> None:
         if self._recorder is not None:

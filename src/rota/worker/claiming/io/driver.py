@@ -61,6 +61,7 @@ class ClaimLoop:
         self._recorder = recorder
         self.conditions = ConditionLoop(claimer.store, on_admitted=self._admitted)
         self.waiting_handlers = WaitingHandlers(planner.slots, kind_of=executor.kind_of, on_change=self.handle)
+        executor.idle_runs.slots, executor.idle_runs.to_planner = planner.slots, self.handle
         self._woken = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = inf
@@ -96,6 +97,8 @@ class ClaimLoop:
                     self._start(command)
                 case events.GiveBack():
                     self.on_give_back(command.jobs)
+                case events.Continue():
+                    self._executor.idle_runs.resumed(command.job.lease)
                 case events.Admit():
                     self.conditions.wake(urgent=command.urgent)
                     if command.urgent:

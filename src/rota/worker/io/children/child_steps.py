@@ -1,5 +1,6 @@
 """The steps of a run in a child process, whose worker reads and writes them."""
 
+from concurrent.futures import Future
 from random import SystemRandom
 from typing import Final
 
@@ -9,6 +10,7 @@ from rota.errors import DatabaseError
 from rota.queue.error_rules import Ancestry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps, Uncommitted
+from rota.steps.idle import Evict, Idle, Resume
 from rota.worker.child_steps import (
     CancelReason,
     CheckTransactions,
@@ -66,6 +68,14 @@ class ChildSteps(HostedSteps):
     async def check_transactions(self, rolled_back: list[str], *, blocking: bool) -> Uncommitted:
         """Marks the steps whose changes were rolled back."""
         return (await self._ask(CheckTransactions(rolled_back), blocking=blocking)).uncommitted or Uncommitted()
+
+    def ask_worker(self, request: Idle | Resume) -> Future[Evict | None]:
+        """Sends the request of an idle run."""
+        reply = Future[Evict | None]()
+        reply.set_running_or_notify_cancel()
+        parts = self._channel.call(lambda number: StepRequest(number, request))
+        parts.add_done_callback(lambda done: reply.set_result(done.result()[0].evict))
+        return reply
 
     async def _ask(self, request: Query | StepWrite, *, blocking: bool) -> StepReply:
         future = self._channel.call(lambda number: StepRequest(number, request))

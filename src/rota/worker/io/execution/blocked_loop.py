@@ -103,8 +103,11 @@ class BlockedLoopGuard:
         self._blocking = running
         delay_s = BACKOFF * (lease_clock() - self._blocked_since)
         self._signal_in(max(CHECK_S, delay_s if running is None else min(delay_s, running.left_s)))
-        if running is not None and confirmed and running.expired:
-            running.interrupt_blocking(in_shared_code=_in_shared_code(frame))
+        if running is not None and confirmed:
+            # A handler that blocks the loop is not idle.
+            running.resume()
+            if running.expired:
+                running.interrupt_blocking(in_shared_code=_in_shared_code(frame))
 
 
 def _in_shared_code(frame: FrameType | None) -> bool:

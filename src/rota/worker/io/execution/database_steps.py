@@ -15,6 +15,7 @@ from rota.lease import HeldLease, Lease, Loss
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepState, StepType, StepWrite, StoredSteps, Uncommitted
+from rota.steps.idle import Evict, Idle, Resume
 from rota.steps.io.writer import OnWritten, StepWriter
 from rota.worker.child_steps import (
     AwaitItems,
@@ -30,6 +31,7 @@ from rota.worker.child_steps import (
 )
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.hosted_steps import HostedSteps
+from rota.worker.io.execution.idle_runs import Reply
 from rota.worker.io.execution.stream_writer import StreamWriter
 from rota.worker.io.execution.threads import HandlerThreads
 from rota.worker.io.leases.table import LockedLeaseTable
@@ -49,6 +51,7 @@ class SharedSteps:
 
     Attributes:
         lose: Stops a run whose lease is lost.
+        on_idle: Takes the request of an idle run.
         replays: Whether each job is suspended after each step that it records, for tests.
     """
 
@@ -59,6 +62,7 @@ class SharedSteps:
     leases: LockedLeaseTable
     random: Random
     lose: Callable[[Lease, Loss], None]
+    on_idle: Callable[[Any, Idle | Resume, Reply], None]
     replays: bool = False
 
 
@@ -67,6 +71,7 @@ class WorkerSteps(HostedSteps):
 
     Attributes:
         threads: How many plain functions of an async handler's steps are running.
+        has_progressed: Set when the run reports progress.
     """
 
     def __init__(
@@ -75,6 +80,7 @@ class WorkerSteps(HostedSteps):
         super().__init__(run, job, shared.random)
         self.threads = 0
         self.replays = shared.replays and not run.handler.kind.at_most_once
+        self.has_progressed = False
         self._held = held
         self._shared = shared
         self._loop = loop
@@ -109,6 +115,13 @@ class WorkerSteps(HostedSteps):
         """Marks the steps whose changes were rolled back."""
         steps = self._shared.store.steps
         return await self._read(lambda: steps.check_transactions(self.job.lease, rolled_back), blocking=blocking)
+
+    def ask_worker(self, request: Idle | Resume) -> concurrent.futures.Future[Evict | None]:
+        """Passes on the request of an idle run."""
+        reply = concurrent.futures.Future[Evict | None]()
+        reply.set_running_or_notify_cancel()
+        self._loop.call_soon_threadsafe(self._shared.on_idle, self.host, request, reply.set_result)
+        return reply
 
     async def _read(self, query: Callable[[], Awaitable[T]], *, blocking: bool) -> T:
         if not blocking and asyncio.get_running_loop() is self._loop:
@@ -184,6 +197,9 @@ class WorkerSteps(HostedSteps):
         number, request = message.number, message.request
         if isinstance(request, Query):
             return self._answer_read(number, request, send)
+        if isinstance(request, Idle | Resume):
+            self._shared.on_idle(self.host, request, lambda evict: send(StepReply(number, evict=evict)))
+            return None
 
         def written(step: Step | Rejected) -> None:
             send(StepReply(number, step=step) if isinstance(step, Step) else StepReply(number, rejected=step))

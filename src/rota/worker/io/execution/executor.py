@@ -15,6 +15,8 @@ from math import inf
 from random import Random
 from typing import Final
 
+from msgspec import structs
+
 from rota.errors import PayloadError, RotaError
 from rota.ids import BatchId, JobId
 from rota.interfaces.commands import Commands
@@ -30,13 +32,13 @@ from rota.lease import Lease, Loss
 from rota.queue.failures import Failure
 from rota.queue.history import TryEnd
 from rota.queue.io.store import Store
-from rota.queue.job import ClaimedJob, Finish, FullKind, Outcome, State
+from rota.queue.job import ClaimedJob, Finish, FullKind, Outcome, Release, State
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.outcomes import HandlerOutcome, Yield, Yielded
 from rota.queue.payloads.codec import cut_text
 from rota.steps.io.writer import StepWriter
 from rota.steps.suspension import Suspended
-from rota.worker import transitions
+from rota.worker import eviction, transitions
 from rota.worker.child_messages import JobDatabase, RunEnded
 from rota.worker.handler import Handler
 from rota.worker.io.children.child_run import run_in_child
@@ -47,6 +49,7 @@ from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.database_steps import SharedSteps
 from rota.worker.io.execution.handler_tasks import track_tasks
 from rota.worker.io.execution.host import Written
+from rota.worker.io.execution.idle_runs import IdleRuns
 from rota.worker.io.execution.job_logger import log_failure
 from rota.worker.io.execution.job_run import KILL_GRACE_S, Awaiting, JobRun, Stopped, WorkerServices
 from rota.worker.io.execution.log_writer import LogWriter
@@ -105,6 +108,7 @@ class Executor:
         children: The hooks and the recycling limits of child processes.
 
     Attributes:
+        idle_runs: The runs that wait at steps without being suspended.
         on_ended: Receives the kind and the completion of each run that ends. The completion is None if there is
             nothing to write, as when the lease is lost. Set it before calling `start`.
     """
@@ -140,12 +144,17 @@ class Executor:
         job_pools = LoopLocal(lambda: JobPool(target, size=job_pool_size))
         writer = StepWriter(store.steps.write, held_rows=store.held_rows, random=random)
         self._streams = StreamWriter(store.streams.append, lose=self.lose, random=random)
-        self._steps = SharedSteps(store, writer, self._streams, HandlerThreads(THREADS_MAX), leases, random, self.lose)
+        self._admission = Admission(handlers, store, moves=moves_suspects)
+        self.idle_runs = IdleRuns(
+            store, leases, random, suspects=self._admission.placements, lacks_connections=self._lacks_connections
+        )
+        self._steps = SharedSteps(
+            store, writer, self._streams, HandlerThreads(THREADS_MAX), leases, random, self.lose, self.idle_runs.request
+        )
         self._services = WorkerServices(
             leases, log_writer, target.schema, store.holder, job_pools, commands, sessions, hooks, self._steps
         )
         self._store = store
-        self._admission = Admission(handlers, store, moves=moves_suspects)
         self._database_name = target.name
         self._cancel_grace_s = cancel_grace_s
         self._running: dict[JobId, JobRun] = {}
@@ -163,7 +172,7 @@ class Executor:
             database=JobDatabase(target.dsn, target.pooler, job_pool_size, target.name),
             options=children,
         )
-        self._threads = HandlerThreads(max(threads, 1))
+        self._threads = HandlerThreads(threads + eviction.THREADS_MAX)
 
     def allow_threads(self, count: int) -> None:
         """Allows this many more handler threads, because the limit of a kind was raised."""
@@ -253,6 +262,13 @@ class Executor:
         """Returns the running jobs. After `give_back_all`, these are the ones whose threads did not stop."""
         return [run.job for run in self._running.values()]
 
+    def jobs_in_slots(self) -> list[ClaimedJob]:
+        """Returns the running jobs that occupy a slot."""
+        return [run.job for run in self._running.values() if self.idle_runs.has_slot(run.job.lease)]
+
+    def _lacks_connections(self) -> bool:
+        return any(not one.is_held for run in self._running.values() for one in list(run.borrowed or ()))
+
     def lose(self, lease: Lease, loss: Loss) -> None:
         """Stops a job whose lease is lost or about to expire. Idempotent."""
         run = self._running.get(lease.job_id)
@@ -275,9 +291,9 @@ class Executor:
     def full(self, free: Collection[str]) -> list[FullKind]:
         """Returns the running kinds that are not in `free`, each with its job count and lowest priority."""
         by_kind: dict[str, list[int]] = {}
-        for one in self._running.values():
-            if one.job.kind not in free:
-                by_kind.setdefault(one.job.kind, []).append(one.job.priority)
+        for job in self.jobs_in_slots():
+            if job.kind not in free:
+                by_kind.setdefault(job.kind, []).append(job.priority)
         return [FullKind(kind, len(priorities), min(priorities)) for kind, priorities in by_kind.items()]
 
     def request_yields(self, asked: set[JobId]) -> None:
@@ -430,7 +446,7 @@ class Executor:
         finally:
             self._spare_tasks -= 1
 
-    async def _run(self, run: JobRun, now: float) -> float:  # noqa: PLR0912 - inlined, as it runs for every job
+    async def _run(self, run: JobRun, now: float) -> float:  # noqa: PLR0912, PLR0915 - inlined, as it runs for every job
         """Runs one job and reports its completion. Returns the lease clock at the end of the run."""
         write: Write | None = None
         held, lease, kind = run.held, run.job.lease, run.handler.kind
@@ -456,9 +472,11 @@ class Executor:
                 if held.progress is not None or run.follow_ups or kind.runs_pass or kind.ends_alone:
                     write = transitions.completed(write, kind=kind, progress=held.progress, follow_ups=run.follow_ups)
                 if run.worker_steps is not None:
-                    write = with_first_try_wait(write, run.job, kind=kind, random=self._random)
+                    write = self._after_steps(run, write)
         finally:
             run.task = None
+            if run.worker_steps is not None:
+                self.idle_runs.ended(run)
             if self._admission.placements:
                 self._admission.leave(run)
             if run.timeout is not None and run.timeout.exceeded and self._recorder is not None:
@@ -485,6 +503,12 @@ class Executor:
             if not self._running:
                 self._idle.set()
         return now
+
+    def _after_steps(self, run: JobRun, write: Write) -> Write:
+        if self.idle_runs.in_test and isinstance(write, Release) and write.waits_for and write.wait_s:
+            # A test that skips time would wait for each replay.
+            return structs.replace(write, wait_s=None)
+        return with_first_try_wait(write, run.job, kind=run.handler.kind, random=self._random)
 
     def _begin_span(self, tracer: tracing.Tracer, job: ClaimedJob) -> tracing.RunSpan:
         attributes: dict[str, str | int] = {"messaging.message.id": str(job.id), "rota.epoch": job.lease.epoch}

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import copy_context
+from math import inf
 from random import Random
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
@@ -14,8 +15,8 @@ from rota.queue.client.io.steps import record_on, record_on_sync
 from rota.queue.error_rules import Ancestry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps, Succeeded, Uncommitted
+from rota.steps.idle import BRIEF_HOLD_S, HOLD_S, Evict, Idle, Resume
 from rota.steps.io.task_activity import Origin
-from rota.steps.io.timeouts import BRIEF_HOLD_S, HOLD_S
 from rota.steps.tries import FailedTry, backoff_of_kind
 from rota.worker.handler import AROUND
 from rota.worker.step_failures import failed_try_of
@@ -34,7 +35,6 @@ class HostedSteps:
 
     replays = False
     runs_alone = False
-    """Whether nothing else happens while the job runs, as in a test."""
 
     def __init__(self, host: "Host", job: ClaimedJob, random: Random) -> None:
         self.host = host
@@ -85,9 +85,39 @@ class HostedSteps:
         return self.host.handler.registry.decode_result(kind, text)
 
     def hold_s(self, *, at_join: bool) -> float:
-        """Frees the slot early if the event may need it, unless a suspension would fail the job or roll it back."""
+        """Is brief if the event may need the run to end, unless a suspension would fail the job or roll it back."""
         must_stay = self.host.handler.kind.at_most_once or self.lent_connections(self.handler_task())
         return BRIEF_HOLD_S if (at_join or self.runs_alone) and not must_stay else HOLD_S
+
+    def may_linger(self) -> bool:
+        """Returns False in a test, and if the handler holds a connection."""
+        return not (self.runs_alone or self.host.borrowed or self.host.handler.kind.at_most_once)
+
+    def ask_worker(self, request: Idle | Resume) -> Future[Evict | None] | None:
+        """Returns None, because there is no worker."""
+        return None
+
+    def pause_timeout(self) -> None:
+        """Stops the clock of the job's timeout."""
+        if self.host.timeout is not None:
+            self.host.timeout.pause()
+
+    def resume_timeout(self, *, restart: bool) -> None:
+        """Lets that clock continue, or start again."""
+        if self.host.timeout is not None:
+            self.host.timeout.resume(restart=restart)
+
+    def time_left_s(self) -> float:
+        """Returns the rest of the job's timeout, or infinity."""
+        return inf if self.host.timeout is None else self.host.timeout.left_s
+
+    def ask_threads_to_stop(self) -> None:
+        """Sets `should_stop` for a plain handler."""
+        self.host.stop_seen |= not self.host.handler.is_async
+
+    def handler_awaits(self) -> asyncio.Future[Any] | None:
+        """Returns what an async handler awaits, if the job's timeout does so on its behalf."""
+        return None if self.host.timeout is None else self.host.timeout.awaited
 
     def progressed(self) -> None:
         """Records that the job made progress."""

@@ -221,6 +221,8 @@ class JobRun(Host):
 
     def progressed(self, progress: Any | None) -> bool:
         """Records that the job made progress. Returns False if its lease is lost."""
+        if self.worker_steps is not None:
+            self.worker_steps.has_progressed = True
         return self._services.leases.progressed(self.job.lease, progress)
 
     def store_log(self, level: str, event: str, fields: dict[str, Any]) -> None:

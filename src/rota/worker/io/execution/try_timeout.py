@@ -41,6 +41,7 @@ class TryTimeout:
     Attributes:
         limit: The time limit and the grace period.
         exceeded: Whether the try has timed out. Once the handler has ended, this is final.
+        awaited: The task or compound future that an async handler awaits, and that this waits for on its behalf.
     """
 
     def __init__(
@@ -52,6 +53,9 @@ class TryTimeout:
     ) -> None:
         self.limit = limit
         self.exceeded = False
+        self.awaited: asyncio.Future[Any] | None = None
+        self._paused_at: float | None = None
+        self._was_paused = False
         self._clock = clock
         self._cpu_wait_s = cpu_wait_s
         self._ends_at = inf
@@ -62,6 +66,9 @@ class TryTimeout:
     @property
     def left_s(self) -> float:
         """The seconds until the limit. It is infinite before `start`, and negative after the limit."""
+        if (paused_at := self._paused_at) is not None:
+            # The timers ask again after this time.
+            return max(ALARM_REPEAT_S, self._ends_at + self._cpu_wait_s() - paused_at)
         return self._ends_at + self._cpu_wait_s() - self._clock()
 
     @property
@@ -77,6 +84,17 @@ class TryTimeout:
         """Moves the limit, unless the try has already been interrupted."""
         if not self.exceeded:
             self._ends_at += seconds
+
+    def pause(self) -> None:
+        """Stops the clock, unless the limit has passed. Idempotent."""
+        if self._paused_at is None and not self.expired:
+            self._was_paused, self._paused_at = True, self._clock()
+
+    def resume(self, *, restart: bool = False) -> None:
+        """Lets a stopped clock continue. With `restart`, the try has its whole time again."""
+        if (paused_at := self._paused_at) is not None:
+            left_s = self.limit.timeout_s - self._cpu_wait_s() if restart else self._ends_at - paused_at
+            self._ends_at, self._paused_at = self._clock() + left_s, None
 
     def interrupt_blocking(self, *, in_shared_code: bool) -> None:
         """Raises an exception in a coroutine that is blocking past the limit. Call it from a signal handler.
@@ -164,6 +182,7 @@ class TryTimeout:
             try:
                 # A plain future always accepts a cancellation.
                 is_plain = type(awaited) is asyncio.Future or not asyncio.isfuture(awaited)
+                self.awaited = None if is_plain else awaited
                 thrown = (yield awaited) if is_plain else (yield from self._timers.wait_for(awaited))
             except BaseException as error:
                 entry = traceback_of(error)
@@ -173,7 +192,7 @@ class TryTimeout:
         return None
 
     def _on_alarm(self, _number: int, _frame: types.FrameType | None) -> None:
-        if self._in_handler and self._cpu_wait_s() and not self.expired:
+        if self._in_handler and (self._cpu_wait_s() or self._was_paused) and not self.expired:
             signal.setitimer(signal.ITIMER_REAL, max(self.left_s, ALARM_S_MIN), ALARM_REPEAT_S)
         elif self.exceeded or self._in_handler:
             signal.setitimer(signal.ITIMER_REAL, 0)

@@ -1,8 +1,8 @@
 -- Requeues leased jobs, fenced by epoch. A failed try counts; a yield, snooze, give-back or rejection does not; and a
 -- successful run that asks to run again resets the tries. A job whose queued-scope key is held by a queued duplicate
 -- ends as done if that does its work (duplicate_takes_over), and otherwise gives up the key.
--- A job that is suspended is due when the first of its steps
--- can continue, and a job that runs again loses its steps. A job that has started at most once (record_start.sql) fails
+-- A job that is suspended is due when the first of its steps can continue, or after its wait if that is
+-- sooner. A job that runs again loses its steps. A job that has started at most once (record_start.sql) fails
 -- instead. A handler that has paused or succeeded clears its job of the suspicion of crashes.
 -- A run that has finished a step resets the tries and the crashes (queue/crashes.py), unless its handler has failed.
 -- A job that was asked to compensate during this lease is due at once, because the run may have missed the request.
@@ -92,7 +92,8 @@ WITH given AS MATERIALIZED (
                      ELSE greatest(j.tries - held.uncounted, 0) END,
         again_epoch = CASE WHEN held.afresh THEN held.epoch ELSE j.again_epoch END,
         run_after = CASE WHEN held.compensates_now THEN held.now
-                         ELSE coalesce(held.due_at, held.now + make_interval(secs => held.wait_s), j.run_after) END,
+                         ELSE coalesce(least(held.due_at, held.now + make_interval(secs => held.wait_s)), j.run_after)
+                    END,
         last_error = CASE WHEN held.afresh THEN NULL ELSE coalesce(held.reason, j.last_error) END,
         progress = coalesce(held.moved, j.progress)
     FROM held

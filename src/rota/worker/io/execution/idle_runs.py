@@ -1,0 +1,233 @@
+"""Keeps a worker's idle runs alive without their slots, and passes their events on. See `rota.steps.idle`."""
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Container
+from contextlib import suppress
+from contextvars import copy_context
+from dataclasses import dataclass
+from math import inf
+from random import Random
+from typing import TYPE_CHECKING, Final
+
+from msgspec import structs
+
+from rota.ids import JobId
+from rota.io.backoff import Backoff
+from rota.io.clock import lease_clock
+from rota.lease import Lease
+from rota.queue.io.store import Store
+from rota.steps.idle import Evict, Idle, Resume
+from rota.worker import eviction
+from rota.worker.claiming import events
+from rota.worker.claiming.capacity import Slots
+from rota.worker.io.leases.table import LockedLeaseTable
+
+if TYPE_CHECKING:
+    from rota.worker.io.execution.job_run import JobRun
+
+Reply = Callable[[Evict | None], None]
+
+CHECK_S: Final = 0.2
+QUERY_S: Final = 1.0
+"""How often all waits are read, in case a notification is lost or the worker cannot listen."""
+
+
+@dataclass(slots=True)
+class _Entry:
+    run: "JobRun"
+    report: Idle
+    since: float
+    progressed_at: float
+    has_thread: bool
+    reply: Reply | None = None
+    resume: Resume | None = None
+    has_slot: bool = True
+    blocks_a_job: bool = False
+    """Whether a job may be waiting for its share of a global limit or a key limit."""
+    is_evicted: bool = False
+
+
+class IdleRuns:
+    """The idle runs of one worker. Call its methods on the worker's event loop.
+
+    Args:
+        suspects: The runs that are kept apart after a crash.
+        lacks_connections: Returns whether a handler waits for a connection of the job pool.
+
+    Attributes:
+        slots: The worker's slots. Set it before the first job starts.
+        to_planner: Passes an event to the claim planner. Set it likewise.
+        in_test: Whether a test waits until no job is running.
+    """
+
+    slots: Slots
+    to_planner: Callable[[events.Event], None]
+
+    def __init__(
+        self, store: Store, leases: LockedLeaseTable, random: Random, *, suspects: Container["JobRun"],
+        lacks_connections: Callable[[], bool],
+    ) -> None:  # fmt: skip
+        self.in_test = False
+        self._variables = copy_context()
+        """The worker's context variables. A job that gets the slot of an idle run must not inherit those of the run."""
+        self._store = store
+        self._leases = leases
+        self._random = random
+        self._suspects = suspects
+        self._lacks_connections = lacks_connections
+        self._entries: dict[Lease, _Entry] = {}
+        self._latest: dict[str, _Entry] = {}
+        """The same by the job's id, as a notification has it."""
+        self._without_slot = Counter[bool]()
+        """How many runs have given up their slots, by `has_thread`."""
+        self._unwatched: set[Lease] = set()
+        self._changed = asyncio.Event()
+        self._timer: asyncio.TimerHandle | None = None
+
+    def has_slot(self, lease: Lease) -> bool:
+        """Returns whether a running job occupies a slot."""
+        return lease not in self._entries or self._entries[lease].has_slot
+
+    def request(self, run: "JobRun", request: Idle | Resume, reply: Reply) -> None:
+        """Takes a run's request, which replaces its previous one."""
+        if isinstance(request, Idle) and request.patience_s and run.handler.kind.at_most_once:
+            request = structs.replace(request, must_stay=True)
+        self._variables.copy().run(self._request, run, request, reply)
+
+    def _request(self, run: "JobRun", request: Idle | Resume, reply: Reply) -> None:
+        lease, now = run.job.lease, lease_clock()
+        if (entry := self._entries.get(lease)) is None:
+            if isinstance(request, Resume) or run.task is None:
+                return reply(None)
+            has_thread = run.in_thread or run.child is not None or request.has_threads
+            entry = self._entries[lease] = self._latest[str(lease.job_id)] = _Entry(run, request, now, now, has_thread)
+        self._answer(entry, None)
+        entry.reply, entry.is_evicted = reply, False
+        self._keep_alive(entry)
+        if isinstance(request, Resume):
+            entry.resume, entry.since = request, now
+            return self.resumed(lease) if entry.has_slot else self.to_planner(events.SlotWanted(run.job))
+        if entry.resume is not None:
+            self.to_planner(events.SlotDeclined(run.job))
+        entry.report, entry.resume = request, None
+        self._unwatched.add(lease)
+        self._changed.set()
+        self._check(entry, now)
+        self._check_later()
+
+    def resumed(self, lease: Lease) -> None:
+        """Lets a run continue, which has a slot again."""
+        entry = self._entries.pop(lease)
+        if self._latest.get(key := str(lease.job_id)) is entry:
+            del self._latest[key]
+        self._without_slot[entry.has_thread] -= not entry.has_slot
+        if entry.run.timeout is not None:
+            entry.run.timeout.resume(restart=entry.resume is not None and entry.resume.after_event)
+        self._answer(entry, None)
+
+    def ended(self, run: "JobRun") -> None:
+        """Forgets a run. It gets a slot for a moment, because its completion frees one."""
+        if (entry := self._entries.get(run.job.lease)) is not None and entry.has_slot:
+            self.resumed(run.job.lease)
+        elif entry is not None:
+            self.to_planner(events.SlotWanted(run.job, at_once=True))
+
+    def notified(self, job_id: str) -> None:
+        """Tells a run that one of its steps may be able to continue."""
+        if (entry := self._latest.get(job_id)) is not None and entry.resume is None:
+            self._answer(entry, None)
+
+    async def watch(self, backoff: Backoff) -> None:
+        """Asks the database to announce the events of the idle runs, and reads those that it has not announced."""
+        all_at, self._variables = -inf, copy_context()
+        while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(max(0.0, all_at - lease_clock()) if self._entries else None):
+                    await self._changed.wait()
+            self._changed.clear()
+            leases, self._unwatched = self._unwatched & self._entries.keys(), set()
+            if is_round := lease_clock() >= all_at:
+                leases, all_at = set(self._entries), lease_clock() + QUERY_S
+            entries = {lease.job_id: self._entries[lease] for lease in leases if self._entries[lease].resume is None}
+            waits = {entry.run.job.lease: entry.report.names for entry in entries.values()}
+            for job_id in await self._store.steps.watch(waits, cancellations=is_round) if waits else ():
+                self.notified(str(job_id))
+            if is_round:
+                await self._find_blocking(entries)
+            backoff.reset()
+
+    async def _find_blocking(self, entries: dict[JobId, _Entry]) -> None:
+        kinds = {kind for kind, options in self.slots.kinds.items() if options.limits.limits_concurrency}
+        if ids := [key for key, one in entries.items() if one.run.job.kind in kinds or one.run.job._key_stage]:
+            blocking = await self._store.steps.blocking(ids, limited_kinds=kinds)
+            for job_id in ids:
+                entries[job_id].blocks_a_job = job_id in blocking
+
+    def _check_later(self) -> None:
+        if self._entries and self._timer is None:
+            self._timer = asyncio.get_running_loop().call_later(CHECK_S, self._check_all)
+
+    def _check_all(self) -> None:
+        self._timer, now = None, lease_clock()
+        for lease, entry in list(self._entries.items()):
+            if lease in self._entries and not entry.is_evicted:
+                self._keep_alive(entry)
+                self._check(entry, now)
+        self._check_later()
+
+    def _keep_alive(self, entry: _Entry) -> None:
+        self._leases.progressed(entry.run.job.lease, None)
+        if entry.run.timeout is not None:
+            entry.run.timeout.pause()
+
+    def _check(self, entry: _Entry, now: float) -> None:
+        job = entry.run.job
+        if entry.resume is not None:
+            if now - entry.since < eviction.slot_wait_s(entry.report):
+                return
+            if entry.report.must_stay:
+                self.to_planner(events.SlotWanted(job, at_once=True))
+            else:
+                self.to_planner(events.SlotDeclined(job))
+                self._evict(entry, Evict(0.0))
+        elif evict := eviction.eviction_of(entry.report, self._situation(entry, now), self._random):
+            self._evict(entry, evict)
+        elif entry.has_slot and self._has_room(entry):
+            entry.has_slot = False
+            self._without_slot[entry.has_thread] += 1
+            self.to_planner(events.Ended({job.kind: 1}))
+
+    def _has_room(self, entry: _Entry) -> bool:
+        most = eviction.THREADS_MAX if entry.has_thread else eviction.COROUTINES_MAX
+        return self._without_slot[entry.has_thread] < most
+
+    def _situation(self, entry: _Entry, now: float) -> eviction.Situation:
+        run, slots, kind = entry.run, self.slots, entry.run.job.kind
+        if run.worker_steps is not None and run.worker_steps.has_progressed:
+            run.worker_steps.has_progressed, entry.progressed_at = False, now
+        lingers = not entry.report.patience_s
+        return eviction.Situation(
+            idle_s=now - entry.since,
+            is_overdue=now - entry.progressed_at >= max(run.held.quiet_s, run.held.lease_s)
+            or (run.timeout is not None and now - entry.since >= run.timeout.limit.timeout_s),
+            is_in_the_way=entry.blocks_a_job
+            or (lingers and bool(slots.kinds[kind].limits or run.job._key_stage or not slots.accepts(kind)))
+            or (entry.has_slot and not self._has_room(entry) and not slots.free(kind))
+            or (any(one.is_held for one in list(run.borrowed or ())) and self._lacks_connections()),
+            is_stopping=not slots.open,
+            is_suspect=run in self._suspects and bool(run.job.crashes),
+            in_test=self.in_test,
+        )
+
+    def _evict(self, entry: _Entry, evict: Evict) -> None:
+        """The timeout and the lease then bound a handler that does not end."""
+        entry.is_evicted = True
+        if entry.run.timeout is not None:
+            entry.run.timeout.resume(restart=True)
+        self._answer(entry, evict)
+
+    def _answer(self, entry: _Entry, evict: Evict | None) -> None:
+        reply, entry.reply = entry.reply, None
+        if reply is not None:
+            reply(evict)
