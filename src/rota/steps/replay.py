@@ -12,6 +12,7 @@ from rota.errors import StepError
 from rota.ids import JobId
 from rota.queue.failures import Failure
 from rota.queue.steps import RESULTS_BYTES_MAX, STEPS_MAX, Step, StepState, StepType, StoredSteps
+from rota.steps.position import Position
 from rota.steps.suspension import Suspension
 from rota.steps.turns import Turns
 
@@ -70,6 +71,8 @@ class Replay:
     Attributes:
         generation: How often the job's steps have been cleared.
         turns: The order of the outcomes.
+        stored: The steps of earlier runs, by name.
+        position: How far the run has got among them.
         joins: The jobs of some joins, by name.
         cancellation: The reason of the job's cancellation, if a stored step raises it.
     """
@@ -85,8 +88,8 @@ class Replay:
         self.cancellation = next(
             (step.error for step in stored.steps if step.state is StepState.CANCELLED and not step.abandoned), None
         )
-        self._reached = 0
-        self._stored = {step.name: step for step in stored.steps}
+        self.stored = {step.name: step for step in stored.steps}
+        self.position = Position(self.stored)
         self._numbers = itertools.count(1 + max([step.number or 0 for step in stored.steps], default=0))
         self._bytes = sum([_size(step.result) for step in stored.steps if step.result is not None])
         self._waits: dict[str, tuple[str, Failure | None] | None] = {}
@@ -100,7 +103,7 @@ class Replay:
     def longest_run_s(self) -> float:
         """The longest time between two writes of one earlier run."""
         times: dict[int | None, list[datetime]] = {}
-        for step in self._stored.values():
+        for step in self.stored.values():
             # A wait or a receive ends when its value is sent, whether or not the job is running.
             ends_in_run = step.type not in (StepType.WAIT, StepType.RECEIVE) or step.state is StepState.TIMED_OUT
             at = (ends_in_run and step.ended_at) or step.started_at
@@ -108,13 +111,14 @@ class Replay:
                 times.setdefault(step.epoch, []).append(at)
         return max([(max(own) - min(own)).total_seconds() for own in times.values()], default=0.0)
 
-    def has_later_steps(self) -> bool:
-        """Returns whether an earlier run has made a call after all the stored ones that this run has made."""
-        return any((step.number or 0) > self._reached for step in self._stored.values())
+    def has_newer_steps(self, step: Step) -> bool:
+        """Returns whether the run has yet to make a call that an earlier run has stored after this step."""
+        newer = (other for other in self.stored.values() if (other.number or 0) > (step.number or 0))
+        return any(other.name not in self.position.called for other in newer)
 
     def find(self, name: str, called: StepType) -> Step | None:
         """Returns the stored step of this name, if any. Raises `StepError` if it has another type."""
-        step = self._stored.get(name)
+        step = self.stored.get(name)
         if step is None or step.type is called:
             return step
         # A signal that no wait has received does not claim the name.
@@ -124,8 +128,8 @@ class Replay:
 
     def number(self, name: str, stored: Step | None) -> int:
         """Returns a step's position: the stored one, or else the next. Raises `StepError` for too many steps."""
+        self.position.called[name] = self.turns.received
         if stored is not None and stored.number is not None:
-            self._reached = max(self._reached, stored.number)
             return stored.number
         number = next(self._numbers)
         if number > STEPS_MAX:

@@ -1,9 +1,14 @@
 """The tries of steps in a real worker: stored exceptions, and the threads of plain functions."""
 
+import asyncio
+import threading
+
 import pytest
 
+import rota
+from rota.steps.io import threads
 from tests.integration.steps import tries_program as program
-from tests.integration.steps.test_isolations import result_of
+from tests.integration.steps.test_isolations import lines, result_of
 from tests.integration.worker.test_worker import bench, working
 
 __all__ = ["bench"]  # a fixture
@@ -19,3 +24,66 @@ async def test_a_named_exception_is_stored_and_its_changes_are_rolled_back(bench
     assert await bench.value("SELECT count(*) FROM data") == 0
     # A worker that does not know `raises` raises StepFailed for this state.
     assert await bench.value("SELECT state FROM rota.steps WHERE name = 'debit'") == "failed"
+
+
+WAYS = ["timeout", "timeout of to_thread", "race", "race and suspension"]
+
+
+@pytest.mark.parametrize("isolation", ["async", "thread", "process", "coroutine in a child"])
+async def test_nothing_follows_a_try_until_its_thread_has_stopped(bench, isolation, tmp_path, caplog):
+    is_plain = isolation in ("thread", "process")
+    handler = program.books_blocking if is_plain else program.books_awaiting
+    bench.app.job("flow", isolation="process" if "child" in isolation else isolation, retry=rota.Fixed(0))(handler)
+    async with working(bench.app):
+        for how in WAYS if is_plain else [*WAYS, "cancel", "race of to_thread"]:
+            job = (await bench.app.enqueue("flow", [how, str(tmp_path / how)])).id
+            assert (await bench.ends(job)).state == "done"
+            assert lines(tmp_path / how) == ["begin", "book"] * (2 if "timeout" in how else 1) + ["undo"], how
+    assert await bench.value("SELECT count(result) FROM rota.steps WHERE name = 'book'") == 0
+    assert "job waits for a step to stop" in caplog.text
+
+
+@pytest.mark.parametrize("isolation", ["async", "process"])
+async def test_a_job_runs_a_limited_number_of_plain_steps_at_once(bench, isolation, monkeypatch):
+    monkeypatch.setattr(threads, "BLOCKED_S", 1000)
+    bench.app.job("flow", isolation=isolation)(program.fans_out)
+    async with working(bench.app):
+        for timeout_s in (0, 60):
+            assert await result_of(bench, (await bench.app.enqueue("flow", timeout_s)).id) == 32
+
+
+async def test_steps_that_wait_for_one_another_all_start(bench, monkeypatch):
+    monkeypatch.setattr(threads, "BLOCKED_S", 0.01)
+    barrier = threading.Barrier(100, timeout=60)
+
+    @bench.app.job
+    async def flow(ctx):
+        return len(await asyncio.gather(*(ctx.step(f"s{n}", barrier.wait) for n in range(100))))
+
+    async with working(bench.app):
+        assert await result_of(bench, (await bench.app.enqueue(flow)).id) == 100
+
+
+async def test_the_wait_for_a_thread_affects_neither_a_timeout_nor_another_job(bench, monkeypatch):
+    monkeypatch.setattr(threads, "BLOCKED_S", 1000)
+    freed, queued = threading.Event(), asyncio.Event()
+
+    @bench.app.job
+    async def crowd(ctx):
+        steps = [ctx.step(f"s{n}", freed.wait, 60) for n in range(threads.AT_ONCE)]
+        last = ctx.step("last", freed.is_set, timeout_s=0.01, max_tries=1)
+        queued.set()
+        await asyncio.gather(*steps, last, return_exceptions=True)
+
+    @bench.app.job
+    async def other(ctx):
+        await queued.wait()
+        await asyncio.sleep(0.1)
+        stored = await bench.store.steps.load(job)
+        await ctx.step("free", freed.set)
+        return len(stored.steps)
+
+    job = (await bench.app.enqueue(crowd)).id
+    async with working(bench.app):
+        assert await result_of(bench, (await bench.app.enqueue(other)).id) == 0
+        assert (await bench.ends(job)).state == "done"

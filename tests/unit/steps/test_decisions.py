@@ -178,7 +178,7 @@ async def with_wait(call, timeout_s=0.05):
 @pytest.mark.parametrize("limited", [with_wait_for, with_timeout, with_wait])
 @pytest.mark.parametrize("primary_is", ["a coroutine", "a function", "a wait"])
 async def test_a_call_that_timed_out_stays_abandoned(app, limited, primary_is):
-    calls, release = [], threading.Event()
+    calls = []
 
     async def slow_once():
         calls.append("primary")
@@ -186,11 +186,11 @@ async def test_a_call_that_timed_out_stays_abandoned(app, limited, primary_is):
 
     def slow_in_a_thread():
         calls.append("primary")
-        release.wait(60)
+        while not rota.current().should_stop:
+            time.sleep(0.005)
         return "primary"
 
     def fallback():
-        release.set()
         return "fallback"
 
     @app.job

@@ -12,6 +12,7 @@ like that task's outcome to `asyncio.wait`, or to `asyncio.gather` with `return_
 import asyncio
 import inspect
 import math
+import time
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Final
 
@@ -44,7 +45,7 @@ class Branches:
 
     Attributes:
         unstarted: The calls of an async handler that have not been awaited yet, by name.
-        threads: The steps whose plain functions are running for an async handler, each with what waits for it.
+        threads: The futures of the step functions that are running in threads, and of their late records.
         scheduler: The calls in progress.
         unstored: The abandonments and turns to store before the handler's next call continues, by name.
         transactions: The handler's transactions in which steps have written.
@@ -55,7 +56,7 @@ class Branches:
 
     def __init__(self, services: StepServices, sleep: SleepFor) -> None:
         self.unstarted: dict[str, Coroutine[Any, Any, Any]] = {}
-        self.threads: dict[str, asyncio.Future[Any]] = {}
+        self.threads: set[object] = set()
         self.scheduler = Scheduler(
             services,
             self._suspend,
@@ -333,6 +334,7 @@ class Branches:
                 await asyncio.sleep(PAUSE_S)
         except asyncio.CancelledError:
             self._cancel_steps()
+            await self._wait_for_threads()
             raise
         if stopped:
             self._suspension = None
@@ -342,9 +344,15 @@ class Branches:
             error = await self._check_transactions(returned, error, blocking=False)
         return self.conclude(returned, error, last=last)
 
+    async def _wait_for_threads(self) -> None:
+        while self.threads:  # noqa: ASYNC110 - rare
+            await asyncio.sleep(PAUSE_S)
+
     async def end_in_thread(self, returned: Any, error: BaseException | None, *, last: bool = True) -> Any:
         """Like `end`, for a plain handler. It never suspends."""
         self._end_parked_calls()
+        while any(not asyncio.isfuture(one) for one in self.threads.copy()):
+            time.sleep(PAUSE_S)  # noqa: ASYNC251 - the handler's event loops have stopped
         if self.unstored and self._has_succeeded(returned, error):
             await self.store_order(blocking=True)
         if last and self.transactions.written:

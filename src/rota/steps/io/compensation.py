@@ -70,8 +70,13 @@ class Compensation:
         branches, services = self._branches, self._services
         self._started.discard(call.name)
         # If new code has added the call, the handler must first learn which of the later steps have run.
-        is_inserted = call.type is StepType.STEP and call.stored is None and replay.has_later_steps()
-        if call.is_timeout or call.name in self._exempt or (is_inserted and branches.scheduler.is_alone(call)):
+        is_inserted = (
+            call.type is StepType.STEP
+            and call.stored is None
+            and branches.scheduler.is_alone(call)
+            and replay.position.has_steps_ahead(call.name, is_branch=False)
+        )
+        if call.is_timeout or call.name in self._exempt or is_inserted:
             if not self._answered:
                 # The query also records that the job compensates.
                 await self._request(blocking=call.blocking)

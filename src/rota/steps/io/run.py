@@ -43,8 +43,10 @@ from rota.steps.io.compensation import Compensation
 from rota.steps.io.first import race
 from rota.steps.io.services import StepServices
 from rota.steps.io.step_try import CURRENT_STEP, CurrentStep, StepCall, StepTry, run_on_new_loop
+from rota.steps.io.threads import StepThreads
 from rota.steps.io.transactions import lost_write
 from rota.steps.joins import join_results, join_timed_out
+from rota.steps.markers import Marker
 from rota.steps.raised import checked_raises, restore_raised
 from rota.steps.replay import Action, Replay, action_for
 from rota.steps.result_notes import with_notes
@@ -77,6 +79,10 @@ class StepRun:
         self.branches = Branches(services, self._sleep_for_timeout)
         self._compensation = Compensation(services, self.branches) if services.compensates else None
         self._names: dict[str, object] = {}
+        self._threads = StepThreads(services, self.branches)
+        self._markers: dict[str, Marker] = {}
+        self._marking: Succeeded | None = None
+        """The latest write of a marker, while it is in progress."""
         # No earlier run can have stored a step. A signal that came first is received by the wait's write.
         self._replay = Replay(_NO_STEPS) if services.job.lease.epoch == 1 else None
         self._loading = threading.Lock()
@@ -160,7 +166,7 @@ class StepRun:
                     await branches.wait_for_slot(call, to_run=True)
                 current = CurrentStep(name, 1 if step is None else step.tries + 1, self.services, replay.generation)
                 call.tries = current.tries
-                attempt = StepTry(options, signature, current, call, replay, branches, self.services)
+                attempt = StepTry(options, signature, current, call, replay, branches, self.services, self._threads)
                 tried = await attempt.run(blocking=blocking)
                 step, error = tried.step, tried.error
                 if step.state is StepState.WAITING or tried.suspends:
@@ -177,21 +183,43 @@ class StepRun:
         result = decode_result(name, step.result, signature.decode)
         return result if step.notes is None else with_notes(name, result, step.result or "null", step.notes)
 
-    async def patched(self, name: str, *, blocking: bool) -> bool:
+    def claim_marker(self, name: Any) -> tuple[Marker, str]:
+        """Like `claim`, for a marker, whose name may be repeated. Returns it and the name of this call."""
+        text = arguments.checked_name(name)
+        marker = self._markers.setdefault(text, Marker(text))
+        return marker, self.claim(marker.next_name())
+
+    async def patched(self, marker: Marker, name: str, *, blocking: bool) -> bool:
         """Implements `ctx.patched`."""
+        branches = self.branches
+        if marker.is_stored and self._replay is not None and name not in self._replay.stored:
+            branches.unstarted.pop(name, None)
+            branches.check_not_suspended()
+            return bool(marker.answer)
 
         async def advance(call: Call, replay: Replay) -> Step:
-            has_passed = replay.has_later_steps()
+            with branches.scheduler.lock:
+                if marker.answer is None:
+                    marker.answer = marker.stored_answer(replay.stored.values())
+                if marker.answer is None:
+                    is_branch = branches.scheduler.is_branch(call)
+                    marker.answer = not replay.position.has_steps_ahead(name, is_branch=is_branch)
             # The steps that follow have their turns already.
-            turn = self.branches.take_turn(call, at_once=has_passed)
-            write = Succeeded(
-                self.services.job.lease, name, call.number, "false" if has_passed else "true",
+            turn = branches.take_turn(call, at_once=not marker.answer)
+            write = self._marking = Succeeded(
+                self.services.job.lease, name, call.number, "true" if marker.answer else "false",
                 turn=turn, after_turn=call.after_turn,
             )  # fmt: skip
-            return self.branches.accepted(name, StepType.STEP, await self.services.write(write, blocking=blocking))
+            try:
+                return branches.accepted(name, StepType.STEP, await self.services.write(write, blocking=blocking))
+            finally:
+                if self._marking is write:
+                    self._marking = None
 
         step = await self._call(name, StepType.STEP, advance, blocking=blocking)
-        return bool(decode_result(name, step.result, decoder_of(name, bool)))
+        marker.answer = bool(decode_result(name, step.result, decoder_of(name, bool)))
+        marker.is_stored = True
+        return marker.answer
 
     async def sleep(self, name: str, duration: Any, *, blocking: bool) -> None:
         """Implements `ctx.sleep`."""
@@ -261,7 +289,7 @@ class StepRun:
         if step.state is not StepState.DONE or (reason := misfit(step.result, decode)) is None:
             return step
         # Release 0.2.0 stored no turns, so only the later steps show that the handler has received the value.
-        if step.after_turn is None and self._replay is not None and self._replay.has_later_steps():
+        if step.after_turn is None and self._replay is not None and self._replay.has_newer_steps(step):
             return step
         job, seconds = self.services.job, None
         if step.due_at is None:
@@ -353,6 +381,11 @@ class StepRun:
                 await branches.wait_for_event(call, step)
             elif step is not None and step.number is not None and check is not None:
                 step = await check(call, step)
+            if step is None and (marking := self._marking) is not None:
+                # If a crash lost only the marker, this call would make the job look as if it had passed it.
+                await services.write(marking, blocking=blocking)
+            if called is StepType.SPAWN and self._threads.busy:
+                await self._threads.wait_for_cancelled(blocking=blocking)
             while step is None or step.number is None or step.state is StepState.WAITING:
                 if services.must_stop():
                     raise branches.must_stop(name)
@@ -398,6 +431,10 @@ class StepRun:
                         raise
                     call.cancel(cancellation)
             call.is_received = True
+            if call.stored is not None and self._replay is not None:
+                scheduler, turn = self.branches.scheduler, self._replay.turns.held(name) or 0
+                by_handler, alone = not scheduler.is_branch(call), scheduler.is_alone(call)
+                self._replay.position.received.append((name, turn, by_handler, alone))
         finally:
             self.branches.leave(call)
         if step is None:

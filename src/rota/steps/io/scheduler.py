@@ -62,7 +62,7 @@ class Scheduler:
 
     def __init__(
         self, services: StepServices, suspend: Callable[[Evict | None], None], sleep: SleepFor, *,
-        threads: Collection[str], is_in_transaction: Callable[[], bool],
+        threads: Collection[object], is_in_transaction: Callable[[], bool],
     ) -> None:  # fmt: skip
         self.idler: Idler | None = None
         self.last_epoch = 0

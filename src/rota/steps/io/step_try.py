@@ -28,6 +28,7 @@ from rota.steps.io.call import Call
 from rota.steps.io.connections import connections_of
 from rota.steps.io.except_clauses import is_caught_by_name
 from rota.steps.io.services import StepServices
+from rota.steps.io.threads import StepThreads, start_watched, wait_for_all
 from rota.steps.raised import encode_raised, is_outcome
 from rota.steps.replay import Replay, idempotency_key
 from rota.steps.result_notes import notes_on
@@ -39,6 +40,8 @@ W = TypeVar("W", Succeeded, Failed)
 _Ended = tuple[Any, BaseException | None]
 _ROLLED_BACK: Final = "The step rolled its transaction back"
 """The error after psycopg's `Rollback`, which the transaction swallows."""
+_TIMED_OUT: Final = "timed out"
+_CANCELLED: Final = "cancelled"
 _PLAIN_VALUES: Final = frozenset({type(None), str, int, float, bool, dict, list})
 
 log = get_logger("rota.worker")
@@ -52,14 +55,16 @@ class CurrentStep:
         tries: The number of this try (attempt) of the step, from 1. A try that a crash has ended is not counted.
     """
 
-    __slots__ = ("_generation", "_services", "_timed_out", "name", "tries")
+    __slots__ = ("_delegated", "_generation", "_must_stop", "_services", "_stop_seen", "name", "tries")
 
     def __init__(self, name: str, tries: int, services: StepServices, generation: int) -> None:
         self.name = name
         self.tries = tries
         self._services = services
         self._generation = generation
-        self._timed_out = False
+        self._must_stop = self._stop_seen = False
+        self._delegated: dict[Future[None], asyncio.Future[Any]] = {}
+        """The unfinished calls of `asyncio.to_thread` in this try, each with the future that awaits it."""
 
     @property
     def key(self) -> str:
@@ -77,9 +82,33 @@ CURRENT_STEP: Final[ContextVar[CurrentStep | None]] = ContextVar("rota_step", de
 
 
 def step_has_timed_out() -> bool:
-    """Returns whether the caller is in the thread of a step that has exceeded its `timeout_s`."""
+    """Returns whether the caller is in a try that has timed out or was cancelled, and records that it knows."""
     current = CURRENT_STEP.get()
-    return current is not None and current._timed_out
+    if current is None or not current._must_stop:
+        return False
+    current._stop_seen = True
+    return True
+
+
+def watch_executors(loop: asyncio.AbstractEventLoop) -> None:
+    """Lets steps find the threads that they start with `asyncio.to_thread` or `run_in_executor`.
+
+    Replacing the default executor instead would discard one that the application has set.
+    """
+    original = loop.run_in_executor
+
+    def run_in_executor(executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
+        current = CURRENT_STEP.get()
+        # Other executors may pickle the function.
+        if current is None or not (executor is None or type(executor) is ThreadPoolExecutor):
+            return original(executor, func, *args)
+        future, ended = start_watched(partial(original, executor), partial(func, *args))
+        current._delegated[ended] = future
+        ended.add_done_callback(current._delegated.pop)
+        return future
+
+    with suppress(AttributeError):
+        loop.run_in_executor = run_in_executor  # type: ignore[method-assign,assignment]
 
 
 class StepCall(Struct):
@@ -121,6 +150,7 @@ class StepTry(Struct):
     replay: Replay
     branches: Branches
     services: StepServices
+    threads: StepThreads
     began: float = 0.0
     commits: bool = True
     """False if the step is part of a transaction that the handler had opened."""
@@ -128,6 +158,8 @@ class StepTry(Struct):
     async def run(self, *, blocking: bool) -> Tried:
         """Calls the function and stores the outcome. What is not a failure of the step propagates."""
         name, services = self.call.name, self.services
+        if self.threads.busy:
+            await self.threads.wait_for_cancelled(blocking=blocking)
         if services.must_stop():
             raise self.branches.must_stop(name)
         services.progressed()
@@ -156,10 +188,10 @@ class StepTry(Struct):
         call, in_thread = self.call, not (blocking or self.signature.is_async)
         outer = CURRENT_STEP.set(self.current)
         try:
-            if call.timeout_s is not None and not self.signature.is_async:
-                value = await self._in_own_thread(blocking=blocking)
-            elif in_thread:
+            if in_thread:
                 value = await self._in_thread(partial(call.function, *call.args), records=call.conn is None)
+            elif call.timeout_s is not None and not self.signature.is_async:
+                value = self._in_own_thread()
             else:
                 value = call.function(*call.args)
             if type(value) not in _PLAIN_VALUES and inspect.isawaitable(value):
@@ -167,6 +199,9 @@ class StepTry(Struct):
                 value = run_on_new_loop(work) if blocking else await work
         except StopIteration as error:
             raise RuntimeError("The step raised StopIteration") from error
+        except asyncio.CancelledError:
+            self._stop_delegated(_CANCELLED)
+            raise
         finally:
             # The garbage collector closes a stopped handler in another context.
             with suppress(ValueError):
@@ -181,13 +216,32 @@ class StepTry(Struct):
             if timeout.expired():
                 raise self._timed_out() from error
             raise
+        finally:
+            if timeout.expired():
+                await wait_for_all(self._stop_delegated(_TIMED_OUT), blocking=False)
         if timeout.expired():
             # The function has caught its cancellation, so its value may be incomplete.
             raise self._timed_out()
         return value
 
-    async def _in_own_thread(self, *, blocking: bool) -> Any:
-        """Calls a plain function with a timeout. Its thread cannot be stopped, and is left behind if it is late."""
+    def _stop_delegated(self, reason: str) -> list[Future[None]]:
+        """Asks the threads that a cancelled coroutine was awaiting to stop, and returns them."""
+        left = [ended for ended, awaited in self.current._delegated.copy().items() if awaited.cancelled()]
+        if not left or self.services.must_stop():
+            return []
+        self._ask_to_stop(reason)
+        for ended in left:
+            self.threads.add(ended, self.place)
+        return left
+
+    def _ask_to_stop(self, reason: str) -> None:
+        with self.branches.scheduler.lock:
+            was_asked, self.current._must_stop = self.current._must_stop, True
+        if not was_asked:
+            self.threads.report_wait(self.place, reason)
+
+    def _in_own_thread(self) -> Any:
+        """Calls a plain function with a timeout, for a caller that blocks."""
         ended = Future[_Ended]()
         ended.set_running_or_notify_cancel()
         function = self.services.with_cleanup(partial(self.call.function, *self.call.args))
@@ -195,12 +249,12 @@ class StepTry(Struct):
             target=copy_context().run, args=(lambda: ended.set_result(_ended(function)),), name="rota-step", daemon=True
         ).start()
         try:
-            if not blocking:
-                await self._within_timeout(asyncio.wrap_future(ended))
-            elif not wait([ended], self.call.timeout_s).done:
+            if not wait([ended], self.call.timeout_s).done:
+                self._ask_to_stop(_TIMED_OUT)
+                wait([ended])
                 raise self._timed_out()
         except BaseException:
-            self.current._timed_out = True
+            self.current._must_stop = True
             raise
         value, error = ended.result()
         if error is not None:
@@ -238,30 +292,51 @@ class StepTry(Struct):
 
     async def _in_thread(self, function: Callable[[], Any], *, records: bool) -> Any:
         """Calls a function in a thread. A cancellation cannot stop it, so with `records` its result is still stored."""
-        name, threads = self.call.name, self.branches.threads
-        future = threads[name] = self.services.call_in_thread(partial(_ended, function))
+        future = await self._start_thread(function)
         try:
-            value, error = await asyncio.shield(future)
+            if is_late := not (await asyncio.wait([future], timeout=self.call.timeout_s))[0]:
+                self._ask_to_stop(_TIMED_OUT)
+                await asyncio.wait([future])
         except GeneratorExit:
             raise
         except BaseException:
-            threads[name] = asyncio.create_task(self._after_cancellation(future, records=records))
+            records = records and not self.current._must_stop
+            self._ask_to_stop(_CANCELLED)
+            self.branches.threads.add(task := asyncio.create_task(self._after_cancellation(future, records=records)))
+            task.add_done_callback(self.branches.threads.discard)
             raise
-        del threads[name]
+        value, error = future.result()
+        if is_late:
+            if inspect.iscoroutine(value):
+                value.close()
+            raise self._timed_out()
         if isinstance(error, StopIteration):
             raise RuntimeError("The step raised StopIteration") from error
         if error is not None:
             raise error
         return value
 
-    async def _after_cancellation(self, future: asyncio.Future[_Ended], *, records: bool) -> None:
+    async def _start_thread(self, function: Callable[[], Any]) -> asyncio.Future[_Ended]:
+        limit, services = self.threads.limit(), self.services
+        await limit.acquire()
         try:
-            value, error = await future
-        finally:
-            del self.branches.threads[self.call.name]
+            if services.must_stop():
+                raise self.branches.must_stop(self.call.name)
+            future, ended = start_watched(services.call_in_thread, partial(_ended, function))
+        except BaseException:
+            limit.release()
+            raise
+        future.add_done_callback(limit.release)
+        self.threads.add(ended, self.place)
+        services.progressed()
+        self.began = time.monotonic()
+        return future
+
+    async def _after_cancellation(self, future: asyncio.Future[_Ended], *, records: bool) -> None:
+        value, error = await future
         if inspect.iscoroutine(value):
             value.close()
-        elif records and error is None:
+        elif records and error is None and not self.current._stop_seen:
             with suppress(RotaError, *HandlerOutcome.__args__):
                 await self.services.write(self._succeeded(value, in_thread=True), blocking=False)
 
@@ -296,7 +371,13 @@ class StepTry(Struct):
         if not self.commits and self.services.job.dedupe_scope == Scope.QUEUED:
             # Otherwise the record removes the key, and its lock blocks the job's heartbeats and its other steps.
             await self.services.give_up_key(blocking=blocking)
-        write = self._in_turn(await self._call(blocking=blocking))
+        write = await self._call(blocking=blocking)
+        if self.current._stop_seen:
+            # Its work may be incomplete, so its transaction must not commit.
+            raise asyncio.CancelledError
+        with self.branches.scheduler.lock:
+            # The handler never receives the outcome of a cancelled call, so later turns would wait forever.
+            write = write if self.current._must_stop else self._in_turn(write)
         written = await self.services.write_on(conn, write, blocking=blocking)
         return self.branches.accepted(write.name, StepType.STEP, written)
 
@@ -375,6 +456,7 @@ def run_on_new_loop(awaitable: Awaitable[Any]) -> Any:
     """Runs a coroutine for a plain handler."""
 
     async def main() -> Any:
+        watch_executors(asyncio.get_running_loop())
         return await awaitable
 
     if asyncio._get_running_loop() is None:

@@ -9,7 +9,7 @@ from types import FrameType
 from typing import Any
 from zlib import crc32
 
-from rota.steps.io.step_try import CURRENT_STEP
+from rota.steps.io.step_try import CURRENT_STEP, watch_executors
 from rota.steps.io.task_activity import Origin, is_internal
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.host import Host
@@ -21,6 +21,7 @@ def track_tasks() -> None:
     factory = loop.get_task_factory()
     if getattr(factory, "func", None) is not _create_task:
         loop.set_task_factory(partial(_create_task, factory))
+        watch_executors(loop)
 
 
 class _Task(asyncio.Task[Any]):

@@ -89,7 +89,7 @@ class StepCalls:
             max_tries: How often the step is tried. It defaults to the job's `max_tries`.
             retry: The backoff between its tries. It defaults to the kind's `retry`.
             timeout_s: Fails a try that takes longer, with a `TimeoutError`. A coroutine is cancelled. A plain function
-                runs in a thread of its own, which is left behind with `should_stop` set.
+                runs in a thread and sees `should_stop`, and the try fails once it has returned.
             conn: A connection to Rota's database, of a type that `app.enqueue` accepts. The function runs in a
                 transaction on it, and the result is stored in that transaction. If the connection is already in a
                 transaction, you commit it.
@@ -295,16 +295,18 @@ class StepCalls:
         """Marks a change of the code: `if await ctx.patched("fraud-check"): …`.
 
         Args:
-            name: The step's name.
+            name: The marker's name. Unlike that of a step, it may be repeated, as in a loop.
 
         Returns:
-            False for a job that had passed this point before the marker was added, and True for any other. Every later
-            run gets the same.
+            False for a job that had recorded a call beyond this point before the marker was added, and True for any
+            other. Every later call and run gets the same, until `rota.Again`.
 
         Raises:
-            StepError: The name is in use.
+            StepError: Another kind of call uses the name.
         """
-        return self._call_step(name, lambda run, name, blocking: run.patched(name, blocking=blocking))
+        run = self._host.steps or self._start_steps()
+        marker, name = run.claim_marker(name)
+        return self._start_call(run, name, lambda run, name, blocking: run.patched(marker, name, blocking=blocking))
 
     @property
     def current_step(self) -> CurrentStep:
@@ -437,7 +439,11 @@ class StepCalls:
     ) -> Coroutine[Any, Any, T]:
         """Returns the coroutine of a call, or in a plain handler its result."""
         run = self._host.steps or self._start_steps()
-        name = run.claim(name)
+        return self._start_call(run, run.claim(name), start)
+
+    def _start_call(
+        self, run: StepRun, name: str, start: Callable[[StepRun, str, bool], Coroutine[Any, Any, T]]
+    ) -> Coroutine[Any, Any, T]:
         if not self._host.awaits_steps():
             return cast("Coroutine[Any, Any, T]", run_without_loop(start(run, name, True)))
         work = run.branches.unstarted[name] = start(run, name, False)

@@ -1,0 +1,143 @@
+"""Limits the threads of a run's plain step functions, and waits for those that must stop.
+
+A thread cannot be interrupted. If its try times out or is cancelled, the run starts no step and does not end until the
+function has returned. That wait is not progress, so the job stalls or times out if the function never returns.
+"""
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable, Collection
+from concurrent.futures import Future
+from typing import Any, Final
+
+from rota.io.logs.log import get_logger
+from rota.steps.io.branches import PAUSE_S, Branches
+from rota.steps.io.call import Call
+from rota.steps.io.services import StepServices
+
+AT_ONCE: Final = 32
+"""How many plain functions of a run start without waiting, which is the most that asyncio's own pool allows."""
+BLOCKED_S: Final = 2.0
+"""If none of them returns for this long, as many more start, because they may be waiting for a later one."""
+POLL_S_MAX: Final = 0.1
+"""The longest pause between two checks of a thread that must stop."""
+
+log = get_logger("rota.worker")
+
+
+class ThreadLimit:
+    """Lets the plain functions of one run on one event loop start, in order."""
+
+    def __init__(self) -> None:
+        self._running = 0
+        self._waiting: deque[asyncio.Future[None]] = deque()
+        self._timer: asyncio.TimerHandle | None = None
+
+    async def acquire(self) -> None:
+        """Waits until one more function may start."""
+        if self._running < AT_ONCE:
+            self._running += 1
+            return
+        self._waiting.append(admitted := asyncio.get_running_loop().create_future())
+        if self._timer is None:
+            self._admit(0)
+        try:
+            await admitted
+        except asyncio.CancelledError:
+            if not admitted.cancelled():
+                self.release()
+            raise
+
+    def release(self, _ended: object = None) -> None:
+        """Records that a function has returned."""
+        self._running -= 1
+        if self._waiting:
+            self._admit(AT_ONCE - self._running)
+
+    def _admit(self, count: int) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        while count > 0 and self._waiting:
+            if not (admitted := self._waiting.popleft()).done():
+                admitted.set_result(None)
+                self._running, count = self._running + 1, count - 1
+        self._timer = self._waiting[0].get_loop().call_later(BLOCKED_S, self._admit, AT_ONCE) if self._waiting else None
+
+
+class StepThreads:
+    """The threads of the steps of one run.
+
+    Attributes:
+        busy: The functions that the steps of coroutines have started in threads, each with its call.
+    """
+
+    def __init__(self, services: StepServices, branches: Branches) -> None:
+        self.busy: dict[Future[None], Call] = {}
+        self._services = services
+        self._branches = branches
+        self._limits: dict[asyncio.AbstractEventLoop, ThreadLimit] = {}
+
+    def limit(self) -> ThreadLimit:
+        """Returns the limit of the running event loop."""
+        loop = asyncio.get_running_loop()
+        return self._limits.get(loop) or self._limits.setdefault(loop, ThreadLimit())
+
+    def add(self, ended: Future[None], call: Call) -> None:
+        """Keeps the run from ending before a function has returned, even if the call's event loop closes."""
+        self.busy[ended] = call
+        self._branches.threads.add(ended)
+        ended.add_done_callback(self._remove)
+
+    def _remove(self, ended: Future[None]) -> None:
+        self.busy.pop(ended, None)
+        self._branches.threads.discard(ended)
+
+    def report_wait(self, call: Call, reason: str) -> None:
+        """Logs that the job waits for the thread of a step, and gives that thread a whole lease to stop."""
+        if not self._services.must_stop():
+            job = self._services.job
+            log.warning(
+                "job waits for a step to stop", job_id=str(job.id), kind=job.kind, step=call.name, reason=reason
+            )
+            self._services.progressed()
+
+    async def wait_for_cancelled(self, *, blocking: bool) -> None:
+        """Waits for the functions whose calls the handler has cancelled, even if their tasks have yet to notice."""
+        while cancelled := [
+            ended
+            for ended, call in self.busy.copy().items()
+            if (call.cancellation is not None or call.task_was_cancelled) and not ended.done()
+        ]:
+            await wait_for_all(cancelled, blocking=blocking)
+
+
+async def wait_for_all(ended: Collection[Future[None]], *, blocking: bool) -> None:
+    """Waits until functions in other threads have returned."""
+    pause_s = PAUSE_S
+    while not all(one.done() for one in ended):
+        if blocking:
+            time.sleep(pause_s)  # noqa: ASYNC251 - a blocking call has no event loop
+        else:
+            await asyncio.sleep(pause_s)
+        pause_s = min(2 * pause_s, POLL_S_MAX)
+
+
+def start_watched(
+    start: Callable[[Callable[[], Any]], asyncio.Future[Any]], function: Callable[[], Any]
+) -> tuple[asyncio.Future[Any], Future[None]]:
+    """Passes a function to a pool. Returns the pool's future, and one that a cancellation cannot end early."""
+    ended = Future[None]()
+
+    def watched() -> Any:
+        if not ended.set_running_or_notify_cancel():
+            return None
+        try:
+            return function()
+        finally:
+            ended.set_result(None)
+
+    future = start(watched)
+    # The pool may never call the function.
+    future.add_done_callback(lambda _: ended.cancel())
+    return future, ended
