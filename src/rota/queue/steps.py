@@ -77,6 +77,7 @@ class Step(Struct, frozen=True, gc=False):
         after_turn: The last turn that the handler had received when it made the call. None if release 0.2.0 stored it.
         abandoned: Whether the handler has cancelled the call, and so never receives its outcome.
         notes: What JSON has changed in the result; see `rota.steps.result_notes`.
+        message_number: The place of the message that a receive has taken, among those that the job has been sent.
     """
 
     name: str
@@ -97,6 +98,7 @@ class Step(Struct, frozen=True, gc=False):
     after_turn: int | None = None
     abandoned: bool = False
     notes: str | None = None
+    message_number: int | None = None
 
 
 class StoredSteps(Struct, frozen=True):

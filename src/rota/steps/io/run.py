@@ -25,6 +25,7 @@ from rota.queue.steps import (
     Dependency,
     Discard,
     Join,
+    Order,
     Receive,
     Sleep,
     Spawn,
@@ -259,8 +260,8 @@ class StepRun:
                 Wait(self.services.job.lease, name, 0, arguments.wait_timeout(name, timeout_s if is_new else None))
             )
 
-        check = None if value_type is None else partial(self._discard_misfit, decode, timeout_s)
-        step = await self._stored(name, StepType.WAIT, writing, blocking=blocking, check=check)
+        check, is_typed = partial(self._discard_misfit, decode, timeout_s), value_type is not None
+        step = await self._stored(name, StepType.WAIT, writing, blocking=blocking, check=check, is_typed=is_typed)
         if step.state is StepState.TIMED_OUT:
             return default
         return decode_result(name, step.result, decode, what="signal")
@@ -276,8 +277,8 @@ class StepRun:
             has_written, seconds = True, arguments.wait_timeout(name, timeout_s if is_new else None)
             return nullcontext(Receive(self.services.job.lease, name, 0, topic, seconds))
 
-        check = None if value_type is None else partial(self._discard_misfit, decode, None)
-        step = await self._stored(name, StepType.RECEIVE, writing, blocking=blocking, check=check)
+        check, is_typed = partial(self._discard_misfit, decode, None), value_type is not None
+        step = await self._stored(name, StepType.RECEIVE, writing, blocking=blocking, check=check, is_typed=is_typed)
         if step.state is StepState.TIMED_OUT:
             return default
         if has_written and self._replay is not None:
@@ -365,13 +366,15 @@ class StepRun:
         blocking: bool,
         outcomes: list[Dependency] | None = None,
         check: Callable[[Call, Step], Awaitable[Step]] | None = None,
+        is_typed: bool = False,
     ) -> Step:
         """Returns a step that has ended, after a write if it needs one. Suspends the run if the step must wait.
 
         Args:
             writing: Provides the write without its number, given whether the step is new.
             outcomes: Receives the jobs of a join.
-            check: May reject the step's value. The turn is then stored separately, so a step with a turn has passed.
+            check: May reject the step's value.
+            is_typed: Whether it checks a type. The turn is then stored separately, so a step with a turn has passed.
         """
         services, branches = self.services, self.branches
 
@@ -391,8 +394,9 @@ class StepRun:
                     raise branches.must_stop(name)
                 with writing(step is None or step.number is None) as write:
                     turn = branches.take_turn(call)
+                    is_open = is_typed or (called is StepType.RECEIVE and not branches.scheduler.is_alone(call))
                     placed = structs.replace(
-                        write, number=call.number, turn=None if check else turn, after_turn=call.after_turn
+                        write, number=call.number, turn=None if is_open else turn, after_turn=call.after_turn
                     )
                     step = branches.accepted(name, called, await services.write(placed, blocking=blocking))
                 if check is not None and step.state is StepState.DONE:
@@ -463,7 +467,7 @@ class StepRun:
                 await branches.wait_for_turn(call)
                 return None
             branches.owe_cancellation(call)
-        if not is_replayed:
+        if not is_replayed or (call.type in _TAKING and _is_unreadable(step, replay)):
             if branches.unstored:
                 await branches.store_order(blocking=blocking)
             compensation = self._compensation
@@ -471,7 +475,7 @@ class StepRun:
                 advance(call, replay) if compensation is None else compensation.advance(call, replay, advance)
             )
             if step.turn != branches.take_turn(call):
-                unstored = branches.order(call)
+                unstored = await self._order_of(call, step)
         if before_turn is not None:
             await before_turn(replay)
         if unstored is not None and not (call.is_timeout or branches.scheduler.is_alone(call)):
@@ -484,6 +488,13 @@ class StepRun:
             # No other outcome could have come first, so the handler need not wait for this write.
             branches.unstored[call.name] = unstored
         return step
+
+    async def _order_of(self, call: Call, step: Step) -> Order:
+        """Returns the write that stores a turn. A receive may first exchange it with another: see `receive_order`."""
+        if step.turn is None and step.message_number is not None:
+            call.message_number = step.message_number
+            await self.branches.wait_for_turn(call)
+        return self.branches.order(call)
 
     async def _load(self, call: Call) -> Replay:
         """Loads the stored steps once, however many branches need them."""
@@ -504,3 +515,10 @@ class StepRun:
                     # A task and a thread may have loaded at the same time.
                     self._replay = self._replay or Replay(stored)
                 return self._replay
+
+
+def _is_unreadable(step: Step | None, replay: Replay) -> bool:
+    """Returns whether an earlier run has stopped at a signal or message that Python cannot decode."""
+    if step is None or replay.turns.is_acted_on(step):
+        return False
+    return misfit(step.result, decoder_of(step.name, None)) is not None
