@@ -304,3 +304,14 @@ async def test_retention_deletes_the_steps_with_their_job(queue, outcome):
     assert await queue.prune(keep_s=5) == 1
     assert await load(queue, lease.job_id) == StoredSteps([])
     assert await states(queue, other.job_id) == {"a": "done"}
+
+
+@pytest.mark.parametrize(
+    ("error", "expected"), [("Declined", ("failed", "{}")), ("Step 'pay' failed after 1 try", ("waiting", None))]
+)
+async def test_a_retry_keeps_a_stored_exception_unless_it_has_become_a_failure(queue, error, expected):
+    lease = await started(queue)
+    await write(queue, structs.replace(failed(lease, "pay", 1), result="{}"))
+    await queue.finish_one(lease, Outcome.FAILED, error=error)
+    await retry(queue, lease.job_id)
+    assert [(step.state, step.result) for step in (await load(queue, lease.job_id)).steps] == [expected]

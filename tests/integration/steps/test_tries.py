@@ -3,6 +3,7 @@
 import asyncio
 import threading
 
+import psycopg
 import pytest
 
 import rota
@@ -35,7 +36,7 @@ async def test_nothing_follows_a_try_until_its_thread_has_stopped(bench, isolati
     handler = program.books_blocking if is_plain else program.books_awaiting
     bench.app.job("flow", isolation="process" if "child" in isolation else isolation, retry=rota.Fixed(0))(handler)
     async with working(bench.app):
-        for how in WAYS if is_plain else [*WAYS, "cancel", "race of to_thread"]:
+        for how in WAYS if is_plain else [*WAYS, "cancel", "cancel of nested to_thread", "race of to_thread"]:
             job = (await bench.app.enqueue("flow", [how, str(tmp_path / how)])).id
             assert (await bench.ends(job)).state == "done"
             assert lines(tmp_path / how) == ["begin", "book"] * (2 if "timeout" in how else 1) + ["undo"], how
@@ -87,3 +88,25 @@ async def test_the_wait_for_a_thread_affects_neither_a_timeout_nor_another_job(b
     async with working(bench.app):
         assert await result_of(bench, (await bench.app.enqueue(other)).id) == 0
         assert (await bench.ends(job)).state == "done"
+
+
+@pytest.mark.parametrize("returns_early", [True, False])
+async def test_the_transaction_of_a_loser_commits_only_if_it_is_complete(bench, migrated_dsn, returns_early):
+    await bench.conn.execute("CREATE TABLE data (id serial)")
+    begun, lost = threading.Event(), threading.Event()
+
+    def insert(conn):
+        conn.execute("INSERT INTO data DEFAULT VALUES")
+        begun.set()
+        lost.wait(60)
+        return returns_early and rota.current().should_stop
+
+    @bench.app.job
+    async def flow(ctx):
+        with psycopg.connect(migrated_dsn) as conn:
+            await ctx.first(slow=ctx.step("insert", insert, conn, conn=conn), fast=ctx.step("other", begun.wait))
+            lost.set()
+            return await asyncio.gather(ctx.step("count", bench.value, "SELECT count(*) FROM data"))
+
+    async with working(bench.app):
+        assert await result_of(bench, (await bench.app.enqueue(flow)).id) == [0 if returns_early else 1]

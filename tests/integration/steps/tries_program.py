@@ -9,6 +9,7 @@ from pathlib import Path
 import rota
 from rota.steps.io import threads
 
+
 class Declined(Exception):
     def __init__(self, *, code):
         super().__init__("declined")
@@ -59,17 +60,18 @@ class Hotel:
 
 async def books_awaiting(ctx, payload):
     how, hotel = payload[0], Hotel(payload[1])
+    book = (asyncio.to_thread, hotel.book) if "to_thread" in how else (hotel.book,)
     with suppress(rota.StepFailed):
         if how == "timeout":
             await ctx.step("book", hotel.book, timeout_s=0.02, max_tries=2)
         elif how == "timeout of to_thread":
             await ctx.step("book", hotel.delegate, timeout_s=0.02, max_tries=2)
-        elif how == "cancel":
-            task = asyncio.create_task(ctx.step("book", hotel.book))
+        elif how.startswith("cancel"):
+            call = ctx.step("book", *book)
+            task = asyncio.create_task(ctx.first(only=call) if "nested" in how else call)
             await asyncio.to_thread(hotel.begun.wait)
             task.cancel()
         else:
-            book = (asyncio.to_thread, hotel.book) if how == "race of to_thread" else (hotel.book,)
             await ctx.first(slow=ctx.step("book", *book), fast=ctx.step("other", hotel.begun.wait))
     if how == "race and suspension":
         await ctx.sleep("pause", 0.01)

@@ -8,6 +8,7 @@ from msgspec import structs
 
 import rota
 from rota.testing import in_memory
+from rota.testing.steps import StepsOfRun
 from tests.unit.steps.test_decisions import app, finish, replay_steps
 
 __all__ = ["app", "replay_steps"]  # fixtures
@@ -111,3 +112,22 @@ async def test_a_marker_in_a_loop_is_stored_once(app):
         job = await app.enqueue(flow)
         assert await finish(app, queue, job) == [True] * 3
         assert len(queue._store.steps.load(job.id).steps) == 1
+
+
+async def test_a_crash_that_loses_a_marker_leaves_it_true(app, monkeypatch):
+    write = StepsOfRun.write
+
+    async def loses_the_marker(services, one, *, blocking):
+        if one.name == "m" and one.lease.epoch == 1:
+            await asyncio.sleep(0)
+            raise ConnectionError
+        return await write(services, one, blocking=blocking)
+
+    monkeypatch.setattr(StepsOfRun, "write", loses_the_marker)
+
+    @app.job
+    async def flow(ctx):
+        return await asyncio.gather(ctx.patched("m"), ctx.sleep("pause", 10))
+
+    with in_memory(app) as queue:
+        assert await finish(app, queue, await app.enqueue(flow)) == [True, None]

@@ -165,7 +165,9 @@ class StepRun:
             while step is None or step.state is StepState.WAITING:
                 if branches.scheduler.idler is not None:
                     await branches.wait_for_slot(call, to_run=True)
-                current = CurrentStep(name, 1 if step is None else step.tries + 1, self.services, replay.generation)
+                current = CurrentStep(
+                    name, 1 if step is None else step.tries + 1, self.services, replay.generation, self._threads
+                )
                 call.tries = current.tries
                 attempt = StepTry(options, signature, current, call, replay, branches, self.services, self._threads)
                 tried = await attempt.run(blocking=blocking)
@@ -200,13 +202,13 @@ class StepRun:
 
         async def advance(call: Call, replay: Replay) -> Step:
             with branches.scheduler.lock:
-                if marker.answer is None:
-                    marker.answer = marker.stored_answer(replay.stored.values())
-                if marker.answer is None:
+                if (stored := marker.stored_answer(replay.stored.values())) is not None:
+                    marker.answer = stored
+                elif marker.answer is None:
                     is_branch = branches.scheduler.is_branch(call)
                     marker.answer = not replay.position.has_steps_ahead(name, is_branch=is_branch)
             # The steps that follow have their turns already.
-            turn = branches.take_turn(call, at_once=not marker.answer)
+            turn = branches.take_turn(call, at_once=stored is not None or not marker.answer)
             write = self._marking = Succeeded(
                 self.services.job.lease, name, call.number, "true" if marker.answer else "false",
                 turn=turn, after_turn=call.after_turn,
@@ -387,7 +389,7 @@ class StepRun:
             if step is None and (marking := self._marking) is not None:
                 # If a crash lost only the marker, this call would make the job look as if it had passed it.
                 await services.write(marking, blocking=blocking)
-            if called is StepType.SPAWN and self._threads.busy:
+            if called is StepType.SPAWN and self._threads.is_used:
                 await self._threads.wait_for_cancelled(blocking=blocking)
             while step is None or step.number is None or step.state is StepState.WAITING:
                 if services.must_stop():

@@ -55,13 +55,14 @@ class CurrentStep:
         tries: The number of this try (attempt) of the step, from 1. A try that a crash has ended is not counted.
     """
 
-    __slots__ = ("_delegated", "_generation", "_must_stop", "_services", "_stop_seen", "name", "tries")
+    __slots__ = ("_delegated", "_generation", "_must_stop", "_services", "_stop_seen", "_threads", "name", "tries")
 
-    def __init__(self, name: str, tries: int, services: StepServices, generation: int) -> None:
+    def __init__(self, name: str, tries: int, services: StepServices, generation: int, threads: StepThreads) -> None:
         self.name = name
         self.tries = tries
         self._services = services
         self._generation = generation
+        self._threads = threads
         self._must_stop = self._stop_seen = False
         self._delegated: dict[Future[None], asyncio.Future[Any]] = {}
         """The unfinished calls of `asyncio.to_thread` in this try, each with the future that awaits it."""
@@ -103,6 +104,7 @@ def watch_executors(loop: asyncio.AbstractEventLoop) -> None:
         if current is None or not (executor is None or type(executor) is ThreadPoolExecutor):
             return original(executor, func, *args)
         future, ended = start_watched(partial(original, executor), partial(func, *args))
+        current._threads.started(ended, loop)
         current._delegated[ended] = future
         ended.add_done_callback(current._delegated.pop)
         return future
@@ -158,7 +160,7 @@ class StepTry(Struct):
     async def run(self, *, blocking: bool) -> Tried:
         """Calls the function and stores the outcome. What is not a failure of the step propagates."""
         name, services = self.call.name, self.services
-        if self.threads.busy:
+        if self.threads.is_used:
             await self.threads.wait_for_cancelled(blocking=blocking)
         if services.must_stop():
             raise self.branches.must_stop(name)
@@ -327,6 +329,7 @@ class StepTry(Struct):
             limit.release()
             raise
         future.add_done_callback(limit.release)
+        self.threads.started(ended, future.get_loop())
         self.threads.add(ended, self.place)
         services.progressed()
         self.began = time.monotonic()

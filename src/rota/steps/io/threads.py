@@ -14,6 +14,7 @@ from typing import Any, Final
 from rota.io.logs.log import get_logger
 from rota.steps.io.branches import PAUSE_S, Branches
 from rota.steps.io.call import Call
+from rota.steps.io.scheduler import QUIET_ITERATIONS
 from rota.steps.io.services import StepServices
 
 AT_ONCE: Final = 32
@@ -69,11 +70,15 @@ class StepThreads:
     """The threads of the steps of one run.
 
     Attributes:
-        busy: The functions that the steps of coroutines have started in threads, each with its call.
+        is_used: Whether a step of a coroutine has started a thread.
     """
 
     def __init__(self, services: StepServices, branches: Branches) -> None:
-        self.busy: dict[Future[None], Call] = {}
+        self.is_used = False
+        self._busy: dict[Future[None], Call] = {}
+        """The running functions that the run must wait for, each with its call."""
+        self._cancellable: set[Future[None]] = set()
+        """The running functions that the handler has had a chance to cancel."""
         self._services = services
         self._branches = branches
         self._limits: dict[asyncio.AbstractEventLoop, ThreadLimit] = {}
@@ -83,14 +88,23 @@ class StepThreads:
         loop = asyncio.get_running_loop()
         return self._limits.get(loop) or self._limits.setdefault(loop, ThreadLimit())
 
+    def started(self, ended: Future[None], loop: asyncio.AbstractEventLoop) -> None:
+        """Records that a step has passed a function to a thread."""
+        self.is_used = True
+        loop.call_soon(self._note_cancellable, ended)
+
+    def _note_cancellable(self, ended: Future[None]) -> None:
+        self._cancellable.add(ended)
+        ended.add_done_callback(self._cancellable.discard)
+
     def add(self, ended: Future[None], call: Call) -> None:
         """Keeps the run from ending before a function has returned, even if the call's event loop closes."""
-        self.busy[ended] = call
+        self._busy[ended] = call
         self._branches.threads.add(ended)
         ended.add_done_callback(self._remove)
 
     def _remove(self, ended: Future[None]) -> None:
-        self.busy.pop(ended, None)
+        self._busy.pop(ended, None)
         self._branches.threads.discard(ended)
 
     def report_wait(self, call: Call, reason: str) -> None:
@@ -104,9 +118,12 @@ class StepThreads:
 
     async def wait_for_cancelled(self, *, blocking: bool) -> None:
         """Waits for the functions whose calls the handler has cancelled, even if their tasks have yet to notice."""
+        # A cancellation takes some iterations of the event loop to pass through nested tasks.
+        for _ in range(QUIET_ITERATIONS if self._cancellable and not blocking else 0):
+            await asyncio.sleep(0)
         while cancelled := [
             ended
-            for ended, call in self.busy.copy().items()
+            for ended, call in self._busy.copy().items()
             if (call.cancellation is not None or call.task_was_cancelled) and not ended.done()
         ]:
             await wait_for_all(cancelled, blocking=blocking)
