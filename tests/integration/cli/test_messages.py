@@ -2,7 +2,7 @@
 
 import json
 
-from rota.queue.job import forever_key, open_key
+from rota.queue.job import Finish, Outcome, forever_key, open_key
 from rota.queue.steps import Discard, StepType
 from tests.integration.cli.test_jobs_with_steps import rota  # noqa: F401 - a fixture
 from tests.integration.waiting import jobs  # noqa: F401 - a fixture
@@ -43,3 +43,23 @@ async def test_rejected_and_unread_messages_are_shown(jobs, rota):
     assert "1 rejected: Expected `str`" in shown and "unread message" in shown.lower() and '"yes"' in shown
     assert "waiting for message chat" in why and "A message was rejected" in why and "Expected `str`" in why
     assert "Unread messages: approval. ctx.wait needs app.signal" in why
+
+
+async def test_the_unread_messages_of_an_ended_job_are_shown(jobs, rota):
+    run = await jobs.start("chat")
+    await jobs.store.steps.send(run.id, "chat", '"too late"')
+    await jobs.store.finish([Finish(run.lease, Outcome.DONE)])
+    assert '"too late"' in rota("jobs", "show", run.id)
+    assert "It left 1 message unread" in rota("jobs", "why", run.id)
+
+
+async def test_a_wake_up_that_is_left_to_a_poll_asks_for_a_worker_and_is_no_fault(jobs, rota):
+    run = await jobs.start("chat")
+    await run.wait("go")
+    await run.suspend("go")
+    async with jobs.store.database.acquire() as conn:
+        async with conn.transaction(isolation="serializable"):
+            await conn.execute("SELECT rota.signal($1, 'go')", run.id)
+        assert await conn.fetchval("SELECT rota.demand()") == 1
+    assert "The next poll" in rota("jobs", "why", run.id)
+    assert "an event that has happened" not in " ".join(rota("doctor", status=1).split())

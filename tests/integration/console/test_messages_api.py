@@ -48,5 +48,7 @@ async def test_a_message_is_sent_once_and_only_its_owners_see_it(site):
     async with working(app):
         assert await app.result(job, timeout_s=WAIT_S) == [PRIVATE]
     assert (await send(name="chat", value=[])).status_code == 409
+    assert (await client.get(f"/api/jobs/{job.id}/steps")).json()["unread"] == 1
+    assert "Unread messages" in (await client.get(f"/jobs/{job.id}")).text
     audit = (await (await site.client()).get("/api/audit")).text
     assert '"send_message"' in audit and PRIVATE not in audit

@@ -89,3 +89,17 @@ async def test_a_worker_can_write_a_stream_and_a_reader_can_read_it(stores):
     assert await worker.streams.append([Append(job.lease, 1, [Emitted("1")])]) == ["stored"]
     assert (await reader.streams.pages([(job_id, 0)]))[0].items[0].value == "1"
     assert (await reader.streams.tail(job_id, items=1, chars=9)).items == 1
+
+
+@pytest.mark.parametrize("isolation", ["read_committed", "serializable"])
+async def test_an_enqueuers_late_message_starts_a_successor(stores, isolation):
+    worker, enqueuer, _, _ = stores
+    post = "SELECT rota.send(id, 'chat', '1', $1) FROM rota.enqueue('work', $1::text::jsonb, dedupe_key => 'k')"
+    for payload in "12":
+        async with enqueuer.database.acquire() as conn, conn.transaction(isolation=isolation):
+            await conn.execute(post, payload)
+    for payload in "12":
+        (job,) = await worker.claim([ClaimRequest("work", 1, 3600, 1)], holder=Holder("here:1:aa"))
+        assert job.payload == payload
+        await worker.finish([Finish(job.lease, Outcome.DONE)])
+        await worker.sweep()

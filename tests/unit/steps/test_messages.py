@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import ExitStack
+from functools import partial
 
 import pytest
 
@@ -139,3 +140,75 @@ async def test_bad_input_is_named(app, start):
     await queue.drain()
     with pytest.raises(rota.JobFailed, match="StepError: Step 'turn' has the topic 7"):
         await app.result(job)
+
+
+@pytest.mark.parametrize("way", ["first", "typed", "wait", "plain"])
+@pytest.mark.parametrize("suspended", [False, True])
+async def test_the_oldest_message_of_several_topics_wins(app, start, way, suspended):
+    topics, runs = "cbbacabc", []
+
+    async def race(ctx, number):
+        calls = {one: ctx.receive(f"{one}{number}", one, type=int if way == "typed" else None) for one in "abc"}
+        if way != "wait":
+            return (await ctx.first(**calls))[1]
+        (done,), rest = await asyncio.wait(map(asyncio.create_task, calls.values()), return_when="FIRST_COMPLETED")
+        for task in rest:
+            task.cancel()
+        return done.result()
+
+    async def flow(ctx):
+        runs.append([await race(ctx, number) for number in range(len(topics))])
+        await ctx.sleep("replay", 60)
+
+    def plain(ctx):
+        races = [{one: partial(ctx.receive, f"{one}{number}", one) for one in "abc"} for number in range(len(topics))]
+        runs.append([ctx.first_sync(**calls)[1] for calls in races])
+        ctx.sleep_sync("replay", 60)
+
+    app.job("flow")(plain if way == "plain" else flow)
+    queue, job = start(), await app.enqueue("flow")
+    if suspended:
+        await queue.drain()
+    for number, topic in enumerate(topics):
+        await app.send(job, topic, number)
+    await queue.drain(for_s=60)
+    await app.result(job)
+    assert len(runs) > 1 and runs == [list(range(len(topics)))] * len(runs)
+
+
+async def test_a_receive_that_waits_in_memory_wins_with_an_older_message(app):
+    @app.job
+    async def flow(ctx):
+        waiting = asyncio.create_task(ctx.receive("b", "b"))
+        await ctx.receive("pause", "nothing", timeout_s=0)
+        for topic in "ba":
+            await app.send(ctx.job.id, topic, topic, key=topic)
+        return [await one for one in asyncio.as_completed([waiting, ctx.receive("a", "a")])]
+
+    with in_memory(app) as queue:
+        job = await app.enqueue(flow)
+        await queue.drain()
+        assert await app.result(job) == ["b", "a"]
+
+
+async def test_a_message_that_is_sent_with_an_enqueue_during_the_last_step_starts_a_successor(app, start):
+    key, received = rota.open_key("chat"), []
+
+    async def post(text):
+        conn = object()
+        await app.enqueue(chat, dedupe=key, conn=conn)
+        await app.send(key, "chat", text, conn=conn)
+
+    async def answer(text):
+        received.append(text)
+        if text == "first":
+            await post("late")
+
+    @app.job
+    async def chat(ctx):
+        await ctx.step("answer", answer, await ctx.receive("turn", "chat"))
+
+    queue = start()
+    await post("first")
+    await queue.drain()
+    assert (received, await app.find(key)) == (["first", "late"], None)

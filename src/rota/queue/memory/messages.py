@@ -81,7 +81,9 @@ class Mailbox:
         receiver.taken = taken = next((message for message in self.unread if message.name == write.topic), None)
         if taken is not None:
             self.unread.remove(taken)
-            step = structs.replace(step, state=StepState.DONE, result=taken.value, ended_at=taken.sent_at)
+            step = structs.replace(
+                step, state=StepState.DONE, result=taken.value, ended_at=taken.sent_at, message_number=taken.number
+            )
         elif receiver.timeout_at is not None and receiver.timeout_at <= at:
             step = structs.replace(step, state=StepState.TIMED_OUT, ended_at=at)
         return step if step.state is StepState.WAITING else structs.replace(step, epoch=write.lease.epoch)
@@ -96,7 +98,9 @@ class Mailbox:
         if (taken := self._release(step)) is not None:
             self.unread = sorted([*self.unread, taken], key=lambda message: message.number)
             self._wake(taken.name, steps, max(taken.sent_at, steps[step].started_at or taken.sent_at))
-            steps[step] = structs.replace(steps[step], state=StepState.WAITING, result=None, ended_at=None)
+            steps[step] = structs.replace(
+                steps[step], state=StepState.WAITING, result=None, ended_at=None, message_number=None
+            )
 
     def forget(self, step: str) -> None:
         """Records that a step is deleted."""

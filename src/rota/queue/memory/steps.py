@@ -188,7 +188,7 @@ class MemorySteps:
                 due_at = after(step.started_at or at, write.timeout_s)
             steps[step.name] = structs.replace(
                 step, state=StepState.WAITING, result=None, ended_at=None, turn=None, tries=write.tries,
-                error=write.error, due_at=due_at,
+                error=write.error, due_at=due_at, message_number=None,
             )  # fmt: skip
         return steps[step.name]
 

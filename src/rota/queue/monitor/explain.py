@@ -83,6 +83,9 @@ def _explain_state(facts: Facts) -> Explanation:
         blockers = blockers or [no_blocker(facts)]
         return Explanation(headline(job), blockers, position, starts_in_s if can_estimate else None)
     gates = [_running(facts) if job.state is State.LEASED else _ended(job, _retry_advice(facts))]
+    if facts.unread:
+        left = f"It left {facts.unread:,} {'message' if facts.unread == 1 else 'messages'} unread."
+        gates.append(Blocker("unread_messages", left, opens=f"rota jobs show {job.id}"))
     if facts.end.blocks_key:
         skip = f"To let the next job start without it: rota jobs skip {job.id}"
         gates.append(Blocker("blocks_key", "It blocks the later jobs of its order key.", opens=skip))

@@ -179,7 +179,7 @@ class WaitFacts:
         messages: The names of its unread messages.
         awaited: The first few open jobs of each join, or of its `after`.
         missed: Whether the job is not due although an event that it waits for has happened.
-        needs_poll: Whether the jobs of its `after` have ended, and a worker has yet to act on that.
+        needs_poll: Whether what it waits for has happened, and a worker has yet to act on that.
         repair: If the end of an awaited job was not passed on to it: the SQL statement that does so.
         is_unreadable: Whether the role may not read what the job waits for.
     """
@@ -291,6 +291,8 @@ class Facts:
     unmet_need: UnmetNeed | None = None
     cycle: Cycle | None = None
     end: EndFacts = field(default_factory=EndFacts)
+    unread: int = 0
+    """How many messages an ended job has not received."""
 
 
 def seconds_ago(job: JobRow, when: datetime | None) -> float:

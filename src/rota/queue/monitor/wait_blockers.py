@@ -24,11 +24,13 @@ def wait_blockers(facts: Facts, waiting: WaitFacts) -> Iterator[Blocker]:
             "step", "It is waiting for a signal or for other jobs.",
             ("This database role cannot read the steps of jobs.",), "rota doctor",
         )  # fmt: skip
-    if waiting.missed:
+    if waiting.missed and waiting.needs_poll:
+        yield Blocker("not_woken", "What it waited for has happened. The next poll of any worker makes it due.")
+    elif waiting.missed:
         yield Blocker(
             "not_woken", "What it waited for has happened, but it was not made due.", opens=f"rota jobs retry {job.id}"
         )
-    if waiting.needs_poll:
+    elif waiting.needs_poll:
         yield Blocker("after", "The jobs that it waits for have ended. The next poll of any worker acts on that.")
     if waiting.repair is not None:
         yield Blocker(

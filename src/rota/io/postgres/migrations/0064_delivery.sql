@@ -218,38 +218,42 @@ END
 $$;
 
 -- Whether a job has been sent a message with this key, which the caller has locked. Unlike a query, an insert takes no
--- predicate lock. `spare` is a number that no message has.
+-- predicate lock, and it is rolled back. `spare` is a number that no message has.
 CREATE FUNCTION :"schema".has_message(of_job uuid, of_name text, of_key text, spare bigint) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
-    probe tid;
+    is_stored boolean;
 BEGIN
-    IF NOT :"schema".is_serializable() THEN
-        RETURN EXISTS (SELECT FROM :"schema".messages AS m WHERE m.job_id = of_job AND m.name = of_name AND m.key = of_key);
+    IF :"schema".is_serializable() THEN
+        BEGIN
+            INSERT INTO :"schema".messages (job_id, number, sent_at, name, key)
+            VALUES (of_job, spare, now(), of_name, of_key) ON CONFLICT DO NOTHING;
+            is_stored := NOT FOUND;
+            RAISE EXCEPTION 'undo';
+        EXCEPTION
+            WHEN raise_exception THEN RETURN is_stored;
+            WHEN serialization_failure THEN NULL;  -- The row has changed since the snapshot.
+        END;
     END IF;
-    INSERT INTO :"schema".messages AS m (job_id, number, sent_at, name, key) VALUES (of_job, spare, now(), of_name, of_key)
-    ON CONFLICT DO NOTHING RETURNING m.ctid INTO probe;
-    DELETE FROM :"schema".messages AS m WHERE m.ctid = probe;
-    RETURN probe IS NULL;
+    RETURN EXISTS (SELECT FROM :"schema".messages AS m WHERE m.job_id = of_job AND m.name = of_name AND m.key = of_key);
 END
 $$;
 
--- Returns the type and the state of a step, or nulls. It also avoids a predicate lock with an insert, which it rolls
--- back because a worker needs the row.
+-- Returns the type and the state of a step, or nulls. It avoids a predicate lock like has_message.
 CREATE FUNCTION :"schema".peek_step(of_job uuid, of_name text, OUT type text, OUT state text) LANGUAGE plpgsql AS $$
 BEGIN
-    IF NOT :"schema".is_serializable() THEN
-        SELECT s.type, s.state INTO type, state FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.name = of_name;
-        RETURN;
+    IF :"schema".is_serializable() THEN
+        BEGIN
+            INSERT INTO :"schema".steps AS s (job_id, name, type, state) VALUES (of_job, of_name, '', '')
+            ON CONFLICT (job_id, name) DO UPDATE SET tries = s.tries
+            RETURNING nullif(s.type, ''), nullif(s.state, '') INTO type, state;
+            RAISE EXCEPTION 'undo';
+        EXCEPTION
+            WHEN raise_exception THEN RETURN;
+            WHEN serialization_failure THEN NULL;
+        END;
     END IF;
-    BEGIN
-        INSERT INTO :"schema".steps AS s (job_id, name, type, state) VALUES (of_job, of_name, '', '')
-        ON CONFLICT (job_id, name) DO UPDATE SET tries = s.tries
-        RETURNING nullif(s.type, ''), nullif(s.state, '') INTO type, state;
-        RAISE EXCEPTION 'undo';
-    EXCEPTION WHEN raise_exception THEN
-        RETURN;
-    END;
+    SELECT s.type, s.state INTO type, state FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.name = of_name;
 END
 $$;
 

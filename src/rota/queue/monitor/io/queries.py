@@ -137,6 +137,7 @@ class MonitorQueries:
             job = replace(job, run_after=need.set_aside_due or job.run_after)
             takers = [worker for worker in takers if worker.holder not in need.too_old]
         waits = WaitQueries(self.database)
+        unread = [] if job.finished_at is None else await waits.unread_messages(job.id, limit=1)
         return Facts(
             job,
             takers=takers,
@@ -144,6 +145,7 @@ class MonitorQueries:
             place=place,
             calls=calls,
             waiting=await waits.facts(job, now=now),
+            unread=unread[0]["total"] if unread else 0,
             cycle=await waits.cycle(job, now=now),
             roles=row["roles"],
             kinds=row["kinds"],

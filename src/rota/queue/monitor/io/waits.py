@@ -102,7 +102,7 @@ class WaitQueries:
             if not any(row["is_unmoved"] for row in rows):
                 return None
             if over[0]["type"] != WaitType.AFTER:
-                return WaitFacts(missed=True)
+                return WaitFacts(missed=True, needs_poll=over[0]["has_changes"])
             return WaitFacts(needs_poll=True) if over[0]["has_changes"] else WaitFacts(repair=self._repair)
         if not rows:
             return None

@@ -37,6 +37,7 @@ WITH clock AS MATERIALIZED (
     -- Set operations, because the planner knows nothing about the size of these parts.
     SELECT s.id FROM suspended AS s CROSS JOIN clock
     WHERE NOT s.is_unreceived AND s.run_after IN (clock.never, s.due_at)
+      AND NOT (SELECT :"schema".has_dependency_changes())
       AND (s.state <> 'waiting' OR s.due_at <= clock.now)
     UNION
     SELECT complete.id FROM (
