@@ -110,9 +110,9 @@ def _name(cls: type) -> tuple[str, str]:
 def _find_class(names: list[tuple[str, str]], raises: Raises) -> type[Exception] | None:
     subclasses = [cls for base in raises for cls in descendants(base) if not issubclass(cls, _StandIn)]
     # The last of a name counts, because a function creates its local classes anew in each call.
-    known = {_name(cls): cls for cls in (*subclasses, *raises)}
+    known: dict[tuple[str, str], Any] = {_name(cls): cls for cls in (*subclasses, *raises)}
     if names[0] in known:
-        return known[names[0]]
+        return typing.cast(type[Exception], known[names[0]])
     if not (bases := [known[name] for name in names if name in known]):
         # A deployment may have moved the classes to another module.
         moved = {cls.__qualname__: cls for cls in known.values()}
