@@ -14,6 +14,7 @@ from rota.errors import PayloadError, StepError
 from rota.interfaces import commands
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads import annotations
+from rota.queue.payloads.adapters import Adapter
 from rota.queue.payloads.codec import MASKED, decoder, encode
 from rota.queue.payloads.round_trip import UNTYPED, PayloadType, describe
 from rota.queue.payloads.subclasses import with_subclasses
@@ -73,12 +74,17 @@ def signature_of(name: str, function: Callable[..., Any], given: Any) -> Signatu
     return signature
 
 
-def _inspected(name: str, function: Callable[..., Any], given: Any) -> Signature:
+def _innermost(function: Callable[..., Any]) -> Any:
     inner: Any = function
     while isinstance(inner, functools.partial):
         inner = inner.func
     if not (inspect.isroutine(inner) or isinstance(inner, type) or hasattr(inner, "__wrapped__")):
         inner = inner.__call__
+    return inner
+
+
+def _inspected(name: str, function: Callable[..., Any], given: Any) -> Signature:
+    inner = _innermost(function)
     if inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
         raise StepError(f"The function of step {name!r} is a generator: return one result instead of using `yield`.")
     result_type = _return_type(name, inner) if given is None else given
@@ -88,7 +94,8 @@ def _inspected(name: str, function: Callable[..., Any], given: Any) -> Signature
 def result_decoder(function: Callable[..., Any]) -> Decode:
     """Returns the decoder for what a task returns, or for JSON values if its annotation cannot be used."""
     try:
-        return signature_of("", function, None).decode
+        # A result of a type that does not refer to pydantic must not depend on whether that is installed.
+        return _new_codec(_return_type("", _innermost(function)), any_type=False)[0]
     except Exception:
         return _ANY
 
@@ -161,9 +168,10 @@ def _codec_of(name: str, result_type: Any) -> tuple[Decode, PayloadType]:
         ) from None
 
 
-def _new_codec(result_type: Any) -> tuple[Decode, PayloadType]:
-    decode = with_subclasses(decoder(result_type, catches_all=True, protocols=_PROTOCOLS), result_type)
-    return decode, PayloadType(result_type, decode)
+def _new_codec(result_type: Any, *, any_type: bool = True) -> tuple[Decode, PayloadType]:
+    adapter = Adapter(result_type, any_type=any_type)
+    decode = with_subclasses(decoder(result_type, catches_all=True, protocols=_PROTOCOLS, adapter=adapter), result_type)
+    return decode, PayloadType(result_type, decode, adapter)
 
 
 _cached_codec: Final = functools.lru_cache(maxsize=CACHED_MAX)(_new_codec)

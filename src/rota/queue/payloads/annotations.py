@@ -118,6 +118,11 @@ def is_record(cls: type) -> bool:
     return dataclasses.is_dataclass(cls) or issubclass(cls, msgspec.Struct) or any(hasattr(cls, each) for each in marks)
 
 
+def has_fields(cls: type) -> bool:
+    """Returns whether this is a record, a TypedDict or a named tuple."""
+    return is_record(cls) or hasattr(cls, "__required_keys__") or hasattr(cls, "_fields")
+
+
 def classes_in(annotation: Any) -> set[type]:
     """Returns all classes that an annotation refers to, including through items and fields."""
     found: set[type] = set()
@@ -133,8 +138,7 @@ def classes_in(annotation: Any) -> set[type]:
             todo += typing.get_args(one)
             if isinstance(cls, type) and cls not in found:
                 found.add(cls)
-                has_fields = is_record(cls) or hasattr(cls, "__required_keys__") or hasattr(cls, "_fields")
-                todo += of_fields(cls).values() if has_fields else ()
+                todo += of_fields(cls).values() if has_fields(cls) else ()
     return found
 
 

@@ -21,6 +21,7 @@ import msgspec
 
 from rota.errors import PayloadError
 from rota.queue.payloads import numbers
+from rota.queue.payloads.adapters import Adapter
 from rota.queue.payloads.annotations import alternatives, members
 from rota.queue.payloads.scalars import from_json, to_builtin
 
@@ -216,7 +217,11 @@ def cut_text(text: str, *, bytes_max: int = TEXT_BYTES_MAX) -> str:
 
 
 def decoder(
-    payload_type: Any, *, catches_all: bool = False, protocols: Mapping[Any, type] | None = None
+    payload_type: Any,
+    *,
+    catches_all: bool = False,
+    protocols: Mapping[Any, type] | None = None,
+    adapter: Adapter | None = None,
 ) -> Callable[[str], Any]:
     """Returns a function that decodes stored JSON into the handler's type, or raises `PayloadError` with the path.
 
@@ -225,23 +230,53 @@ def decoder(
         catches_all: Whether unexpected exceptions from the type's own code also become a `PayloadError`. A worker
             passes False: there such an exception is a failed try, and the next try may succeed.
         protocols: The class to decode for each runtime-checkable protocol that the type may contain.
+        adapter: Reads what msgspec cannot, instead of the default adapter of the type.
 
     Raises:
         TypeError: JSON cannot be decoded into this type at all.
     """
     if isinstance(payload_type, CustomPayload):
         return payload_type.decoder()
-    if hasattr(payload_type, "model_validate_json"):
-        decode: Callable[[str], Any] = functools.partial(_validate_pydantic, payload_type)
-    else:
-        hook = _decodable if protocols is None else functools.partial(_decodable, protocols=protocols)
+    adapter = adapter or Adapter(payload_type)
+    try:
+        decode = _usual_decoder(payload_type, protocols)
+    except (TypeError, NameError) as unsupported:
+        if not adapter.applies:
+            raise
         try:
-            decode = msgspec.json.Decoder(payload_type, dec_hook=hook).decode
-        except TypeError:
-            if len(union := members(payload_type)) == 1:
-                raise
-            decode = functools.partial(_decode_union, [decoder(member, protocols=protocols) for member in union])
+            adapter.check()
+        except ImportError:
+            raise unsupported from None
+        except TypeError as error:
+            raise type(unsupported)(f"{unsupported} (pydantic: {error})") from None
+        return _checked(functools.partial(_read_adapted, adapter), payload_type, catches_all=catches_all)
+    return _checked(decode, payload_type, catches_all=catches_all, fallback=adapter)
 
+
+def needs_adapter(payload_type: Any) -> bool:
+    """Returns whether msgspec does not support a type at all."""
+    try:
+        _usual_decoder(payload_type, None)
+    except (TypeError, NameError):
+        return True
+    return False
+
+
+def _usual_decoder(payload_type: Any, protocols: Mapping[Any, type] | None) -> Callable[[str], Any]:
+    if hasattr(payload_type, "model_validate_json"):
+        return functools.partial(_validate_pydantic, payload_type)
+    hook = _decodable if protocols is None else functools.partial(_decodable, protocols=protocols)
+    try:
+        return msgspec.json.Decoder(payload_type, dec_hook=hook).decode
+    except TypeError:
+        if len(union := members(payload_type)) == 1:
+            raise
+        return functools.partial(_decode_union, [_checked(_usual_decoder(one, protocols), one) for one in union])
+
+
+def _checked(
+    decode: Callable[[str], Any], payload_type: Any, *, catches_all: bool = False, fallback: Adapter | None = None
+) -> Callable[[str], Any]:
     takes_none = accepts_none(payload_type)
 
     def checked(text: str) -> Any:
@@ -251,7 +286,10 @@ def decoder(
             # A job that was enqueued without a payload has `{}`.
             if takes_none and text == "{}":
                 return None
-            if catches_all or isinstance(error, PayloadError | _ModelError | msgspec.DecodeError | RecursionError):
+            is_invalid = isinstance(error, PayloadError | _ModelError | msgspec.DecodeError | RecursionError)
+            if is_invalid and fallback is not None and fallback.fills_gap:
+                return _checked(functools.partial(_read_adapted, fallback), payload_type, catches_all=catches_all)(text)
+            if catches_all or is_invalid:
                 raise _decode_error(error) from None
             raise
 
@@ -362,16 +400,25 @@ def _validate_pydantic(model: Any, text: str | bytes) -> Any:
     try:
         return model.model_validate_json(text, **_by_name(model))
     except ValueError as error:
-        details: Callable[[], Sequence[Mapping[str, Any]]] | None = getattr(error, "errors", None)
-        if details is None:
+        if not hasattr(error, "errors"):
             raise
-        first = details()[0]
-        if first["type"] == "json_invalid" and "recursion limit" in first["msg"]:
-            raise PayloadError(
-                f"The payload is nested over {_PYDANTIC_DEPTH_MAX} levels deep, the limit of pydantic."
-            ) from None
-        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
-        raise _ModelError(first["msg"], path=path) from None
+        raise _model_error(error) from None
+
+
+def _read_adapted(adapter: Adapter, text: str) -> Any:
+    try:
+        return adapter.read(text)
+    except ValueError as error:
+        raise (_model_error(error, skip=1) if hasattr(error, "errors") else _ModelError(str(error), path="")) from None
+
+
+def _model_error(error: Any, *, skip: int = 0) -> Exception:
+    """Converts a validation error of pydantic, without the first `skip` parts of its location."""
+    first = error.errors()[0]
+    if first["type"] == "json_invalid" and "recursion limit" in first["msg"]:
+        return PayloadError(f"The payload is nested over {_PYDANTIC_DEPTH_MAX} levels deep, the limit of pydantic.")
+    path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"][skip:])
+    return _ModelError(first["msg"], path=path)
 
 
 def _text_fault(text: str) -> str | None:

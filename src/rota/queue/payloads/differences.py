@@ -18,6 +18,7 @@ import msgspec
 
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations
+from rota.queue.payloads.adapters import instructs_pydantic
 from rota.queue.payloads.codec import MASKED, children, class_decoder, encode, fields_of, is_model, is_secret, key_step
 from rota.queue.payloads.scalars import to_builtin
 
@@ -30,6 +31,7 @@ _EXCLUDED: Final = "is left out when the model is serialized: remove `exclude`, 
 _PRIVATE: Final = "is a private attribute, which is not stored: make it a field"
 _UNKNOWN_KEY: Final = "is lost, because its TypedDict has no such key"
 _COLLIDING: Final = "has keys that become the same string in JSON"
+_BASE_MODEL: Final = "is a subclass of its declared model: declare the subclass, or a discriminated union"
 _NO_JSON: Final = object()
 
 
@@ -53,6 +55,11 @@ class Difference:
     def is_base64(self) -> bool:
         """Whether bytes arrive as text, from which the reader can restore them."""
         return self.reason == _BASE64
+
+    @property
+    def is_base_model(self) -> bool:
+        """Whether a model arrives with all its data, but as its base class."""
+        return self.reason == _BASE_MODEL
 
     @property
     def is_collision(self) -> bool:
@@ -111,6 +118,14 @@ def find_base64(sent: Any, got: Any) -> Iterator[Difference]:
             raw, text = bytes(value), b64encode(value)
             if after[raw] < before[raw] and (text in after or text.decode() in after):
                 yield Difference(path, _BASE64, of_type=True, minor=in_record)
+
+
+def find_base_models(sent: Any, got: Any) -> Iterator[Difference]:
+    """Finds the pydantic models that arrive as a base class, as the messages of LangChain do for `BaseMessage`."""
+    classes = {path: type(part) for path, part, _ in parts(got, "$") if is_model(part)}
+    for path, part, _ in parts(sent, "$") if classes else ():
+        if classes.get(path) in type(part).__mro__[1:]:
+            yield Difference(path, _BASE_MODEL, of_type=True)
 
 
 def find_non_json(root: Any) -> str | None:
@@ -231,6 +246,8 @@ def _compare_records(pair: _Pair, sent_fields: Mapping[str, Any], got_fields: Ma
         if takes_enum_values and isinstance(value, Enum) and _equal(value.value, got_fields.get(name)):
             # pydantic converts an enum when it validates, and it does not validate a default.
             continue
+        if name.startswith("_") and _is_internal(sent, got, name):
+            continue
         if name not in got_fields:
             if isinstance(getattr(cls, name, None), property) and _equal(value, getattr(got, name)):
                 continue
@@ -247,6 +264,18 @@ def _compare_records(pair: _Pair, sent_fields: Mapping[str, Any], got_fields: Ma
         is_data = is_secret(value) or _json_of(value) is not _NO_JSON
         if is_data and not _equal(value, private.get(name)):
             yield Difference(f"{path}.{name}", _PRIVATE, of_type=True, minor=True)
+
+
+def _is_internal(sent: Any, got: Any, field: str) -> bool:
+    """Returns whether a private field may differ, in a class that tells pydantic how to store it.
+
+    It may if the class finds both records equal, or if the property `id` over a field `_id` has the same value.
+    """
+    cls, public = type(sent), field.removeprefix("_")
+    if not instructs_pydantic(cls):
+        return False
+    has_property = isinstance(getattr(cls, public, None), property)
+    return _equal(getattr(sent, public), getattr(got, public, None)) if has_property else _equal(sent, got)
 
 
 def _compare_nested_records(pair: _Pair, got_fields: Mapping[str, Any]) -> _Steps:

@@ -19,9 +19,17 @@ import msgspec
 
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations
+from rota.queue.payloads.adapters import Adapter
 from rota.queue.payloads.changes import warn_once
-from rota.queue.payloads.codec import MASKED, accepts_none, decoder, encode, is_plain, short_path
-from rota.queue.payloads.differences import SCALARS, Difference, find_base64, find_differences, find_losses
+from rota.queue.payloads.codec import MASKED, accepts_none, decoder, encode, is_plain, needs_adapter, short_path
+from rota.queue.payloads.differences import (
+    SCALARS,
+    Difference,
+    find_base64,
+    find_base_models,
+    find_differences,
+    find_losses,
+)
 
 Write = Callable[..., str]
 """`encode`, with the options for the place where a value is stored."""
@@ -40,9 +48,13 @@ class PayloadType:
     takes_base64 = True
     """Whether bytes that arrive as text are accepted."""
 
-    def __init__(self, annotation: Any, decode: Callable[[str], Any] | None = None) -> None:
+    def __init__(
+        self, annotation: Any, decode: Callable[[str], Any] | None = None, adapter: Adapter | None = None
+    ) -> None:
         self._annotation = annotation
-        self._decode = decode or decoder(annotation, catches_all=True)
+        self._adapter = adapter or Adapter(annotation)
+        self._decode = decode or decoder(annotation, catches_all=True, adapter=self._adapter)
+        self._needs_adapter = needs_adapter(annotation)
         self._none = "null" if accepts_none(annotation) else "{}"
         self._takes_json = annotation in (Any, dict, dict[str, Any])
         self._trusts_eq = _has_reliable_eq(annotation)
@@ -74,7 +86,14 @@ class PayloadType:
         Raises:
             PayloadError: The value cannot be stored at all.
         """
-        text = write(value, what=what)
+        if self._needs_adapter:
+            return self._adapted(value, write, what=what, finished=finished)
+        try:
+            text = write(value, what=what)
+        except PayloadError:
+            if not self._adapter.fills_gap:
+                raise
+            return self._adapted(value, write, what=what, finished=finished)
         if (type(value) is dict and self._takes_json and _is_flat(value)) or is_plain(value, text):
             return text, None
         difference = self._difference(value, text, finished=finished)
@@ -86,7 +105,29 @@ class PayloadType:
                 is_readable = finished and not self._fits(text) and self._fits(other)
                 if left is None or is_readable or (left.is_base64 and not difference.is_base64):
                     return other, left
+            if not self._fits(text) and self._adapter.fills_gap:
+                return self._adapted(value, write, what=what, finished=finished)
         return text, difference
+
+    def _adapted(self, value: Any, write: Write, *, what: str, finished: bool) -> tuple[str, Difference | None]:
+        """Returns the first form of a value that pydantic reads back unchanged, or raises `PayloadError`."""
+        errors, restorable = [], None
+        # pydantic leaves out the fields of a subclass, which the value's usual form has.
+        for form in chain(self._adapter.dumps(value), [value]):
+            try:
+                text = write(form, what=what, as_input=True)
+            except PayloadError as error:
+                errors.append(error)
+                continue
+            difference = self._difference(value, text, finished=finished)
+            if difference is None:
+                return text, None
+            if difference.is_base_model:
+                restorable = text, difference
+            errors.append(refusal(what, difference))
+        if restorable is None:
+            raise errors[0]
+        return restorable
 
     def for_batch(self, text: str) -> str:
         """Checks and returns the payload of a batch's follow-up. If it is an object, the database adds a field `batch`.
@@ -127,14 +168,15 @@ class PayloadType:
         try:
             if self._trusts_eq and got == value:
                 return None
-        except (TypeError, ValueError, ArithmeticError, RecursionError):
+        except (TypeError, ValueError, ArithmeticError, AttributeError, RecursionError):
             pass
         if self._annotation is Any:
             # Of all that a model leaves out, only a masked secret is not minor.
             changes = find_losses(value, in_models=not finished or "*****" in text)
         else:
             changes = find_differences(value, got, self._annotation)
-        return _first(chain(changes, find_base64(value, got)), finished=finished)
+        bases = find_base_models(value, got) if finished and self._annotation is not Any else ()
+        return _first(chain(changes, find_base64(value, got), bases), finished=finished)
 
 
 def encode_for_unknown_handler(value: Any) -> str:
@@ -191,7 +233,7 @@ def _first(differences: Iterable[Difference], *, finished: bool = False) -> Diff
 @functools.lru_cache(maxsize=1024)
 def _own_type(cls: type) -> PayloadType | None:
     try:
-        return PayloadType(cls) if annotations.is_record(cls) else None
+        return PayloadType(cls) if annotations.is_record(cls) and not needs_adapter(cls) else None
     except (TypeError, NameError):
         return None
 

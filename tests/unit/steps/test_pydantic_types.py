@@ -1,0 +1,177 @@
+"""What pydantic can write and read back is a valid step result, argument and message."""
+
+import subprocess
+import sys
+from collections import deque
+from dataclasses import dataclass
+from fractions import Fraction
+from ipaddress import IPv4Address
+from typing import Annotated, Literal
+
+import pydantic
+import pytest
+from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, ToolMessage
+from langgraph.graph import MessagesState
+from pydantic import AfterValidator, AnyUrl, BaseModel, Field, PlainSerializer, PlainValidator, SecretStr
+from pydantic_ai import Agent, AgentRunResult
+from pydantic_ai import messages as ai
+
+import rota
+from rota.steps.results import decoder_of, encode_result, misfit, signature_of
+from rota.testing import in_memory
+
+
+class Cat(BaseModel):
+    kind: Literal["cat"] = "cat"
+    name: str = Field(alias="petName")
+
+
+class Dog(BaseModel):
+    kind: Literal["dog"] = "dog"
+    chip: SecretStr | None = None
+
+
+@dataclass
+class Photo:
+    data: bytes
+
+
+@dataclass
+class Scan:
+    data: bytes
+
+
+@pydantic.dataclasses.dataclass
+class Note:
+    raw: bytes
+
+
+@dataclass
+class Link:
+    url: AnyUrl
+
+
+Pet = Annotated[Cat | Dog, Field(discriminator="kind")]
+Span = Annotated[range, PlainValidator(lambda ends: range(*ends)), PlainSerializer(lambda one: [one.start, one.stop])]
+RESPONSE = ai.ModelResponse([ai.TextPart("Wait"), ai.ToolCallPart("find", {"order": 7}), ai.ThinkingPart("Hm")])
+HISTORY = [
+    ai.ModelRequest([ai.UserPromptPart("Hi")]),
+    RESPONSE,
+    ai.ModelRequest([ai.ToolReturnPart("find", {"cents": 5})]),
+]
+CHAT = [
+    HumanMessage("Hi"),
+    AIMessage("", tool_calls=[{"name": "find", "args": {"order": 7}, "id": "1"}]),
+    ToolMessage("Found", tool_call_id="1"),
+]
+EVERYWHERE = {
+    "response": (ai.ModelResponse, RESPONSE),
+    "history": (list[ai.ModelMessage], HISTORY),
+    "optional history": (list[ai.ModelMessage] | None, HISTORY),
+    "graph state": (MessagesState, {"messages": CHAT}),
+    "union with an alias": (list[Pet], [Cat(petName="Tom"), Dog()]),
+    "bytes": (list[Photo | Note], [Photo(b"\xfb\xff\0"), Note(b"abcd"), Note(b"\xff")]),
+}
+OF_STEPS = {
+    "url in a dataclass": (Link, Link(AnyUrl("https://example.com/a"))),
+    "annotated": (dict[str, Span], {"pages": range(2, 5)}),
+    "standard classes": (tuple[deque[int], IPv4Address, Fraction], (deque([1]), IPv4Address(1), Fraction(1, 3))),
+    "base class": (list[BaseMessage], CHAT),
+}
+
+
+async def step_results(annotation, value):
+    """Returns what a step gave its task in each run."""
+    app, seen = rota.App(), []
+
+    @app.task
+    async def task():
+        seen.append(await rota.current().step("make", lambda: value, type=annotation))
+        await rota.current().sleep("pause", 100)
+
+    with in_memory(app) as queue:
+        job = await task.aenqueue()
+        await queue.drain(for_s=200)
+        await app.result(job)
+    return seen
+
+
+@pytest.mark.parametrize("case", EVERYWHERE | OF_STEPS)
+async def test_a_step_returns_its_value_in_every_run(case):
+    annotation, value = (EVERYWHERE | OF_STEPS)[case]
+    assert await step_results(annotation, value) == [value, value]
+
+
+async def test_a_step_returns_a_file_of_a_model():
+    file = ai.BinaryContent(b"\xfb\xff\0", media_type="image/png")
+    _, replayed = await step_results(ai.ModelResponse, ai.ModelResponse([ai.FilePart(file)]))
+    assert [(one.data, one.identifier) for one in replayed.files] == [(file.data, file.identifier)]
+
+
+async def test_a_step_returns_a_whole_run_of_an_agent():
+    run = await Agent("test").run("Hi")
+    _, replayed = await step_results(AgentRunResult[str], run)
+    assert (replayed.output, replayed.all_messages()) == (run.output, run.all_messages())
+
+
+@pytest.mark.parametrize("case", EVERYWHERE)
+async def test_a_value_passes_through_arguments_signals_messages_and_results(case):
+    annotation, value = EVERYWHERE[case]
+    app, seen = rota.App(), []
+
+    @app.task
+    async def child(given: annotation) -> annotation:
+        return given
+
+    @app.task
+    async def parent(given: annotation) -> annotation:
+        ctx = rota.current()
+        (joined,) = await ctx.join("join", [await ctx.spawn("child", child.new(given))], type=annotation)
+        signal, message = await ctx.wait("signal", type=annotation), await ctx.receive("next", "topic", type=annotation)
+        seen.extend([given, joined, signal, message])
+        return given
+
+    with in_memory(app) as queue:
+        job = await parent.aenqueue(value)
+        await app.signal(job, "signal", value)
+        await app.send(job, "topic", value)
+        await queue.drain()
+        assert [*seen, await app.result(job)] == [value] * 5
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value", "reason"),
+    [
+        (list[Photo | Scan], [Scan(b"a")], r"\$\[0\] is of type Scan and would arrive as Photo"),
+        (list[Pet], [Dog(chip="1234")], r"\$\[0\].chip is a secret"),
+        (list[Pet | Annotated[int, AfterValidator(lambda n: 2 * n)]], [1], r"\$\[0\] changes"),
+        (list[Pet | float], [float("nan")], r"\$\[0\]"),
+        (list[Pet], [Cat(petName="\0")], r"U\+0000"),
+        (list[Pet], ["cat"], r"\$\[0\] does not fit"),
+    ],
+)
+def test_a_result_that_would_change_is_refused(annotation, value, reason):
+    with pytest.raises(rota.StepError, match=reason):
+        encode_result("make", value, signature_of("make", print, annotation).type)
+
+
+def test_a_type_that_needs_no_adapter_is_read_without_one():
+    assert decoder_of("read", Annotated[int, AfterValidator(lambda n: 2 * n)])("4") == 4
+    assert misfit('["4"]', decoder_of("read", list[int | None])) is not None
+
+
+def test_pydantic_is_optional_and_not_imported_without_need():
+    program = """
+import sys, pathlib, typing, rota
+from rota.steps.results import decoder_of, misfit
+
+assert misfit("1", decoder_of("read", dict[str, tuple[pathlib.Path | None, typing.Any, bytes]]))
+assert "pydantic" not in sys.modules
+sys.modules["pydantic"] = None
+assert misfit("1", decoder_of("read", complex))
+try:
+    decoder_of("read", list[set[int] | list[int]])
+except rota.StepError as error:
+    print(error)
+"""
+    assert "cannot be read from JSON" in subprocess.check_output([sys.executable, "-c", program], text=True)
